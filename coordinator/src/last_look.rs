@@ -13,7 +13,7 @@ use lockkeeper_core::{
 use std::sync::Arc;
 
 /// What one look found.
-struct Seen {
+struct LookResult {
     rollout: RolloutId,
     at: BootTime,
     /// What would stop the rollout; none: nothing.
@@ -24,8 +24,8 @@ struct Seen {
 #[derive(Default)]
 pub struct LastLooks {
     api: Option<Api>,
-    asked: Option<BoxFuture<'static, Seen>>,
-    seen: Option<Seen>,
+    asked: Option<BoxFuture<'static, LookResult>>,
+    seen: Option<LookResult>,
 }
 
 impl LastLooks {
@@ -66,10 +66,10 @@ impl LastLooks {
     }
 }
 
-async fn look(api: Api, state: State, rollout: RolloutId, plan: Arc<Plan>) -> Seen {
+async fn look(api: Api, state: State, rollout: RolloutId, plan: Arc<Plan>) -> LookResult {
     let stops = api.stops(&state, &plan, true).await.err().map(|report| {
         let faults = report.faults.iter().map(|fault| format!("{}: {}", fault.message, fault.found));
         faults.collect::<Vec<_>>().join("; ")
     });
-    Seen { rollout, at: api.clock.boot(), stops }
+    LookResult { rollout, at: api.clock.boot(), stops }
 }

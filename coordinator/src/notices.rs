@@ -11,7 +11,7 @@ use lockkeeper_core::{
     ids::{MemberName, RequestId},
     rollout::{
         Command, Facts,
-        notices::{Errand, Notice, Told, errands},
+        notices::{Errand, Notice, SendResult, errands},
     },
     time::{BootTime, LogTime, Millis},
 };
@@ -81,7 +81,7 @@ impl Notices {
             None => info!(notice = %notice.id, %to, "people were told"),
             Some(why) => warn!(code = "notice-failed", notice = %notice.id, %to, %why, "not taken"),
         }
-        let command = Command::Notified(Told { key: key.clone(), error });
+        let command = Command::Notified(SendResult { key: key.clone(), error });
         let id = RequestId(uuid::Uuid::now_v7().to_string());
         let proposal = Proposal { id, actor: None, trace: String::new(), command };
         if let Err(error) = self.group.propose_here(proposal).await {

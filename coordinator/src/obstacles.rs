@@ -143,7 +143,7 @@ fn silence(looks: &Looks, name: &BalancerName) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::planning::{Wish, made};
+    use crate::planning::{PlanRequest, made};
     use lockkeeper_core::{
         cluster::read_cluster,
         ids::{ClusterId, Digest, Generation, Incarnation, MemberName},
@@ -187,7 +187,10 @@ mod tests {
             at: LogTime(1),
         };
         let to = Version::new("26.5.0").unwrap();
-        made(&group, &config, &profile, &observed, &Wish::new(&to)).map_err(|report| report.text()).unwrap().0
+        made(&group, &config, &profile, &observed, &PlanRequest::new(&to))
+            .map_err(|report| report.text())
+            .unwrap()
+            .0
     }
 
     fn looks(facts: HostFacts) -> Looks {

@@ -315,7 +315,7 @@ pub fn before_start(config: &Config, member: &MemberName) -> Result<FactsQuery, 
 
 /// What plan is wished.
 #[derive(Debug, Clone, Copy)]
-pub struct Wish<'a> {
+pub struct PlanRequest<'a> {
     /// How members pass.
     pub strategy: Strategy,
     /// The version all members shall have.
@@ -328,7 +328,7 @@ pub struct Wish<'a> {
     pub timings: Option<&'a Timings>,
 }
 
-impl<'a> Wish<'a> {
+impl<'a> PlanRequest<'a> {
     /// An ordinary plan.
     pub const fn new(to: &'a Version) -> Self {
         Self { strategy: Strategy::Offline, to, amends: None, adopt: false, timings: None }
@@ -348,7 +348,7 @@ pub fn made(
     config: &Config,
     profile: &Profile,
     observed: &Observed,
-    wish: &Wish<'_>,
+    wish: &PlanRequest<'_>,
 ) -> Result<(Plan, PlanReport), Report> {
     let as_planned = wish.amends.map(|rollout| as_planned(rollout, observed));
     let observed = as_planned.as_ref().unwrap_or(observed);

@@ -8,7 +8,7 @@ use crate::{
 };
 use lockkeeper_core::{
     ids::{Attempt, Generation, LogIndex, MemberName, StepId, Token},
-    plan::{Action, ActionKind, Step, Strategy, Target, Way},
+    plan::{Action, ActionKind, Direction, Step, Strategy, Target},
 };
 
 fn member(name: &str) -> MemberName {
@@ -188,7 +188,7 @@ impl Night {
         self.look(&[], &[Line { at, site: Some(member("n1")), by: Some(by), fact }], &[]);
     }
 
-    fn step(&self, way: Way, kind: ActionKind) -> Step {
+    fn step(&self, way: Direction, kind: ActionKind) -> Step {
         self.plan.0.way(way).iter().find(|step| step.action.kind() == kind).unwrap().clone()
     }
 
@@ -203,7 +203,7 @@ impl Night {
 fn an_effect_of_who_is_not_executor_is_seen() {
     for (executor, broken) in [("n1", vec![]), ("n2", vec![Name::OneExecutor])] {
         let mut night = Night::new();
-        let drain = night.step(Way::Forward, ActionKind::Drain);
+        let drain = night.step(Direction::Forward, ActionKind::Drain);
         night.tell(1, None, &format!("{executor} is executor of {}", drain.target.shared().unwrap()));
         night.does(2, &drain, Fact::Effect { changed: true });
         assert_eq!(night.broken(), broken);
@@ -214,7 +214,7 @@ fn an_effect_of_who_is_not_executor_is_seen() {
 fn a_door_that_opens_in_a_halt_is_seen() {
     for (begun, broken) in [(900, vec![]), (4_000, vec![Name::HaltKeepsShut])] {
         let mut night = Night::new();
-        let open = night.step(Way::Forward, ActionKind::OpenDoor);
+        let open = night.step(Direction::Forward, ActionKind::OpenDoor);
         night.tell(1_000, None, "HALT: member-lost");
         night.does(begun, &open, Fact::Begun);
         night.does(5_000, &open, Fact::DoorOpened);
@@ -225,9 +225,9 @@ fn a_door_that_opens_in_a_halt_is_seen() {
 #[test]
 fn a_way_forward_after_an_abort_or_a_pause_is_seen() {
     for (way, at, broken) in [
-        (Way::Forward, 2_000, vec![]),
-        (Way::Forward, 4_000, vec![Name::AbortIsFinal]),
-        (Way::Undo, 4_000, vec![]),
+        (Direction::Forward, 2_000, vec![]),
+        (Direction::Forward, 4_000, vec![Name::AbortIsFinal]),
+        (Direction::Undo, 4_000, vec![]),
     ] {
         let mut night = Night::new();
         let start = night.step(way, ActionKind::StartService);
@@ -238,7 +238,7 @@ fn a_way_forward_after_an_abort_or_a_pause_is_seen() {
     }
     for (paused_first, broken) in [(false, vec![]), (true, vec![Name::AbortIsFinal])] {
         let mut night = Night::new();
-        let drain = night.step(Way::Forward, ActionKind::Drain);
+        let drain = night.step(Direction::Forward, ActionKind::Drain);
         let mut lines = [(None, "paused by ola: as ordered"), (Some(&drain), "drain front/n1 handed to n1")];
         if !paused_first {
             lines.reverse();
@@ -265,7 +265,7 @@ fn a_release_that_does_not_fit_the_schema_is_seen() {
 fn a_way_back_that_nobody_asked_for_is_seen() {
     for (asked, broken) in [(vec![Wish::Restore(None)], vec![]), (vec![], vec![Name::NoSilentWayBack])] {
         let mut night = Night::new();
-        let drain = night.step(Way::Restore, ActionKind::Drain);
+        let drain = night.step(Direction::Restore, ActionKind::Drain);
         night.look(&[], &[], &asked);
         night.does(1, &drain, Fact::Begun);
         assert_eq!(night.broken(), broken);
@@ -273,8 +273,10 @@ fn a_way_back_that_nobody_asked_for_is_seen() {
     let mut night = Night::new();
     night.world.database.sets.insert("s".into(), night.world.database.rows);
     night.world.database.proven.insert("s".into());
-    let (upgrade, undo) =
-        (night.step(Way::Forward, ActionKind::UpgradeDatabase), night.step(Way::Undo, ActionKind::Admit));
+    let (upgrade, undo) = (
+        night.step(Direction::Forward, ActionKind::UpgradeDatabase),
+        night.step(Direction::Undo, ActionKind::Admit),
+    );
     night.does(1, &undo, Fact::Begun);
     assert!(night.broken().is_empty());
     night.does(2, &upgrade, Fact::UpgradeBegan { token: token(100), holder: member("n1") });
@@ -286,7 +288,7 @@ fn a_way_back_that_nobody_asked_for_is_seen() {
 fn success_without_a_proof_is_seen() {
     for (proven, broken) in [(true, vec![]), (false, vec![Name::SuccessIsProven])] {
         let mut night = Night::new();
-        let prove = night.step(Way::Forward, ActionKind::ProveBackup);
+        let prove = night.step(Direction::Forward, ActionKind::ProveBackup);
         night.tell(1, Some(&prove), "prove-backup main handed to n1, token 1.101");
         if let (true, Action::ProveBackup(backup)) = (proven, &prove.action) {
             night.world.database.proven.insert(backup.set.clone());
@@ -299,7 +301,7 @@ fn success_without_a_proof_is_seen() {
     for (proven, broken) in [(true, vec![]), (false, vec![Name::SuccessIsProven])] {
         let mut night = Night::new();
         night.world.sites.values_mut().for_each(|site| site.proved = None);
-        let prove = night.step(Way::Forward, ActionKind::Prove);
+        let prove = night.step(Direction::Forward, ActionKind::Prove);
         night.tell(1, Some(&prove), "prove n1 handed to n1, token 1.101");
         if proven {
             night.does(2, &prove, Fact::Proved { version: NEW.0.into() });
@@ -316,7 +318,7 @@ fn success_without_a_proof_is_seen() {
 fn a_gate_that_opens_by_itself_is_seen() {
     for (asked, broken) in [(vec![Wish::Resume], vec![]), (vec![Wish::Retry], vec![Name::GatesHold])] {
         let mut night = Night::new();
-        let drain = night.step(Way::Forward, ActionKind::Drain);
+        let drain = night.step(Direction::Forward, ActionKind::Drain);
         night.tell(1, None, "HALT: member-lost");
         night.look(&[], &[], &asked);
         night.tell(2, None, "resumed by ola");
@@ -325,7 +327,7 @@ fn a_gate_that_opens_by_itself_is_seen() {
         assert_eq!(night.broken(), broken);
     }
     let mut night = Night::new();
-    let drain = night.step(Way::Forward, ActionKind::Drain);
+    let drain = night.step(Direction::Forward, ActionKind::Drain);
     night.tell(1, None, "HALT: member-lost");
     night.tell(2, Some(&drain), "drain front/n1 handed to n1");
     night.does(3, &drain, Fact::Begun);

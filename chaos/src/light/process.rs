@@ -28,7 +28,7 @@ use lockkeeper_coordinator::{
     limits,
     local_group::LocalGroup,
     machine::StateMachine,
-    planning::{self, Wish},
+    planning::{self, PlanRequest},
     presence::HostReport,
     sight::{Beat, Sightings},
 };
@@ -283,7 +283,13 @@ impl Inside {
             looks.insert(member.clone(), Ok(host.facts(&query(&config.spec)).await));
         }
         let (observed, notes) = planning::observed(state, &looks, LogTime(self.clock.wall_ms()));
-        let made = planning::made(group, &config, profile, &observed, &Wish { strategy, ..Wish::new(&to) });
+        let made = planning::made(
+            group,
+            &config,
+            profile,
+            &observed,
+            &PlanRequest { strategy, ..PlanRequest::new(&to) },
+        );
         let (plan, _) = made.map_err(|report| format!("{} {notes:?}", report.text()))?;
         Ok((plan::render(&plan), String::new()))
     }

@@ -7,7 +7,7 @@ use super::{
 use lockkeeper_core::{
     identity::{Actor, Role},
     ids::{MemberName, StepId},
-    plan::{Action, Step, StepValue, Way},
+    plan::{Action, Direction, Step, StepValue},
     rollout::{
         Assignment, Command, Facts, MemberSight, OutcomeResult, Reply, State, Status, StepPhase,
         assignments_for, command::AttemptRef, next, state::GrantState,
@@ -177,7 +177,7 @@ impl Node {
             | Status::Aborted { .. }
             | Status::Restored { .. } => {}
         }
-        if rollout.way() != Way::Undo {
+        if rollout.way() != Direction::Undo {
             acts.push(by(Command::Abort { reason }));
         }
         for (database, grant) in &rollout.grants {

@@ -3,7 +3,7 @@
 use super::outside::Outside;
 use lockkeeper_core::{
     ids::Token,
-    plan::Way,
+    plan::Direction,
     rollout::{State, Status, StepPhase},
 };
 use std::{collections::BTreeSet, fmt::Write as _};
@@ -30,7 +30,7 @@ pub fn key(state: &State, outside: &Outside) -> Key {
                 Status::Halted { cause, .. } => add(format_args!("halted {cause:?}")),
                 other => add(format_args!("{}", other.word())),
             }
-            let (abort, passed) = (rollout.way() == Way::Undo, rollout.no_return().is_some());
+            let (abort, passed) = (rollout.way() == Direction::Undo, rollout.no_return().is_some());
             add(format_args!("|{abort} {passed} {}|", rollout.failures));
             for (id, record) in &rollout.steps {
                 match &record.phase {

@@ -7,7 +7,7 @@ use crate::{
     story::Story,
     world::{OLD, Tool},
 };
-use lockkeeper_coordinator::planning::{self, Looks, Wish};
+use lockkeeper_coordinator::planning::{self, Looks, PlanRequest};
 use lockkeeper_core::{
     cluster::read_cluster,
     identity::{Actor, Role},
@@ -82,7 +82,7 @@ pub fn start() -> Result<(Vec<MemberName>, State), String> {
     let catalog = planning::catalog(config);
     let profile = catalog.get(&config.spec.profile).ok_or("no profile")?;
     let to = Version::new(cluster.story.target().to_owned()).map_err(|error| error.to_string())?;
-    let made = planning::made(group, config, profile, &observed, &Wish::new(&to));
+    let made = planning::made(group, config, profile, &observed, &PlanRequest::new(&to));
     let (plan, _) = made.map_err(|report| report.text())?;
     let approve = Command::Approve { plan: plan.hash.clone(), reference: "CHG-1".into() };
     commit(&mut state, person("ada", Role::Admin), approve);

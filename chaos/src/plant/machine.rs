@@ -4,7 +4,7 @@ use super::Planted;
 use lockkeeper_core::{
     audit::AuditEntry,
     ids::{LogIndex, MemberName, StepId},
-    plan::{ActionKind, Step, Target, Way},
+    plan::{ActionKind, Direction, Step, Target},
     rollout::{
         Assignment, Command, Course, Envelope, Facts, OutcomeResult, Reply, Rollout, State, Status,
         StepPhase, Stop,
@@ -49,7 +49,7 @@ impl InMachine {
         match (self.planted, rollout.status()) {
             (Planted::HaltAdmits, Status::Halted { .. }) => step.action.kind() == ActionKind::Admit,
             (Planted::PauseGoesOn, Status::Paused(_)) => rollout.way_of(step.id) == rollout.way(),
-            (Planted::AbortGoesOn, Status::Aborting) => rollout.way_of(step.id) == Way::Forward,
+            (Planted::AbortGoesOn, Status::Aborting) => rollout.way_of(step.id) == Direction::Forward,
             _ => false,
         }
     }

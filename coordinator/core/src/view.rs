@@ -395,7 +395,7 @@ fn step_view(rollout: &Rollout, step: &crate::plan::Step) -> StepView {
         action_ms: None,
         text: String::new(),
         not_yet: String::new(),
-        undo: rollout.way_of(step.id) != crate::plan::Way::Forward,
+        undo: rollout.way_of(step.id) != crate::plan::Direction::Forward,
     };
     let mut by = |member: &MemberName, token: &crate::ids::Token| {
         view.member = Some(member.to_string());

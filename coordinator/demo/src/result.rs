@@ -7,7 +7,7 @@ use super::{
     evidence::LateWrites,
     fault::FaultReport,
     figures::{Figures, Requests},
-    invariants::Verdict,
+    invariants::CheckedInvariants,
     sight::Lead,
 };
 use lockkeeper_core::{ids::MemberName, plan::Plan, version::Version, view::RolloutView};
@@ -75,11 +75,11 @@ pub struct DemoResult {
     /// What was done to the agents.
     pub fault: FaultReport,
     /// What was checked.
-    pub invariants: Verdict,
+    pub invariants: CheckedInvariants,
 }
 
 /// What a result is made of.
-pub struct Told<'a> {
+pub struct ResultParts<'a> {
     /// The plan that was applied.
     pub plan: &'a Plan,
     /// The rollout's last view.
@@ -95,7 +95,7 @@ pub struct Told<'a> {
     /// What was done.
     pub fault: FaultReport,
     /// What was checked.
-    pub invariants: Verdict,
+    pub invariants: CheckedInvariants,
 }
 
 impl Outcome {
@@ -113,8 +113,8 @@ impl Outcome {
 
 impl DemoResult {
     /// Puts it together.
-    pub fn new(told: Told<'_>) -> Self {
-        let Told { plan, rollout, leads, figures, tokens, late_writes, fault, invariants } = told;
+    pub fn new(told: ResultParts<'_>) -> Self {
+        let ResultParts { plan, rollout, leads, figures, tokens, late_writes, fault, invariants } = told;
         let ended =
             rollout.ended.unwrap_or_else(|| rollout.steps.iter().filter_map(|s| s.ended).max().unwrap_or(0));
         let wall_ms = ended.saturating_sub(rollout.started);

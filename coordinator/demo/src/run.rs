@@ -18,7 +18,7 @@ use super::{
     progress,
     relay::Relays,
     report,
-    result::{DemoResult, Told},
+    result::{DemoResult, ResultParts},
     say::Say,
     session::{Connect, Session},
     sight::Sight,
@@ -51,7 +51,7 @@ const CATCH_UP: Duration = Duration::from_secs(20);
 
 /// What is wished for.
 #[derive(Debug, Clone)]
-pub struct Wish {
+pub struct DemoOptions {
     /// How many members.
     pub members: u16,
     /// What is broken.
@@ -78,7 +78,7 @@ pub struct Interrupted;
 ///
 /// # Errors
 /// [`Interrupted`] after SIGINT or SIGTERM; else why no rollout came about or nothing could be read afterwards.
-pub async fn run(wish: &Wish, connect: Connect, say: &dyn Say) -> anyhow::Result<Finished> {
+pub async fn run(wish: &DemoOptions, connect: Connect, say: &dyn Say) -> anyhow::Result<Finished> {
     let mut interrupt = signal(SignalKind::interrupt()).context("cannot listen for SIGINT")?;
     let mut terminate = signal(SignalKind::terminate()).context("cannot listen for SIGTERM")?;
     let finished = tokio::select! {
@@ -91,7 +91,7 @@ pub async fn run(wish: &Wish, connect: Connect, say: &dyn Say) -> anyhow::Result
 }
 
 /// Dropped half-way, it ends what it started: `processes` goes before `layout`.
-async fn whole(wish: &Wish, connect: Connect, say: &dyn Say) -> anyhow::Result<Finished> {
+async fn whole(wish: &DemoOptions, connect: Connect, say: &dyn Say) -> anyhow::Result<Finished> {
     let layout = Layout::create(wish.keep.as_deref())?;
     let relayed = wish.fault == FaultKind::Partition;
     // Held to the end: an application's port stays its own while it is stopped.
@@ -115,7 +115,7 @@ struct Place<'a> {
 }
 
 async fn upgraded(
-    wish: &Wish,
+    wish: &DemoOptions,
     connect: Connect,
     say: &dyn Say,
     place: &Place<'_>,
@@ -270,7 +270,7 @@ fn judge(
 ) -> anyhow::Result<Finished> {
     let figures: Figures = figures::of(layout.root())?;
     let evidence = Evidence::gather(layout, noted, figures)?;
-    let result = DemoResult::new(Told {
+    let result = DemoResult::new(ResultParts {
         plan: &evidence.plan,
         rollout: &evidence.rollout,
         leads,

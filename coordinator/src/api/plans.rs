@@ -4,7 +4,7 @@
 use super::{Api, answer::group_status};
 use crate::{
     doctor, limits, obstacles,
-    planning::{self, Looks, Wish},
+    planning::{self, Looks, PlanRequest},
     preflight::{self, Finding, FindingVerdict},
 };
 use lockkeeper_core::{
@@ -181,7 +181,12 @@ impl Api {
             },
         };
         let view = self.group.read().await.map_err(|e| group_status(&e))?;
-        let wish = Wish { strategy, adopt: request.adopt, timings: timings.as_ref(), ..Wish::new(&to) };
+        let wish = PlanRequest {
+            strategy,
+            adopt: request.adopt,
+            timings: timings.as_ref(),
+            ..PlanRequest::new(&to)
+        };
         Ok(planned(self.plan_from(&view.state, &wish).await?))
     }
 
@@ -191,7 +196,7 @@ impl Api {
         let Some(rollout) = &view.state.rollout else {
             return Err(precondition("LK3002", "no rollout is active, so there is no plan to amend".into()));
         };
-        let made = self.plan_from(&view.state, &Wish::amending(rollout)).await?;
+        let made = self.plan_from(&view.state, &PlanRequest::amending(rollout)).await?;
         let again = match &made {
             Ok((plan, _)) => match amendment(rollout, plan, view.state.floor()) {
                 Ok(again) => again,
@@ -241,7 +246,7 @@ impl Api {
     pub(super) async fn plan_from(
         &self,
         state: &State,
-        wish: &Wish<'_>,
+        wish: &PlanRequest<'_>,
     ) -> Result<Result<(Plan, PlanReport), (Report, Vec<String>)>, Status> {
         let group = state.group.as_ref();
         let group = group.ok_or_else(|| precondition("LK3001", "the group is not initialised".into()))?;

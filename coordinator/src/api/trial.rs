@@ -5,7 +5,7 @@ use super::{
     answer::group_status,
     plans::{precondition, with_notes},
 };
-use crate::planning::{self, Wish};
+use crate::planning::{self, PlanRequest};
 use lockkeeper_core::{
     fault::Report,
     ids::MemberName,
@@ -72,7 +72,7 @@ impl Api {
             let rejection = Rejection::DuringRollout(rollout.id);
             return Err(precondition(rejection.code(), rejection.to_string()));
         }
-        let plan = match self.plan_from(state, &Wish::new(to)).await? {
+        let plan = match self.plan_from(state, &PlanRequest::new(to)).await? {
             Ok((plan, _)) => plan,
             Err((report, notes)) => return Ok(Err(with_notes(&report, &notes))),
         };

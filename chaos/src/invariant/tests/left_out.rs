@@ -52,7 +52,7 @@ fn who_writes_with_its_old_release_after_a_cut_is_seen() {
 fn the_late_stop_of_who_is_left_out_is_no_way_forward() {
     for (token_index, broken) in [(100, vec![]), (101, vec![Name::AbortIsFinal])] {
         let mut night = Night::new();
-        let stop = night.step(Way::Forward, ActionKind::StopService);
+        let stop = night.step(Direction::Forward, ActionKind::StopService);
         night.look(&[], &[], &[Wish::Abort]);
         night.tell(1_000, None, "aborted by ola: as ordered");
         let by = EffectId {

@@ -12,7 +12,7 @@ use crate::{
 use async_trait::async_trait;
 use lockkeeper_demo::{
     fault::FaultKind,
-    run::{self, Interrupted, Wish},
+    run::{self, DemoOptions, Interrupted},
     session::Session,
 };
 use lockkeeper_proto::client::operator::{OperatorClient, ViewKind};
@@ -53,7 +53,7 @@ Example:
 
 pub async fn run(scene: &Scene, args: Args) -> Result<Exit, CliError> {
     let say = if args.json { Teller::silent() } else { Teller::aloud(scene.style.terminal) };
-    let wish = Wish { members: args.members, fault: args.fault, keep: args.keep };
+    let wish = DemoOptions { members: args.members, fault: args.fault, keep: args.keep };
     let finished = match run::run(&wish, open, &say).await {
         Ok(finished) => finished,
         Err(error) if error.is::<Interrupted>() => {

@@ -14,7 +14,7 @@ use super::{
     observed::{PlanInput, Servers},
     order::{Lane, Order},
     restore, rolling,
-    step::{Deadline, OwedKey, Phase, Serial, Step, Target, Way, Who},
+    step::{Deadline, Direction, OwedKey, Phase, Serial, Step, Target, Who},
 };
 use crate::{
     fault::{Fault, FaultCode},
@@ -63,7 +63,7 @@ pub(super) struct Expansion<'a> {
 struct Frame<'t> {
     stage: &'t Stage,
     template: &'t StepTemplate,
-    way: Way,
+    way: Direction,
 }
 
 /// The parts of a step that differ from those of its template's other steps.
@@ -121,24 +121,24 @@ impl<'a> Expansion<'a> {
         }
         if let Some((forward, back)) = rolling::stages(self.input, self.from) {
             for stage in &forward {
-                self.stage(stage, Way::Forward);
+                self.stage(stage, Direction::Forward);
             }
             self.turn_back();
             for stage in &back {
-                self.stage(stage, Way::Undo);
+                self.stage(stage, Direction::Undo);
             }
             return;
         }
         for stage in &ahead::stages(self.input) {
-            self.stage(stage, Way::Forward);
+            self.stage(stage, Direction::Forward);
         }
         self.turn_back();
         for stage in &self.input.profile.undo {
-            self.stage(stage, Way::Undo);
+            self.stage(stage, Direction::Undo);
         }
         self.turn_back();
         for stage in restore::stages(self.input.profile) {
-            self.stage(&stage, Way::Restore);
+            self.stage(&stage, Direction::Restore);
         }
     }
 
@@ -149,7 +149,7 @@ impl<'a> Expansion<'a> {
             self.input.cluster.members.keys().filter(|m| !new.contains(*m)).cloned().collect();
         for (whom, stage) in adopt::stages(self.input) {
             self.whom = whom;
-            self.stage(&stage, Way::Forward);
+            self.stage(&stage, Direction::Forward);
             // Users are served again: those who follow notice nothing any more.
             if whom == For::New && stage.steps.iter().any(|s| s.kind == ActionKind::Admit) {
                 self.others.clone_from(&old);
@@ -158,7 +158,7 @@ impl<'a> Expansion<'a> {
         self.whom = For::All;
         self.turn_back();
         for stage in adopt::undo(self.input) {
-            self.stage(&stage, Way::Undo);
+            self.stage(&stage, Direction::Undo);
         }
     }
 
@@ -185,13 +185,13 @@ impl<'a> Expansion<'a> {
     }
 
     /// Adds a stage for all its members or databases.
-    fn stage(&mut self, stage: &Stage, way: Way) {
+    fn stage(&mut self, stage: &Stage, way: Direction) {
         let scope = self.build(way).scope();
         let taken = |s: &&StepTemplate| scope.holds(&s.when) && owed::belongs(s, way, self.input.profile);
         let steps: Vec<&StepTemplate> = stage.steps.iter().filter(taken).collect();
         let first = self.databases.first().copied().cloned();
         if stage.first_upgrader
-            && way == Way::Forward
+            && way == Direction::Forward
             && let Some(may) = first.as_ref().and_then(|d| self.upgraders.get(d))
         {
             let may: BTreeSet<&MemberName> = may.iter().collect();
@@ -201,7 +201,7 @@ impl<'a> Expansion<'a> {
             self.phase = Phase::Outage;
         }
         let has = |kind| steps.iter().any(|s| s.kind == kind);
-        let answered = way != Way::Undo && has(ActionKind::Drain) && self.answer_on(way);
+        let answered = way != Direction::Undo && has(ActionKind::Drain) && self.answer_on(way);
         self.order.begin(if answered { Wait::All } else { stage.wait });
         if steps.first().is_some_and(|s| s.on == On::Each) {
             let cluster = self.input.cluster;
@@ -231,10 +231,10 @@ impl<'a> Expansion<'a> {
         }
     }
 
-    fn build(&self, way: Way) -> Build<'a> {
+    fn build(&self, way: Direction) -> Build<'a> {
         let version = match way {
-            Way::Forward => self.input.to,
-            Way::Undo | Way::Restore => self.from,
+            Direction::Forward => self.input.to,
+            Direction::Undo | Direction::Restore => self.from,
         };
         Build::new(self.input, self.from, version, self.tree)
     }
@@ -256,8 +256,8 @@ impl<'a> Expansion<'a> {
         }
         // After the point of no return it is the new release that is stopped.
         let stops_new =
-            (frame.way == Way::Restore || self.rolls_back(frame)) && kind == ActionKind::StopService;
-        let made_by = if stops_new { self.build(Way::Forward) } else { build };
+            (frame.way == Direction::Restore || self.rolls_back(frame)) && kind == ActionKind::StopService;
+        let made_by = if stops_new { self.build(Direction::Forward) } else { build };
         let action = made_by.member_action(frame.template, member);
         let Some(action) = self.taken(frame, action) else { return };
         let limits = self.limits(frame.template, kind);
@@ -281,7 +281,7 @@ impl<'a> Expansion<'a> {
             let mut made = Made::new(Action::Prove(prove), target, Who::Member(member.clone()), limits);
             // On the way back a step is taken only while its key is owed; the start's proof goes with the start.
             let with_start =
-                frame.way == Way::Undo && kind == ActionKind::StartService && !self.rolls_back(frame);
+                frame.way == Direction::Undo && kind == ActionKind::StartService && !self.rolls_back(frame);
             made.settles = service.filter(|_| with_start);
             let id = self.push(frame, made, serial, Some(member));
             self.order.advance(vec![id]);
@@ -407,16 +407,16 @@ impl<'a> Expansion<'a> {
             about: if own { frame.stage.tells(frame.template).to_owned() } else { String::new() },
         };
         match frame.way {
-            Way::Forward => self.steps.push(step),
-            Way::Undo => self.undo.push(step),
-            Way::Restore => self.restore.push(step),
+            Direction::Forward => self.steps.push(step),
+            Direction::Undo => self.undo.push(step),
+            Direction::Restore => self.restore.push(step),
         }
         id
     }
 
     /// Whether these steps put a member back that a rolling plan took out.
     fn rolls_back(&self, frame: &Frame<'_>) -> bool {
-        self.input.strategy == Strategy::Rolling && frame.way == Way::Undo
+        self.input.strategy == Strategy::Rolling && frame.way == Direction::Undo
     }
 
     fn limits(&mut self, template: &StepTemplate, kind: ActionKind) -> (Deadline, Millis) {
@@ -439,7 +439,7 @@ impl<'a> Expansion<'a> {
     }
 
     fn duration(&mut self, template: &Template) -> Millis {
-        match self.build(Way::Forward).scope().duration(template) {
+        match self.build(Direction::Forward).scope().duration(template) {
             Ok(duration) => duration,
             Err(error) => {
                 self.faults.push(Fault::new(FaultCode::Unfilled, format!("a limit cannot be read: {error}")));

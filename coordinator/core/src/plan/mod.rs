@@ -27,8 +27,8 @@ pub mod trial;
 pub use crate::{
     profile::ladder::Hop,
     step::{
-        self, Action, ActionKind, Deadline, OwedKey, Phase, Serial, SharedTarget, Step, StepValue, Target,
-        Way, Who, action, limits,
+        self, Action, ActionKind, Deadline, Direction, OwedKey, Phase, Serial, SharedTarget, Step, StepValue,
+        Target, Who, action, limits,
     },
 };
 pub use adopt::Adoption;
@@ -134,11 +134,11 @@ impl Plan {
     }
 
     /// The steps of one way.
-    pub fn way(&self, way: Way) -> &[Step] {
+    pub fn way(&self, way: Direction) -> &[Step] {
         match way {
-            Way::Forward => &self.steps,
-            Way::Undo => &self.undo,
-            Way::Restore => &self.restore,
+            Direction::Forward => &self.steps,
+            Direction::Undo => &self.undo,
+            Direction::Restore => &self.restore,
         }
     }
 }

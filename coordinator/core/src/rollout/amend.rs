@@ -13,7 +13,7 @@ use super::{
 use crate::{
     ids::{Digest, MemberName, StepId},
     plan::{
-        Action, ActionKind, Observed, ObservedDatabase, Plan, Step, Way,
+        Action, ActionKind, Direction, Observed, ObservedDatabase, Plan, Step,
         action::{BalancerServer, StageRelease},
     },
 };
@@ -65,7 +65,7 @@ pub fn as_planned(rollout: &Rollout, now: &Observed) -> Observed {
 /// `floor` is [`State::floor`](super::State::floor): older agents amend nothing between two grants.
 pub fn amendment(rollout: &Rollout, plan: &Plan, floor: u32) -> Result<BTreeSet<StepId>, Rejection> {
     let no = |text: String| Err(Rejection::NotAmended(text));
-    if rollout.way() != Way::Forward {
+    if rollout.way() != Direction::Forward {
         return no("it goes back".into());
     }
     if rollout.goes_on() {

@@ -29,13 +29,13 @@ struct Made {
 
 /// What the log tells of rollouts that are over, oldest first.
 #[derive(Default)]
-struct Known {
+struct Inventory {
     made: Vec<Made>,
     /// What they left and no clean-up removes.
     stays: Vec<Fault>,
 }
 
-impl Known {
+impl Inventory {
     fn of(state: &State) -> Self {
         let mut known = Self::default();
         for rollout in &state.history {
@@ -130,7 +130,7 @@ fn accepted(state: &State) -> Result<&Rollout, Report> {
 }
 
 /// What may go, with the host that made it. Never what is in use, nor what anything lies in that is.
-fn leftovers(state: &State, known: &Known, accepted: &Rollout) -> Vec<(MemberName, CleanUp)> {
+fn leftovers(state: &State, known: &Inventory, accepted: &Rollout) -> Vec<(MemberName, CleanUp)> {
     let is_old = |made: &&Made| match &made.gone.holds {
         Leftover::Release { version } => *version != accepted.plan.to,
         Leftover::Files { .. } | Leftover::Backup { .. } => made.old,
@@ -162,7 +162,7 @@ pub fn make(
     profile: &Profile,
     at: LogTime,
 ) -> Result<(Plan, PlanReport), Report> {
-    let known = Known::of(state);
+    let known = Inventory::of(state);
     let accepted = accepted(state)?;
     let gone = leftovers(state, &known, accepted);
     if gone.is_empty() {
@@ -282,7 +282,7 @@ pub(super) fn check(state: &State, plan: &Plan) -> Result<(), String> {
         return Ok(());
     }
     let why = |report: Report| report.faults.into_iter().map(|fault| fault.found).collect::<String>();
-    let gone = leftovers(state, &Known::of(state), accepted(state).map_err(why)?);
+    let gone = leftovers(state, &Inventory::of(state), accepted(state).map_err(why)?);
     for step in plan.every_step() {
         let named = |(member, gone): &(MemberName, CleanUp)| {
             step.who == Who::Member(member.clone()) && step.action == Action::CleanUp(gone.clone())

@@ -215,7 +215,7 @@ pub enum Command {
         opening: Opening,
     },
     /// People were told of something, or could not be.
-    Notified(super::notices::Told),
+    Notified(super::notices::SendResult),
     /// A person leaves out a member that cannot come back: nothing waits for it any more, and its application stays off.
     Exclude {
         /// Who.

@@ -13,7 +13,7 @@ use super::{
 };
 use crate::{
     ids::{Attempt, MemberName, StepId},
-    plan::{ActionKind, Phase, Step, Target, Way, Who},
+    plan::{ActionKind, Direction, Phase, Step, Target, Who},
     time::{BootTime, Millis},
 };
 use serde::{Deserialize, Serialize};
@@ -121,7 +121,7 @@ pub fn next(state: &State, facts: &Facts) -> Vec<Command> {
 
 /// On the way back whoever was never stopped passes a serial run before the others: it only has to be let in, and users wait.
 fn in_turn<'a>(rollout: &Rollout, mut steps: Vec<(&'a Step, Outlook)>) -> Vec<(&'a Step, Outlook)> {
-    if rollout.way() == Way::Undo {
+    if rollout.way() == Direction::Undo {
         let never_stopped = |step: &&Step| {
             step.action.kind() == ActionKind::StartService
                 && rollout.phase(step.id) == Some(&StepPhase::NotNeeded)

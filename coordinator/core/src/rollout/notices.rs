@@ -39,7 +39,7 @@ pub struct Delivery {
 
 /// What came of sending a notice once.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Told {
+pub struct SendResult {
     /// Names notice and receiver.
     pub key: String,
     /// Why it was not taken; none: it was.

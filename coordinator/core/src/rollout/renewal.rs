@@ -6,12 +6,12 @@
 use super::state::{Grant, Rollout};
 use crate::{
     ids::{DatabaseName, StepId},
-    plan::{ActionKind, Step, Target, Way},
+    plan::{ActionKind, Direction, Step, Target},
 };
 
 /// Every step that goes between two grants now.
 pub(super) fn under_way(rollout: &Rollout) -> impl Iterator<Item = &Step> {
-    let forward = rollout.way() == Way::Forward;
+    let forward = rollout.way() == Direction::Forward;
     let wanted = rollout.grants.iter().filter(move |(_, grant)| forward && grant.restore_first);
     wanted.flat_map(|(database, _)| rollout.plan.set_back(database))
 }

@@ -69,7 +69,7 @@ pub struct Step {
 /// Which way a step leads.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum Way {
+pub enum Direction {
     /// To the new version.
     Forward,
     /// Back, before the point of no return.

@@ -12,7 +12,7 @@ use lockkeeper_core::{
     fault::FaultCode,
     identity::Role,
     lint::lint,
-    plan::{Action, ActionKind, Phase, Plan, Step, Way, action::Probe},
+    plan::{Action, ActionKind, Direction, Phase, Plan, Step, action::Probe},
     profile::{BUILT_IN, read_profile},
     rollout::{Command, Owner, StepPhase, why},
 };
@@ -131,7 +131,7 @@ fn the_login_of_an_upgrade_by_hand_is_shown_to_its_person_alone() {
 fn old_instances_are_made_by_hand_before_they_are_started() {
     let (text, plan) = by_hand();
     let asks = |step: &&Step| reads(step, "Configuration Manager of 23.2.0: as in a new installation");
-    for way in [Way::Undo, Way::Restore] {
+    for way in [Direction::Undo, Direction::Restore] {
         let steps = plan.way(way);
         for start in steps.iter().filter(|step| step.action.kind() == ActionKind::StartService) {
             let before = |step: &&Step| step.target == start.target && step.id < start.id;

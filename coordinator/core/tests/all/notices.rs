@@ -13,7 +13,7 @@ use lockkeeper_core::{
         Command, Hours, Word,
         command::AttemptRef,
         limits,
-        notices::{Errand, OWED_OLD_MS, Told, errands},
+        notices::{Errand, OWED_OLD_MS, SendResult, errands},
         why::{undelivered, why},
     },
     time::{LogTime, Millis},
@@ -46,7 +46,7 @@ fn keys(group: &mut Group) -> Vec<String> {
 }
 
 fn told(group: &mut Group, key: &str, error: Option<&str>) {
-    group.must(None, Command::Notified(Told { key: key.into(), error: error.map(str::to_owned) }));
+    group.must(None, Command::Notified(SendResult { key: key.into(), error: error.map(str::to_owned) }));
 }
 
 /// Leads and works until nothing moves; the first stop fails if `fails`.

@@ -12,7 +12,7 @@ use lockkeeper_core::{
     identity::Role,
     ids::{MemberName, StepId},
     lint::lint,
-    plan::{Action, ActionKind, Phase, Plan, Step, Strategy, Target, Way},
+    plan::{Action, ActionKind, Direction, Phase, Plan, Step, Strategy, Target},
     rollout::{Command, Reply, Status, why},
     version::Version,
 };
@@ -102,10 +102,10 @@ proptest! {
 fn every_edge_of_a_pass_matters() {
     for to in ["20.6.1", "20.6.2"] {
         let plan = made(to);
-        for way in [Way::Forward, Way::Undo] {
+        for way in [Direction::Forward, Direction::Undo] {
             for at in 0..plan.way(way).len() {
                 let step = |plan: &mut Plan, change: &dyn Fn(&mut Step)| {
-                    let steps = if way == Way::Forward { &mut plan.steps } else { &mut plan.undo };
+                    let steps = if way == Direction::Forward { &mut plan.steps } else { &mut plan.undo };
                     change(&mut steps[at]);
                 };
                 let mut loose = plan.clone();
@@ -117,7 +117,7 @@ fn every_edge_of_a_pass_matters() {
                     step(&mut free, &|s| s.serial = None);
                     prop_or(lint(&free).errors() > 0, &plan, way, at, "is in no run");
                 }
-                if way == Way::Undo {
+                if way == Direction::Undo {
                     let mut always = plan.clone();
                     step(&mut always, &|s| s.while_owed = None);
                     prop_or(lint(&always).errors() > 0, &plan, way, at, "is taken always");
@@ -128,7 +128,7 @@ fn every_edge_of_a_pass_matters() {
 }
 
 #[track_caller]
-fn prop_or(caught: bool, plan: &Plan, way: Way, at: usize, what: &str) {
+fn prop_or(caught: bool, plan: &Plan, way: Direction, at: usize, what: &str) {
     let step = &plan.way(way)[at];
     assert!(caught, "{} {} {}: {what}, and the linter is silent", step.id, step.action.kind(), step.target);
 }

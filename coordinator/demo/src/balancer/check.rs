@@ -1,7 +1,7 @@
 //! Health checks: `GET /health` on a fresh connection, every 200 ms, except in maint.
 
 use super::health::Checked;
-use super::pool::Place;
+use super::pool::ServerIndex;
 use super::proxy::Balancer;
 use crate::outbound::{self, CallError};
 use bytes::Bytes;
@@ -21,7 +21,7 @@ const INTERVAL: Duration = Duration::from_millis(200);
 const LIMIT: Duration = Duration::from_secs(5);
 
 /// Checks one server for ever.
-pub async fn run(balancer: Arc<Balancer>, place: Place) {
+pub async fn run(balancer: Arc<Balancer>, place: ServerIndex) {
     let mut ticks = interval(INTERVAL);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {

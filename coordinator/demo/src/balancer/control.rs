@@ -2,7 +2,7 @@
 
 use super::health::{Admin, Op};
 use super::log::Line;
-use super::pool::{Place, Pool};
+use super::pool::{Pool, ServerIndex};
 use super::proxy::Balancer;
 use super::tables;
 use crate::clock::unix_ms;
@@ -99,11 +99,11 @@ fn answer(balancer: &Balancer, command: &str) -> Result<String, Refusal> {
             shown(balancer, rest)?;
             Ok(tables::servers_conn(balancer))
         }
-        ["show", "stat"] => Ok(tables::stat(balancer, tables::Shown::ALL)),
+        ["show", "stat"] => Ok(tables::stat(balancer, tables::StatFilter::ALL)),
         ["show", "stat", proxy, kinds, server, ..] => {
             let all = [balancer.backend().as_str(), tables::BACKEND_ID, "-1"].contains(proxy);
             let number = |word: &str| word.parse().map_err(|_| Refusal::Unknown);
-            let shown = tables::Shown { kinds: number(kinds)?, server: number(server)? };
+            let shown = tables::StatFilter { kinds: number(kinds)?, server: number(server)? };
             if all { Ok(tables::stat(balancer, shown)) } else { Err(Refusal::NoProxy) }
         }
         ["show", "info", ..] => Ok(tables::info(balancer)),
@@ -150,7 +150,7 @@ fn shown(balancer: &Balancer, rest: &[&str]) -> Result<(), Refusal> {
     }
 }
 
-fn find(balancer: &Balancer, pool: &Pool, target: &str) -> Result<Place, Refusal> {
+fn find(balancer: &Balancer, pool: &Pool, target: &str) -> Result<ServerIndex, Refusal> {
     let (backend, server) = target.split_once('/').ok_or(Refusal::NoSlash)?;
     if backend != balancer.backend().as_str() {
         return Err(Refusal::NoBackend);

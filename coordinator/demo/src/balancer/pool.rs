@@ -9,7 +9,7 @@ use std::net::SocketAddr;
 
 /// A server's place in the backend; HAProxy's `srv_id` less one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Place(pub usize);
+pub struct ServerIndex(pub usize);
 
 /// A server with its counters.
 #[derive(Debug)]
@@ -62,7 +62,7 @@ impl Gauge {
 #[derive(Debug, Clone)]
 pub struct Pick {
     /// Which one.
-    pub place: Place,
+    pub place: ServerIndex,
     /// Where it listens.
     pub addr: SocketAddr,
     /// Its name.
@@ -114,8 +114,8 @@ impl Pool {
     }
 
     /// Finds a server by name.
-    pub fn find(&self, name: &str) -> Option<Place> {
-        self.servers.iter().position(|server| server.name.as_str() == name).map(Place)
+    pub fn find(&self, name: &str) -> Option<ServerIndex> {
+        self.servers.iter().position(|server| server.name.as_str() == name).map(ServerIndex)
     }
 
     /// Requests that found no server.
@@ -140,58 +140,58 @@ impl Pool {
         Some(Pick { place, addr: server.addr, name: server.name.clone(), persistent: own.is_some() })
     }
 
-    fn in_turn(&mut self) -> Option<Place> {
+    fn in_turn(&mut self) -> Option<ServerIndex> {
         let count = self.servers.len();
         let place = (self.next..self.next + count)
             .map(|turn| turn % count)
             .find(|place| self.servers.get(*place).is_some_and(|server| server.health.takes_new()))?;
         self.next = place + 1;
-        Some(Place(place))
+        Some(ServerIndex(place))
     }
 
     /// A picked request has ended.
-    pub fn done(&mut self, place: Place) {
+    pub fn done(&mut self, place: ServerIndex) {
         self.change(place, |server| server.sessions.down());
     }
 
     /// A connection to a server was opened, for a request or a check.
-    pub fn connected(&mut self, place: Place) {
+    pub fn connected(&mut self, place: ServerIndex) {
         self.change(place, |server| server.connections.up());
     }
 
     /// It was closed.
-    pub fn disconnected(&mut self, place: Place) {
+    pub fn disconnected(&mut self, place: ServerIndex) {
         self.change(place, |server| server.connections.down());
     }
 
     /// Counts a request that got no connection.
-    pub fn count_connect_error(&mut self, place: Place) {
+    pub fn count_connect_error(&mut self, place: ServerIndex) {
         self.change(place, |server| server.connect_errors += 1);
     }
 
     /// Counts a request that got no whole answer.
-    pub fn count_response_error(&mut self, place: Place) {
+    pub fn count_response_error(&mut self, place: ServerIndex) {
         self.change(place, |server| server.response_errors += 1);
     }
 
     /// Obeys `set server … state …`.
-    pub fn set(&mut self, place: Place, admin: Admin, command: &str) {
+    pub fn set(&mut self, place: ServerIndex, admin: Admin, command: &str) {
         self.with_log(place, command, |server| server.health.set(admin));
     }
 
     /// Obeys `set server … health …`.
-    pub fn force(&mut self, place: Place, op: Op, command: &str) {
+    pub fn force(&mut self, place: ServerIndex, op: Op, command: &str) {
         self.with_log(place, command, |server| server.health.force(op));
     }
 
     /// The round a check of this server begins in; none if it is not to be checked now.
-    pub fn check_begins(&self, place: Place) -> Option<(SocketAddr, u64)> {
+    pub fn check_begins(&self, place: ServerIndex) -> Option<(SocketAddr, u64)> {
         let server = self.server(place)?;
         Some((server.addr, server.health.check_begins()?))
     }
 
     /// Takes a check's outcome in.
-    pub fn checked(&mut self, place: Place, begun_in: u64, outcome: Checked) {
+    pub fn checked(&mut self, place: ServerIndex, begun_in: u64, outcome: Checked) {
         let (word, _) = outcome.haproxy();
         self.with_log(place, &format!("check {word}"), |server| {
             let before = server.health.op();
@@ -203,11 +203,11 @@ impl Pool {
         });
     }
 
-    fn server(&self, place: Place) -> Option<&Server> {
+    fn server(&self, place: ServerIndex) -> Option<&Server> {
         self.servers.get(place.0)
     }
 
-    fn change(&mut self, place: Place, change: impl FnOnce(&mut Server)) {
+    fn change(&mut self, place: ServerIndex, change: impl FnOnce(&mut Server)) {
         if let Some(server) = self.servers.get_mut(place.0) {
             change(server);
         }
@@ -215,7 +215,7 @@ impl Pool {
 
     /// Makes a change and logs it if it moved admin or op. The caller holds the lock that picks servers, so the
     /// time is taken after the last request that saw the old state was picked.
-    fn with_log(&mut self, place: Place, cause: &str, change: impl FnOnce(&mut Server)) {
+    fn with_log(&mut self, place: ServerIndex, cause: &str, change: impl FnOnce(&mut Server)) {
         let Some(server) = self.servers.get_mut(place.0) else { return };
         let before = (server.health.admin(), server.health.op());
         change(server);

@@ -1,7 +1,7 @@
 //! One request's way through the balancer. Never a second try: what was sent once may have been done.
 
 use super::log::{Fault, Line, Request as Logged};
-use super::pool::{Pick, Place, Pool};
+use super::pool::{Pick, Pool, ServerIndex};
 use crate::clock::unix_ms;
 use crate::inbound::{Reply, read_body, text};
 use crate::lines::LineLog;
@@ -71,8 +71,8 @@ impl Balancer {
     }
 
     /// The places of all servers.
-    pub fn servers(&self) -> impl Iterator<Item = Place> {
-        (0..self.shutdowns.len()).map(Place)
+    pub fn servers(&self) -> impl Iterator<Item = ServerIndex> {
+        (0..self.shutdowns.len()).map(ServerIndex)
     }
 
     /// The servers; held only for a moment, never across an await.
@@ -86,7 +86,7 @@ impl Balancer {
     }
 
     /// Ends a server's sessions; their clients get 502.
-    pub fn shut_down_sessions(&self, place: Place) {
+    pub fn shut_down_sessions(&self, place: ServerIndex) {
         if let Some(shutdown) = self.shutdowns.get(place.0) {
             shutdown.send_modify(|count| *count += 1);
         }
@@ -170,11 +170,11 @@ impl Balancer {
 /// Counts a connection to a server for as long as it lives.
 struct Connection<'a> {
     balancer: &'a Balancer,
-    place: Place,
+    place: ServerIndex,
 }
 
 impl<'a> Connection<'a> {
-    fn count(balancer: &'a Balancer, place: Place) -> Self {
+    fn count(balancer: &'a Balancer, place: ServerIndex) -> Self {
         balancer.pool().connected(place);
         Self { balancer, place }
     }

@@ -86,14 +86,14 @@ pub fn servers_conn(balancer: &Balancer) -> String {
 
 /// Which lines of `show stat` are wanted.
 #[derive(Debug, Clone, Copy)]
-pub struct Shown {
+pub struct StatFilter {
     /// HAProxy's bits: 2 backends, 4 servers; -1 all.
     pub kinds: i64,
     /// A server's number from 1; -1 all.
     pub server: i64,
 }
 
-impl Shown {
+impl StatFilter {
     /// Every line.
     pub const ALL: Self = Self { kinds: -1, server: -1 };
 
@@ -107,7 +107,7 @@ impl Shown {
 }
 
 /// `show stat`: one line for each server, then the backend's.
-pub fn stat(balancer: &Balancer, shown: Shown) -> String {
+pub fn stat(balancer: &Balancer, shown: StatFilter) -> String {
     let (backend, now) = (balancer.backend().as_str(), unix_ms());
     let pool = balancer.pool();
     let mut table = format!("{STAT_HEADER}\n");

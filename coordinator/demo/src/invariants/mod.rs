@@ -24,7 +24,7 @@ struct Invariant {
 
 /// What was checked.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
-pub struct Verdict {
+pub struct CheckedInvariants {
     /// How many were checked.
     pub checked: usize,
     /// Those that did not hold.
@@ -65,7 +65,7 @@ const ALL: [Invariant; 18] = [
 ];
 
 /// Checks all of them.
-pub fn check(evidence: &Evidence) -> Verdict {
+pub fn check(evidence: &Evidence) -> CheckedInvariants {
     let mut violated = Vec::new();
     for Invariant { name, check } in &ALL {
         let mut found = check(evidence);
@@ -78,5 +78,5 @@ pub fn check(evidence: &Evidence) -> Verdict {
             violated.push(Violation { name, found });
         }
     }
-    Verdict { checked: ALL.len(), violated }
+    CheckedInvariants { checked: ALL.len(), violated }
 }

@@ -2,7 +2,7 @@
 
 use super::shell::word;
 use crate::{
-    database::mariadb::{FILES, Way, sql},
+    database::mariadb::{FILES, Lockout, sql},
     door::{captured::CapturedLogins, login::login_name},
 };
 use lockkeeper_core::{
@@ -97,8 +97,8 @@ pub fn open(spec: &DatabaseSpec, name: &DatabaseName, captured: Option<&str>) ->
     let mut lines = password(spec);
     match captured.map(CapturedLogins::parse) {
         Some(Ok(captured)) => {
-            let locked = captured.logins.iter().map(|name| Way::of(name, &spec.name));
-            for (account, _) in locked.filter(|(_, way)| *way == Way::Lock) {
+            let locked = captured.logins.iter().map(|name| Lockout::of(name, &spec.name));
+            for (account, _) in locked.filter(|(_, way)| *way == Lockout::Lock) {
                 lines.push(ask(spec, "", &format!("alter user {} account unlock", sql::account(account))));
             }
             // What was taken from accounts that use other databases too, and what a restore dropped.

@@ -139,7 +139,7 @@ impl LedgerRows {
 
 /// Whether an act is new or was done by an earlier call with the same token.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Standing {
+pub enum ActStatus {
     /// To be done.
     New,
     /// The ledger says it was done; the world is looked at all the same.
@@ -186,17 +186,17 @@ impl LedgerRows {
     }
 
     /// Whether the group may shut the door.
-    pub fn may_shut(&self, group: &ClusterId, token: Token) -> Answer<Standing> {
+    pub fn may_shut(&self, group: &ClusterId, token: Token) -> Answer<ActStatus> {
         self.nobody_else(group)?;
         self.fresh(group, token, "shut the door")?;
         Ok(match self.door(group) {
-            Some(door) if door.token == token && door.state == DoorState::Shut => Standing::Again,
-            Some(_) | None => Standing::New,
+            Some(door) if door.token == token && door.state == DoorState::Shut => ActStatus::Again,
+            Some(_) | None => ActStatus::New,
         })
     }
 
     /// Whether the holder of the grant `token` may be let in on `timeline`.
-    pub fn may_admit(&self, group: &ClusterId, token: Token) -> Answer<Standing> {
+    pub fn may_admit(&self, group: &ClusterId, token: Token) -> Answer<ActStatus> {
         self.nobody_else(group)?;
         // A closed grant says so in its own words, before its token is called stale.
         if let Some(row) = self.grant(group, token)
@@ -224,30 +224,30 @@ impl LedgerRows {
             None => return Err(DatabaseCode::DoorNotShut.refuse("the door was never shut by this group")),
         }
         Ok(match self.grant(group, token) {
-            Some(row) if row.state == GrantState::Open => Standing::Again,
-            Some(_) | None => Standing::New,
+            Some(row) if row.state == GrantState::Open => ActStatus::Again,
+            Some(_) | None => ActStatus::New,
         })
     }
 
     /// Whether the grant `token` may be closed. Closing shuts, so a lower token may close its own grant while no later one
     /// follows it; a grant the ledger does not know is closed too, so that it can never be opened afterwards.
-    pub fn may_close(&self, group: &ClusterId, token: Token) -> Answer<Standing> {
+    pub fn may_close(&self, group: &ClusterId, token: Token) -> Answer<ActStatus> {
         match self.grant(group, token) {
-            Some(row) if row.is_not_closed() => Ok(Standing::New),
+            Some(row) if row.is_not_closed() => Ok(ActStatus::New),
             Some(_closed) => {
                 let grants = self.grants.iter().filter(|row| row.group == *group).map(|row| row.token);
                 not_below(grants.max(), token, "close the grant")?;
-                Ok(Standing::Again)
+                Ok(ActStatus::Again)
             }
             None => {
                 self.fresh(group, token, "close the grant")?;
-                Ok(Standing::New)
+                Ok(ActStatus::New)
             }
         }
     }
 
     /// Whether the group may give back what it took.
-    pub fn may_open(&self, group: &ClusterId, token: Token) -> Answer<Standing> {
+    pub fn may_open(&self, group: &ClusterId, token: Token) -> Answer<ActStatus> {
         self.nobody_else(group)?;
         self.fresh(group, token, "open the door")?;
         if let Some(row) = self.grants.iter().find(|row| row.is_not_closed()) {
@@ -259,14 +259,14 @@ impl LedgerRows {
             )));
         }
         Ok(match self.door(group) {
-            Some(door) if door.token == token && door.state == DoorState::Open => Standing::Again,
-            Some(_) | None => Standing::New,
+            Some(door) if door.token == token && door.state == DoorState::Open => ActStatus::Again,
+            Some(_) | None => ActStatus::New,
         })
     }
 
     /// Whether the group may put a restored database in the place of the failed one: only behind a door it keeps shut,
     /// with every grant closed. The ledger goes on with this token, above all that was ever shown here.
-    pub fn may_restore(&self, group: &ClusterId, token: Token) -> Answer<Standing> {
+    pub fn may_restore(&self, group: &ClusterId, token: Token) -> Answer<ActStatus> {
         self.nobody_else(group)?;
         self.fresh(group, token, "restore")?;
         if let Some(row) = self.grants.iter().find(|row| row.is_not_closed()) {
@@ -278,8 +278,8 @@ impl LedgerRows {
             )));
         }
         match self.door(group) {
-            Some(door) if door.state == DoorState::Shut && door.token == token => Ok(Standing::Again),
-            Some(door) if door.state == DoorState::Shut => Ok(Standing::New),
+            Some(door) if door.state == DoorState::Shut && door.token == token => Ok(ActStatus::Again),
+            Some(door) if door.state == DoorState::Shut => Ok(ActStatus::New),
             Some(door) => {
                 Err(DatabaseCode::DoorNotShut.refuse(format!("the door is {}", door.state.as_str())))
             }

@@ -22,13 +22,13 @@ const KILL_ROUNDS: u32 = 100;
 #[async_trait]
 pub trait Sessions: Sync {
     /// Every session that could work in `database`, but the one that asks.
-    async fn inside(&self, database: &str) -> Answer<Vec<Seen>>;
+    async fn inside(&self, database: &str) -> Answer<Vec<DatabaseSession>>;
 
     /// Every session of a login, in whatever database.
-    async fn of_login(&self, login: &str) -> Answer<Vec<Seen>>;
+    async fn of_login(&self, login: &str) -> Answer<Vec<DatabaseSession>>;
 
     /// Tells the server to end a session; that it is gone already is as good.
-    async fn end(&self, seen: &Seen) -> Answer<()>;
+    async fn end(&self, seen: &DatabaseSession) -> Answer<()>;
 
     /// Refuses when a transaction is prepared in `database`.
     async fn none_prepared(&self, database: &str) -> Answer<()>;
@@ -36,7 +36,7 @@ pub trait Sessions: Sync {
 
 /// One session in the database.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Seen {
+pub struct DatabaseSession {
     /// The server process.
     pub pid: String,
     /// Login; empty when the server does not tell.
@@ -53,7 +53,7 @@ pub struct Seen {
     pub state: String,
 }
 
-impl Seen {
+impl DatabaseSession {
     /// Whether it comes from one of these addresses.
     pub fn is_from(&self, addresses: &BTreeSet<ClientAddress>) -> bool {
         addresses.iter().any(|address| address.as_str() == self.address)
@@ -65,7 +65,7 @@ impl Seen {
     }
 }
 
-impl fmt::Display for Seen {
+impl fmt::Display for DatabaseSession {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "address {}, program {:?}, login {}, ", self.address, self.program, self.login)?;
         if !self.since.is_empty() {
@@ -77,7 +77,7 @@ impl fmt::Display for Seen {
 
 /// What a session is to us.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Standing {
+pub enum SessionClass {
     /// Lockkeeper's own.
     Ours,
     /// The holder of the open grant.
@@ -105,7 +105,7 @@ pub struct Judge<'a> {
 
 impl Judge<'_> {
     /// What is declared of this login at this host, whatever the program.
-    fn declared(&self, seen: &Seen) -> impl Iterator<Item = &Infrastructure> {
+    fn declared(&self, seen: &DatabaseSession) -> impl Iterator<Item = &Infrastructure> {
         let here = |entry: &&Infrastructure| entry.host.is_empty() || entry.host == seen.address;
         self.infrastructure.iter().filter(|entry| entry.login == seen.login).filter(here)
     }
@@ -113,18 +113,18 @@ impl Judge<'_> {
     /// Whether a session would be ours or a declared one if it called itself something. MariaDB keeps what a session calls
     /// itself in another table than the session: one that comes or goes between the two reads has no name. PostgreSQL lists a
     /// session a moment before it writes the name down.
-    fn is_untold(&self, seen: &Seen) -> bool {
+    fn is_untold(&self, seen: &DatabaseSession) -> bool {
         let named = || self.declared(seen).any(|entry| !entry.program.is_empty());
         seen.program.is_empty() && (seen.login == self.admin || named())
     }
 
     /// Judges one session.
-    pub fn standing(&self, seen: &Seen) -> Standing {
+    pub fn standing(&self, seen: &DatabaseSession) -> SessionClass {
         if seen.login == self.admin && seen.program == PROGRAM {
-            return Standing::Ours;
+            return SessionClass::Ours;
         }
         if self.holder.is_some_and(|holder| holder == seen.login) {
-            return Standing::Holder;
+            return SessionClass::Holder;
         }
         let can_write = seen.login.is_empty() || self.writers.contains(&seen.login);
         let mut exact = false;
@@ -135,10 +135,12 @@ impl Judge<'_> {
             exact |= program && !entry.host.is_empty() && !entry.program.is_empty();
         }
         match (declared, can_write) {
-            (true, false) => Standing::Infrastructure("read-only proven"),
-            (true, true) if exact => Standing::Infrastructure("declared with host and program, can write"),
-            (false, false) => Standing::Reader,
-            (true | false, true) => Standing::Stranger,
+            (true, false) => SessionClass::Infrastructure("read-only proven"),
+            (true, true) if exact => {
+                SessionClass::Infrastructure("declared with host and program, can write")
+            }
+            (false, false) => SessionClass::Reader,
+            (true | false, true) => SessionClass::Stranger,
         }
     }
 }
@@ -147,22 +149,26 @@ impl Judge<'_> {
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Reading {
     /// Who must not be there.
-    pub strangers: Vec<Seen>,
+    pub strangers: Vec<DatabaseSession>,
     /// Undeclared, cannot write; ended when the door shuts.
-    pub readers: Vec<Seen>,
+    pub readers: Vec<DatabaseSession>,
     /// Sessions of the holder.
-    pub holder: Vec<Seen>,
+    pub holder: Vec<DatabaseSession>,
     /// Tolerated, each with its reason.
     pub tolerated: Vec<String>,
 }
 
 /// The sessions of `database`. Whose name is missing is asked for it once more.
-pub async fn named(session: &impl Sessions, database: &str, judge: &Judge<'_>) -> Answer<Vec<Seen>> {
+pub async fn named(
+    session: &impl Sessions,
+    database: &str,
+    judge: &Judge<'_>,
+) -> Answer<Vec<DatabaseSession>> {
     let mut present = session.inside(database).await?;
     if present.iter().any(|seen| judge.is_untold(seen)) {
         tokio::time::sleep(SAMPLE_GAP).await;
         let later = session.inside(database).await?;
-        let again = |seen: Seen| {
+        let again = |seen: DatabaseSession| {
             if judge.is_untold(&seen) {
                 later.iter().find(|now| now.pid == seen.pid).cloned()
             } else {
@@ -179,18 +185,18 @@ pub async fn read(session: &impl Sessions, database: &str, judge: &Judge<'_>) ->
     let mut reading = Reading::default();
     for seen in named(session, database, judge).await? {
         match judge.standing(&seen) {
-            Standing::Ours => {}
-            Standing::Holder => reading.holder.push(seen),
-            Standing::Infrastructure(why) => reading.tolerated.push(format!("{seen} ({why})")),
-            Standing::Reader => reading.readers.push(seen),
-            Standing::Stranger => reading.strangers.push(seen),
+            SessionClass::Ours => {}
+            SessionClass::Holder => reading.holder.push(seen),
+            SessionClass::Infrastructure(why) => reading.tolerated.push(format!("{seen} ({why})")),
+            SessionClass::Reader => reading.readers.push(seen),
+            SessionClass::Stranger => reading.strangers.push(seen),
         }
     }
     Ok(reading)
 }
 
 /// The refusal that names strangers.
-pub fn forgotten(database: &str, strangers: &[Seen]) -> Refusal {
+pub fn forgotten(database: &str, strangers: &[DatabaseSession]) -> Refusal {
     let named: Vec<String> = strangers.iter().map(ToString::to_string).collect();
     DatabaseCode::ForgottenNode.refuse(format!("{database} has {}; nothing was ended", named.join("; ")))
 }
@@ -223,8 +229,8 @@ pub async fn end(
     judge: &Judge<'_>,
     whom: Whom<'_>,
     samples: u32,
-) -> Answer<Vec<Seen>> {
-    let mut ended: Vec<Seen> = Vec::new();
+) -> Answer<Vec<DatabaseSession>> {
+    let mut ended: Vec<DatabaseSession> = Vec::new();
     let mut quiet = 0;
     for _round in 0..KILL_ROUNDS {
         let present = match (whom, judge.holder) {
@@ -275,7 +281,11 @@ pub async fn nobody_appeared(session: &impl Sessions, database: &str, judge: &Ju
 }
 
 /// Who is in the database although its door is shut.
-pub async fn visitors(session: &impl Sessions, database: &str, judge: &Judge<'_>) -> Answer<Vec<Seen>> {
+pub async fn visitors(
+    session: &impl Sessions,
+    database: &str,
+    judge: &Judge<'_>,
+) -> Answer<Vec<DatabaseSession>> {
     let reading = read(session, database, judge).await?;
     Ok([reading.strangers, reading.readers].concat())
 }
@@ -290,7 +300,7 @@ pub async fn turn_out(session: &impl Sessions, database: &str, judge: &Judge<'_>
     if visitors.is_empty() { Ok(()) } else { Err(appeared(database, &visitors)) }
 }
 
-fn appeared(database: &str, ended: &[Seen]) -> Refusal {
+fn appeared(database: &str, ended: &[DatabaseSession]) -> Refusal {
     let named: Vec<String> = ended.iter().map(ToString::to_string).collect();
     DatabaseCode::StrangerAfterShut.refuse(format!(
         "{database} had sessions although its door is shut; they were ended: {}",
@@ -338,8 +348,8 @@ pub fn told(reading: &Reading) -> String {
 mod tests {
     use super::*;
 
-    fn seen(login: &str, address: &str, program: &str) -> Seen {
-        Seen {
+    fn seen(login: &str, address: &str, program: &str) -> DatabaseSession {
+        DatabaseSession {
             pid: "1".into(),
             login: login.into(),
             address: address.into(),
@@ -351,19 +361,19 @@ mod tests {
     }
 
     /// Answers one list of sessions after the other.
-    struct Lists(std::sync::Mutex<Vec<Vec<Seen>>>);
+    struct Lists(std::sync::Mutex<Vec<Vec<DatabaseSession>>>);
 
     #[async_trait]
     impl Sessions for Lists {
-        async fn inside(&self, _database: &str) -> Answer<Vec<Seen>> {
+        async fn inside(&self, _database: &str) -> Answer<Vec<DatabaseSession>> {
             Ok(self.0.lock().unwrap().remove(0))
         }
 
-        async fn of_login(&self, _login: &str) -> Answer<Vec<Seen>> {
+        async fn of_login(&self, _login: &str) -> Answer<Vec<DatabaseSession>> {
             Ok(Vec::new())
         }
 
-        async fn end(&self, _seen: &Seen) -> Answer<()> {
+        async fn end(&self, _seen: &DatabaseSession) -> Answer<()> {
             Ok(())
         }
 
@@ -379,7 +389,7 @@ mod tests {
         let writers: BTreeSet<String> = ["root", "app", "lockkeeper"].map(String::from).into();
         let judge =
             Judge { admin: "lockkeeper", holder: None, infrastructure: &infrastructure, writers: &writers };
-        let strangers = async |lists: Vec<Vec<Seen>>| {
+        let strangers = async |lists: Vec<Vec<DatabaseSession>>| {
             let reading = read(&Lists(lists.into()), "appdb", &judge).await.unwrap();
             reading.strangers.into_iter().map(|seen| seen.login).collect::<Vec<_>>()
         };
@@ -408,15 +418,18 @@ mod tests {
             writers: &writers,
         };
         let of = |login, address, program| judge.standing(&seen(login, address, program));
-        assert_eq!(of("lockkeeper", "10.0.0.1", PROGRAM), Standing::Ours);
-        assert_eq!(of("lockkeeper", "10.0.0.1", "psql"), Standing::Stranger);
-        assert_eq!(of("lk_main_1_4", "10.0.0.1", "migrate"), Standing::Holder);
-        assert!(matches!(of("monitor", "10.0.0.9", "exporter"), Standing::Infrastructure(_)));
-        assert_eq!(of("monitor", "10.0.0.8", "exporter"), Standing::Stranger);
-        assert_eq!(of("monitor", "10.0.0.9", "psql"), Standing::Stranger);
-        assert!(matches!(of("report", "local", "anything"), Standing::Infrastructure("read-only proven")));
-        assert_eq!(of("app", "10.0.0.2", ""), Standing::Stranger);
-        assert_eq!(of("reader", "10.0.0.2", "psql"), Standing::Reader);
-        assert_eq!(of("", "local", ""), Standing::Stranger);
+        assert_eq!(of("lockkeeper", "10.0.0.1", PROGRAM), SessionClass::Ours);
+        assert_eq!(of("lockkeeper", "10.0.0.1", "psql"), SessionClass::Stranger);
+        assert_eq!(of("lk_main_1_4", "10.0.0.1", "migrate"), SessionClass::Holder);
+        assert!(matches!(of("monitor", "10.0.0.9", "exporter"), SessionClass::Infrastructure(_)));
+        assert_eq!(of("monitor", "10.0.0.8", "exporter"), SessionClass::Stranger);
+        assert_eq!(of("monitor", "10.0.0.9", "psql"), SessionClass::Stranger);
+        assert!(matches!(
+            of("report", "local", "anything"),
+            SessionClass::Infrastructure("read-only proven")
+        ));
+        assert_eq!(of("app", "10.0.0.2", ""), SessionClass::Stranger);
+        assert_eq!(of("reader", "10.0.0.2", "psql"), SessionClass::Reader);
+        assert_eq!(of("", "local", ""), SessionClass::Stranger);
     }
 }

@@ -8,14 +8,14 @@ use crate::{
         Strategy,
         action::{Action, ActionKind, MaintenanceServer},
         limits,
-        step::{OwedKey, Step, Target, Way, Who},
+        step::{Direction, OwedKey, Step, Target, Who},
     },
     profile::model::{On, Stage, StepTemplate, Wait},
 };
 
 impl Expansion<'_> {
     /// Switches it on, before a stage that takes members out. Whether there is any to switch.
-    pub(super) fn answer_on(&mut self, way: Way) -> bool {
+    pub(super) fn answer_on(&mut self, way: Direction) -> bool {
         let servers = self.answers();
         if servers.is_empty() {
             return false;
@@ -29,7 +29,7 @@ impl Expansion<'_> {
     }
 
     /// Switches it off, behind a stage that lets members in: once one of them is.
-    pub(super) fn answer_off(&mut self, way: Way) {
+    pub(super) fn answer_off(&mut self, way: Direction) {
         for server in self.answers() {
             let target = Target::Maintenance(server.balancer.clone());
             let there = |s: &&Step| s.target == target;
@@ -64,10 +64,10 @@ impl Expansion<'_> {
         named.collect()
     }
 
-    fn switch(&mut self, way: Way, action: Action, server: &MaintenanceServer) {
+    fn switch(&mut self, way: Direction, action: Action, server: &MaintenanceServer) {
         let kind = action.kind();
         let turns_on = kind == ActionKind::MaintenanceOn;
-        let undo = if turns_on && way == Way::Forward { "off" } else { "" };
+        let undo = if turns_on && way == Direction::Forward { "off" } else { "" };
         let template = StepTemplate { undo: undo.to_owned(), ..StepTemplate::new(kind, On::Database) };
         let stage = Stage::new("maintenance answer", Wait::All, Vec::new());
         let target = Target::Maintenance(server.balancer.clone());
@@ -77,11 +77,11 @@ impl Expansion<'_> {
         self.push(&Frame { stage: &stage, template: &template, way }, made, None, None);
     }
 
-    fn way(&mut self, way: Way) -> &mut Vec<Step> {
+    fn way(&mut self, way: Direction) -> &mut Vec<Step> {
         match way {
-            Way::Forward => &mut self.steps,
-            Way::Undo => &mut self.undo,
-            Way::Restore => &mut self.restore,
+            Direction::Forward => &mut self.steps,
+            Direction::Undo => &mut self.undo,
+            Direction::Restore => &mut self.restore,
         }
     }
 }

@@ -3,7 +3,7 @@
 use super::{Expansion, Frame};
 use crate::{
     ids::MemberName,
-    plan::{Action, ActionKind, OwedKey, Target, Way},
+    plan::{Action, ActionKind, Direction, OwedKey, Target},
     profile::{
         Profile,
         model::{StepTemplate, With},
@@ -12,13 +12,13 @@ use crate::{
 
 /// Whether a step has a place on a way. What is changed only when the database is upgraded is given back by the restore: the way
 /// back before the point of no return finds it as it was.
-pub(super) fn belongs(step: &StepTemplate, way: Way, profile: &Profile) -> bool {
+pub(super) fn belongs(step: &StepTemplate, way: Direction, profile: &Profile) -> bool {
     let With::Setting(name) = &step.with else { return true };
     let steps = profile.stages.iter().flat_map(|stage| &stage.steps);
     let changes = |s: &StepTemplate| {
         s.kind == ActionKind::ChangeSetting && matches!(&s.with, With::Setting(changed) if changed == name)
     };
-    way != Way::Undo || steps.take_while(|s| s.kind != ActionKind::UpgradeDatabase).any(changes)
+    way != Direction::Undo || steps.take_while(|s| s.kind != ActionKind::UpgradeDatabase).any(changes)
 }
 
 /// What an action on a member or a database owes, and what it settles. Those on balancers depend on how their server was
@@ -55,7 +55,7 @@ impl Expansion<'_> {
         let Some(member) = member else {
             // At a database it is done behind the shut door.
             let Target::Database(database) = target else { return None };
-            return (frame.way == Way::Undo && prepares).then(|| OwedKey(format!("{database}/door")));
+            return (frame.way == Direction::Undo && prepares).then(|| OwedKey(format!("{database}/door")));
         };
         if self.rolls_back(frame) {
             // Owed from before a member is stopped until after it is proven: its place in its first balancer.
@@ -66,6 +66,6 @@ impl Expansion<'_> {
         }
         // What stands beside a start prepares it, and is taken with it.
         let starts = frame.stage.steps.iter().any(|step| step.kind == ActionKind::StartService);
-        (frame.way == Way::Undo && prepares && starts).then(|| OwedKey(format!("{member}/service")))
+        (frame.way == Direction::Undo && prepares && starts).then(|| OwedKey(format!("{member}/service")))
     }
 }

@@ -3,7 +3,7 @@
 use super::{Halt, Night};
 use crate::{
     identity::{Actor, Role},
-    plan::Way,
+    plan::Direction,
     record::FaultKind,
     rollout::{Command, Owner, Reply, StepPhase, why},
 };
@@ -68,7 +68,8 @@ impl Night {
             .map(|(id, _)| *id)
             .collect();
         let waits = stopped
-            || (rollout.way() != Way::Forward && failed.iter().any(|id| rollout.way_of(*id) != Way::Forward));
+            || (rollout.way() != Direction::Forward
+                && failed.iter().any(|id| rollout.way_of(*id) != Direction::Forward));
         // Whoever is still at it, such as the executor that takes a grant away, is let end first.
         if !waits || !super::agents::open_attempts(&self.state).is_empty() && self.agents.next_due().is_some()
         {

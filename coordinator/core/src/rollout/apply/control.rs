@@ -4,7 +4,7 @@ use super::{At, active, active_is, grant, is_shutting, outcome, takeover};
 use crate::{
     identity::Right,
     ids::{RolloutId, StepId},
-    plan::{Action, Step, Way},
+    plan::{Action, Direction, Step},
     rollout::{
         command::{BlockedReport, HaltCause, Verdict},
         rejection::Rejection,
@@ -194,7 +194,7 @@ pub(in crate::rollout) fn failed_steps(rollout: &Rollout) -> impl Iterator<Item 
     let way = rollout.way();
     rollout.steps.iter().filter_map(move |(id, record)| {
         let failed = matches!(record.phase, StepPhase::Failed { .. });
-        let matters = way == Way::Forward
+        let matters = way == Direction::Forward
             || rollout.way_of(*id) == way
             || rollout.step(*id).is_some_and(|s| matches!(s.action, Action::CloseGrant(_)));
         (failed && matters).then_some(*id)

@@ -9,7 +9,7 @@ use crate::{
     cluster::{ClientAddress, Engine},
     identity::Right,
     ids::{BalancerName, DatabaseName, MemberName, StepId},
-    plan::{Action, ActionKind, OwedKey, SharedTarget, Step, Target, Way},
+    plan::{Action, ActionKind, Direction, OwedKey, SharedTarget, Step, Target},
     rollout::{
         command::HaltCause,
         excluded::{Exclusion, about, is_spared},
@@ -182,15 +182,15 @@ pub(in crate::rollout) fn may_exclude(
     if let Some(database) = sets_of(rollout, member).first() {
         let set = format!("the backup set of {database} lies on it");
         match rollout.way() {
-            Way::Restore => return Err(no(member, format!("{set}, and the way back needs it"))),
+            Direction::Restore => return Err(no(member, format!("{set}, and the way back needs it"))),
             // Before the point of no return another set is taken, and no way back before it needs one.
-            Way::Forward if rollout.no_return().is_some() && alone => {
+            Direction::Forward if rollout.no_return().is_some() && alone => {
                 return Err(no(
                     member,
                     format!("{set}, and without it nothing leads back; an admin may decide that"),
                 ));
             }
-            Way::Forward | Way::Undo => {}
+            Direction::Forward | Direction::Undo => {}
         }
     }
     match serves(rollout, member).into_iter().find(|(_, drain)| drain.is_none()) {
@@ -202,7 +202,7 @@ pub(in crate::rollout) fn may_exclude(
 }
 
 fn is_to_be_upgraded(rollout: &Rollout, database: &DatabaseName) -> bool {
-    rollout.way() == Way::Forward
+    rollout.way() == Direction::Forward
         && upgrade_step(rollout, database).is_some_and(|step| !rollout.is_settled(step.id))
 }
 
@@ -305,8 +305,8 @@ fn leave_out(rollout: &mut Rollout, at: &At<'_>, member: &MemberName, exclusion:
         .map(|(key, _)| key.clone())
         .collect();
     let sets: Vec<_> = match (rollout.way(), rollout.no_return()) {
-        (Way::Forward, None) => sets_of(rollout, member).into_iter().cloned().collect(),
-        (Way::Forward | Way::Undo | Way::Restore, _) => Vec::new(),
+        (Direction::Forward, None) => sets_of(rollout, member).into_iter().cloned().collect(),
+        (Direction::Forward | Direction::Undo | Direction::Restore, _) => Vec::new(),
     };
     rollout.executors.retain(|_, who| who != member);
     rollout.successors.retain(|_, who| who != member);

@@ -3,11 +3,11 @@
 use super::At;
 use crate::rollout::{
     limits,
-    notices::{Delivery, Told},
+    notices::{Delivery, SendResult},
     state::State,
 };
 
-pub(super) fn notified(state: &mut State, at: &At<'_>, told: &Told) {
+pub(super) fn notified(state: &mut State, at: &At<'_>, told: &SendResult) {
     let tries = state.notices.get(&told.key).map_or(0, |delivery| delivery.tries).saturating_add(1);
     let error = told.error.as_ref().map(|text| text.chars().take(limits::NOTICE_ERROR_MAX).collect());
     state.notices.insert(told.key.clone(), Delivery { at: at.time, tries, error });

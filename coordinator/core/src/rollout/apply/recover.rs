@@ -7,7 +7,7 @@ use super::{At, outcome};
 use crate::{
     identity::Right,
     ids::{Generation, MemberName},
-    plan::{ActionKind, Step, Way, Who},
+    plan::{ActionKind, Direction, Step, Who},
     rollout::{
         command::HaltCause,
         excluded::Exclusion,
@@ -102,13 +102,13 @@ pub(super) fn identity_ends(rollout: &mut Rollout, at: &At<'_>, member: &MemberN
 /// Steps whose truth has to be seen again are pending again; their pre-checks find what is so already.
 fn look_anew(rollout: &mut Rollout, lost: &BTreeSet<MemberName>) {
     let plan = rollout.plan.clone();
-    let back = rollout.way() != Way::Forward;
+    let back = rollout.way() != Direction::Forward;
     for step in plan.every_step() {
         let again = match rollout.phase(step.id) {
             // The judge says what became of an upgrade, when its grant is closed.
             Some(StepPhase::Assigned { .. }) => !step.irreversible,
             // What was done on the way forward matters no more to a rollout that goes back.
-            Some(StepPhase::Done { .. }) if back && rollout.way_of(step.id) == Way::Forward => false,
+            Some(StepPhase::Done { .. }) if back && rollout.way_of(step.id) == Direction::Forward => false,
             // Nobody looks at a host again that is left out.
             Some(StepPhase::Done { .. }) if rollout.is_spared(step) => false,
             Some(StepPhase::Done { member, .. }) => stands(rollout, step, lost, lost.contains(member)),

@@ -4,7 +4,7 @@ use super::{At, active};
 use crate::{
     identity::Right,
     ids::{Attempt, StepId},
-    plan::{Action, Step, Target, Way},
+    plan::{Action, Direction, Step, Target},
     rollout::{
         loss,
         rejection::Rejection,
@@ -32,7 +32,7 @@ pub(super) fn restore(
     }
     // A set that is being put back between two grants ends first: the same steps begin anew.
     let under_way = |step: &&Step| matches!(rollout.phase(step.id), Some(StepPhase::Assigned { .. }));
-    let begins = rollout.way() != Way::Restore;
+    let begins = rollout.way() != Direction::Restore;
     if begins && let Some(step) = rollout.plan.restore.iter().find(under_way) {
         return Err(Rejection::Unsettled(step.id));
     }

@@ -12,7 +12,7 @@ use crate::{
     cluster::OnUpgraderLoss,
     identity::Right,
     ids::{DatabaseName, MemberName, RolloutId},
-    plan::{Action, SharedTarget, Step, Way},
+    plan::{Action, Direction, SharedTarget, Step},
     rollout::{
         command::{HaltCause, Verdict},
         limits,
@@ -126,7 +126,7 @@ fn not_done<'a>(
     rollout: &'a Rollout,
     database: &DatabaseName,
 ) -> Result<(&'a Grant, &'a Step, Option<Option<Verdict>>), Rejection> {
-    if rollout.way() != Way::Forward {
+    if rollout.way() != Direction::Forward {
         return Err(no(database, "the rollout goes back"));
     }
     let grant = is_out(rollout, database)?;

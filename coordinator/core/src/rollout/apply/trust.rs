@@ -5,7 +5,7 @@ use crate::{
     cluster::VOTERS_MAX,
     identity::{Right, Role},
     ids::{ActorName, Digest, Incarnation, MemberName},
-    plan::{Way, Who},
+    plan::{Direction, Who},
     rollout::{
         limits,
         rejection::Rejection,
@@ -127,7 +127,8 @@ fn needed(rollout: &Rollout, member: &MemberName) -> Option<String> {
                 let Some(planned) = rollout.step(*step) else { continue };
                 let forward = usize::try_from(step.0).is_ok_and(|n| n <= rollout.plan.steps.len());
                 // The way back is needed as long as it may be gone; after the point of no return it is not.
-                let counts = if forward { rollout.way() != Way::Undo } else { rollout.no_return().is_none() };
+                let counts =
+                    if forward { rollout.way() != Direction::Undo } else { rollout.no_return().is_none() };
                 if counts && planned.who == Who::Member(member.clone()) {
                     return Some(format!("step {step} of rollout {id} is its own"));
                 }

@@ -2,7 +2,7 @@
 
 use super::{Sight, Wait};
 use crate::{
-    plan::{ActionKind, Step, Way},
+    plan::{ActionKind, Direction, Step},
     rollout::{state::Rollout, word::Word},
 };
 
@@ -22,5 +22,5 @@ fn rests_on_facts(rollout: &Rollout, step: &Step) -> bool {
         return step.irreversible && rollout.no_return().is_none();
     }
     let switched = |s: &Step| s.action.kind() == ActionKind::SwitchRelease && rollout.is_tried(s.id);
-    rollout.way_of(step.id) == Way::Forward && !rollout.plan.steps.iter().any(switched)
+    rollout.way_of(step.id) == Direction::Forward && !rollout.plan.steps.iter().any(switched)
 }

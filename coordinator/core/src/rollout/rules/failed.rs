@@ -2,7 +2,7 @@
 
 use super::{Wait, remedy, twin, upgrade};
 use crate::{
-    plan::{ActionKind, Step, Way, Who},
+    plan::{ActionKind, Direction, Step, Who},
     rollout::{
         apply::{Takeover, may_take_over},
         marks::TWIN_GROUP,
@@ -19,7 +19,7 @@ pub(in crate::rollout) fn wait(rollout: &Rollout, step: &Step, code: &str, text:
     let retry = format!("lockkeeper retry {}", step.id);
     let Some(database) = step.grant.as_ref().filter(|_| step.action.kind() == ActionKind::UpgradeDatabase)
     else {
-        let also = remedy::may_restore(rollout) && rollout.way() != Way::Restore;
+        let also = remedy::may_restore(rollout) && rollout.way() != Direction::Restore;
         let restore = also.then(|| "lockkeeper restore --reason R".to_owned());
         let without = match &step.who {
             Who::Member(member) => remedy::without(rollout, member),

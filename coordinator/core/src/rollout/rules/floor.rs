@@ -6,7 +6,7 @@
 use super::{Sight, Wait};
 use crate::{
     ids::MemberName,
-    plan::{ActionKind, OwedKey, Step, Target, Way},
+    plan::{ActionKind, Direction, OwedKey, Step, Target},
     rollout::word::Word,
 };
 
@@ -17,7 +17,7 @@ pub(super) fn holds(sight: &Sight<'_>, step: &Step) -> Option<Wait> {
     let floor = usize::try_from(rollout.plan.policy.capacity_floor?).unwrap_or(usize::MAX);
     let Target::Balancer(balancer, member) = &step.target else { return None };
     // On the way back the member that is drained is the one that is out already.
-    if step.action.kind() != ActionKind::Drain || rollout.way_of(step.id) != Way::Forward {
+    if step.action.kind() != ActionKind::Drain || rollout.way_of(step.id) != Direction::Forward {
         return None;
     }
     if !facts.is_alive(member, rollout) {

@@ -2,7 +2,7 @@
 
 use super::{Sight, Wait};
 use crate::{
-    plan::{Phase, Step, Way},
+    plan::{Direction, Phase, Step},
     rollout::{state::Rollout, word::Word},
 };
 use serde::{Deserialize, Serialize};
@@ -34,5 +34,5 @@ pub(super) fn holds(sight: &Sight<'_>, step: &Step) -> Option<Wait> {
 /// Whether the next step that users notice is the first one.
 pub fn is_before_outage(rollout: &Rollout) -> bool {
     let out = |step: &Step| step.phase == Phase::Outage && rollout.is_tried(step.id);
-    rollout.way() == Way::Forward && !rollout.plan.steps.iter().any(out)
+    rollout.way() == Direction::Forward && !rollout.plan.steps.iter().any(out)
 }

@@ -24,11 +24,11 @@ pub mod window;
 pub(super) mod worker;
 
 use super::{next::Facts, rejection::Rejection, state::Rollout, why::Owner};
-use crate::plan::{Step, Way};
+use crate::plan::{Direction, Step};
 use std::cell::OnceCell;
 
 /// The ways, as they are looked at here.
-const WAYS: [Way; 3] = [Way::Forward, Way::Undo, Way::Restore];
+const WAYS: [Direction; 3] = [Direction::Forward, Direction::Undo, Direction::Restore];
 
 /// What people read of one reason to wait.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -3,7 +3,7 @@
 use super::{Refusal, Survey, WAYS, Wait, remedy};
 use crate::{
     ids::StepId,
-    plan::{Step, Target, Way},
+    plan::{Direction, Step, Target},
     rollout::{
         apply::grant_first_step,
         next::Facts,
@@ -38,7 +38,7 @@ fn wait(rollout: &Rollout, facts: &Facts, step: StepId, waits_for: StepId, text:
 /// What is open on every way.
 pub(super) struct Frontier {
     /// By way its first step that later ones may not rely on.
-    open: BTreeMap<Way, StepId>,
+    open: BTreeMap<Direction, StepId>,
     /// A step of the way forward that an agent has.
     busy: Option<StepId>,
 }
@@ -66,7 +66,7 @@ impl Frontier {
             self.waits_for(rollout, way, step).or_else(renewed)
         };
         let any = step.after_any.first().filter(|_| !step.after_any.iter().any(|id| rollout.is_settled(*id)));
-        let busy = self.busy.filter(|_| way != Way::Forward && !between_grants);
+        let busy = self.busy.filter(|_| way != Direction::Forward && !between_grants);
         before.or(any.copied()).or(busy)
     }
 
@@ -74,13 +74,13 @@ impl Frontier {
     fn renewal_waits_for(&self, rollout: &Rollout, step: &Step) -> Option<StepId> {
         let Target::Database(database) = &step.target else { return None };
         let before = grant_first_step(rollout, database)
-            .and_then(|first| self.waits_for(rollout, Way::Forward, first));
+            .and_then(|first| self.waits_for(rollout, Direction::Forward, first));
         before.or_else(|| renewal::open(rollout, database).filter(|open| *open < step.id))
     }
 
     /// An open step that this one comes after, however far before. The nearest alone do not tell: a recovery begins done
     /// steps anew, and what was done after them is believed still.
-    fn waits_for(&self, rollout: &Rollout, way: Way, step: &Step) -> Option<StepId> {
+    fn waits_for(&self, rollout: &Rollout, way: Direction, step: &Step) -> Option<StepId> {
         // Steps wait for lower numbers of their own way only, so nothing below the first open one matters.
         let first = *self.open.get(&way)?;
         let mut seen = BTreeSet::new();

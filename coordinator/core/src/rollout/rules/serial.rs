@@ -3,7 +3,7 @@
 use super::{Refusal, Survey, WAYS, Wait};
 use crate::{
     ids::{Attempt, DatabaseName, MemberName},
-    plan::{Step, Way},
+    plan::{Direction, Step},
     rollout::{
         rejection::Rejection,
         state::{Rollout, StepPhase, StepRecord},
@@ -26,7 +26,7 @@ pub(super) fn refuses<'a>(survey: &Survey<'a>, step: &Step) -> Option<Refusal<'a
 }
 
 /// The serial runs by way and name.
-pub(super) struct Runs<'a>(BTreeMap<(Way, &'a str), Run<'a>>);
+pub(super) struct Runs<'a>(BTreeMap<(Direction, &'a str), Run<'a>>);
 
 /// One serial run.
 #[derive(Default)]
@@ -70,8 +70,8 @@ impl Pass {
 
 impl<'a> Runs<'a> {
     pub(super) fn of(rollout: &'a Rollout) -> Self {
-        let mut runs: BTreeMap<(Way, &str), Run<'_>> = BTreeMap::new();
-        let mut open: Vec<((Way, &str), &MemberName)> = Vec::new();
+        let mut runs: BTreeMap<(Direction, &str), Run<'_>> = BTreeMap::new();
+        let mut open: Vec<((Direction, &str), &MemberName)> = Vec::new();
         for (way, step) in
             WAYS.into_iter().flat_map(|way| rollout.plan.way(way).iter().map(move |s| (way, s)))
         {

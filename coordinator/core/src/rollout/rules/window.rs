@@ -7,7 +7,7 @@
 use super::{Sight, Wait};
 use crate::{
     cluster::Window,
-    plan::{OwedKey, Phase, Step, Way, longest, outage},
+    plan::{Direction, OwedKey, Phase, Step, longest, outage},
     rollout::{next::Facts, state::Rollout, word::Word},
     time::Millis,
 };
@@ -110,7 +110,7 @@ impl<'a> Budget<'a> {
     pub(super) fn of(rollout: &'a Rollout, facts: &'a Facts) -> Option<Self> {
         let plan = &rollout.plan;
         let window = plan.policy.window.as_ref()?;
-        if rollout.is_upgraded() || rollout.way() != Way::Forward {
+        if rollout.is_upgraded() || rollout.way() != Direction::Forward {
             return None;
         }
         let tried = |s: &Step| rollout.is_tried(s.id);

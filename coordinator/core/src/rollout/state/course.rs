@@ -3,7 +3,7 @@
 use super::{Decision, Restore, Rollout, Status};
 use crate::{
     ids::{LogIndex, StepId},
-    plan::Way,
+    plan::Direction,
     rollout::command::HaltCause,
     time::LogTime,
 };
@@ -73,11 +73,11 @@ impl Rollout {
     }
 
     /// Which way it goes now, or would go if it were not stopped.
-    pub fn way(&self) -> Way {
+    pub fn way(&self) -> Direction {
         match &self.course {
-            Course::Forward { .. } => Way::Forward,
-            Course::Undo(_) => Way::Undo,
-            Course::Restore { .. } => Way::Restore,
+            Course::Forward { .. } => Direction::Forward,
+            Course::Undo(_) => Direction::Undo,
+            Course::Restore { .. } => Direction::Restore,
         }
     }
 
@@ -111,7 +111,7 @@ impl Rollout {
     /// Whether a step that was handed out may still begin. A pause takes effect at the next step boundary; a halt and an abort stop
     /// what has not begun.
     pub(in crate::rollout) fn lets_begin(&self, step: StepId) -> bool {
-        self.stop.is_none() && (self.way() == Way::Forward || self.way_of(step) == self.way())
+        self.stop.is_none() && (self.way() == Direction::Forward || self.way_of(step) == self.way())
     }
 
     /// What it was halted for, if it is.

@@ -4,7 +4,7 @@
 use super::{Rollout, StepPhase};
 use crate::{
     ids::{Attempt, DatabaseName, MemberName, StepId},
-    plan::{Action, ActionKind, Step, Way},
+    plan::{Action, ActionKind, Direction, Step},
 };
 
 impl Rollout {
@@ -14,20 +14,20 @@ impl Rollout {
         let (forward, back) = (self.plan.steps.len(), self.plan.steps.len() + self.plan.undo.len());
         let at = usize::try_from(id.0).ok()?.checked_sub(1)?;
         let step = match self.way_of(id) {
-            Way::Forward => self.plan.steps.get(at),
-            Way::Undo => self.plan.undo.get(at.checked_sub(forward)?),
-            Way::Restore => self.plan.restore.get(at.checked_sub(back)?),
+            Direction::Forward => self.plan.steps.get(at),
+            Direction::Undo => self.plan.undo.get(at.checked_sub(forward)?),
+            Direction::Restore => self.plan.restore.get(at.checked_sub(back)?),
         }?;
         (step.id == id).then_some(step)
     }
 
     /// Which way a step belongs to.
-    pub fn way_of(&self, id: StepId) -> Way {
+    pub fn way_of(&self, id: StepId) -> Direction {
         let (forward, back) = (self.plan.steps.len(), self.plan.steps.len() + self.plan.undo.len());
         match usize::try_from(id.0) {
-            Ok(n) if n <= forward => Way::Forward,
-            Ok(n) if n <= back => Way::Undo,
-            Ok(_) | Err(_) => Way::Restore,
+            Ok(n) if n <= forward => Direction::Forward,
+            Ok(n) if n <= back => Direction::Undo,
+            Ok(_) | Err(_) => Direction::Restore,
         }
     }
 

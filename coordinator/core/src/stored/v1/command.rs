@@ -13,7 +13,7 @@ use crate::{
     rollout::{
         Command, Envelope, Opening, OutcomeResult,
         command::{AttemptRef, BlockedReport, Enrol, HaltCause, Verdict},
-        notices::Told,
+        notices::SendResult,
     },
     stored::StoredError,
     time::LogTime,

@@ -4,7 +4,7 @@ use super::{Acting, Closes, Dialect, Found, LoginAdapter, Reach, Reached, same_t
 use crate::{
     database::{Answer, DatabaseCode, other_holder, purpose::Purpose},
     door::{
-        ledger::{GrantRow, GrantState, LedgerRows, Standing},
+        ledger::{ActStatus, GrantRow, GrantState, LedgerRows},
         principals::no_leak,
         sessions::{self, Sessions},
     },
@@ -75,7 +75,7 @@ where
         let standing = rows.may_admit(&work.cluster, work.token)?;
         same_timeline(&rows, work, &found)?;
         self.harmless_owner(&found).await?;
-        if standing == Standing::Again
+        if standing == ActStatus::Again
             && let Ok(done) = self.admit_proof(work, &found, &rows).await
         {
             return Ok(Precheck::AlreadyDone(self.noting_held(work, &found, done).await));
@@ -115,7 +115,7 @@ where
     pub(super) async fn admit_postcheck(&self, work: &Work) -> Answer<Postcheck> {
         let found = self.find().await?;
         let rows = found.ledger().await?;
-        if rows.may_admit(&work.cluster, work.token)? == Standing::New {
+        if rows.may_admit(&work.cluster, work.token)? == ActStatus::New {
             return Ok(Postcheck::NotYet("the ledger does not say that the grant is open".to_owned()));
         }
         same_timeline(&rows, work, &found)?;

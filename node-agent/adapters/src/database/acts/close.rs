@@ -4,7 +4,7 @@ use super::{Acting, Dialect, Found, LoginAdapter, Reach, Reached, Writes, same_t
 use crate::{
     database::{Answer, DatabaseCode, Refusal, purpose::Purpose},
     door::{
-        ledger::{GrantState, LedgerRows, Standing},
+        ledger::{ActStatus, GrantState, LedgerRows},
         sessions::{self, SAMPLES, Sessions, Whom},
     },
     evidence,
@@ -50,7 +50,7 @@ where
         // A dead instance must not keep the holder in the others.
         let (found, silent) = self.find_answering(Purpose::Ledger).await?;
         let rows = found.ledger().await?;
-        if rows.may_close(&work.cluster, work.token)? == Standing::New {
+        if rows.may_close(&work.cluster, work.token)? == ActStatus::New {
             return Ok(Precheck::Ready { captured: String::new() });
         }
         // Whether the holder may be in another server is for a person to judge, who is told by the post-check and then tries
@@ -89,7 +89,7 @@ where
     pub(super) async fn close_postcheck(&self, work: &Work) -> Answer<Postcheck> {
         let (found, silent) = self.find_answering(Purpose::Ledger).await?;
         let rows = found.ledger().await?;
-        if rows.may_close(&work.cluster, work.token)? == Standing::New {
+        if rows.may_close(&work.cluster, work.token)? == ActStatus::New {
             return Ok(Postcheck::NotYet("the ledger does not say that the grant is closed".to_owned()));
         }
         let done = self.close_proof(work, &found, &rows, &silent).await?;
@@ -106,7 +106,7 @@ where
     /// Keeps the login out. Answers whether there is anything left to do.
     async fn no_new_session(&self, work: &Work, found: &Found<Self>, login: &str) -> Answer<bool> {
         let act = self.begin(found).await?;
-        if act.rows().may_close(&work.cluster, work.token)? == Standing::Again {
+        if act.rows().may_close(&work.cluster, work.token)? == ActStatus::Again {
             return Ok(false);
         }
         self.keep_holder_out(work, &act, login).await?;
@@ -119,7 +119,7 @@ where
     /// Drops the login, if nothing needs it, and writes that the grant is closed for good.
     async fn settle(&self, work: &Work, found: &Found<Self>, login: &str, ended: usize) -> Answer<()> {
         let act = self.begin(found).await?;
-        if act.rows().may_close(&work.cluster, work.token)? == Standing::Again {
+        if act.rows().may_close(&work.cluster, work.token)? == ActStatus::Again {
             return Ok(());
         }
         let kept = self.drop_holder(work, &act, login).await?;

@@ -5,7 +5,7 @@ use crate::{
     database::{Answer, DatabaseCode},
     door::{
         captured::is_shut,
-        ledger::{DoorRow, DoorState, LedgerRows, Standing},
+        ledger::{ActStatus, DoorRow, DoorState, LedgerRows},
     },
     evidence,
 };
@@ -53,7 +53,7 @@ where
         let rows = found.ledger().await?;
         let standing = rows.may_open(&work.cluster, work.token)?;
         let owed = self.owed(work, &found, &rows).await?;
-        if owed.missing.is_empty() && standing == Standing::Again {
+        if owed.missing.is_empty() && standing == ActStatus::Again {
             return Ok(Precheck::AlreadyDone(self.open_proof(work, &found, &rows).await?));
         }
         // A door found open is not enough: a statement that shuts it may still be under way. The ledger is shown this
@@ -71,7 +71,7 @@ where
     pub(super) async fn open_perform(&self, work: &Work) -> Answer<()> {
         let found = Self::with_ledger(self.find().await?).await?;
         let act = self.begin(&found).await?;
-        if act.rows().may_open(&work.cluster, work.token)? == Standing::Again {
+        if act.rows().may_open(&work.cluster, work.token)? == ActStatus::Again {
             return Ok(());
         }
         let missing = self.owed(work, &found, act.rows()).await?.missing;
@@ -94,7 +94,7 @@ where
     pub(super) async fn open_postcheck(&self, work: &Work) -> Answer<Postcheck> {
         let found = self.find().await?;
         let rows = found.ledger().await?;
-        if rows.may_open(&work.cluster, work.token)? == Standing::New {
+        if rows.may_open(&work.cluster, work.token)? == ActStatus::New {
             return Ok(Postcheck::NotYet("the ledger does not say that the door is open".to_owned()));
         }
         Ok(Postcheck::Proven(self.open_proof(work, &found, &rows).await?))

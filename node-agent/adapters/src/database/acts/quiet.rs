@@ -4,7 +4,7 @@
 use super::{Dialect, Found, LoginAdapter, Reach, Reached, Writes};
 use crate::{
     database::Answer,
-    door::sessions::{self, Reading, SAMPLE_GAP, SAMPLES, Seen, Whom, told},
+    door::sessions::{self, DatabaseSession, Reading, SAMPLE_GAP, SAMPLES, Whom, told},
     evidence,
 };
 use lockkeeper_agent::host::{Done, Postcheck, Precheck, Work};
@@ -55,12 +55,13 @@ where
         work: &Work,
         found: &Found<Self>,
         holder: Option<&str>,
-    ) -> Answer<(Vec<Seen>, Vec<Seen>)> {
+    ) -> Answer<(Vec<DatabaseSession>, Vec<DatabaseSession>)> {
         let writers = self.writers(found).await?;
         let judge = self.judge(found.login(), &writers, holder);
         let reading = sessions::read(found.session(), &self.spec.name, &judge).await?;
-        let may_end =
-            |seen: &Seen| seen.is_from(&work.permitted) || seen.is_idle_from(&self.spec.access.poolers);
+        let may_end = |seen: &DatabaseSession| {
+            seen.is_from(&work.permitted) || seen.is_idle_from(&self.spec.access.poolers)
+        };
         Ok(reading.strangers.into_iter().partition(may_end))
     }
 

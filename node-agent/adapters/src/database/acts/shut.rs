@@ -5,7 +5,7 @@ use crate::{
     database::Answer,
     door::{
         captured::is_shut,
-        ledger::{DoorRow, DoorState, LedgerRows, Standing},
+        ledger::{ActStatus, DoorRow, DoorState, LedgerRows},
         principals::{Sorted, no_leak, no_superusers},
         sessions::{self, SAMPLES, Sessions, Whom, after_shut},
     },
@@ -68,7 +68,7 @@ where
         let found = self.find().await?;
         let rows = found.ledger().await?;
         let standing = rows.may_shut(&work.cluster, work.token)?;
-        if standing == Standing::Again
+        if standing == ActStatus::Again
             && let Ok(done) = self.shut_proof(work, &found, &rows).await
         {
             return Ok(Precheck::AlreadyDone(done));
@@ -115,7 +115,7 @@ where
     pub(super) async fn shut_postcheck(&self, work: &Work) -> Answer<Postcheck> {
         let found = self.find().await?;
         let rows = found.ledger().await?;
-        if rows.may_shut(&work.cluster, work.token)? == Standing::New {
+        if rows.may_shut(&work.cluster, work.token)? == ActStatus::New {
             return Ok(Postcheck::NotYet("the ledger does not say that the door is shut".to_owned()));
         }
         Ok(Postcheck::Proven(self.shut_proof(work, &found, &rows).await?))

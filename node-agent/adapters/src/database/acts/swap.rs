@@ -6,7 +6,7 @@ use crate::{
     backup::{manifest::Proof, set::BackupSet},
     database::{Answer, DatabaseAdapter, DatabaseCode, blocking, judged, purpose::Purpose},
     door::{
-        ledger::{DoorRow, DoorState, Standing},
+        ledger::{ActStatus, DoorRow, DoorState},
         principals::no_leak,
     },
     evidence,
@@ -37,7 +37,7 @@ impl<'f, A: Reach> Restoring<'f, A> {
     /// Begins the act; none when the ledger says that it was done.
     pub async fn begin(adapter: &A, work: &Work, found: &'f A::Found) -> Answer<Option<Self>> {
         let act = adapter.begin(found).await?;
-        if act.rows().may_restore(&work.cluster, work.token)? == Standing::Again {
+        if act.rows().may_restore(&work.cluster, work.token)? == ActStatus::Again {
             return Ok(None);
         }
         let never = || DatabaseCode::DoorNotShut.refuse("the door was never shut by this group");
@@ -69,7 +69,7 @@ where
         let checked = set.clone();
         blocking(move || checked.verify()).await?;
         let found = all(self.find_renamed(Purpose::Restore).await?)?;
-        if found.ledger().await?.may_restore(&work.cluster, work.token)? == Standing::Again {
+        if found.ledger().await?.may_restore(&work.cluster, work.token)? == ActStatus::Again {
             return Ok(());
         }
         self.swap(work, found, &set, proof).await
@@ -87,7 +87,7 @@ where
         let set = self.set_of(work, action)?;
         let proof = set.proven_in(work.rollout)?;
         let found = all(self.find_renamed(Purpose::Ledger).await?)?;
-        if found.ledger().await?.may_restore(&work.cluster, work.token)? == Standing::New {
+        if found.ledger().await?.may_restore(&work.cluster, work.token)? == ActStatus::New {
             return Ok(None);
         }
         let done = self.swap_proof(&found, &set, &proof).await?;

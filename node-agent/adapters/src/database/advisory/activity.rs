@@ -6,7 +6,7 @@ use super::{
 };
 use crate::{
     database::Answer,
-    door::sessions::{Seen, Sessions},
+    door::sessions::{DatabaseSession, Sessions},
 };
 use async_trait::async_trait;
 
@@ -25,18 +25,22 @@ pub enum Place {
 #[async_trait]
 pub trait Activity: Logins {
     /// Every session of the server but the one that asks.
-    async fn everybody(session: &Session<Self>) -> Answer<Vec<Seen>>;
+    async fn everybody(session: &Session<Self>) -> Answer<Vec<DatabaseSession>>;
 
     /// As [`Activity::everybody`], each with the place where it works.
-    async fn placed(session: &Session<Self>, _database: &str) -> Answer<Vec<(Seen, Place)>> {
+    async fn placed(session: &Session<Self>, _database: &str) -> Answer<Vec<(DatabaseSession, Place)>> {
         Ok(Self::everybody(session).await?.into_iter().map(|seen| (seen, Place::Anywhere)).collect())
     }
 
     /// What would write in `database` without a session of its own.
-    async fn by_itself(session: &Session<Self>, database: &str, accounts: &[Account]) -> Answer<Vec<Seen>>;
+    async fn by_itself(
+        session: &Session<Self>,
+        database: &str,
+        accounts: &[Account],
+    ) -> Answer<Vec<DatabaseSession>>;
 
     /// Tells the server to end a session; that it is gone already is as good.
-    async fn end(session: &Session<Self>, seen: &Seen) -> Answer<()>;
+    async fn end(session: &Session<Self>, seen: &DatabaseSession) -> Answer<()>;
 
     /// Refuses when a transaction is prepared in `database`.
     async fn none_prepared(session: &Session<Self>, database: &str) -> Answer<()>;
@@ -53,9 +57,9 @@ impl<E: Activity> Sessions for Session<E> {
     /// A session may use every database that its login has a way into, so those count, and those without an account. One that
     /// works in another database does not, if its login came there by other privileges: the door takes those on this one alone,
     /// and a write from there shows in what was written.
-    async fn inside(&self, database: &str) -> Answer<Vec<Seen>> {
+    async fn inside(&self, database: &str) -> Answer<Vec<DatabaseSession>> {
         let accounts = E::accounts(self, database).await?;
-        let outside = |seen: &Seen, place: Place| {
+        let outside = |seen: &DatabaseSession, place: Place| {
             let mut own = accounts.iter().filter(|account| account.login == seen.login).peekable();
             let apart = |account: &Account| place == Place::Elsewhere && E::is_apart(&account.name, database);
             place != Place::Here
@@ -63,7 +67,7 @@ impl<E: Activity> Sessions for Session<E> {
                 && !own.any(|account| account.enters && !apart(account))
         };
         let everybody = E::placed(self, database).await?;
-        let mut inside: Vec<Seen> = everybody
+        let mut inside: Vec<DatabaseSession> = everybody
             .into_iter()
             .filter_map(|(seen, place)| (!outside(&seen, place)).then_some(seen))
             .collect();
@@ -71,11 +75,11 @@ impl<E: Activity> Sessions for Session<E> {
         Ok(inside)
     }
 
-    async fn of_login(&self, login: &str) -> Answer<Vec<Seen>> {
+    async fn of_login(&self, login: &str) -> Answer<Vec<DatabaseSession>> {
         Ok(E::everybody(self).await?.into_iter().filter(|seen| seen.login == login).collect())
     }
 
-    async fn end(&self, seen: &Seen) -> Answer<()> {
+    async fn end(&self, seen: &DatabaseSession) -> Answer<()> {
         E::end(self, seen).await
     }
 

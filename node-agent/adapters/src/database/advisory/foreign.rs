@@ -13,7 +13,7 @@ use crate::{
         foreign::{self, Around, NAMES, Row, Table},
         instance::{Instance, Login},
     },
-    door::sessions::{Standing, named},
+    door::sessions::{SessionClass, named},
 };
 use async_trait::async_trait;
 use lockkeeper_core::observe::ForeignLocks;
@@ -63,7 +63,7 @@ impl<E: Engine> Shows for LoginAdapter<E> {
         let mut sessions = Vec::new();
         for seen in named(&target, &self.spec.name, &judge).await? {
             let standing = judge.standing(&seen);
-            if standing == Standing::Ours {
+            if standing == SessionClass::Ours {
                 continue;
             }
             sessions.push(foreign::Session {
@@ -73,7 +73,7 @@ impl<E: Engine> Shows for LoginAdapter<E> {
                 login: seen.login,
                 program: seen.program,
                 since: seen.since,
-                writes: standing == Standing::Stranger,
+                writes: standing == SessionClass::Stranger,
             });
         }
         let around = Around {

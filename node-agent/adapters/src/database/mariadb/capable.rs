@@ -4,7 +4,7 @@
 use super::{
     Found, MariaDb,
     dump::FILES,
-    principals::{Way, harmed},
+    principals::{Lockout, harmed},
     restore::drop_database,
     session::Session,
     sql,
@@ -94,7 +94,7 @@ impl MariaDb {
         let sorted = self.sorted(found, None).await?;
         no_superusers(&sorted)?;
         CapturedLogins { logins: sorted.disable.clone() }.to_text()?;
-        let apart = |name: &&String| Way::of(name, &self.spec.name).1 == Way::Take;
+        let apart = |name: &&String| Lockout::of(name, &self.spec.name).1 == Lockout::Take;
         let apart = sorted.disable.iter().filter(apart).count();
         let harmed = harmed(&found.server.session, &self.spec.name).await?;
         let harmed: Vec<String> = harmed.into_iter().filter(|name| sorted.disable.contains(name)).collect();

@@ -2,7 +2,7 @@
 
 use super::{
     Maria,
-    principals::{self, Way},
+    principals::{self, Lockout},
     privileges,
     session::Session,
     sql,
@@ -72,9 +72,9 @@ impl Logins for Maria {
         let session = act.session();
         let mut apart = BTreeSet::new();
         for name in accounts {
-            match Way::of(name, database) {
-                (account, Way::Take) => drop(apart.insert(account)),
-                (account, Way::Lock | Way::Cannot) => session.run(&Self::off(account)).await?,
+            match Lockout::of(name, database) {
+                (account, Lockout::Take) => drop(apart.insert(account)),
+                (account, Lockout::Lock | Lockout::Cannot) => session.run(&Self::off(account)).await?,
             }
         }
         let whom = principals::grantees(session, database, &apart).await?;
@@ -82,8 +82,9 @@ impl Logins for Maria {
     }
 
     async fn settled(session: &Session, database: &str, accounts: &BTreeSet<String>) -> Answer<()> {
-        let apart = accounts.iter().map(|name| Way::of(name, database)).filter(|(_, way)| *way == Way::Take);
-        let login = |(account, _): (&str, Way)| {
+        let apart =
+            accounts.iter().map(|name| Lockout::of(name, database)).filter(|(_, way)| *way == Lockout::Take);
+        let login = |(account, _): (&str, Lockout)| {
             account.rsplit_once('@').map_or(account, |(login, _)| login).to_owned()
         };
         privileges::settled(session, database, &apart.map(login).collect()).await
@@ -96,7 +97,7 @@ impl Logins for Maria {
         accounts: &BTreeSet<String>,
     ) -> Answer<()> {
         for name in accounts {
-            if let (account, Way::Lock) = Way::of(name, database) {
+            if let (account, Lockout::Lock) = Lockout::of(name, database) {
                 act.session().run(&Self::on(account)).await?;
             }
         }
@@ -112,24 +113,25 @@ impl Logins for Maria {
     ) -> Answer<BTreeSet<String>> {
         let enabled = Self::enabled(session).await?;
         let locked = wanted.iter().filter(|name| {
-            let (account, way) = Way::of(name, database);
-            way == Way::Lock && !enabled.contains(account)
+            let (account, way) = Lockout::of(name, database);
+            way == Lockout::Lock && !enabled.contains(account)
         });
         let mut missing: BTreeSet<String> = locked.cloned().collect();
         if !privileges::noted(session, group, database).await?.is_empty() {
             missing.insert(format!("privileges on {database}"));
-            missing.extend(wanted.iter().filter(|name| Way::of(name, database).1 == Way::Take).cloned());
+            missing
+                .extend(wanted.iter().filter(|name| Lockout::of(name, database).1 == Lockout::Take).cloned());
         }
         Ok(missing)
     }
 
     fn cannot(account: &str) -> Option<String> {
-        let (account, way) = Way::of(account, "");
-        (way == Way::Cannot).then(|| format!("{account} (by privileges on several databases)"))
+        let (account, way) = Lockout::of(account, "");
+        (way == Lockout::Cannot).then(|| format!("{account} (by privileges on several databases)"))
     }
 
     fn is_apart(account: &str, database: &str) -> bool {
-        Way::of(account, database).1 == Way::Take
+        Lockout::of(account, database).1 == Lockout::Take
     }
 
     /// The role that `owner` names, which the holder gets beside all privileges on the database, must not be able to open

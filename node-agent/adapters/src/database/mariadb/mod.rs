@@ -24,7 +24,7 @@ mod tables;
 mod writes;
 
 pub(crate) use dump::FILES;
-pub(crate) use principals::Way;
+pub(crate) use principals::Lockout;
 
 use super::{
     Answer,

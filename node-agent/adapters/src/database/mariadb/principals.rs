@@ -3,7 +3,7 @@
 //! An account counts with everything it can get: its own privileges, those of roles it could switch to, those of
 //! everybody, and those of another account that it may stand for.
 //!
-//! An account that has something else on the server is not kept out of all of it: see [`Way`].
+//! An account that has something else on the server is not kept out of all of it: see [`Lockout`].
 
 use super::{privileges, session::Session, sql::literal, swap::is_kept_of};
 use crate::database::{Answer, DatabaseCode, advisory::logins::Account};
@@ -59,7 +59,7 @@ const OTHERS: &str = "
 
 /// How an account is kept out of one database, as the end of the name that it is kept out by.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Way {
+pub enum Lockout {
     /// It has nothing else on the server: it is locked. Also every account that a door of an earlier build keeps out.
     Lock,
     /// It has more: what it has on this database is taken.
@@ -71,14 +71,14 @@ pub enum Way {
 /// The end of a name that cannot be kept out.
 const EVERYWHERE: &str = " on *";
 
-impl Way {
+impl Lockout {
     /// The account that a name is about, and the way. A host holds no spaces, so no account's own name ends like that.
     pub fn of<'n>(name: &'n str, database: &str) -> (&'n str, Self) {
         if let Some(account) = name.strip_suffix(EVERYWHERE) {
-            return (account, Way::Cannot);
+            return (account, Lockout::Cannot);
         }
         let taken = name.strip_suffix(database).and_then(|rest| rest.strip_suffix(" on "));
-        taken.map_or((name, Way::Lock), |account| (account, Way::Take))
+        taken.map_or((name, Lockout::Lock), |account| (account, Lockout::Take))
     }
 }
 
@@ -311,9 +311,9 @@ mod tests {
 
     #[test]
     fn a_name_tells_how_its_account_is_kept_out() {
-        assert_eq!(Way::of("app@%", "shop"), ("app@%", Way::Lock));
-        assert_eq!(Way::of("app@% on shop @ sea", "shop @ sea"), ("app@%", Way::Take));
-        assert_eq!(Way::of("app@% on *", "shop"), ("app@%", Way::Cannot));
+        assert_eq!(Lockout::of("app@%", "shop"), ("app@%", Lockout::Lock));
+        assert_eq!(Lockout::of("app@% on shop @ sea", "shop @ sea"), ("app@%", Lockout::Take));
+        assert_eq!(Lockout::of("app@% on *", "shop"), ("app@%", Lockout::Cannot));
     }
 
     #[test]

@@ -1,12 +1,12 @@
 //! MariaDB's session list, and its event scheduler, which works in a database without a session.
 
-use super::{Maria, principals::Way, session::Session, writes};
+use super::{Maria, principals::Lockout, session::Session, writes};
 use crate::{
     database::{
         Answer, DatabaseCode,
         advisory::{Activity, Place, logins::Account},
     },
-    door::sessions::{PROGRAM, Seen},
+    door::sessions::{DatabaseSession, PROGRAM},
 };
 use async_trait::async_trait;
 
@@ -38,11 +38,11 @@ const EVENT: &str = "event";
 
 #[async_trait]
 impl Activity for Maria {
-    async fn everybody(session: &Session) -> Answer<Vec<Seen>> {
+    async fn everybody(session: &Session) -> Answer<Vec<DatabaseSession>> {
         Ok(Self::placed(session, "").await?.into_iter().map(|(seen, _place)| seen).collect())
     }
 
-    async fn placed(session: &Session, database: &str) -> Answer<Vec<(Seen, Place)>> {
+    async fn placed(session: &Session, database: &str) -> Answer<Vec<(DatabaseSession, Place)>> {
         let mut all = Vec::new();
         for [pid, login, host, program, command, seconds, place] in
             session.texts(&SESSIONS.replace("{PROGRAM}", PROGRAM)).await?
@@ -53,7 +53,7 @@ impl Activity for Maria {
                 place if place == database => Place::Here,
                 _ => Place::Elsewhere,
             };
-            let seen = Seen {
+            let seen = DatabaseSession {
                 pid,
                 login,
                 address: address(&host).await,
@@ -68,12 +68,16 @@ impl Activity for Maria {
         Ok(all)
     }
 
-    async fn by_itself(session: &Session, database: &str, accounts: &[Account]) -> Answer<Vec<Seen>> {
-        let is = |account: &Account, name: &str| Way::of(&account.name, database).0 == name;
+    async fn by_itself(
+        session: &Session,
+        database: &str,
+        accounts: &[Account],
+    ) -> Answer<Vec<DatabaseSession>> {
+        let is = |account: &Account, name: &str| Lockout::of(&account.name, database).0 == name;
         let enters = |name: &str| accounts.iter().any(|account| is(account, name) && account.enters);
         let events = session.texts::<2>(EVENTS).await?;
         let events = events.into_iter().filter(|[_event, definer]| enters(definer));
-        let seen = events.map(|[event, definer]| Seen {
+        let seen = events.map(|[event, definer]| DatabaseSession {
             pid: String::new(),
             login: definer.rsplit_once('@').map_or(definer.as_str(), |(login, _)| login).to_owned(),
             address: "local".to_owned(),
@@ -85,7 +89,7 @@ impl Activity for Maria {
         Ok(seen.collect())
     }
 
-    async fn end(session: &Session, seen: &Seen) -> Answer<()> {
+    async fn end(session: &Session, seen: &DatabaseSession) -> Answer<()> {
         if seen.kind == EVENT {
             return Err(DatabaseCode::ForgottenNode.refuse(format!(
                 "{} of {} cannot be ended: disable it, or set event_scheduler to OFF until the upgrade is over",

@@ -5,7 +5,7 @@ use super::{
     ledger::Act,
     session::Session,
     sql,
-    taken::{PUBLIC, Taken, Way},
+    taken::{ConnectGrant, PUBLIC, Taken},
 };
 use crate::{
     database::{Answer, DatabaseCode, acts::Acting},
@@ -36,11 +36,11 @@ const MAY_BE_TEMPLATE: &str = "
 const IS_TEMPLATE: &str = "select datistemplate::text from pg_database where datname = $1";
 
 /// Who may connect.
-async fn ways(session: &Session, database: &str) -> Answer<BTreeSet<Way>> {
+async fn ways(session: &Session, database: &str) -> Answer<BTreeSet<ConnectGrant>> {
     let rows = session.rows(WAYS, &[&database]).await?;
     rows.into_iter()
         .map(|row| match <[Option<String>; 3]>::try_from(row) {
-            Ok([Some(to), Some(by), Some(option)]) => Ok(Way { to, by, option: option == "true" }),
+            Ok([Some(to), Some(by), Some(option)]) => Ok(ConnectGrant { to, by, option: option == "true" }),
             Ok(_) | Err(_) => Err(DatabaseCode::QueryShape.refuse("a privilege of nobody")),
         })
         .collect()
@@ -73,11 +73,12 @@ pub async fn take(
             session.run(&format!("alter database {name} is_template true")).await?;
         }
     }
-    let ours = |way: &Way| {
+    let ours = |way: &ConnectGrant| {
         let lent = taken.lent.contains(&way.to) || holder == Some(way.to.as_str());
         lent && way.by.is_empty() && !way.option
     };
-    let theirs: BTreeSet<Way> = ways(session, database).await?.into_iter().filter(|way| !ours(way)).collect();
+    let theirs: BTreeSet<ConnectGrant> =
+        ways(session, database).await?.into_iter().filter(|way| !ours(way)).collect();
     // Whatever others gave rests on what the owner gave, and goes with it.
     let from: BTreeSet<&str> =
         theirs.iter().filter(|way| way.by.is_empty()).map(|way| way.to.as_str()).collect();
@@ -182,7 +183,7 @@ pub async fn give_back(session: &Session, database: &str, taken: &Taken) -> Answ
         }
     }
     // Who passed a privilege on does so again, once it has its own back.
-    let mut passed: Vec<&Way> = wanted.iter().filter(|way| !way.by.is_empty()).collect();
+    let mut passed: Vec<&ConnectGrant> = wanted.iter().filter(|way| !way.by.is_empty()).collect();
     let mut may = passing;
     while let Some(next) = passed.iter().position(|way| may.contains(way.by.as_str())) {
         let way = passed.remove(next);
@@ -203,19 +204,19 @@ async fn roles(session: &Session) -> Answer<BTreeSet<String>> {
 }
 
 /// What is to be given back to roles that are still there. In the place of one that is gone the owner gives.
-fn existing(taken: &Taken, roles: &BTreeSet<String>) -> BTreeSet<Way> {
+fn existing(taken: &Taken, roles: &BTreeSet<String>) -> BTreeSet<ConnectGrant> {
     let ways = taken.connect.iter().flatten().chain(&taken.since);
     ways.filter(|way| way.to == PUBLIC || roles.contains(&way.to))
         .map(|way| {
             let by = if roles.contains(&way.by) { way.by.clone() } else { String::new() };
-            Way { by, ..way.clone() }
+            ConnectGrant { by, ..way.clone() }
         })
         .collect()
 }
 
 /// Whether a privilege is there, or a larger one of the same origin.
-fn is_in(way: &Way, there: &BTreeSet<Way>) -> bool {
-    there.contains(way) || there.contains(&Way { option: true, ..way.clone() })
+fn is_in(way: &ConnectGrant, there: &BTreeSet<ConnectGrant>) -> bool {
+    there.contains(way) || there.contains(&ConnectGrant { option: true, ..way.clone() })
 }
 
 /// A role as GRANT takes it.

@@ -7,7 +7,7 @@ use super::{
     Found, Postgres,
     dump::What,
     ledger::Server,
-    relay::{self, Refused, Way},
+    relay::{self, Refused, Route},
     restore::{DUMP, Source, drop_database, settle},
     rights::readable,
     session::{Instance, Login, Purpose, Session, servers_limits},
@@ -146,7 +146,7 @@ impl TrialCopy for Copy {
     }
 
     async fn relay(&self, listener: UnixListener) {
-        let way = Way {
+        let way = Route {
             instance: self.instance.clone(),
             live: self.live.clone(),
             copy: self.name.clone(),

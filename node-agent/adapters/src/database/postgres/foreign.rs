@@ -11,7 +11,7 @@ use crate::{
         acts::{Reach, Shows},
         foreign::{self, Advisory, Around, Key, NAMES, ROWS, Table},
     },
-    door::sessions::{Seen, Standing, named},
+    door::sessions::{DatabaseSession, SessionClass, named},
 };
 use async_trait::async_trait;
 use lockkeeper_core::observe::ForeignLocks;
@@ -114,14 +114,14 @@ impl Shows for Postgres {
         let (mut sessions, mut ours, mut hidden) = (BTreeMap::new(), BTreeSet::new(), 0_u32);
         for seen in named(&target, &self.spec.name, &judge).await? {
             let standing = judge.standing(&seen);
-            if standing == Standing::Ours {
+            if standing == SessionClass::Ours {
                 ours.insert(seen.pid);
                 continue;
             }
             // The server does not tell the kind of a session that this login may not look at.
             hidden += u32::from(seen.kind.is_empty());
             let alters = alters.contains(&seen.pid);
-            sessions.insert(seen.pid.clone(), session(seen, standing == Standing::Stranger, alters));
+            sessions.insert(seen.pid.clone(), session(seen, standing == SessionClass::Stranger, alters));
         }
         let advisory = held(advisory, &sessions, &ours)?;
         let around = Around {
@@ -145,7 +145,7 @@ fn texts<const N: usize>(row: Row) -> Answer<[Option<String>; N]> {
     row.try_into().map_err(|_| shape())
 }
 
-fn session(seen: Seen, writes: bool, alters: bool) -> foreign::Session {
+fn session(seen: DatabaseSession, writes: bool, alters: bool) -> foreign::Session {
     foreign::Session {
         id: seen.pid,
         address: seen.address,

@@ -26,7 +26,7 @@ const ROWS: &str = "
 
 /// Where the counters stand.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Standing {
+pub(super) struct WriteCounters {
     /// The newest table's number.
     pub newest: String,
     tables: String,
@@ -36,7 +36,7 @@ pub(super) struct Standing {
     epoch: String,
 }
 
-impl Standing {
+impl WriteCounters {
     /// Reads them as they are now; `newest` as in an earlier reading, or empty.
     pub async fn read(adapter: &Postgres, found: &Found, newest: &str) -> Answer<Self> {
         let target = adapter.target(&found.primary.instance, &found.login, Purpose::Inspect).await?;
@@ -71,25 +71,25 @@ impl Standing {
 
 #[cfg(test)]
 mod tests {
-    use super::Standing;
+    use super::WriteCounters;
 
     #[test]
     fn counters_are_compared_only_when_they_are_the_same_ones() {
-        let now = |tables: &str, rows, newer, epoch: &str| Standing {
+        let now = |tables: &str, rows, newer, epoch: &str| WriteCounters {
             newest: "17000".into(),
             tables: tables.into(),
             rows,
             newer,
             epoch: epoch.into(),
         };
-        let before = Standing::parse("17000/t/100/e").unwrap();
+        let before = WriteCounters::parse("17000/t/100/e").unwrap();
         assert_eq!(before.written(&now("t", 117, 0, "e")), Some(17));
         assert_eq!(before.written(&now("t", 100, 0, "e")), Some(0));
         assert_eq!(before.written(&now("t", 100, 1000, "e")), Some(1000), "a newer table");
         assert_eq!(before.written(&now("u", 100, 1000, "e")), None, "a table is gone or was emptied");
         assert_eq!(before.written(&now("t", 117, 0, "f")), None, "the counters began anew");
         assert_eq!(before.written(&now("t", 3, 0, "e")), None);
-        assert_eq!(Standing::parse("17000/t/100/").unwrap().written(&now("t", 100, 0, "")), None);
-        assert_eq!(Standing::parse("100+7 since ever"), None, "a reading of an earlier build");
+        assert_eq!(WriteCounters::parse("17000/t/100/").unwrap().written(&now("t", 100, 0, "")), None);
+        assert_eq!(WriteCounters::parse("100+7 since ever"), None, "a reading of an earlier build");
     }
 }

@@ -33,7 +33,7 @@ const BEGIN_WITHIN: Duration = Duration::from_secs(30);
 
 /// From where to where.
 #[derive(Debug, Clone)]
-pub struct Way {
+pub struct Route {
     /// The server.
     pub instance: Instance,
     /// The database that the tool names.
@@ -46,7 +46,7 @@ pub struct Way {
     pub refused: Refused,
 }
 
-/// See [`Way::refused`].
+/// See [`Route::refused`].
 #[derive(Debug, Clone, Default)]
 pub struct Refused(Arc<Mutex<Option<String>>>);
 
@@ -63,7 +63,7 @@ impl Refused {
 }
 
 /// Serves for as long as it is waited for.
-pub async fn serve(listener: UnixListener, way: Way) {
+pub async fn serve(listener: UnixListener, way: Route) {
     let way = Arc::new(way);
     let mut sessions = tokio::task::JoinSet::new();
     loop {
@@ -87,7 +87,7 @@ pub async fn serve(listener: UnixListener, way: Way) {
     }
 }
 
-async fn pass(mut tool: UnixStream, way: &Way) -> io::Result<()> {
+async fn pass(mut tool: UnixStream, way: &Route) -> io::Result<()> {
     let begun = tokio::time::timeout(BEGIN_WITHIN, begin(&mut tool, &way.refused)).await??;
     let wanted = match begun {
         Begin::Cancel(request) => {
@@ -149,7 +149,7 @@ async fn begin(tool: &mut (impl AsyncRead + AsyncWrite + Unpin), refused: &Refus
 }
 
 /// The same begin for the copy, or why not.
-fn redirected(begin: &[u8], way: &Way) -> Result<BytesMut, String> {
+fn redirected(begin: &[u8], way: &Route) -> Result<BytesMut, String> {
     let (version, rest) = begin.split_at_checked(4).ok_or("it says nothing")?;
     let mut words = rest.split(|byte| *byte == 0);
     let (mut user, mut database) = (None, None);
@@ -278,10 +278,10 @@ mod tests {
     use super::*;
     use proptest::prelude::*;
 
-    fn way() -> Way {
+    fn way() -> Route {
         let instance = Instance::parse("127.0.0.1:5432").unwrap();
         let refused = Refused::default();
-        Way { instance, live: "shop".into(), copy: "lk_trial_1".into(), login: "lk_1".into(), refused }
+        Route { instance, live: "shop".into(), copy: "lk_trial_1".into(), login: "lk_1".into(), refused }
     }
 
     fn begin_of(words: &[&str]) -> Vec<u8> {

@@ -3,7 +3,7 @@
 use super::session::{Row, Session};
 use crate::{
     database::{Answer, DatabaseCode},
-    door::sessions::{Seen, Sessions},
+    door::sessions::{DatabaseSession, Sessions},
 };
 use async_trait::async_trait;
 
@@ -35,15 +35,15 @@ const PREPARED: &str = "
 
 #[async_trait]
 impl Sessions for Session {
-    async fn inside(&self, database: &str) -> Answer<Vec<Seen>> {
+    async fn inside(&self, database: &str) -> Answer<Vec<DatabaseSession>> {
         self.rows(SESSIONS, &[&database]).await?.into_iter().map(seen).collect()
     }
 
-    async fn of_login(&self, login: &str) -> Answer<Vec<Seen>> {
+    async fn of_login(&self, login: &str) -> Answer<Vec<DatabaseSession>> {
         self.rows(HOLDERS, &[&login]).await?.into_iter().map(seen).collect()
     }
 
-    async fn end(&self, seen: &Seen) -> Answer<()> {
+    async fn end(&self, seen: &DatabaseSession) -> Answer<()> {
         self.rows("select pg_terminate_backend($1::text::int)::text", &[&seen.pid]).await.map(drop)
     }
 
@@ -56,9 +56,9 @@ impl Sessions for Session {
     }
 }
 
-fn seen(row: Row) -> Answer<Seen> {
+fn seen(row: Row) -> Answer<DatabaseSession> {
     let [pid, login, address, program, kind, since, state] = <[Option<String>; 7]>::try_from(row)
         .map_err(|_| DatabaseCode::QueryShape.refuse("the session list has another shape"))?
         .map(Option::unwrap_or_default);
-    Ok(Seen { pid, login, address, program, kind, since, state })
+    Ok(DatabaseSession { pid, login, address, program, kind, since, state })
 }

@@ -18,7 +18,7 @@ pub const PUBLIC: &str = "public";
 /// One privilege to connect to the database.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(from = "Written", into = "Written")]
-pub struct Way {
+pub struct ConnectGrant {
     /// Who has it: a role, or [`PUBLIC`].
     pub to: String,
     /// Who gave it; empty: the database's owner.
@@ -41,20 +41,20 @@ enum Written {
     },
 }
 
-impl From<Written> for Way {
+impl From<Written> for ConnectGrant {
     fn from(written: Written) -> Self {
         match written {
-            Written::Plain(to) => Way { to, by: String::new(), option: false },
-            Written::Full { to, by, option } => Way { to, by, option },
+            Written::Plain(to) => ConnectGrant { to, by: String::new(), option: false },
+            Written::Full { to, by, option } => ConnectGrant { to, by, option },
         }
     }
 }
 
-impl From<Way> for Written {
-    fn from(way: Way) -> Self {
+impl From<ConnectGrant> for Written {
+    fn from(way: ConnectGrant) -> Self {
         match way {
-            Way { to, by, option: false } if by.is_empty() => Written::Plain(to),
-            Way { to, by, option } => Written::Full { to, by, option },
+            ConnectGrant { to, by, option: false } if by.is_empty() => Written::Plain(to),
+            ConnectGrant { to, by, option } => Written::Full { to, by, option },
         }
     }
 }
@@ -65,7 +65,7 @@ impl From<Way> for Written {
 pub struct Taken {
     /// Privileges to connect, as they were; absent: none was touched.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub connect: Option<BTreeSet<Way>>,
+    pub connect: Option<BTreeSet<ConnectGrant>>,
     /// Logins that were switched off for the whole server: how builds before this one shut a door.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub logins: Option<BTreeSet<String>>,
@@ -77,7 +77,7 @@ pub struct Taken {
     pub in_ledger: Option<String>,
     /// Only in the ledger: what was given while the door was shut, by the upgrade's tool for instance, and taken again.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
-    pub since: BTreeSet<Way>,
+    pub since: BTreeSet<ConnectGrant>,
     /// Only in the ledger: who got a privilege to connect for as long as the door is shut.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub lent: BTreeSet<String>,
@@ -133,7 +133,7 @@ impl Taken {
 
     /// What `other` has taken and this has not.
     fn lacks(&self, other: &Self) -> Vec<String> {
-        let known = |way: &&Way| {
+        let known = |way: &&ConnectGrant| {
             !self.since.contains(way) && !self.connect.as_ref().is_some_and(|connect| connect.contains(way))
         };
         let ways = other.connect.iter().flatten().filter(known).map(|way| way.to.clone());
@@ -190,14 +190,14 @@ pub fn wanted(work: &Work, rows: &LedgerRows) -> Answer<Taken> {
 mod tests {
     use super::*;
 
-    fn way(to: &str) -> Way {
-        Way { to: to.into(), by: String::new(), option: false }
+    fn way(to: &str) -> ConnectGrant {
+        ConnectGrant { to: to.into(), by: String::new(), option: false }
     }
 
     #[test]
     fn one_text_for_one_value() {
-        let by_app = Way { by: "app".into(), ..way("x\"y") };
-        let connect = [way("public"), way("app"), by_app, Way { option: true, ..way("app") }];
+        let by_app = ConnectGrant { by: "app".into(), ..way("x\"y") };
+        let connect = [way("public"), way("app"), by_app, ConnectGrant { option: true, ..way("app") }];
         let taken = Taken { connect: Some(connect.into()), template: Some(false), ..Taken::default() };
         let text = taken.to_log().unwrap();
         assert_eq!(

@@ -10,7 +10,7 @@ use super::{
     Found, Postgres,
     clone::{is_exact, outline},
     equal::inside,
-    loss::Standing,
+    loss::WriteCounters,
     session::{Purpose, Session},
 };
 use crate::{
@@ -153,12 +153,12 @@ impl Writes for Postgres {
     }
 
     async fn standing(&self, found: &Found) -> Answer<String> {
-        Ok(Standing::read(self, found, "").await?.text())
+        Ok(WriteCounters::read(self, found, "").await?.text())
     }
 
     async fn rows_since(&self, found: &Found, earlier: &str) -> Answer<Option<u64>> {
-        let Some(earlier) = Standing::parse(earlier) else { return Ok(None) };
-        Ok(earlier.written(&Standing::read(self, found, &earlier.newest).await?))
+        let Some(earlier) = WriteCounters::parse(earlier) else { return Ok(None) };
+        Ok(earlier.written(&WriteCounters::read(self, found, &earlier.newest).await?))
     }
 
     async fn held(&self, found: &Found, content: &str) -> Answer<String> {

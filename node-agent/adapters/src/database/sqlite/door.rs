@@ -3,7 +3,7 @@
 use super::{Sqlite, content::Content, ledger};
 use crate::{
     database::{Answer, DatabaseCode, evidence},
-    door::ledger::{DoorRow, DoorState, LedgerRows, Standing},
+    door::ledger::{ActStatus, DoorRow, DoorState, LedgerRows},
 };
 use lockkeeper_agent::host::{Done, Postcheck, Precheck, Work};
 use lockkeeper_core::plan::StepValue;
@@ -35,7 +35,7 @@ impl Sqlite {
                 Ok((rows, standing))
             })
             .await?;
-        if standing == Standing::Again
+        if standing == ActStatus::Again
             && let Ok(done) = self.shut_proof(work, &rows).await
         {
             return Ok(Precheck::AlreadyDone(done));
@@ -92,7 +92,7 @@ impl Sqlite {
 
     pub(super) async fn shut_postcheck(&self, work: &Work) -> Answer<Postcheck> {
         let rows = self.on_files(work, |this, _work| ledger::look(&this.place)).await?;
-        if rows.may_shut(&work.cluster, work.token)? == Standing::New {
+        if rows.may_shut(&work.cluster, work.token)? == ActStatus::New {
             return Ok(Postcheck::NotYet("the ledger does not say that the door is shut".to_owned()));
         }
         Ok(Postcheck::Proven(self.shut_proof(work, &rows).await?))
@@ -139,14 +139,14 @@ impl Sqlite {
                 return Ok(Precheck::Ready { captured: String::new() });
             }
             match (this.place.linked()?, standing) {
-                (Some(_), Standing::Again) => Ok(Precheck::AlreadyDone(this.open_proof(work, &rows)?)),
+                (Some(_), ActStatus::Again) => Ok(Precheck::AlreadyDone(this.open_proof(work, &rows)?)),
                 // Undo of a shutting that never began. An open door is not enough, as a late act may still shut it: the
                 // ledger is shown this token, so that the late one is refused.
-                (Some(_), Standing::New) => Ok(Precheck::Ready { captured: String::new() }),
+                (Some(_), ActStatus::New) => Ok(Precheck::Ready { captured: String::new() }),
                 (None, _) => Ok(Precheck::Mismatch {
                     expected: match standing {
-                        Standing::New => "a door that this group keeps shut, or the link current".to_owned(),
-                        Standing::Again => "the link current, which this step set".to_owned(),
+                        ActStatus::New => "a door that this group keeps shut, or the link current".to_owned(),
+                        ActStatus::Again => "the link current, which this step set".to_owned(),
                     },
                     found: format!("no link in {}", this.place.directory.display()),
                 }),
@@ -158,7 +158,7 @@ impl Sqlite {
     pub(super) async fn open_perform(&self, work: &Work) -> Answer<()> {
         self.on_files(work, |this, work| {
             ledger::act(&this.place, |act| {
-                if act.rows.may_open(&work.cluster, work.token)? == Standing::Again {
+                if act.rows.may_open(&work.cluster, work.token)? == ActStatus::Again {
                     return Ok(());
                 }
                 let live = match act.rows.door(&work.cluster).filter(|_| keeps_shut(work, &act.rows)) {
@@ -192,7 +192,7 @@ impl Sqlite {
     pub(super) async fn open_postcheck(&self, work: &Work) -> Answer<Postcheck> {
         self.on_files(work, |this, work| {
             let rows = ledger::look(&this.place)?;
-            if rows.may_open(&work.cluster, work.token)? == Standing::New {
+            if rows.may_open(&work.cluster, work.token)? == ActStatus::New {
                 return Ok(Postcheck::NotYet("the ledger does not say that the door is open".to_owned()));
             }
             Ok(Postcheck::Proven(this.open_proof(work, &rows)?))

@@ -7,7 +7,7 @@ use super::{
 };
 use crate::{
     database::{Answer, DatabaseCode, evidence, other_holder},
-    door::ledger::{DoorRow, GrantRow, GrantState, LedgerRows, Standing},
+    door::ledger::{ActStatus, DoorRow, GrantRow, GrantState, LedgerRows},
 };
 use lockkeeper_agent::host::{Done, Postcheck, Precheck, Work};
 use lockkeeper_core::plan::StepValue;
@@ -17,7 +17,7 @@ impl Sqlite {
         self.on_files(work, |this, work| {
             other_holder(&this.name, work)?;
             let rows = ledger::look(&this.place)?;
-            if rows.may_admit(&work.cluster, work.token)? == Standing::Again {
+            if rows.may_admit(&work.cluster, work.token)? == ActStatus::Again {
                 return Ok(Precheck::AlreadyDone(this.admit_proof(work, &rows)?));
             }
             Ok(Precheck::Ready { captured: String::new() })
@@ -31,7 +31,7 @@ impl Sqlite {
             let granted = this.place.granted(work.token);
             // Who opens first is written first, so that a crash in the copying is seen as an opening grant.
             let live = ledger::act(&this.place, |act| {
-                if act.rows.may_admit(&work.cluster, work.token)? == Standing::Again {
+                if act.rows.may_admit(&work.cluster, work.token)? == ActStatus::Again {
                     return Ok(None);
                 }
                 let door = this.door(work, &act.rows)?;
@@ -49,7 +49,7 @@ impl Sqlite {
             let Some(live) = live else { return Ok(()) };
             let mark = this.copy_live(&live, &granted)?;
             ledger::act(&this.place, |act| {
-                if act.rows.may_admit(&work.cluster, work.token)? == Standing::Again {
+                if act.rows.may_admit(&work.cluster, work.token)? == ActStatus::Again {
                     return Ok(());
                 }
                 let door = this.door(work, &act.rows)?;
@@ -68,7 +68,7 @@ impl Sqlite {
     pub(super) async fn admit_postcheck(&self, work: &Work) -> Answer<Postcheck> {
         self.on_files(work, |this, work| {
             let rows = ledger::look(&this.place)?;
-            if rows.may_admit(&work.cluster, work.token)? == Standing::New {
+            if rows.may_admit(&work.cluster, work.token)? == ActStatus::New {
                 return Ok(Postcheck::NotYet("the ledger does not say that the grant is open".to_owned()));
             }
             Ok(Postcheck::Proven(this.admit_proof(work, &rows)?))
@@ -99,7 +99,7 @@ impl Sqlite {
 
     pub(super) async fn close_precheck(&self, work: &Work) -> Answer<Precheck> {
         let rows = self.on_files(work, |this, _work| ledger::look(&this.place)).await?;
-        if rows.may_close(&work.cluster, work.token)? == Standing::Again {
+        if rows.may_close(&work.cluster, work.token)? == ActStatus::Again {
             let done = self.close_proof(work, &rows).await?;
             return Ok(Precheck::AlreadyDone(self.left(work, done).await));
         }
@@ -121,7 +121,7 @@ impl Sqlite {
                 fresh = Some((this.copy_live(&live, &after)?, after));
             }
             ledger::act(&this.place, |act| {
-                if act.rows.may_close(&work.cluster, work.token)? == Standing::Again {
+                if act.rows.may_close(&work.cluster, work.token)? == ActStatus::Again {
                     return Ok(());
                 }
                 if let Some((mark, after)) = fresh {
@@ -138,7 +138,7 @@ impl Sqlite {
     /// Writes that the grant is closing. Answers the live file, or nothing when no file was ever given.
     fn note_closing(&self, work: &Work) -> Answer<Option<String>> {
         ledger::act(&self.place, |act| {
-            if act.rows.may_close(&work.cluster, work.token)? == Standing::Again {
+            if act.rows.may_close(&work.cluster, work.token)? == ActStatus::Again {
                 return Ok(None);
             }
             let Some(grant) = act.rows.grant(&work.cluster, work.token) else {
@@ -168,7 +168,7 @@ impl Sqlite {
 
     pub(super) async fn close_postcheck(&self, work: &Work) -> Answer<Postcheck> {
         let rows = self.on_files(work, |this, _work| ledger::look(&this.place)).await?;
-        if rows.may_close(&work.cluster, work.token)? == Standing::New {
+        if rows.may_close(&work.cluster, work.token)? == ActStatus::New {
             return Ok(Postcheck::NotYet("the ledger does not say that the grant is closed".to_owned()));
         }
         let done = self.close_proof(work, &rows).await?;

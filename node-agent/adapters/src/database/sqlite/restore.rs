@@ -10,7 +10,7 @@ use super::{
 use crate::{
     backup::set::BackupSet,
     database::{Answer, DatabaseCode, evidence, judged},
-    door::ledger::{DoorRow, DoorState, LedgerRows, Standing},
+    door::ledger::{ActStatus, DoorRow, DoorState, LedgerRows},
 };
 use lockkeeper_agent::host::{Done, Postcheck, Precheck, Work};
 use lockkeeper_core::plan::{StepValue, action::DatabaseAction};
@@ -30,7 +30,7 @@ impl Sqlite {
         let proof = self.on_files(work, move |this, work| {
             let set = this.proven_set(work, &directory)?;
             let rows = ledger::look(&this.place)?;
-            if rows.may_restore(&work.cluster, work.token)? == Standing::New {
+            if rows.may_restore(&work.cluster, work.token)? == ActStatus::New {
                 return Ok(None);
             }
             this.swap_proof(&rows, &set).map(Some)
@@ -44,7 +44,7 @@ impl Sqlite {
     pub(super) async fn swap_perform(&self, work: &Work, action: &DatabaseAction) -> Answer<()> {
         let directory = self.set_directory(action)?;
         let rows = self.on_files(work, |this, _work| ledger::look(&this.place)).await?;
-        if rows.may_restore(&work.cluster, work.token)? == Standing::Again {
+        if rows.may_restore(&work.cluster, work.token)? == ActStatus::Again {
             return Ok(());
         }
         let live = self.place.file(&self.live(&rows)?);
@@ -62,7 +62,7 @@ impl Sqlite {
             }
             this.same(&restored, &set)?;
             ledger::act(&this.place, |act| {
-                if act.rows.may_restore(&work.cluster, work.token)? == Standing::Again {
+                if act.rows.may_restore(&work.cluster, work.token)? == ActStatus::Again {
                     return Ok(());
                 }
                 let door = this.door(work, &act.rows)?;

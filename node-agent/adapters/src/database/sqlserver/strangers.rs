@@ -11,7 +11,7 @@ use crate::{
         Answer, DatabaseCode,
         advisory::{Activity, logins::Account},
     },
-    door::sessions::Seen,
+    door::sessions::DatabaseSession,
 };
 use async_trait::async_trait;
 
@@ -67,9 +67,9 @@ fn client(address: &str) -> String {
 
 #[async_trait]
 impl Activity for MsSql {
-    async fn everybody(session: &Session) -> Answer<Vec<Seen>> {
+    async fn everybody(session: &Session) -> Answer<Vec<DatabaseSession>> {
         let rows = session.texts::<6>(&SESSIONS.replace("{since}", SINCE)).await?;
-        let seen = |[pid, login, address, program, since, state]: [String; 6]| Seen {
+        let seen = |[pid, login, address, program, since, state]: [String; 6]| DatabaseSession {
             pid,
             login,
             address: client(&address),
@@ -81,10 +81,14 @@ impl Activity for MsSql {
         Ok(rows.into_iter().map(seen).collect())
     }
 
-    async fn by_itself(session: &Session, database: &str, _accounts: &[Account]) -> Answer<Vec<Seen>> {
+    async fn by_itself(
+        session: &Session,
+        database: &str,
+        _accounts: &[Account],
+    ) -> Answer<Vec<DatabaseSession>> {
         let query = BY_ITSELF.replace("{database}", &literal(database)).replace("{inside}", &name(database));
         let rows = session.texts::<2>(&query).await?;
-        let seen = |[program, login]: [String; 2]| Seen {
+        let seen = |[program, login]: [String; 2]| DatabaseSession {
             pid: String::new(),
             login,
             address: "local".to_owned(),
@@ -97,7 +101,7 @@ impl Activity for MsSql {
     }
 
     /// Numbers of sessions are used again, so only the one that was seen is ended. Its transaction may be undone for long after.
-    async fn end(session: &Session, seen: &Seen) -> Answer<()> {
+    async fn end(session: &Session, seen: &DatabaseSession) -> Answer<()> {
         if seen.kind == JOB {
             return Err(DatabaseCode::ForgottenNode.refuse(format!(
                 "{} of {} cannot be ended: disable it until the upgrade is over",

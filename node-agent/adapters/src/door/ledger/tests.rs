@@ -32,9 +32,9 @@ fn code<T: std::fmt::Debug>(answer: Answer<T>) -> DatabaseCode {
 #[test]
 fn an_empty_ledger_lets_shut_close_and_open_but_not_admit() {
     let rows = LedgerRows::default();
-    assert_eq!(rows.may_shut(&group("a"), token(1, 5)), Ok(Standing::New));
-    assert_eq!(rows.may_close(&group("a"), token(1, 5)), Ok(Standing::New));
-    assert_eq!(rows.may_open(&group("a"), token(1, 5)), Ok(Standing::New));
+    assert_eq!(rows.may_shut(&group("a"), token(1, 5)), Ok(ActStatus::New));
+    assert_eq!(rows.may_close(&group("a"), token(1, 5)), Ok(ActStatus::New));
+    assert_eq!(rows.may_open(&group("a"), token(1, 5)), Ok(ActStatus::New));
     assert_eq!(code(rows.may_admit(&group("a"), token(1, 5))), DatabaseCode::DoorNotShut);
 }
 
@@ -45,7 +45,7 @@ fn tokens_are_compared_by_generation_first() {
     assert_eq!(code(rows.may_admit(&group("a"), token(1, 900))), DatabaseCode::StaleToken);
     assert_eq!(code(rows.may_close(&group("a"), token(1, 900))), DatabaseCode::StaleToken);
     assert_eq!(code(rows.may_open(&group("a"), token(1, 900))), DatabaseCode::StaleToken);
-    assert_eq!(rows.may_admit(&group("a"), token(2, 4)), Ok(Standing::New));
+    assert_eq!(rows.may_admit(&group("a"), token(2, 4)), Ok(ActStatus::New));
 }
 
 #[test]
@@ -55,11 +55,11 @@ fn the_same_token_again_is_the_same_act() {
         doors: vec![door("a", token(1, 5), DoorState::Shut)],
         ..LedgerRows::default()
     };
-    assert_eq!(rows.may_admit(&group("a"), token(1, 9)), Ok(Standing::Again));
+    assert_eq!(rows.may_admit(&group("a"), token(1, 9)), Ok(ActStatus::Again));
     let rows = LedgerRows { doors: vec![door("a", token(1, 5), DoorState::Shut)], ..LedgerRows::default() };
-    assert_eq!(rows.may_shut(&group("a"), token(1, 5)), Ok(Standing::Again));
+    assert_eq!(rows.may_shut(&group("a"), token(1, 5)), Ok(ActStatus::Again));
     let rows = LedgerRows { doors: vec![door("a", token(1, 5), DoorState::Open)], ..LedgerRows::default() };
-    assert_eq!(rows.may_open(&group("a"), token(1, 5)), Ok(Standing::Again));
+    assert_eq!(rows.may_open(&group("a"), token(1, 5)), Ok(ActStatus::Again));
 }
 
 #[test]
@@ -78,7 +78,7 @@ fn a_further_grant_waits_for_the_earlier_one() {
         doors: vec![door("a", token(1, 5), DoorState::Shut)],
         ..LedgerRows::default()
     };
-    assert_eq!(rows.may_admit(&group("a"), token(1, 12)), Ok(Standing::New));
+    assert_eq!(rows.may_admit(&group("a"), token(1, 12)), Ok(ActStatus::New));
     assert_eq!(code(rows.may_admit(&group("a"), token(1, 9))), DatabaseCode::GrantClosed);
 }
 
@@ -89,7 +89,7 @@ fn a_grant_is_closed_by_its_own_token_also_after_the_door_was_shut_again() {
         doors: vec![door("a", token(1, 11), DoorState::Shut)],
         ..LedgerRows::default()
     };
-    assert_eq!(rows.may_close(&group("a"), token(1, 9)), Ok(Standing::New));
+    assert_eq!(rows.may_close(&group("a"), token(1, 9)), Ok(ActStatus::New));
     let mut rows = LedgerRows {
         grants: vec![grant("a", token(1, 9), GrantState::Closed)],
         doors: vec![door("a", token(1, 11), DoorState::Shut)],
@@ -97,7 +97,7 @@ fn a_grant_is_closed_by_its_own_token_also_after_the_door_was_shut_again() {
     };
     assert_eq!(
         rows.may_close(&group("a"), token(1, 9)),
-        Ok(Standing::Again),
+        Ok(ActStatus::Again),
         "its proof may still be missing"
     );
     rows.grants.push(grant("a", token(1, 12), GrantState::Open));
@@ -129,7 +129,7 @@ fn another_group_that_is_done_does_not_block() {
         doors: vec![door("other", token(9, 9), DoorState::Open)],
         ..LedgerRows::default()
     };
-    assert_eq!(rows.may_shut(&group("a"), token(1, 1)), Ok(Standing::New));
+    assert_eq!(rows.may_shut(&group("a"), token(1, 1)), Ok(ActStatus::New));
 }
 
 fn mark(generation: u64, index: u64, nonce: u64) -> Mark {

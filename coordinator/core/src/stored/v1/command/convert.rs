@@ -81,7 +81,7 @@ impl CommandV1 {
             Command::GuardOpened { member, opening } => {
                 CommandV1::GuardOpened { member: member.into(), opening: OpeningV1::of(opening) }
             }
-            Command::Notified(Told { key, error }) => CommandV1::Notified { key, error },
+            Command::Notified(SendResult { key, error }) => CommandV1::Notified { key, error },
             Command::Restore { reason, accept_loss } => CommandV1::Restore { reason, accept_loss },
             Command::Exclude { member, reason, powered_off: false } => {
                 CommandV1::Exclude { member: member.into(), reason }
@@ -189,7 +189,7 @@ impl CommandV1 {
             CommandV1::GuardOpened { member: m, opening } => {
                 Command::GuardOpened { member: member(&m)?, opening: opening.thaw() }
             }
-            CommandV1::Notified { key, error } => Command::Notified(Told { key, error }),
+            CommandV1::Notified { key, error } => Command::Notified(SendResult { key, error }),
             CommandV1::Restore { reason, accept_loss } => Command::Restore { reason, accept_loss },
             CommandV1::Exclude { member: m, reason } => {
                 Command::Exclude { member: member(&m)?, reason, powered_off: false }
