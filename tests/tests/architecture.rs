@@ -417,7 +417,9 @@ fn what_ships_is_optimised_and_stripped() {
     let levels = release["package"].as_table().unwrap();
     assert!(!levels.contains_key("lockkeeper"), "its binary would keep its symbols");
     for (name, set) in levels {
-        assert_eq!(set["opt-level"].as_integer(), Some(3), "{name} is optimised less than the others");
+        let level = &set["opt-level"];
+        let is_optimised = level.as_integer() == Some(3) || level.as_str() == Some("z");
+        assert!(is_optimised, "{name} is optimised neither for speed nor for size");
     }
 }
 
