@@ -44,10 +44,7 @@ impl Api {
             ("", None) => Ok(Tried { trials: self.known(state).await, ..Tried::default() }),
             ("", Some(member)) => self.told(state, member, request.end.then_some(TrialAsk::End)).await,
             (to, named) => match Version::new(to) {
-                Ok(to) => {
-                    let most = Some(request.most_active).filter(|most| *most > 0);
-                    self.try_upgrade(state, &to, named, most).await?
-                }
+                Ok(to) => self.try_upgrade(state, &to, named, &request).await?,
                 Err(error) => Err(format!("--to: {error}")),
             },
         };
@@ -66,7 +63,7 @@ impl Api {
         state: &State,
         to: &Version,
         named: Option<MemberName>,
-        most_active: Option<u32>,
+        request: &OperatorTrialRequest,
     ) -> Result<Result<Tried, String>, Status> {
         if let Some(rollout) = &state.rollout {
             let rejection = Rejection::DuringRollout(rollout.id);
@@ -80,8 +77,9 @@ impl Api {
             Ok(member) => member,
             Err(why) => return Ok(Err(why)),
         };
+        let [most_active, rate] = [request.most_active, request.rate].map(|n| (n > 0).then_some(n));
         let order = match trial::order(&plan, &member) {
-            Ok(order) => TrialOrder { most_active, ..order },
+            Ok(order) => TrialOrder { most_active, rate, ..order },
             Err(report) => return Ok(Err(report.text())),
         };
         let in_the_way = match self.stops(state, &plan, true).await {

@@ -34,6 +34,7 @@ mod postgres {
     mod pooler;
     mod privileges;
     mod restore;
+    mod restore_point;
     mod schemas;
     mod server;
     mod strangers;

@@ -37,8 +37,9 @@ fn an_upgrade_is_tried_on_a_copy_and_nobody_notices() -> Result<()> {
     let before = bed.members.iter().map(files).collect::<Result<Vec<_>>>()?;
     let words = ["trial", "--to", NEW, "--on", "n2"];
 
-    let ran = site.as_person(&bed, 0, OLA, &words)?;
+    let ran = site.as_person(&bed, 0, OLA, &[&words[..], &["--rate", "2"]].concat())?;
     println!("{}{}", ran.stderr, ran.stdout);
+    ensure!(ran.stdout.contains("at 2 MB/s"), "{}{}", ran.stdout, ran.stderr);
     ensure!(ran.code == 0, "the trial ended with {}:\n{}{}", ran.code, ran.stdout, ran.stderr);
     ensure!(
         ran.stdout.contains("on n2: succeeded") && ran.stdout.contains("schema 23 -> 26"),

@@ -21,6 +21,9 @@ pub struct Args {
     /// Break the trial off when more sessions than this are at work on the database's server.
     #[arg(long, value_name = "SESSIONS", requires = "to", value_parser = clap::value_parser!(u32).range(1..))]
     stop_if_load: Option<u32>,
+    /// Let the server read and write no more than this many megabytes a second for the copy.
+    #[arg(long, value_name = "MB", requires = "to", value_parser = clap::value_parser!(u32).range(1..))]
+    rate: Option<u32>,
     /// Print what came of it as JSON.
     #[arg(long)]
     json: bool,
@@ -52,6 +55,7 @@ pub async fn run(scene: &Scene, args: Args) -> Result<Exit, CliError> {
         member: args.on.unwrap_or_default(),
         end: false,
         most_active: args.stop_if_load.unwrap_or_default(),
+        rate: args.rate.unwrap_or_default(),
     };
     if args.to.is_some() && !args.json {
         out::say("looking at everything that the upgrade needs");

@@ -144,7 +144,7 @@ pub fn about(action: &str) -> &'static str {
         "start-service" => "starts the application",
         "prove-no-writers" => "proves by the session list that nobody can write to the database",
         "backup" => "takes a backup set",
-        "prove-backup" => "restores the set beside the database and compares catalog and data",
+        "prove-backup" => "tests the set: a dump is restored beside the database and compared",
         "shut-door" => "keeps every principal out of the database",
         "mint-credential" => "lets the elected member make its own secret and answer only a verifier",
         "admit-holder" => "lets the grant's holder, and nobody else, into the database",

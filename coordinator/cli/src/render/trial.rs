@@ -18,7 +18,8 @@ pub fn text(tried: &Tried, paint: Paint) -> String {
         let took: Vec<String> =
             trial.took.iter().map(|(part, took)| format!("{} took {took}", part.told())).collect();
         if !took.is_empty() {
-            text.push_str(&format!("    {}; {}\n", size(trial.bytes), took.join(", ")));
+            let rate = trial.rate.map(|rate| format!(" at {rate} MB/s")).unwrap_or_default();
+            text.push_str(&format!("    {}{rate}; {}\n", size(trial.bytes), took.join(", ")));
         }
         if let Some(end) = &trial.end {
             text.push_str(&format!("    {}\n", end.told));

@@ -41,6 +41,7 @@ async fn a_trial_is_told_part_by_part_and_ends_with_what_it_tells() {
     assert!(agent.asked().iter().all(|call| !call.ends_with("end true")), "{:?}", agent.asked());
 
     bed.run(&["trial", "--stop-if-load", "40"]).await.ends(64);
+    bed.run(&["trial", "--to", "2.0", "--rate", "0"]).await.ends(64);
     agent.set(|s| s.trials = vec![known("upgrade-database", Some("failed"), "")]);
     let last = bed.run(&["trial", "--json"]).await.ends(0);
     assert_eq!(last.json()["trials"]["main"]["end"]["verdict"], "failed");

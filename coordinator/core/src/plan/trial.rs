@@ -44,6 +44,9 @@ pub struct TrialOrder {
     /// It is broken off when more sessions than this are at work on the server; none: however many.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub most_active: Option<u32>,
+    /// Megabytes a second that the server reads and writes for the copy; none: as many as it can.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub rate: Option<u32>,
 }
 
 /// Which upgrade was tried.
@@ -110,6 +113,12 @@ pub struct Trial {
     pub took: BTreeMap<TrialPart, Millis>,
     /// Size of the live database.
     pub bytes: u64,
+    /// By what the database would have been brought back.
+    #[serde(default, skip_serializing_if = "WayBack::is_dump")]
+    pub way_back: WayBack,
+    /// See [`TrialOrder::rate`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub rate: Option<u32>,
     /// How it ended; none while it is under way.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub end: Option<TrialEnd>,
@@ -226,6 +235,7 @@ pub fn order(plan: &Plan, member: &MemberName) -> Result<TrialOrder, Report> {
         release: plan.steps.iter().find_map(stages),
         upgrades,
         most_active: None,
+        rate: None,
     })
 }
 
@@ -252,7 +262,11 @@ pub fn against(plan: &Plan, trials: &Trials, now: LogTime, asked: bool) -> Vec<F
     let again = format!("lockkeeper trial --to {}", plan.to);
     let faults = upgraded.into_iter().filter_map(|database| {
         let subject = database.as_str();
-        let trial = trials.get(database);
+        // The night does not restore what a program keeps, so only a trial by this very program shows that it can be restored.
+        let way_back = plan.targets.databases.get(database).map(|spec| &spec.way_back);
+        let program = way_back.filter(|way_back| matches!(way_back, WayBack::Program(_)));
+        let tells = |trial: &&Trial| trial.end.is_none() || program.is_none_or(|way| trial.way_back == *way);
+        let (trial, asked) = (trials.get(database).filter(tells), asked || program.is_some());
         match (trial, trial.and_then(|trial| trial.end.as_ref())) {
             (Some(trial), None) => Some(Fault::would_stop(
                 subject,
@@ -281,10 +295,11 @@ pub fn against(plan: &Plan, trials: &Trials, now: LogTime, asked: bool) -> Vec<F
 pub(super) fn put_on(plan: &mut Plan, trials: &Trials) -> Vec<String> {
     let counting = counting(plan, trials, plan.observed);
     for (database, trial) in &counting {
-        // The night makes its backup in another way than the trial.
-        let copied = plan.targets.databases.get(*database).is_some_and(|spec| spec.way_back == WayBack::Copy);
+        // Else the night makes its backup in another way than the trial, or at another speed.
+        let dumped = plan.targets.databases.get(*database).is_some_and(|spec| spec.way_back.is_dump());
+        let alike = dumped && trial.way_back.is_dump() && trial.rate.is_none();
         for (part, took) in
-            trial.took.iter().filter(|(part, _)| !copied || **part == TrialPart::UpgradeDatabase)
+            trial.took.iter().filter(|(part, _)| alike || **part == TrialPart::UpgradeDatabase)
         {
             let stands = |step: &&mut Step| {
                 step.action.kind() == part.stands_for()

@@ -5,7 +5,7 @@
 
 use super::state::{Config, Group, Rollout, State, Status, StepPhase};
 use crate::{
-    cluster::{Engine, OnUpgraderLoss, WayBack},
+    cluster::{Engine, OnUpgraderLoss},
     fault::{Fault, FaultCode, Report},
     ids::{MemberName, PlanHash, StepId},
     plan::{
@@ -189,10 +189,9 @@ pub fn make(
         let version = accepted.plan.to.clone();
         Some((member.clone(), BoundMember { incarnation, version, release: String::new() }))
     });
-    // A set that its server keeps is removed there.
-    let copies = |plan: &Plan, name| {
-        plan.targets.databases.get(name).is_some_and(|spec| spec.way_back == WayBack::Copy)
-    };
+    // A set that its server or a backup tool keeps is removed there.
+    let copies =
+        |plan: &Plan, name| plan.targets.databases.get(name).is_some_and(|spec| !spec.way_back.is_dump());
     let copied = |name| state.history.iter().any(|rollout| copies(&rollout.plan, name));
     let copied = config.spec.databases.iter().filter(|(name, _)| copied(*name));
     let copied = copied.map(|(name, database)| (name.clone(), database.clone())).collect();

@@ -226,7 +226,7 @@ pub enum Engine {
 }
 
 /// What a database is brought back by.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum WayBack {
     /// A dump on the executor's host, proven by a restore.
@@ -234,11 +234,13 @@ pub enum WayBack {
     Dump,
     /// PostgreSQL: a copy that the server makes of the closed database's files, beside it.
     Copy,
+    /// PostgreSQL: a restore point that the site's own backup tool keeps, by this program and its first arguments.
+    Program(Vec<String>),
 }
 
 impl WayBack {
-    /// Whether nothing needs to be said.
-    fn is_dump(&self) -> bool {
+    /// Whether a set is whole in its directory, and is taken as a trial takes it.
+    pub fn is_dump(&self) -> bool {
         *self == WayBack::Dump
     }
 }

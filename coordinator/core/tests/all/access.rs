@@ -65,3 +65,20 @@ fn what_a_set_is_can_be_chosen_for_postgresql_alone() {
     let refused = other(&file("way_back = \"copy\"").replace("= \"postgres\"", "= \"mariadb\""));
     assert!(refused.contains("way_back"), "{refused}");
 }
+
+#[test]
+fn a_way_back_by_a_program_needs_its_command_and_no_other_has_one() {
+    let command = "backup_command = [\"/usr/local/lib/lockkeeper/pgbackrest\", \"main\"]";
+    let spec = cluster(&file(&format!("way_back = \"program\"\n{command}")));
+    let wanted = WayBack::Program(vec!["/usr/local/lib/lockkeeper/pgbackrest".into(), "main".into()]);
+    assert_eq!(spec.databases.into_values().next().unwrap().way_back, wanted);
+    for (lines, told) in [
+        ("way_back = \"program\"", "write backup_command"),
+        ("way_back = \"program\"\nbackup_command = []", "backup_command"),
+        (command, "is only for way_back = \"program\""),
+        (&format!("way_back = \"programm\"\n{command}"), "program"),
+    ] {
+        let refused = read_cluster("cluster.toml", &file(lines), &ProfileCatalog::built_in()).unwrap_err();
+        assert!(refused.errors() == 1 && refused.text().contains(told), "{lines}: {refused}");
+    }
+}

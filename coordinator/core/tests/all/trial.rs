@@ -2,7 +2,7 @@
 
 use crate::common::{SAMPLE, cluster, drive::BEFORE, member, observed, plan, version};
 use lockkeeper_core::{
-    cluster::Engine,
+    cluster::{Engine, WayBack},
     ids::DatabaseName,
     plan::{
         ActionKind, Glyphs, Observed, Plan, PlanReport,
@@ -37,6 +37,8 @@ fn tried(verdict: TrialVerdict, ago: Millis) -> Trial {
         ]
         .into(),
         bytes: 41_230_000_000,
+        way_back: WayBack::Dump,
+        rate: None,
         end: Some(TrialEnd { at: end, verdict, told: "so it was".into() }),
     }
 }
@@ -125,4 +127,30 @@ fn of_several_hosts_the_last_trial_counts() {
 fn a_cluster_file_may_ask_for_a_trial() {
     let asked = SAMPLE.replace("[policy]", "[policy]\ntrial = true");
     assert_eq!((cluster(SAMPLE).policy.trial, cluster(&asked).policy.trial), (false, true));
+}
+
+/// The night is not held back, and does not restore what a program keeps.
+#[test]
+fn a_trial_that_went_slowly_or_by_a_program_forecasts_the_upgrade_alone() {
+    let estimates = |plan: &Plan| {
+        [ActionKind::Backup, ActionKind::UpgradeDatabase]
+            .map(|kind| plan.steps.iter().find(|step| step.action.kind() == kind).unwrap().estimate)
+    };
+    let wanted = [estimates(&planned(Trials::new()).0)[0], Millis(12_000)];
+    let slow = Trial { rate: Some(5), ..tried(TrialVerdict::Succeeded, Millis(0)) };
+    assert_eq!(estimates(&planned(known(slow)).0), wanted);
+
+    let mut spec = cluster(SAMPLE);
+    let by = |program: &str| WayBack::Program(vec![program.into()]);
+    spec.databases.get_mut(&main()).unwrap().way_back = by("/bin/points");
+    let tried_by = |way_back| known(Trial { way_back, ..tried(TrialVerdict::Succeeded, Millis(0)) });
+    let trials = tried_by(by("/bin/points"));
+    let seen = Observed { trials: trials.clone(), ..observed(&spec, "20.6.1", BEFORE) };
+    let (plan, _) = plan(&spec, &seen, "26.5.0").unwrap_or_else(|report| panic!("{report}"));
+    assert_eq!(estimates(&plan), wanted);
+    assert!(trial::against(&plan, &trials, plan.observed, false).is_empty());
+    for others in [Trials::new(), tried_by(WayBack::Dump), tried_by(by("/bin/other"))] {
+        let untried = trial::against(&plan, &others, plan.observed, false);
+        assert_eq!(untried.iter().map(|fault| fault.code.as_str()).collect::<Vec<_>>(), ["LK2071"]);
+    }
 }

@@ -28,9 +28,17 @@ pub fn client(program: &str, spec: &DatabaseSpec) -> String {
     format!("{program} -h {} -p {} -U {}", word(host), word(port), word(user))
 }
 
-/// A dump, or a copy at the server while nobody is in.
+/// The site's backup program with its first arguments.
+fn program(command: &[String]) -> String {
+    command.iter().map(|part| word(part)).collect::<Vec<_>>().join(" ")
+}
+
+/// A dump, a restore point, or a copy at the server while nobody is in.
 pub fn backup(spec: &DatabaseSpec, dump: &str) -> String {
-    match spec.way_back {
+    match &spec.way_back {
+        WayBack::Program(command) => {
+            format!("{} save by_hand_$(date +%s)   # write down the POINT that it prints", program(command))
+        }
         WayBack::Dump => {
             let program = client("pg_dump", spec);
             format!("{program} --format=custom --file={} {}", word(dump), word(&spec.name))
@@ -45,7 +53,20 @@ pub fn backup(spec: &DatabaseSpec, dump: &str) -> String {
 /// Brings what a set holds back as the database `restored`.
 pub fn restored(spec: &DatabaseSpec, restored: &str, dump: &str) -> Vec<String> {
     let name = sql::name(restored);
-    match spec.way_back {
+    match &spec.way_back {
+        WayBack::Program(command) => {
+            let (program, dump) = (program(command), format!("{}/{restored}.dump", spec.backups));
+            let by_dump = DatabaseSpec { way_back: WayBack::Dump, ..spec.clone() };
+            let mut lines = vec![
+                format!(
+                    "{program} open POINT   # \"point\" under \"make\" in the manifest; it prints PORT or HOST:PORT"
+                ),
+                format!("{} -p PORT   # and -h HOST", backup(&by_dump, &dump)),
+                format!("{program} close POINT"),
+            ];
+            lines.extend(self::restored(&by_dump, restored, &dump));
+            lines
+        }
         WayBack::Dump => vec![
             "# OWNER, ENCODING, COLLATE, CTYPE: under \"make\" in the manifest".to_owned(),
             psql(

@@ -121,8 +121,12 @@ pub trait DatabaseAdapter: Send + Sync {
 #[async_trait]
 pub trait Copier: Send + Sync {
     /// Copies the live database as a night would: backed up, restored beside, compared. `begins` is told each part. None while
-    /// another host tries an upgrade of the same database.
-    async fn copy(&self, begins: &(dyn Fn(TrialPart) + Send + Sync)) -> Answer<Option<Box<dyn TrialCopy>>>;
+    /// another host tries an upgrade of the same database. `rate`: at so many megabytes a second.
+    async fn copy(
+        &self,
+        rate: Option<u32>,
+        begins: &(dyn Fn(TrialPart) + Send + Sync),
+    ) -> Answer<Option<Box<dyn TrialCopy>>>;
 
     /// Comes back with their number when more than `most` sessions of others are at work on the server, and not for a moment only.
     async fn loaded(&self, most: u32) -> Answer<u32>;

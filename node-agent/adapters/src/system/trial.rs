@@ -148,6 +148,13 @@ impl Tries {
                 part: TrialPart::Backup,
                 took: [].into(),
                 bytes: 0,
+                way_back: order
+                    .targets
+                    .databases
+                    .get(&upgrade.database)
+                    .map(|spec| spec.way_back.clone())
+                    .unwrap_or_default(),
+                rate: order.rate,
                 end: None,
             };
             self.known().insert(upgrade.database.clone(), trial);
@@ -268,11 +275,11 @@ impl Tries {
             }
             *part = (next, now);
         };
-        let copy = copier.copy(&begins).await.map_err(|refusal| {
+        let copy = copier.copy(order.rate, &begins).await.map_err(|refusal| {
             // Where the night makes its backup in another way, a dump that fails tells nothing of it.
-            let dumped = order.targets.databases.get(database).map(|spec| spec.way_back);
+            let dumped = order.targets.databases.get(database).map(|spec| &spec.way_back);
             let failure = Failure::from(refusal);
-            if dumped == Some(WayBack::Copy) { open(failure) } else { (TrialVerdict::Failed, failure) }
+            if dumped == Some(&WayBack::Copy) { open(failure) } else { (TrialVerdict::Failed, failure) }
         })?;
         let Some(copy) = copy else {
             ours.store(false, Ordering::Relaxed);

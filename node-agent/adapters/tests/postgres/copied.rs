@@ -6,10 +6,10 @@ use lockkeeper_core::cluster::WayBack;
 use std::{path::PathBuf, process::Stdio};
 
 /// Everything the application holds, as one text, without our code.
-const CONTENT: &str = "select md5(string_agg(r::text, ',' order by r.id)) || (select value from metadata where name = 'schema_version')
+pub const CONTENT: &str = "select md5(string_agg(r::text, ',' order by r.id)) || (select value from metadata where name = 'schema_version')
     || (select last_value from record_id_seq) from record r";
 
-fn databases(bed: &Bed) -> String {
+pub fn databases(bed: &Bed) -> String {
     bed.server.sql(
         "postgres",
         "select string_agg(datname, ',' order by datname) from pg_database where datname like '%appdb%' or datname like 'lk%'",
@@ -17,7 +17,7 @@ fn databases(bed: &Bed) -> String {
 }
 
 /// What the server keeps of a database outside of it.
-fn frame(bed: &Bed) -> String {
+pub fn frame(bed: &Bed) -> String {
     bed.server.sql(
         "postgres",
         "select pg_get_userbyid(datdba) || ' ' || datconnlimit || ' ' || coalesce(shobj_description(oid, 'pg_database'), '-') || ' '

@@ -79,9 +79,7 @@ fn database(item: &Item<'_>, name_at: Range<usize>) -> Option<ReadDatabase> {
     let tls = tls_item.and_then(|item| tls(&item, engine));
     let unproven = unproven(&table, engine);
     // Others are left to find it unknown.
-    let way_back = table_key(&table, engine, "way_back")
-        .and_then(|item| item.word(&[("dump", WayBack::Dump), ("copy", WayBack::Copy)]))
-        .unwrap_or_default();
+    let way_back = way_back(&table, engine).unwrap_or_default();
     let door_item = table.get("door");
     let door = door_item.as_ref().map_or(engine.map(natural_door), |item| {
         item.word(&[("login", Door::Login), ("path-per-epoch", Door::PathPerEpoch)])
@@ -119,6 +117,31 @@ fn database(item: &Item<'_>, name_at: Range<usize>) -> Option<ReadDatabase> {
         unproven: unproven.unwrap_or_default().to_owned(),
     };
     Some(ReadDatabase { spec, name_at, door_at, admin_at, executors })
+}
+
+fn way_back(table: &Section<'_>, engine: Option<Engine>) -> Option<WayBack> {
+    #[derive(Clone, Copy)]
+    enum Kind {
+        Dump,
+        Copy,
+        Program,
+    }
+    let kinds = [("dump", Kind::Dump), ("copy", Kind::Copy), ("program", Kind::Program)];
+    let command = table_key(table, engine, "backup_command");
+    let kind = table_key(table, engine, "way_back").map_or(Some(Kind::Dump), |item| item.word(&kinds))?;
+    match (kind, command) {
+        (Kind::Dump, None) => Some(WayBack::Dump),
+        (Kind::Copy, None) => Some(WayBack::Copy),
+        (Kind::Program, _) => {
+            let help = "write backup_command = [\"/usr/local/lib/lockkeeper/pgbackrest\", \"STANZA\"]";
+            values::program(&table.need("backup_command", help)?).map(WayBack::Program)
+        }
+        (Kind::Dump | Kind::Copy, Some(command)) => {
+            let text = "\"backup_command\" is only for way_back = \"program\"";
+            command.fault(Fault::new(FaultCode::UnknownKey, text).help("delete it, or change way_back"));
+            None
+        }
+    }
 }
 
 /// A key that only PostgreSQL has a use for; a mistyped engine makes no fault of it.

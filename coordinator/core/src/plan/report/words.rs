@@ -3,7 +3,7 @@
 use crate::{
     ids::{MemberName, StepId},
     plan::{Action, Plan, Rehearsed, Step, Strategy, Target, action::Leftover},
-    spec::Door,
+    spec::{Door, WayBack},
 };
 use std::collections::BTreeSet;
 
@@ -27,7 +27,13 @@ fn does(plan: &Plan, step: &Step) -> String {
         Action::StartService(start) => format!("start {}", start.version),
         Action::ProveNoWriters(_) => "prove nobody writes (no session, no stranger)".to_owned(),
         Action::Backup(_) => "back up".to_owned(),
-        Action::ProveBackup(_) => "prove the backup by restore".to_owned(),
+        Action::ProveBackup(proof) => {
+            match plan.targets.databases.get(&proof.database).map(|d| &d.way_back) {
+                Some(WayBack::Program(_)) => "let the backup program verify its restore point".to_owned(),
+                Some(WayBack::Copy) => "compare the server's copy with the database".to_owned(),
+                Some(WayBack::Dump) | None => "prove the backup by restore".to_owned(),
+            }
+        }
         Action::ShutDoor(shut) => match plan.targets.databases.get(&shut.database).map(|d| d.door) {
             Some(Door::Login) => "shut the door (login per grant)".to_owned(),
             Some(Door::PathPerEpoch) => "shut the door (file per grant)".to_owned(),

@@ -1,4 +1,4 @@
-//! Backup sets of PostgreSQL: a dump.
+//! Backup sets of PostgreSQL: a dump, unless the cluster file chooses another kind.
 
 use super::{
     Found, Postgres,
@@ -7,6 +7,7 @@ use super::{
     equal::Compared,
     ledger::Server,
     restore::{DUMP, drop_database},
+    restore_point::RestorePoint,
     session::Purpose,
 };
 use crate::{
@@ -39,16 +40,19 @@ impl Copies for Postgres {
         match self.spec.way_back {
             WayBack::Dump => self.dump_room(found).await,
             WayBack::Copy => self.server_room(found).await.map(drop),
+            WayBack::Program(_) => Ok(()),
         }
     }
 
     async fn take(&self, found: &Found, directory: &Path, group: &ClusterId, token: Token) -> Answer<Made> {
-        if self.spec.way_back == WayBack::Copy {
-            return self.copy_files(found, group, token).await;
+        match self.spec.way_back {
+            WayBack::Dump => {}
+            WayBack::Copy => return self.copy_files(found, group, token).await,
+            WayBack::Program(_) => return self.take_point(found).await,
         }
         let (instance, login) = (&found.primary.instance, &found.login);
         let target = self.target(instance, login, Purpose::Inspect).await?;
-        self.dump(instance, login, &directory.join(DUMP), &target, What::Everything).await?;
+        self.dump(login, &directory.join(DUMP), &target, What::Everything).await?;
         self.noted(found, &target).await
     }
 
@@ -61,6 +65,9 @@ impl Copies for Postgres {
     ) -> Answer<Proven> {
         if let Some(copy) = copy_of(set) {
             return self.prove_files(found, copy).await;
+        }
+        if let Some(point) = RestorePoint::of(set) {
+            return self.prove_point(found, &point).await;
         }
         if scratch.len() > LOGIN_MAX {
             return Err(
@@ -88,9 +95,11 @@ impl Copies for Postgres {
     }
 
     async fn forget(&self, set: &BackupSet, group: &ClusterId) -> Answer<()> {
-        match copy_of(set) {
-            Some(copy) => self.forget_files(group, copy).await,
-            None => Ok(()),
+        match (copy_of(set), RestorePoint::of(set), &self.spec.way_back) {
+            (Some(copy), _, _) => self.forget_files(group, copy).await,
+            (None, Some(point), WayBack::Program(_)) => self.forget_point(&point).await,
+            // Of a program that the cluster file names no longer nothing can be asked.
+            (None, _, _) => Ok(()),
         }
     }
 }

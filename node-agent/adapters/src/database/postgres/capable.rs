@@ -62,13 +62,17 @@ impl Checks for Postgres {
         ];
         match self.spec.way_back {
             WayBack::Copy => acts.push(("copy the database's files", self.may_copy(found).await)),
-            WayBack::Dump => {
+            // A restore point comes back by a dump, too.
+            WayBack::Dump | WayBack::Program(_) => {
                 acts.push(("work with the engine's programs", self.programs(found).await));
                 if restores {
                     acts.extend(self.come_back(found).await);
                 }
                 acts.push(("room for two copies", self.room(found).await));
             }
+        }
+        if matches!(self.spec.way_back, WayBack::Program(_)) {
+            acts.push(("ask the backup program", self.could_save(found).await));
         }
         acts.push(("room on the server", self.server_room(found).await));
         if let Some(slots) = slots::told(session, &self.spec.name).await.transpose() {
@@ -102,7 +106,7 @@ impl Postgres {
         let dump = directory.join(format!("programs-{}.dump", self.name));
         let list = dump.with_extension("list");
         let worked = async {
-            self.dump(instance, login, &dump, &live, What::Nothing).await?;
+            self.dump(login, &dump, &live, What::Nothing).await?;
             self.list(instance, login, &dump, &list, live.version).await
         };
         let worked = worked.await;
@@ -210,7 +214,7 @@ impl Postgres {
              insert into public.lk_check select n, md5(n::text) from generate_series(1, {ROWS}) n"
         );
         source.run(&fill).await?;
-        self.dump(instance, login, file, &source, What::Everything).await?;
+        self.dump(login, file, &source, What::Everything).await?;
         let copy = Session::open(instance, to, login, Purpose::Inspect).await?.ok_or_else(|| absent(to))?;
         self.load(instance, login, file, &copy, None, &[]).await?;
         let digest = "select count(*)::text || ' rows, ' || md5(string_agg(text, ',' order by id)) from public.lk_check";

@@ -13,6 +13,8 @@ use super::{
     session::{Instance, Login, Purpose, Session, servers_limits},
     settings::Settings,
     shared, sql,
+    structure::unkept,
+    throttle::Rate,
 };
 use crate::{
     backup::durable,
@@ -21,6 +23,7 @@ use crate::{
         acts::{Admits, Reach},
     },
     door::{scram, sessions::PROGRAM},
+    exec::spool::{read_json, write_json},
 };
 use async_trait::async_trait;
 use lockkeeper_core::{cluster::WayBack, plan::trial::TrialPart};
@@ -106,6 +109,9 @@ const ACTIVE: &str = "
 const LOADED_LOOKS: u32 = 3;
 const LOOK_EVERY: Duration = Duration::from_secs(1);
 
+/// Beside a trial's dump: the restore point that it saved, for whoever cleans up.
+const POINT: &str = "point.json";
+
 /// How many objects change their owner at once: each is locked until all have.
 const AT_ONCE: usize = 100;
 
@@ -173,18 +179,26 @@ fn vanished(name: &str) -> crate::database::Refusal {
 
 #[async_trait]
 impl Copier for Postgres {
-    async fn copy(&self, begins: &(dyn Fn(TrialPart) + Send + Sync)) -> Answer<Option<Box<dyn TrialCopy>>> {
+    async fn copy(
+        &self,
+        rate: Option<u32>,
+        begins: &(dyn Fn(TrialPart) + Send + Sync),
+    ) -> Answer<Option<Box<dyn TrialCopy>>> {
         let found = self.find_for(Purpose::Restore).await?;
         let Some(server) = self.alone(&found, Duration::ZERO).await? else { return Ok(None) };
         self.sweep_trials(&server).await?;
+        self.forget_dump().await?;
         self.dump_room(&found).await?;
         self.server_room(&found).await?;
         let mut random = [0_u8; 6];
         rand::rng().fill_bytes(&mut random);
         let name = format!("lk_trial_{}", hex(&random));
-        let copied = self.copy_live(&found, &server, &name, begins).await;
-        self.forget_dump()?;
+        let mut slowed = Self::new(self.name.clone(), self.spec.clone(), self.means.clone());
+        slowed.engine.rate = rate.map(Rate::megabytes);
+        let copied = slowed.copy_live(&found, &server, &name, begins).await;
+        let forgotten = self.forget_dump().await;
         let bytes = copied?;
+        forgotten?;
         let login = self.hand_over(&found, &server, &name, &hex(&random)).await?;
         Ok(Some(Box::new(Copy {
             name,
@@ -217,7 +231,7 @@ impl Copier for Postgres {
         // Then it is another host's to clean up.
         let Some(server) = self.alone(&found, LET_GO_WITHIN).await? else { return Ok(()) };
         self.sweep_trials(&server).await?;
-        self.forget_dump()
+        self.forget_dump().await
     }
 }
 
@@ -248,7 +262,7 @@ impl Postgres {
                 _ => {}
             }
         }
-        Ok(())
+        self.drop_point_roles(server).await
     }
 
     /// Where the dump is kept for as long as it is needed; no backup set has such a name.
@@ -256,8 +270,14 @@ impl Postgres {
         Ok(self.backups()?.join(format!(".trial-{}", self.name)))
     }
 
-    fn forget_dump(&self) -> Answer<()> {
+    /// Removes the dump, and the restore point that it was made from.
+    async fn forget_dump(&self) -> Answer<()> {
         let directory = self.dump_directory()?;
+        if let (WayBack::Program(_), Ok(Some(point))) =
+            (&self.spec.way_back, read_json(&directory.join(POINT)))
+        {
+            self.forget_point(&point).await?;
+        }
         durable::remove_dir_if_there(&directory).map_err(|error| {
             DatabaseCode::BackupPlace.refuse(format!("cannot remove {}: {error}", directory.display()))
         })
@@ -275,6 +295,23 @@ impl Postgres {
         let live = self.target(instance, login, Purpose::ReadAll).await?;
         readable(&live).await?;
         let size = live.value("select pg_database_size(current_database())::text", &[]).await?;
+        let bytes = size.parse().unwrap_or(0);
+        let directory = self.dump_directory()?;
+        durable::make_private_dir(&directory).map_err(|error| unkept(&directory, &error))?;
+        let (dump, mark) = (directory.join(DUMP), self.trial_mark());
+        begins(TrialPart::Backup);
+        // The night takes the program's word, so here the whole way back is tried.
+        if matches!(self.spec.way_back, WayBack::Program(_)) {
+            self.could_save(found).await?;
+            let (make, properties) = self.noted(found, &live).await?;
+            let point = self.save_point(found).await?;
+            write_json(&directory.join(POINT), &point)
+                .map_err(|error| DatabaseCode::BackupPlace.refuse(error.to_string()))?;
+            self.verify_point(&point).await?;
+            begins(TrialPart::ProveBackup);
+            let source = Source { dump: &dump, make: &make, properties: &properties };
+            return self.recover(found, server, (&point, source), name, &mark).await.map(|_| bytes);
+        }
         // The server keeps the moment for as long as the transaction that exported it.
         let keeper = self.target(instance, login, Purpose::ReadAll).await?;
         for limit in servers_limits(keeper.version).chain(["idle_in_transaction_session_timeout"]) {
@@ -282,27 +319,20 @@ impl Postgres {
         }
         keeper.run("begin isolation level repeatable read read only").await?;
         let moment = keeper.value("select pg_export_snapshot()", &[]).await?;
-        let directory = self.dump_directory()?;
-        durable::make_private_dir(&directory).map_err(|error| {
-            DatabaseCode::BackupPlace.refuse(format!("cannot make {}: {error}", directory.display()))
-        })?;
-        let dump = directory.join(DUMP);
-        begins(TrialPart::Backup);
-        self.dump(instance, login, &dump, &live, What::At(&moment)).await?;
+        self.dump(login, &dump, &live, What::At(&moment)).await?;
         let (make, properties) = self.noted(found, &live).await?;
         begins(TrialPart::ProveBackup);
         let source = Source { dump: &dump, make: &make, properties: &properties };
-        let mark = self.trial_mark();
         let left_out = self.restore_as(server, instance, login, source, name, &mark).await?;
         match self.spec.way_back {
-            WayBack::Dump => {
+            WayBack::Dump | WayBack::Program(_) => {
                 let copy = (name, source, left_out.as_slice(), mark.as_str());
                 self.compare(found, server, &live, Some(&moment), copy).await?;
             }
             // At night no dump is relied on.
             WayBack::Copy => settle(server, &found.login, source, name).await?,
         }
-        Ok(size.parse().unwrap_or(0))
+        Ok(bytes)
     }
 
     /// Gives the copy to an owner of its own, and makes the login that acts as it.

@@ -3,7 +3,7 @@
 //! Each row's text is hashed twice with 64 bits and summed: equal sums of equal counts mean equal rows, but for a
 //! chance of one in 2^100. It is no protection against somebody who wants a collision; the set's BLAKE3 is.
 
-use super::{session::Session, sql};
+use super::{session::Session, sql, throttle::Rate};
 use crate::{
     backup::compare::Rows,
     database::{Answer, DatabaseCode},
@@ -62,11 +62,12 @@ pub struct Digests {
 
 /// Reads every row, in one snapshot.
 pub async fn read(session: &Session) -> Answer<Digests> {
-    read_at(session, None).await
+    read_at(session, None, None).await
 }
 
-/// The same as of the moment that another session exported, if one is given.
-pub async fn read_at(session: &Session, moment: Option<&str>) -> Answer<Digests> {
+/// The same as of the moment that another session exported, if one is given, and no faster than a rate.
+pub(super) async fn read_at(session: &Session, moment: Option<&str>, rate: Option<Rate>) -> Answer<Digests> {
+    let slowly = rate.map(|rate| format!(" where {}", rate.condition("lk_row.*"))).unwrap_or_default();
     session.run("begin isolation level repeatable read read only").await?;
     if let Some(moment) = moment {
         session.run(&format!("set transaction snapshot {}", sql::literal(moment))).await?;
@@ -85,8 +86,10 @@ pub async fn read_at(session: &Session, moment: Option<&str>) -> Answer<Digests>
         let whole = sums("(lk_row.*)::text");
         let named = columns.as_ref().map(|columns| sums(&format!("row({columns})::text")));
         let query = match &named {
-            None => format!("select {whole} from only {relation} lk_row"),
-            Some(named) => format!("select unnest(array[{whole}, {named}]) from only {relation} lk_row"),
+            None => format!("select {whole} from only {relation} lk_row{slowly}"),
+            Some(named) => {
+                format!("select unnest(array[{whole}, {named}]) from only {relation} lk_row{slowly}")
+            }
         };
         let values = match session.column(&query, &[]).await {
             Err(refusal) if refusal.code == DatabaseCode::Statement => {
@@ -97,6 +100,10 @@ pub async fn read_at(session: &Session, moment: Option<&str>) -> Answer<Digests>
             }
             values => values?,
         };
+        // Its lock is given up: whoever would alter the table must not wait for hours, with users in line behind.
+        if rate.is_some() {
+            session.run("rollback to savepoint begun").await?;
+        }
         if let (Some(whole), Some(last)) = (values.first(), values.last()) {
             first.push((relation.clone(), whole.clone()));
             compared.push((relation, last.clone()));

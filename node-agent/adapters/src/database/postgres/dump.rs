@@ -5,6 +5,7 @@
 use super::{
     Postgres,
     session::{Instance, KEEP_ALIVE, Login, Session, servers_limits},
+    throttle::Throttle,
 };
 use crate::{
     backup::durable,
@@ -20,13 +21,17 @@ use std::{
 
 /// Limit of a dump or a restore: two days are more than any window. The step's own deadline is shorter, and dropping
 /// the future ends the program.
-const PROGRAM_LIMIT: Duration = Duration::from_secs(48 * 3600);
+pub(super) const PROGRAM_LIMIT: Duration = Duration::from_secs(48 * 3600);
 
 /// Compression: the dump is read once more within the outage, so speed counts more than size.
 const COMPRESSION: &str = "--compress=1";
 
 /// Jobs of a restore: more than one hides the building of an index behind the loading of another table.
 const RESTORE_JOBS: &str = "--jobs=2";
+
+/// No rate holds the server back while it builds an index. So that takes one process, and what it writes goes to the disk little by
+/// little instead of all at once before somebody's commit.
+const GENTLY: &str = " -c max_parallel_maintenance_workers=0 -c backend_flush_after=256kB";
 
 /// How long the structure's dump waits for somebody's lock, in milliseconds: it is taken in a running application, which
 /// would wait behind it.
@@ -67,7 +72,6 @@ impl Postgres {
     /// Dumps the session's database into `file`.
     pub(super) async fn dump(
         &self,
-        instance: &Instance,
         login: &Login,
         file: &Path,
         from: &Session,
@@ -88,7 +92,7 @@ impl Postgres {
         let name = from.value("select current_database()::text", &[]).await?;
         let database = connection(&name);
         arguments.extend([database.as_str(), "--file"]);
-        self.program("pg_dump", &arguments, file, instance, login, without_limits(from.version)).await
+        self.program("pg_dump", &arguments, file, &from.instance, login, without_limits(from.version)).await
     }
 
     /// Restores `file` into the session's database, which must be empty. Subscriptions are left out: a copy must not
@@ -105,14 +109,18 @@ impl Postgres {
         let name = into.value("select current_database()::text", &[]).await?;
         let database = connection(&name);
         let list = list.map(|list| format!("--use-list={}", list.display()));
+        let jobs = if self.engine.rate.is_some() { "--jobs=1" } else { RESTORE_JOBS };
         let mut arguments =
-            vec!["--exit-on-error", "--no-password", "--no-subscriptions", RESTORE_JOBS, database.as_str()];
+            vec!["--exit-on-error", "--no-password", "--no-subscriptions", jobs, database.as_str()];
         arguments.extend(list.as_deref());
         arguments.extend(parts);
         // Event triggers are made before the last views are filled, and would note that.
         let mut options = without_limits(into.version);
         if into.without_event_triggers().await? {
             options.push_str(" -c session_replication_role=replica");
+        }
+        if self.engine.rate.is_some() {
+            options.push_str(GENTLY);
         }
         self.program("pg_restore", &arguments, file, instance, login, options).await
     }
@@ -160,14 +168,28 @@ impl Postgres {
         if let Some(authority) = &instance.tls {
             env.insert("PGSSLROOTCERT".to_owned(), authority.to_string_lossy().into_owned());
         }
+        let throttle = match self.engine.rate {
+            Some(rate) => Some(Throttle::before(instance, rate).await?),
+            None => None,
+        };
+        // The host's name stays, for its certificate.
+        if let Some(throttle) = &throttle {
+            env.insert("PGHOSTADDR".to_owned(), throttle.address.ip().to_string());
+            env.insert("PGPORT".to_owned(), throttle.address.port().to_string());
+        }
+        self.ran(program, ProgramRun { argv, env, timeout: PROGRAM_LIMIT }).await.map(drop)
+    }
+
+    /// What a program printed that ended well. `program` is what people are told of it.
+    pub(super) async fn ran(&self, program: &str, run: ProgramRun) -> Answer<String> {
         let end = self
             .means
             .programs
-            .run(ProgramRun { argv, env, timeout: PROGRAM_LIMIT })
+            .run(run)
             .await
             .map_err(|why| DatabaseCode::Program.refuse(format!("{program} cannot be started: {why}")))?;
         match end.status {
-            Some(0) => Ok(()),
+            Some(0) => Ok(end.stdout),
             status => {
                 let status =
                     status.map_or("was ended by a signal or its limit".to_owned(), |n| format!("exit {n}"));

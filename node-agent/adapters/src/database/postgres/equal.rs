@@ -6,6 +6,7 @@ use super::{
     marked::Catalog,
     restore::{Source, settle},
     session::{Purpose, Session},
+    throttle::Rate,
 };
 use crate::{
     backup::compare::{self, Description},
@@ -119,7 +120,9 @@ impl Postgres {
             let again = self.copy_structure(found, server, live, &format!("{scratch}_s"), mark).await?;
             refuse(&again.inside.structure(), &beside.structure())?;
         }
-        let (rows, copied) = futures::try_join!(digest::read_at(live, moment), digest::read(&restored))?;
+        let rate = self.engine.rate.map(Rate::halved);
+        let (rows, copied) =
+            futures::try_join!(digest::read_at(live, moment, rate), digest::read_at(&restored, None, rate))?;
         let differences = rows.compared.differences(&copied.compared);
         if !differences.is_empty() {
             return Err(DatabaseCode::BackupDiffers.refuse(differences.join("; ")));
@@ -127,7 +130,7 @@ impl Postgres {
         drop(restored);
         settle(server, &found.login, source, scratch).await?;
         let frame = catalog::frame(server, scratch).await?;
-        refuse(&catalog::frame(server, &self.spec.name).await?.facts(), &frame.facts())?;
+        refuse(&catalog::frame(live, &self.spec.name).await?.facts(), &frame.facts())?;
         Ok(Compared {
             told: format!("{there}, {}", rows.compared.told()),
             live: compare::content(&untouched.whole(), &rows.compared),

@@ -28,6 +28,7 @@ mod principals;
 #[cfg(unix)]
 mod relay;
 mod restore;
+mod restore_point;
 mod rights;
 mod room;
 mod session;
@@ -40,6 +41,7 @@ mod strangers;
 mod structure;
 mod swap;
 pub(crate) mod taken;
+mod throttle;
 mod tls;
 mod trial;
 mod unfit;
@@ -59,11 +61,13 @@ use std::{collections::BTreeSet, path::PathBuf, time::Duration};
 pub struct Pg {
     /// How long `check` may try the structure.
     structure_limit: Duration,
+    /// How fast rows are dumped, restored and compared; none: as fast as the server can.
+    rate: Option<throttle::Rate>,
 }
 
 impl Default for Pg {
     fn default() -> Self {
-        Self { structure_limit: capable::STRUCTURE_LIMIT }
+        Self { structure_limit: capable::STRUCTURE_LIMIT, rate: None }
     }
 }
 
@@ -218,7 +222,7 @@ impl Reach for Postgres {
 impl Postgres {
     /// The same with another limit for trying the structure, for whoever may wait longer than `check`.
     pub fn trying_for(self, structure_limit: Duration) -> Self {
-        Self { engine: Pg { structure_limit }, ..self }
+        Self { engine: Pg { structure_limit, ..self.engine }, ..self }
     }
 
     fn instances(&self) -> Answer<Vec<Instance>> {

@@ -77,6 +77,8 @@ pub struct Session {
     begun: AtomicBool,
     /// The server's major version.
     pub version: u32,
+    /// The server.
+    pub instance: Instance,
 }
 
 impl Drop for Session {
@@ -137,6 +139,7 @@ impl Session {
                 limit: purpose.limit(),
                 begun: AtomicBool::new(false),
                 version,
+                instance: instance.clone(),
             })),
             Ok(Err(Opening::Refused(refusal))) => Err(refusal),
             Ok(Err(Opening::Failed(error))) => match error.code() {

@@ -15,7 +15,7 @@ use crate::{
 };
 use std::path::{Path, PathBuf};
 
-fn unkept(path: &Path, error: &std::io::Error) -> Refusal {
+pub(super) fn unkept(path: &Path, error: &std::io::Error) -> Refusal {
     DatabaseCode::BackupPlace.refuse(format!("cannot keep {}: {error}", path.display()))
 }
 
@@ -68,7 +68,7 @@ impl Postgres {
         file: &Path,
     ) -> Answer<Copied> {
         let (instance, login) = (&found.primary.instance, &found.login);
-        self.dump(instance, login, file, live, What::Structure).await?;
+        self.dump(login, file, live, What::Structure).await?;
         let (make, properties) = self.noted(found, live).await?;
         let source = Source { dump: file, make: &make, properties: &properties };
         let left_out = self.restore_as(server, instance, login, source, name, mark).await?;

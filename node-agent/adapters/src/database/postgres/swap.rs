@@ -7,7 +7,8 @@ use super::{
     connect,
     equal::Held,
     ledger::Server,
-    restore::{DUMP, drop_database},
+    restore::{DUMP, Source, drop_database},
+    restore_point::RestorePoint,
     session::{Purpose, Session},
     slots, sql,
 };
@@ -60,33 +61,10 @@ impl Swaps for Postgres {
                 return Err(DatabaseCode::BackupDiffers
                     .refuse(format!("{copy} is {held} and was proven to be {}", proof.content)));
             }
-            drop(server);
-            let found = Self::with_ledger(found).await?;
-            return self.exchange(work, &set.manifest.set, &found, &beside).await;
-        }
-        self.restore_as(&server, instance, &found.login, source, &beside, &mark).await?;
-        match self.held(&found, &server, &beside, Some(source)).await {
-            Ok(Held { content, inside })
-                if content == proof.content && [&inside, ""].contains(&proof.reprinted.copy.as_str()) =>
-            {
-                // A proof of the first builds does not say what is inside; the look after the swap asks for that.
-                if proof.reprinted.is_empty() {
-                    let reprinted = Reprinted { copy: inside, ..Reprinted::default() };
-                    let (set, proof) = (set.clone(), Proof { reprinted, ..proof });
-                    blocking(move || set.keep_proof(&proof)).await?;
-                }
-            }
-            Ok(Held { content, .. }) => {
-                drop_database(&server, &beside).await?;
-                return Err(DatabaseCode::BackupDiffers.refuse(format!(
-                    "restored as {beside}, set {} gives content {content}; it was proven to hold {}",
-                    set.manifest.set, proof.content
-                )));
-            }
-            Err(refusal) => {
-                drop_database(&server, &beside).await?;
-                return Err(refusal);
-            }
+        } else if let Some(point) = RestorePoint::of(set) {
+            self.point_back(&found, &server, (set, &point, proof), &beside, &mark).await?;
+        } else {
+            self.dump_back(&found, &server, (set, source, proof), &beside, &mark).await?;
         }
         drop(server);
         let found = Self::with_ledger(found).await?;
@@ -105,6 +83,42 @@ impl Swaps for Postgres {
 }
 
 impl Postgres {
+    /// Restores a dump as `beside`, which must hold what the set was proven to hold.
+    async fn dump_back(
+        &self,
+        found: &Found,
+        server: &Session,
+        (set, source, proof): (&BackupSet, Source<'_>, Proof),
+        beside: &str,
+        mark: &str,
+    ) -> Answer<()> {
+        self.restore_as(server, &found.primary.instance, &found.login, source, beside, mark).await?;
+        match self.held(found, server, beside, Some(source)).await {
+            Ok(Held { content, inside })
+                if content == proof.content && [&inside, ""].contains(&proof.reprinted.copy.as_str()) =>
+            {
+                // A proof of the first builds does not say what is inside; the look after the swap asks for that.
+                if proof.reprinted.is_empty() {
+                    let reprinted = Reprinted { copy: inside, ..Reprinted::default() };
+                    let (set, proof) = (set.clone(), Proof { reprinted, ..proof });
+                    blocking(move || set.keep_proof(&proof)).await?;
+                }
+            }
+            Ok(Held { content, .. }) => {
+                drop_database(server, beside).await?;
+                return Err(DatabaseCode::BackupDiffers.refuse(format!(
+                    "restored as {beside}, set {} gives content {content}; it was proven to hold {}",
+                    set.manifest.set, proof.content
+                )));
+            }
+            Err(refusal) => {
+                drop_database(server, beside).await?;
+                return Err(refusal);
+            }
+        }
+        Ok(())
+    }
+
     /// The names change hands in one transaction, in which the ledger goes on with the restored database.
     async fn exchange(&self, work: &Work, set: &str, found: &Found, beside: &str) -> Answer<()> {
         let other = Server::open(&found.primary.instance, &found.login, Purpose::Ledger).await?.session;
