@@ -9,8 +9,8 @@ mod support;
 
 use lockkeeper_agent::host::BUSY;
 use lockkeeper_core::{
-    ids::StepId,
-    plan::ActionKind,
+    ids::{DatabaseName, StepId},
+    plan::{Action, ActionKind, action::CopyFiles},
     rollout::{Command, Status, StepPhase},
 };
 use support::{
@@ -165,6 +165,20 @@ fn an_abort_goes_on_by_itself_from_an_effect_that_waits_for_others() {
     let rollout = after.log.state.history.back().unwrap();
     assert!(matches!(rollout.status(), Status::Aborted { .. }), "{:?}", rollout.status());
     assert!(rollout.events.iter().all(|event| !event.text.starts_with("HALT")), "{:#?}", rollout.events);
+}
+
+#[test]
+fn an_abort_does_not_wait_for_files_that_are_copied_ahead() {
+    let log = Log::begun_with(Role::Upgrader, |plan| {
+        let (database, text) = (DatabaseName::new("main").unwrap(), String::new);
+        let copy = CopyFiles { database, set: text(), from: text(), to: text(), ahead: true };
+        plan.steps[0].action = Action::CopyFiles(copy);
+    });
+    let (after, end, _) = live(&Outside { log, ..Outside::default() }, &Plot::default());
+    assert!(end == End::Finished && after.world.copies, "{end:?}");
+    assert!(after.log.failures.is_empty(), "{:?}", after.log.failures);
+    let rollout = after.log.state.history.back().unwrap();
+    assert!(matches!(rollout.status(), Status::Aborted { .. }), "{:?}", rollout.status());
 }
 
 #[test]

@@ -55,6 +55,8 @@ pub enum HostCode {
     ReleaseOccupied,
     /// The release differs from what was expected.
     ReleaseDiffers,
+    /// A copy that is made while users work would fill their disk.
+    NoRoom,
     /// What the old release would go back to was changed since.
     OldChanged,
     /// A schema that is relied on does not read what the new version brings.
@@ -119,6 +121,7 @@ impl HostCode {
         HostCode::Files,
         HostCode::ReleaseOccupied,
         HostCode::ReleaseDiffers,
+        HostCode::NoRoom,
         HostCode::OldChanged,
         HostCode::ProbeFailed,
         HostCode::ProbeInvalid,
@@ -165,6 +168,7 @@ impl HostCode {
             HostCode::Files => "LK5301",
             HostCode::ReleaseOccupied => "LK5302",
             HostCode::ReleaseDiffers => "LK5303",
+            HostCode::NoRoom => "LK5305",
             HostCode::OldChanged => "LK5306",
             HostCode::ProbeFailed => "LK5351",
             HostCode::ProbeInvalid => "LK5352",

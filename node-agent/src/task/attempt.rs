@@ -106,7 +106,7 @@ impl Attempt {
                 // The interruption first: past its deadline nothing may begin, not even by chance.
                 tokio::select! {
                     biased;
-                    event = self.interruption(&stage) => Ok(event),
+                    event = self.interruption(&stage) => event,
                     event = self.carry_out(&stage) => event,
                 }
             } else {
@@ -339,13 +339,21 @@ impl Attempt {
         Event::Rested
     }
 
-    /// The hard deadline, or word that what has not started is no longer wanted.
-    async fn interruption(&self, stage: &Stage) -> Event {
+    /// The hard deadline, or word that it is no longer wanted while it can be given back.
+    async fn interruption(&self, stage: &Stage) -> Result<Event, TaskError> {
         let started = self.known().started || matches!(stage, Stage::Adopt(_));
+        // It may take days, and an abort would wait for it.
+        let gives_way = self.assignment().step.action.is_copy_ahead();
         tokio::select! {
             biased;
-            () = self.expiry() => Event::Expired,
-            () = self.unwanted(), if !started => Event::Unwanted,
+            () = self.expiry() => Ok(Event::Expired),
+            () = self.unwanted(), if !started || gives_way => {
+                if started {
+                    self.context.record(&Record::InVain { key: self.key })?;
+                    self.known().started = false;
+                }
+                Ok(Event::Unwanted)
+            }
         }
     }
 

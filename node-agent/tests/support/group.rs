@@ -49,7 +49,14 @@ pub struct Log {
 impl Log {
     /// A group whose rollout has just been started.
     pub fn begun(role: Role) -> Self {
-        let (text, spec, plan) = sample(role);
+        Self::begun_with(role, |_| {})
+    }
+
+    /// The same by a plan that was changed.
+    pub fn begun_with(role: Role, change: impl FnOnce(&mut Plan)) -> Self {
+        let (text, spec, mut plan) = sample(role);
+        change(&mut plan);
+        plan.hash = lockkeeper_core::plan::hash(&plan);
         let mut log = Self::default();
         log.found(text, spec, plan);
         log
@@ -84,6 +91,7 @@ impl Log {
             });
         }
         self.must(Command::SetCluster { text, profile: String::new(), spec: Box::new(spec) });
+        self.state.trust.feature_floor = plan.feature();
         self.must(Command::Apply { plan: Box::new(plan) });
     }
 
@@ -114,7 +122,9 @@ impl Log {
     }
 
     fn drive_once(&mut self, world: &World) -> bool {
-        let mut moved = false;
+        // No person waits for that.
+        let abort = || Command::Abort { reason: "it takes too long".into() };
+        let mut moved = world.copies && matches!(self.commit(abort()), Reply::Applied { .. });
         let sight = MemberSight { last_seen: Some(BootTime(0)) };
         let facts = Facts {
             now: BootTime(0),

@@ -43,6 +43,8 @@ pub struct World {
     pub boot: u32,
     /// The upgrade's unit never ends.
     pub hangs: bool,
+    /// Files are being copied ahead, which never ends.
+    pub copies: bool,
     /// How many of the next looks and acts are refused because a ledger shows an unknown mark.
     pub twins: (u32, u32),
     /// How many of the next effects of a kind find others at work and do nothing.
@@ -224,6 +226,10 @@ impl Host for FakeHost {
         if work.action.kind() == ActionKind::UpgradeDatabase {
             self.upgrade(work, started).await;
             return Ok(());
+        }
+        while work.action.is_copy_ahead() {
+            self.world().copies = true;
+            self.clock.sleep(Millis(1000)).await;
         }
         if let Some(key) = owed_key(work) {
             // Half of the change first: a look in between must not take it for the original.

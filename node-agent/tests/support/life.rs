@@ -165,9 +165,18 @@ pub fn live_behind(outside: &Outside, heard: &Log, plot: &Plot) -> (Outside, End
                 Err(error) => End::Stuck(format!("stopped: {error:?}")),
             }
         };
+        // Nothing is proposed while files are copied, so nothing else would let a person look.
+        let looks = async {
+            loop {
+                tokio::time::sleep(std::time::Duration::from_secs(60)).await;
+                group.drive();
+            }
+        };
+        let mut steps = outside.log.state.rollout.iter().flat_map(|rollout| &rollout.plan.steps);
         let end = tokio::select! {
             biased;
             point = crash.died() => End::Died(point),
+            never = looks, if steps.any(|step| step.action.is_copy_ahead()) => never,
             end = task => end,
             () = tokio::time::sleep(std::time::Duration::from_secs(3600 * plot.hours)) => End::Stuck("nothing moves".into()),
         };

@@ -1,10 +1,10 @@
 //! Law: files that belong to a database are copied in the pause in which its backup set is taken: after everybody was proven
-//! to write no more, and before the upgrade.
+//! to write no more, and before the upgrade. What is copied ahead of that is no copy yet.
 
 use super::{Case, broken};
 use crate::{
     fault::{Fault, FaultCode},
-    plan::{ActionKind, Target},
+    plan::{Action, ActionKind, Target, action::CopyFiles},
 };
 
 pub(super) fn law(case: &Case<'_>, faults: &mut Vec<Fault>) {
@@ -12,6 +12,15 @@ pub(super) fn law(case: &Case<'_>, faults: &mut Vec<Fault>) {
     for copy in graph.of(ActionKind::CopyFiles) {
         let Target::Database(database) = &copy.target else { continue };
         let mut fault = |text: &str| faults.push(broken(FaultCode::LawFilesWithSet, copy, text));
+        if let Action::CopyFiles(files) = &copy.action
+            && files.ahead
+        {
+            let whole = Action::CopyFiles(CopyFiles { ahead: false, ..files.clone() });
+            if !graph.of(ActionKind::CopyFiles).any(|late| late.action == whole && graph.before(copy, late)) {
+                fault("no step finishes what is copied ahead");
+            }
+            continue;
+        }
         if !graph.any_before(graph.on_database(ActionKind::ProveNoWriters, database), copy) {
             fault("somebody may still write to them");
         }

@@ -195,14 +195,18 @@ impl<'a> Build<'a> {
         match (step.kind, &step.with) {
             (ActionKind::Run, _) => self.run(&scope, step),
             (_, With::Setting(_)) => self.setting(&scope, step),
-            (ActionKind::CopyFiles, With::Copy { from, to }) => {
+            (ActionKind::CopyFiles, With::Copy { from, to, .. } | With::CopyAhead { from, to }) => {
                 let (from, to) = (scope.text(from)?, scope.text(to)?);
                 // The new release would write into what the old one goes back to.
                 if lies_in(&to, &from) || lies_in(&from, &to) {
                     return Err(problem("files would be copied into their own directory"));
                 }
                 let (database, set) = (database.clone(), self.set(database));
-                Ok(Action::CopyFiles(CopyFiles { database, set, from, to }))
+                if let With::Copy { ahead, .. } = &step.with {
+                    scope.flag(ahead)?;
+                }
+                let ahead = matches!(step.with, With::CopyAhead { .. });
+                Ok(Action::CopyFiles(CopyFiles { database, set, from, to, ahead }))
             }
             (kind, _) => self.database_action(kind, database),
         }
@@ -402,7 +406,7 @@ fn probe_of(cluster: &ClusterSpec, scope: &Scope<'_>, probe: &ProbeTemplate) -> 
 }
 
 /// Whether a directory is the other one or a part of it.
-fn lies_in(inner: &str, outer: &str) -> bool {
+pub(super) fn lies_in(inner: &str, outer: &str) -> bool {
     let rest = inner.strip_prefix(outer.trim_end_matches('/'));
     rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
 }

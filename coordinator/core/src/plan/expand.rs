@@ -129,7 +129,7 @@ impl<'a> Expansion<'a> {
             }
             return;
         }
-        for stage in &ahead::stages(self.input) {
+        for stage in &ahead::stages(self.input, self.build(Direction::Forward).scope()) {
             self.stage(stage, Direction::Forward);
         }
         self.turn_back();

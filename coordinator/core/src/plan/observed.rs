@@ -68,6 +68,9 @@ pub struct Observed {
     /// What hosts know of trials.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub trials: Trials,
+    /// The plan that is amended copies no files ahead, as none of release 0.1.0 does. The steps of both must be the same.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub nothing_ahead: bool,
 }
 
 /// A version that a completed rollout proved on the members, with the schemas it was proven with.

@@ -438,5 +438,14 @@ pub enum With {
         from: Template,
         /// The directory that is made.
         to: Template,
+        /// Whether most of it is copied while users work.
+        ahead: Template,
+    },
+    /// Of the `copy-files` that the planner puts before the outage for that.
+    CopyAhead {
+        /// The directory that is read.
+        from: Template,
+        /// The directory that a later step makes.
+        to: Template,
     },
 }

@@ -57,6 +57,7 @@ pub fn as_planned(rollout: &Rollout, now: &Observed) -> Observed {
         proven: None,
         earlier: now.earlier.clone(),
         trials: now.trials.clone(),
+        nothing_ahead: !rollout.plan.steps.iter().any(|step| step.action.is_copy_ahead()),
     }
 }
 
@@ -176,6 +177,8 @@ fn still_stands(was: &Action, is: &Action) -> bool {
             | Action::UpgradeDatabase(_),
             _,
         ) => true,
+        // The step in the outage copies whatever is missing.
+        (was, is) if was.is_copy_ahead() => is.is_copy_ahead(),
         (was, is) => was == is,
     }
 }

@@ -33,6 +33,8 @@ struct Inventory {
     made: Vec<Made>,
     /// What they left and no clean-up removes.
     stays: Vec<Fault>,
+    /// Places for which files were copied ahead, and no more than that.
+    unfinished: BTreeSet<String>,
 }
 
 impl Inventory {
@@ -45,6 +47,11 @@ impl Inventory {
                 }
             }
         }
+        for place in &known.unfinished {
+            let text = format!("the files that were copied ahead for {place} stay");
+            let help = "remove the hidden directory *.lockkeeper-copying beside it by hand";
+            known.stays.push(Fault::new(FaultCode::CleanUpLeaves, text).help(help));
+        }
         known
     }
 
@@ -53,7 +60,11 @@ impl Inventory {
             Action::StageRelease(stage) if !stage.source.is_empty() => {
                 self.add(by, stage.directory.clone(), Leftover::Release { version: stage.version.clone() });
             }
+            Action::CopyFiles(copy) if copy.ahead => {
+                self.unfinished.insert(copy.to.clone());
+            }
             Action::CopyFiles(copy) => {
+                self.unfinished.remove(&copy.to);
                 for made in &mut self.made {
                     let Leftover::Files { set } = &made.gone.holds else { continue };
                     if made.gone.directory == copy.to && *set != copy.set {

@@ -371,13 +371,28 @@ pub enum Reply {
     Rejected(Rejection),
 }
 
+impl Plan {
+    /// The feature an agent must know to carry it out.
+    pub fn feature(&self) -> u32 {
+        // Older agents would drop these words, find another hash, and not begin what the others begin.
+        if self.steps.iter().any(|step| step.action.is_copy_ahead()) {
+            4
+        } else if self.versions().any(|version| version.as_str().contains('_')) {
+            // Older agents take no `_` in a version, so they could not read the plan.
+            3
+        } else {
+            super::trust::FEATURE_BASE
+        }
+    }
+}
+
 impl Command {
     /// The feature an agent must know to apply it; see [`super::trust::FEATURE`].
     pub fn feature(&self) -> u32 {
         match self {
             Command::Trust(command) => command.feature(),
-            // Older agents take no `_` in a version, so they could not read the plan.
-            Command::Apply { plan } if plan.versions().any(|v| v.as_str().contains('_')) => 3,
+            Command::Apply { plan } => plan.feature(),
+            Command::SetCluster { spec, .. } if spec.databases.values().any(|d| !d.way_back.is_dump()) => 4,
             Command::ExcludeBalancer { .. } => 4,
             Command::SetCluster { spec, .. }
                 if spec.notify.iter().any(|notify| notify.to.is_for_reading()) =>

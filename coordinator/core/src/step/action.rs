@@ -11,7 +11,7 @@ use crate::{
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-pub use super::kind::ActionKind;
+pub use super::{kind::ActionKind, probe::Probe};
 
 /// One typed action on one target.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -72,6 +72,11 @@ pub enum Action {
 }
 
 impl Action {
+    /// Whether it only saves a later step work. Nobody notices it, and it may be broken off at any moment.
+    pub const fn is_copy_ahead(&self) -> bool {
+        matches!(self, Action::CopyFiles(CopyFiles { ahead: true, .. }))
+    }
+
     /// The action's word in profiles, plans, logs and metrics.
     pub const fn kind(&self) -> ActionKind {
         match self {
@@ -349,74 +354,6 @@ pub struct Prove {
     pub by_hand: Vec<String>,
 }
 
-/// One positive proof.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(tag = "probe", rename_all = "kebab-case")]
-pub enum Probe {
-    /// An HTTP answer.
-    Http {
-        /// `http://` or `https://` URL.
-        url: String,
-        /// Expected status.
-        status: u16,
-        /// Text the body must contain; empty: any.
-        contains: String,
-        /// Headers that must have exactly this value.
-        headers: BTreeMap<String, String>,
-        /// JSON pointer -> expected value as text.
-        json: BTreeMap<String, String>,
-        /// Limit of one request.
-        timeout: Millis,
-    },
-    /// A TCP connect that is accepted.
-    Tcp {
-        /// `host:port`.
-        address: String,
-        /// Limit of one connect.
-        timeout: Millis,
-    },
-    /// A query answers one expected value.
-    Sql {
-        /// Which database.
-        database: DatabaseName,
-        /// SQL that answers one value.
-        query: String,
-        /// Expected value as text.
-        equals: String,
-    },
-    /// A command ends well and its output contains a text.
-    Command {
-        /// What to run.
-        command: CommandSpec,
-        /// Text stdout must contain; empty: any.
-        contains: String,
-    },
-    /// The log since this attempt's start holds what it must and nothing it must not.
-    Log {
-        /// The file.
-        file: String,
-        /// Regular expressions, each must match some line.
-        must: Vec<String>,
-        /// Regular expressions, none may match any line.
-        must_not: Vec<String>,
-        /// Regular expressions of lines that `must_not` is not about.
-        #[serde(default, skip_serializing_if = "Vec::is_empty")]
-        harmless: Vec<String>,
-    },
-    /// A properties file (`key = value`, `key: value`) says what it shall say.
-    Settings {
-        /// The file.
-        file: String,
-        /// Key -> expected value.
-        values: BTreeMap<String, String>,
-    },
-    /// No process of the member uses a directory: has something in it open or mapped, runs from there or works there.
-    Unused {
-        /// The directory; a link is followed.
-        directory: String,
-    },
-}
-
 /// See [`Action::Run`].
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RunCommand {
@@ -447,6 +384,9 @@ pub struct CopyFiles {
     pub from: String,
     /// The directory that is made; never one that is in use.
     pub to: String,
+    /// Users still write: nothing is made at `to`, but what is copied now need not be copied in the outage.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub ahead: bool,
 }
 
 /// See [`Action::ChangeSetting`], [`Action::RestoreSetting`] and [`Action::KeepSetting`].

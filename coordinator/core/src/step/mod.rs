@@ -5,6 +5,7 @@
 pub mod action;
 mod kind;
 pub mod limits;
+mod probe;
 mod value;
 
 pub use action::{Action, ActionKind};

@@ -72,7 +72,7 @@ fn copied(group: &mut Group, rollout: usize, set: &str, from: &str, to: &str) {
     let other = |kind| matches!(kind, ActionKind::ProveNoWriters | ActionKind::CopyFiles);
     let step = steps.iter_mut().find(|step| other(step.action.kind())).unwrap();
     let database = DatabaseName::new("main").unwrap();
-    let copy = CopyFiles { database, set: set.into(), from: from.into(), to: to.into() };
+    let copy = CopyFiles { database, set: set.into(), from: from.into(), to: to.into(), ahead: false };
     step.action = Action::CopyFiles(copy);
 }
 

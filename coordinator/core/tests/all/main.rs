@@ -12,6 +12,7 @@ mod clean_up;
 mod cluster;
 mod codes;
 mod common;
+mod copy_ahead;
 mod dialogs;
 mod exclude;
 mod exclude_balancer;

@@ -131,7 +131,7 @@ fn every_line_of_a_plan_says_what_it_is_for() {
 fn nobody_uses_the_files_of_a_repository_when_they_are_copied() {
     let (plan, _) = planned(PRODUCTS[0]);
     let copy = plan.steps.iter().find_map(|step| match &step.action {
-        Action::CopyFiles(files) => Some((step.id, files.from.clone())),
+        Action::CopyFiles(files) if !files.ahead => Some((step.id, files.from.clone())),
         _ => None,
     });
     let (copy, directory) = copy.unwrap();
@@ -151,7 +151,7 @@ fn a_repository_is_tried_signed_and_copied_with_its_indexes() {
     let tried = |action: &Action| matches!(action, Action::Run(run) if run.until.is_some());
     assert_eq!(count(tried), 1, "tried once, and not on every member");
     assert_eq!(count(|action| matches!(action, Action::Prove(prove) if !prove.by_hand.is_empty())), 3);
-    assert_eq!(count(|action| matches!(action, Action::CopyFiles(_))), 2);
+    assert_eq!(count(|action| matches!(action, Action::CopyFiles(files) if !files.ahead)), 2);
 }
 
 /// A witness is the first that may work the database, but has no installation and does not reach the content.
@@ -173,8 +173,8 @@ fn no_witness_tries_the_release_or_copies_the_content() {
         step.who == Who::Executor && matches!(step.action, Action::Run(_) | Action::CopyFiles(_))
     };
     let steps: Vec<&Step> = made.steps.iter().filter(needs).collect();
-    // Room for the copies, the try, what it leaves, and both copies.
-    assert_eq!(steps.len(), 6);
+    // Room for the copies, the try, what it leaves, the content ahead, and both copies.
+    assert_eq!(steps.len(), 7);
     for step in steps {
         let phase = &done.steps[&step.id].phase;
         assert!(matches!(phase, StepPhase::Done { member, .. } if *member != witness), "{phase:?}");
@@ -249,6 +249,7 @@ fn an_approval_covers_no_edited_plan() {
         let text = sample(product.0);
         let mut group = Group::new(&text);
         let plan = group.bound_here(planned(product).0);
+        group.learn(plan.feature());
         let start = |plan: &Plan| Command::Apply { plan: Box::new(plan.clone()) };
         let approve = Command::Approve { plan: plan.hash.clone(), reference: "CHG-1".into() };
         group.must(Some(&person("bea", Role::Approver)), approve);
@@ -397,8 +398,9 @@ fn shared_files_are_copied_in_the_pause_of_the_backup() {
     // A repository's indexes are files of their own.
     for (product, trees) in [(PRODUCTS[0], 2), (PRODUCTS[1], 1)] {
         let (plan, _) = planned(product);
-        let place = |kind: ActionKind| plan.steps.iter().position(|step| step.action.kind() == kind).unwrap();
-        let copies = plan.steps.iter().filter(|step| matches!(step.action, Action::CopyFiles(_))).count();
+        let is = |step: &Step, kind| step.action.kind() == kind && !step.action.is_copy_ahead();
+        let place = |kind| plan.steps.iter().position(|step| is(step, kind)).unwrap();
+        let copies = plan.steps.iter().filter(|step| is(step, ActionKind::CopyFiles)).count();
         assert_eq!(copies, trees, "once, and not once for every member");
         for late in [ActionKind::ProveNoWriters, ActionKind::UpgradeDatabase] {
             let mut wrong = plan.clone();

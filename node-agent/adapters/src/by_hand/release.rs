@@ -16,6 +16,9 @@ pub fn stage(stage: &StageRelease) -> Vec<String> {
 
 /// The original stays, so nothing has to be copied on a way back.
 pub fn copy(copy: &CopyFiles) -> Vec<String> {
+    if copy.ahead {
+        return vec!["# nothing to do: a later step copies all of it".to_owned()];
+    }
     vec![format!("test -e {to} || cp -a {} {to}", word(&copy.from), to = word(&copy.to))]
 }
 

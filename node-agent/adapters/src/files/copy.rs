@@ -5,8 +5,10 @@
 //! It also says what the original was, file by file: the old release goes back to that, or not at all.
 
 use super::{
-    failed, mark, seal,
-    stage::{copy_tree, lead_to, place, sync},
+    failed, mark,
+    mirror::{Mirror, Original},
+    seal,
+    stage::{place, sync},
     tree::tree_hash,
 };
 use crate::code::HostCode;
@@ -15,7 +17,18 @@ use lockkeeper_core::plan::action::CopyFiles;
 use std::{
     fs,
     path::{Path, PathBuf},
+    sync::{Mutex, PoisonError, atomic::AtomicBool},
 };
+
+/// One copy at a time in this process: that of a step which was given back may still be at its last files.
+static COPYING: Mutex<()> = Mutex::new(());
+
+/// While users work, a pass that copied more files or bytes than this is followed by another for what they changed meanwhile.
+const FEW_FILES: u64 = 50_000;
+const FEW_BYTES: u64 = 10_000_000_000;
+
+/// Users may write as fast as it is copied.
+const PASSES_MAX: usize = 4;
 
 /// What is at the place of the copy.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -37,12 +50,10 @@ fn note(directory: &Path) -> PathBuf {
     mark::hidden(directory, "lockkeeper-original")
 }
 
-/// Looks; reads every byte of the copy if it is there. Blocking.
+/// Looks; of a copy that is there it reads every file that may have changed since it was compared. Blocking.
 pub fn look(step: &CopyFiles) -> Result<Copy, Failure> {
     let (from, to) = (Path::new(&step.from), Path::new(&step.to));
-    if !from.is_dir() {
-        return Err(HostCode::Files.failure(format!("{} is no directory on this host", step.from)));
-    }
+    has_original(step)?;
     if !to.exists() || (to.is_dir() && is_empty(to)?) {
         return Ok(Copy::Absent);
     }
@@ -58,28 +69,56 @@ pub fn look(step: &CopyFiles) -> Result<Copy, Failure> {
     if let Some(other) = of.filter(|set| *set != step.set) {
         return Ok(Copy::OfAnotherSet(other));
     }
-    let ours = noted.is_some();
-    let wanted = match noted {
-        Some(seal) => seal.tree,
-        None => tree_hash(from)?,
+    let Some(seal) = noted else {
+        let (wanted, found) = (tree_hash(from)?, tree_hash(to)?);
+        let told = format!("{} has tree hash {found}, {} has {wanted}", step.to, step.from);
+        return Ok(if wanted == found { Copy::Unnoted } else { Copy::Different(told) });
     };
-    let found = tree_hash(to)?;
-    Ok(match (wanted == found, ours) {
-        (true, true) => Copy::Same(found),
-        (true, false) => Copy::Unnoted,
-        (false, _) => {
-            Copy::Different(format!("{} has tree hash {found}, {} has {wanted}", step.to, step.from))
-        }
-    })
+    Ok(seal::difference_of_copy(&note(to), &seal, to)?.map_or(Copy::Same(seal.tree), Copy::Different))
+}
+
+/// Refuses where there is nothing to copy from.
+pub fn has_original(step: &CopyFiles) -> Result<(), Failure> {
+    if Path::new(&step.from).is_dir() {
+        return Ok(());
+    }
+    Err(HostCode::Files.failure(format!("{} is no directory on this host", step.from)))
 }
 
 fn is_empty(directory: &Path) -> Result<bool, Failure> {
     Ok(fs::read_dir(directory).map_err(failed("reading", directory))?.next().is_none())
 }
 
-/// Copies. Blocking; may be repeated. Answers what was set aside, for people.
-pub fn copy(step: &CopyFiles) -> Result<String, Failure> {
+/// Copies what it can while users work, and makes nothing at the copy's place. Blocking, until `stop` is set; may be repeated.
+/// Answers what was done, for people.
+pub fn copy_ahead(step: &CopyFiles, stop: &AtomicBool) -> Result<String, Failure> {
+    let _one_at_a_time = COPYING.lock().unwrap_or_else(PoisonError::into_inner);
     let to = Path::new(&step.to);
+    let mirror = Mirror::new(Path::new(&step.from), to, stop);
+    let mut told = Vec::new();
+    for _ in 0..PASSES_MAX {
+        let tally = match mirror.pass(Original::InUse, &step.set, &note(to), seal::now()) {
+            Ok(pass) => pass.tally,
+            Err(full) if full.code == HostCode::NoRoom.as_str() => {
+                mirror.remove()?;
+                return Err(Failure { text: format!("{}; it was removed again", full.text), ..full });
+            }
+            Err(failure) => return Err(failure),
+        };
+        told.push(tally.to_string());
+        if tally.copied <= FEW_FILES && tally.bytes <= FEW_BYTES {
+            break;
+        }
+    }
+    Ok(told.join("; then "))
+}
+
+/// Copies what is not copied yet, and gives the copy its name. Blocking, until `stop` is set; may be repeated. Answers what was
+/// done and what was set aside, for people.
+pub fn copy(step: &CopyFiles, stop: &AtomicBool) -> Result<String, Failure> {
+    let _one_at_a_time = COPYING.lock().unwrap_or_else(PoisonError::into_inner);
+    let to = Path::new(&step.to);
+    let mirror = Mirror::new(Path::new(&step.from), to, stop);
     let aside = match look(step)? {
         Copy::Same(_) => return Ok(String::new()),
         Copy::Different(found) => {
@@ -89,25 +128,30 @@ pub fn copy(step: &CopyFiles) -> Result<String, Failure> {
             let kept = PathBuf::from(format!("{}.{set}", step.to));
             place(to, &kept)?;
             mark::follow(to, &kept)?;
-            format!("what was copied with set {set} is kept as {}", kept.display())
+            format!("; what was copied with set {set} is kept as {}", kept.display())
         }
         Copy::Unnoted => {
             seal::write(&note(to), Path::new(&step.from), &step.set)?;
+            mirror.remove()?;
             return Ok(format!("{} was there already", step.to));
         }
         Copy::Absent => String::new(),
     };
+    // Where release 0.1.0 began a copy.
+    let begun = mark::hidden(to, "lockkeeper-set.copying");
+    mark::gone(fs::remove_dir_all(&begun), "removing the rest", &begun)?;
+    let pass = mirror.pass(Original::AtRest, &step.set, &note(to), seal::now())?;
+    if let Some(changed) = seal::difference(&pass.path, &pass.seal)? {
+        return Err(differs(step, &format!("{changed} while it was copied, so somebody still writes there")));
+    }
     let parent = to.parent().unwrap_or(Path::new("/"));
-    lead_to(parent)?;
-    let temporary = mark::hidden(to, "lockkeeper-set.copying");
-    mark::gone(fs::remove_dir_all(&temporary), "removing the rest", &temporary)?;
-    copy_tree(Path::new(&step.from), &temporary)?;
-    // After the copy, which is compared with it: what changed while it was copied shows there.
-    seal::write(&note(to), Path::new(&step.from), &step.set)?;
-    mark::write(to, &temporary, &step.set)?;
-    place(&temporary, to)?;
+    fs::rename(&pass.path, note(to)).map_err(failed("renaming to", &note(to)))?;
     sync(parent)?;
-    Ok(aside)
+    mark::write(to, &mirror.files(), &step.set)?;
+    place(&mirror.files(), to)?;
+    sync(parent)?;
+    mirror.remove()?;
+    Ok(format!("{}{aside}", pass.tally))
 }
 
 /// Refuses unless the files that were copied to `to` with this set, and had this tree hash, are still what they were. A person
@@ -160,7 +204,12 @@ mod tests {
             set: set.into(),
             from: root.join("1/content").display().to_string(),
             to: root.join("2/content").display().to_string(),
+            ahead: false,
         }
+    }
+
+    fn copy(step: &CopyFiles) -> Result<String, Failure> {
+        super::copy(step, &AtomicBool::new(false))
     }
 
     #[test]
@@ -171,7 +220,7 @@ mod tests {
         fs::write(&original, "one").unwrap();
         let first = step(root.path(), "lk-main-1");
         assert_eq!(look(&first).unwrap(), Copy::Absent);
-        assert_eq!(copy(&first).unwrap(), "");
+        assert_eq!(copy(&first).unwrap(), "files copied: 1 (1 MB), there already: 0");
         assert!(matches!(look(&first).unwrap(), Copy::Same(_)));
         // The new release has written since: a repetition does not take that for its copy.
         let copied = root.path().join("2/content/2026/12/a.bin");

@@ -3,6 +3,7 @@
 pub mod clean_up;
 pub mod copy;
 mod mark;
+mod mirror;
 mod seal;
 pub mod stage;
 pub mod switch;

@@ -17,6 +17,7 @@ use std::{
     cmp::Ordering,
     fs::{self, File, Metadata, OpenOptions},
     io::{self, BufRead, BufReader, BufWriter, Split, Write},
+    iter::Peekable,
     path::{Path, PathBuf},
 };
 
@@ -33,6 +34,9 @@ pub(super) struct Seal {
     pub(super) root: String,
     /// Its hash, as [`tree_hash`](super::tree::tree_hash) makes it.
     pub(super) tree: String,
+    /// When it was begun, in seconds since 1970; 0 in the seals of release 0.1.0.
+    #[serde(default)]
+    at: i64,
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -42,6 +46,12 @@ struct Entry {
     content: String,
     /// Size, place and moment of the last change of a file; empty if they prove nothing.
     stamp: String,
+    /// Of a file that was copied: the copy's stamp, however young.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    copy: String,
+    /// Of the same: what the tree's hash takes of it.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    hash: String,
 }
 
 /// What a line says.
@@ -67,30 +77,97 @@ pub(super) fn write(path: &Path, root: &Path, set: &str) -> Result<(), Failure> 
 }
 
 fn write_to(temporary: &Path, root: &Path, set: &str) -> Result<(), Failure> {
-    let file = OpenOptions::new()
-        .write(true)
-        .create_new(true)
-        .mode(0o600)
-        .open(temporary)
-        .map_err(failed("creating", temporary))?;
-    let mut lines = BufWriter::new(file);
-    let settled = now().saturating_sub(SETTLED);
-    let mut hasher = TreeHasher::new();
+    let mut seal = Writer::create(temporary, now())?;
     for entry in entries(root) {
         let entry = entry?;
-        let inside = inside(root, &entry);
         // Before the content: what changes while it is read has another stamp afterwards.
         let meta = metadata(&entry)?;
-        let stamp = if meta.is_file() && meta.ctime() < settled { stamp(&meta) } else { String::new() };
-        let content = Content::of(&entry)?;
-        hasher.add(inside, &content);
-        let entry = Entry { name: name(inside), content: content.digest(), stamp };
-        add(&mut lines, &Line::Entry(entry)).map_err(failed("writing", temporary))?;
+        seal.add(inside(root, &entry), &Content::of(&entry)?, &meta, None)?;
     }
-    let seal = Seal { set: set.to_owned(), root: root.display().to_string(), tree: hasher.finish() };
-    add(&mut lines, &Line::End(seal)).map_err(failed("writing", temporary))?;
-    let file = lines.into_inner().map_err(|e| failed("writing", temporary)(e.into_error()))?;
-    file.sync_all().map_err(failed("syncing", temporary))
+    seal.finish(root, set).map(drop)
+}
+
+/// A seal in the making. Entries are added in the order of a walk.
+pub(super) struct Writer {
+    path: PathBuf,
+    lines: BufWriter<File>,
+    hasher: TreeHasher,
+    at: i64,
+}
+
+impl Writer {
+    /// `at` is what [`now`] said before any entry was looked at.
+    pub(super) fn create(path: &Path, at: i64) -> Result<Self, Failure> {
+        let file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(path);
+        let lines = BufWriter::new(file.map_err(failed("creating", path))?);
+        Ok(Self { path: path.to_owned(), lines, hasher: TreeHasher::new(), at })
+    }
+
+    /// `meta` was read before `content`; `copy` is of a file that was found to have the same.
+    pub(super) fn add(
+        &mut self,
+        inside: &Path,
+        content: &Content,
+        meta: &Metadata,
+        copy: Option<&Metadata>,
+    ) -> Result<(), Failure> {
+        self.hasher.add(inside, content);
+        let entry = Entry {
+            name: name(inside),
+            content: content.digest(),
+            stamp: if meta.is_file() && is_settled(meta, self.at) { stamp(meta) } else { String::new() },
+            copy: copy.map(stamp).unwrap_or_default(),
+            hash: copy.map(|_| content.text()).unwrap_or_default(),
+        };
+        add(&mut self.lines, &Line::Entry(entry)).map_err(failed("writing", &self.path))
+    }
+
+    /// What was added so far outlives this process.
+    pub(super) fn flush(&mut self) -> Result<(), Failure> {
+        self.lines.flush().map_err(failed("writing", &self.path))
+    }
+
+    pub(super) fn finish(mut self, root: &Path, set: &str) -> Result<Seal, Failure> {
+        let (root, tree) = (root.display().to_string(), self.hasher.finish());
+        let seal = Seal { set: set.to_owned(), root, tree, at: self.at };
+        add(&mut self.lines, &Line::End(seal.clone())).map_err(failed("writing", &self.path))?;
+        self.flush()?;
+        self.lines.get_ref().sync_all().map_err(failed("syncing", &self.path))?;
+        Ok(seal)
+    }
+}
+
+/// A file that was copied, as a seal has it.
+pub(super) struct CopiedFile(Entry);
+
+impl CopiedFile {
+    /// What is in both, if neither was touched since.
+    pub(super) fn content(&self, original: &Metadata, copy: &Metadata) -> Option<Content> {
+        let untouched = self.0.stamp == stamp(original) && self.0.copy == stamp(copy);
+        Content::parse(&self.0.hash).filter(|content| untouched && content.digest() == self.0.content)
+    }
+}
+
+/// Reads a seal beside a walk, also one that was never finished. It ends at the first line that cannot be read.
+pub(super) struct Cursor(Peekable<Box<dyn Iterator<Item = Entry>>>);
+
+impl Cursor {
+    pub(super) fn open(path: &Path) -> Result<Self, Failure> {
+        let entry = |line: io::Result<Vec<u8>>| match serde_json::from_slice(&line.ok()?).ok()? {
+            Line::Entry(entry) => Some(entry),
+            Line::End(_) => None,
+        };
+        let entries: Box<dyn Iterator<Item = Entry>> =
+            Box::new(open(path)?.into_iter().flatten().map_while(entry));
+        Ok(Self(entries.peekable()))
+    }
+
+    /// Goes on to this path.
+    pub(super) fn find(&mut self, inside: &Path) -> Option<CopiedFile> {
+        let name = name(inside);
+        while self.0.next_if(|entry| Path::new(&entry.name) < Path::new(&name)).is_some() {}
+        self.0.next_if(|entry| entry.name == name).map(CopiedFile)
+    }
 }
 
 fn add(lines: &mut impl Write, line: &Line) -> io::Result<()> {
@@ -114,12 +191,30 @@ pub(super) fn read(path: &Path) -> Result<Option<Seal>, Failure> {
 
 /// What is not as it was, by the first such entry; none if all is. `seal` is what [`read`] said of the file.
 pub(super) fn difference(path: &Path, seal: &Seal) -> Result<Option<String>, Failure> {
-    let root = Path::new(&seal.root);
+    let untouched = |was: &Entry, meta: &Metadata| was.stamp == stamp(meta);
+    first_difference(path, Path::new(&seal.root), untouched)
+}
+
+/// The same of the copy that was made with the seal, and is in `directory` now.
+pub(super) fn difference_of_copy(
+    path: &Path,
+    seal: &Seal,
+    directory: &Path,
+) -> Result<Option<String>, Failure> {
+    let untouched = |was: &Entry, meta: &Metadata| was.copy == stamp(meta) && is_settled(meta, seal.at);
+    first_difference(path, directory, untouched)
+}
+
+fn first_difference(
+    path: &Path,
+    root: &Path,
+    untouched: impl Fn(&Entry, &Metadata) -> bool,
+) -> Result<Option<String>, Failure> {
     let mut there = entries(root);
     for line in open(path)?.into_iter().flatten() {
         let line = line.map_err(failed("reading", path))?;
         let Line::Entry(was) = parsed(path, &line)? else { break };
-        let gone = || Ok(Some(format!("{}/{} is gone", seal.root, was.name)));
+        let gone = || Ok(Some(format!("{}/{} is gone", root.display(), was.name)));
         let Some(entry) = there.next().transpose()? else { return gone() };
         // Both are in the order of a walk, which is that of paths.
         match Path::new(&name(inside(root, &entry))).cmp(Path::new(&was.name)) {
@@ -127,8 +222,7 @@ pub(super) fn difference(path: &Path, seal: &Seal) -> Result<Option<String>, Fai
             Ordering::Greater => return gone(),
             Ordering::Equal => {}
         }
-        let same = !was.stamp.is_empty() && was.stamp == stamp(&metadata(&entry)?);
-        if !same && was.content != Content::of(&entry)?.digest() {
+        if !untouched(&was, &metadata(&entry)?) && was.content != Content::of(&entry)?.digest() {
             return Ok(Some(format!("{} was changed", entry.path().display())));
         }
     }
@@ -148,8 +242,14 @@ fn parsed(path: &Path, line: &[u8]) -> Result<Line, Failure> {
         .map_err(|e| HostCode::SpoolDamaged.failure(format!("{} does not read back: {e}", path.display())))
 }
 
-fn now() -> i64 {
+/// Seconds since 1970.
+pub(super) fn now() -> i64 {
     i64::try_from(clock::wall_ms() / 1000).unwrap_or(i64::MAX)
+}
+
+/// Whether its last change was long before `at`.
+pub(super) fn is_settled(meta: &Metadata, at: i64) -> bool {
+    meta.ctime() < at.saturating_sub(SETTLED)
 }
 
 fn stamp(meta: &Metadata) -> String {

@@ -164,27 +164,38 @@ pub(super) fn lead_to(directory: &Path) -> Result<(), Failure> {
 /// Copies a tree with modes and owners. Nobody else gets into it before it is whole: a directory is given away after all that is in
 /// it, so that its new owner cannot lead the rest elsewhere.
 pub(super) fn copy_tree(source: &Path, target: &Path) -> Result<(), Failure> {
-    let private = |directory: &Path| {
-        fs::DirBuilder::new().mode(0o700).create(directory).map_err(failed("making", directory))
-    };
-    let copy_of = |entry: &DirEntry| target.join(inside(source, entry));
-    private(target)?;
+    make_private(target)?;
     for entry in entries(source) {
         let entry = entry?;
-        let (to, kind) = (copy_of(&entry), entry.file_type());
-        if kind.is_dir() {
-            private(&to)?;
-        } else if kind.is_symlink() {
-            let points_to = fs::read_link(entry.path()).map_err(failed("reading the link", entry.path()))?;
-            symlink(&points_to, &to).map_err(failed("linking", &to))?;
-            give(&to, &metadata(&entry)?)?;
-        } else if kind.is_file() {
-            copy_file(entry.path(), &to, &metadata(&entry)?)?;
-        } else {
-            return Err(HostCode::Files
-                .failure(format!("{} is neither file, directory nor link", entry.path().display())));
-        }
+        copy_entry(&entry, &target.join(inside(source, &entry)))?;
     }
+    give_away_directories(source, target)
+}
+
+pub(super) fn make_private(directory: &Path) -> Result<(), Failure> {
+    fs::DirBuilder::new().mode(0o700).create(directory).map_err(failed("making", directory))
+}
+
+/// Copies a file or a link. A directory is made empty and private, until [`give_away_directories`].
+pub(super) fn copy_entry(entry: &DirEntry, to: &Path) -> Result<(), Failure> {
+    let kind = entry.file_type();
+    if kind.is_dir() {
+        make_private(to)
+    } else if kind.is_symlink() {
+        let points_to = fs::read_link(entry.path()).map_err(failed("reading the link", entry.path()))?;
+        symlink(&points_to, to).map_err(failed("linking", to))?;
+        give(to, &metadata(entry)?)
+    } else if kind.is_file() {
+        copy_file(entry.path(), to, &metadata(entry)?)
+    } else {
+        Err(HostCode::Files
+            .failure(format!("{} is neither file, directory nor link", entry.path().display())))
+    }
+}
+
+/// Gives the directories of a whole copy the owners and modes of their originals, and makes what is in them durable.
+pub(super) fn give_away_directories(source: &Path, target: &Path) -> Result<(), Failure> {
+    let copy_of = |entry: &DirEntry| target.join(inside(source, entry));
     // Looked for again, because a content store may have millions of them.
     for entry in walkdir::WalkDir::new(source).min_depth(1).contents_first(true) {
         let entry = entry.map_err(|e| failed("reading", source)(e.into()))?;
@@ -225,6 +236,10 @@ fn give(copy: &Path, original: &Metadata) -> Result<(), Failure> {
 
 fn copy_file(from: &Path, to: &Path, original: &Metadata) -> Result<(), Failure> {
     let mut source = File::open(from).map_err(failed("opening", from))?;
+    // Whoever may write there could have put a link to somebody else's file in its way, and would get the copy.
+    if source.metadata().map_err(failed("looking at", from))?.ino() != original.ino() {
+        return Err(HostCode::Files.failure(format!("{} was replaced while it was copied", from.display())));
+    }
     let mut target = OpenOptions::new()
         .write(true)
         .create_new(true)

@@ -90,7 +90,7 @@ fn counts(root: &Path, entry: &DirEntry, own: &[String]) -> bool {
     !entry.file_type().is_dir() && !own.iter().any(|own| inside(root, entry).starts_with(own))
 }
 
-fn walk(root: &Path) -> walkdir::IntoIter {
+pub(super) fn walk(root: &Path) -> walkdir::IntoIter {
     walkdir::WalkDir::new(root).min_depth(1).sort_by_file_name().into_iter()
 }
 
@@ -141,6 +141,7 @@ pub(super) fn metadata(entry: &DirEntry) -> Result<Metadata, Failure> {
 }
 
 /// What an entry is, and what tells it from others of its kind: where a link points, a file's hash.
+#[derive(PartialEq, Eq)]
 pub(super) struct Content {
     kind: u8,
     value: Vec<u8>,
@@ -161,12 +162,30 @@ impl Content {
             let text = format!("{} is neither file, directory nor link", path.display());
             return Err(HostCode::Files.failure(text));
         }
+        Self::of_file(path)
+    }
+
+    /// The same of what is known to be a file.
+    pub(super) fn of_file(path: &Path) -> Result<Self, Failure> {
         let file = File::open(path).map_err(failed("opening", path))?;
         let mode = file.metadata().map_err(failed("looking at", path))?.permissions().mode();
         let mut content = blake3::Hasher::new();
         content.update_reader(file).map_err(failed("reading", path))?;
         let kind = if mode & 0o111 == 0 { b'f' } else { b'x' };
         Ok(Self { kind, value: content.finalize().as_bytes().to_vec() })
+    }
+
+    /// All of a file's as text, for [`Content::parse`]; empty for what is no file.
+    pub(super) fn text(&self) -> String {
+        match blake3::Hash::from_slice(&self.value) {
+            Ok(hash) if self.kind != b'l' => format!("{}{}", char::from(self.kind), hash.to_hex()),
+            Ok(_) | Err(_) => String::new(),
+        }
+    }
+
+    pub(super) fn parse(text: &str) -> Option<Self> {
+        let (kind, hash) = text.as_bytes().split_first()?;
+        Some(Self { kind: *kind, value: blake3::Hash::from_hex(hash).ok()?.as_bytes().to_vec() })
     }
 
     /// One short text, equal for equal contents.

@@ -4,7 +4,13 @@ use super::{SystemHost, blocking};
 use crate::files::copy::{self, Copy};
 use lockkeeper_agent::host::{Done, Failure, Postcheck, Precheck, Work};
 use lockkeeper_core::plan::{Action, StepValue, action::CopyFiles};
-use std::path::PathBuf;
+use std::{
+    path::PathBuf,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
+};
 
 async fn state(step: &CopyFiles) -> Result<Copy, Failure> {
     let step = step.clone();
@@ -39,6 +45,11 @@ pub(super) async fn not_whole(work: &Work) -> Option<Precheck> {
 }
 
 pub(super) async fn look(step: &CopyFiles) -> Result<Precheck, Failure> {
+    if step.ahead {
+        let step = step.clone();
+        blocking(move || copy::has_original(&step)).await?;
+        return Ok(Precheck::Ready { captured: String::new() });
+    }
     Ok(match state(step).await? {
         Copy::Same(hash) => {
             let found = Done { evidence: evidence(step, &hash), ..Done::default() };
@@ -52,13 +63,28 @@ pub(super) async fn look(step: &CopyFiles) -> Result<Precheck, Failure> {
     })
 }
 
+/// Ends a copy when nobody waits for it any more.
+#[derive(Default)]
+struct StopOnDrop(Arc<AtomicBool>);
+
+impl Drop for StopOnDrop {
+    fn drop(&mut self) {
+        self.0.store(true, Ordering::Relaxed);
+    }
+}
+
 pub(super) async fn copy(step: &CopyFiles) -> Result<String, Failure> {
-    let owned = step.clone();
-    blocking(move || copy::copy(&owned)).await
+    let waiting = StopOnDrop::default();
+    let (step, stop) = (step.clone(), waiting.0.clone());
+    blocking(move || if step.ahead { copy::copy_ahead(&step, &stop) } else { copy::copy(&step, &stop) }).await
 }
 
 impl SystemHost {
     pub(super) async fn prove_copied(&self, work: &Work, step: &CopyFiles) -> Result<Postcheck, Failure> {
+        // Nothing relies on it: the step in the outage compares every file with its original.
+        if step.ahead {
+            return Ok(Postcheck::Proven(self.attempt(work).done(format!("{} is copied ahead", step.from))?));
+        }
         Ok(match state(step).await? {
             Copy::Same(hash) => {
                 let found = self.attempt(work).done(evidence(step, &hash))?;

@@ -305,8 +305,16 @@ async fn a_set_goes_back_whole_or_not_at_all() {
     let original = bed.root.path().join("1/content/a.bin");
     fs::create_dir_all(&from).unwrap();
     fs::write(&original, "one").unwrap();
-    let copy = CopyFiles { database: main_database(), set: "set-1".into(), from, to };
+    let copy = CopyFiles { database: main_database(), set: "set-1".into(), from, to, ahead: false };
+    // What was copied by day is no part of the set, and what users write afterwards is.
+    let ahead = Action::CopyFiles(CopyFiles { ahead: true, ..copy.clone() });
+    let early = carry_out(&host, &bed.work(6, 20, ahead)).await.unwrap();
+    assert!(early.outputs.is_empty() && early.evidence.contains("files copied: 1"), "{early:?}");
+    assert!(!bed.root.path().join("2/content").exists());
+    fs::write(bed.root.path().join("1/content/b.bin"), "later").unwrap();
     let copied = carry_out(&host, &bed.work(7, 21, Action::CopyFiles(copy))).await.unwrap();
+    assert_eq!(fs::read_to_string(bed.root.path().join("2/content/b.bin")).unwrap(), "later");
+    assert!(!bed.root.path().join("2/.content.lockkeeper-copying").exists());
     bed.done.extend(copied.outputs);
     let restore = bed.work(8, 30, Action::RestoreDatabase(bed.action()));
     let open = bed.work(9, 31, Action::OpenDoor(bed.action()));

@@ -65,6 +65,7 @@ fn does(plan: &Plan, step: &Step) -> String {
         Action::ChangeSetting(setting) => format!("{} to {}", setting.name, setting.value),
         Action::RestoreSetting(setting) => format!("{} back to what it was", setting.name),
         Action::KeepSetting(setting) => format!("{} stays {}", setting.name, setting.value),
+        Action::CopyFiles(copy) if copy.ahead => "copy the shared files while users work".to_owned(),
         Action::CopyFiles(_) => "copy the shared files, compare hashes".to_owned(),
         Action::CleanUp(gone) => match &gone.holds {
             Leftover::Release { version } => format!("remove release {version}: {}", gone.directory),

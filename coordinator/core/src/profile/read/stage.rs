@@ -170,8 +170,9 @@ fn with(table: &Section<'_>, kind: Option<ActionKind>, place: Place, context: &C
             let needs = table.need("with", "say with = { from = \"…\", to = \"…\" }")?.table()?;
             let from = context.need_text(&needs, "from", place);
             let to = context.need_text(&needs, "to", place);
+            let ahead = context.text_or(&needs, "ahead", "false", Place::PLAIN);
             needs.finish();
-            return Some(With::Copy { from: from?, to: to? });
+            return Some(With::Copy { from: from?, to: to?, ahead });
         }
         Some(_) | None => return Some(With::Nothing),
     };

@@ -54,14 +54,14 @@ fn agents(plan: &Plan) -> BTreeSet<MemberName> {
 }
 
 fn state(plan: &Plan) -> State {
-    let at = plan.observed;
+    let (at, feature) = (plan.observed, plan.feature());
     let node = |number: usize, member: &MemberName| Node {
         id: NodeId(number as u64 + 1),
         incarnation: plan.bound.members.get(member).map_or(Incarnation(1), |m| m.incarnation),
         address: plan.targets.members.get(member).cloned().unwrap_or_default(),
         fingerprint: Digest::of(b"simulated"),
         agent_version: env!("CARGO_PKG_VERSION").to_owned(),
-        feature: 1,
+        feature,
         actions: ActionKind::ALL.into_iter().collect(),
         at,
     };
@@ -70,7 +70,7 @@ fn state(plan: &Plan) -> State {
         reference: String::new(),
         at,
     };
-    State {
+    let mut state = State {
         applied: LogIndex(1),
         time: at,
         group: Some(Group {
@@ -82,7 +82,11 @@ fn state(plan: &Plan) -> State {
         nodes: agents(plan).iter().enumerate().map(|(n, m)| (m.clone(), node(n, m))).collect(),
         approvals: BTreeMap::from([(plan.hash.clone(), (1..=plan.policy.approvals).map(approver).collect())]),
         ..State::default()
+    };
+    if feature > state.floor() {
+        state.trust.feature_floor = feature;
     }
+    state
 }
 
 /// What is left of the cluster file in a plan. A rollout compares its version and digest and reads nothing else of it.

@@ -58,7 +58,8 @@ impl Hours {
 
 /// It would not be over, or taken back, before the window closes.
 pub(super) fn holds(sight: &Sight<'_>, step: &Step) -> Option<Wait> {
-    let budget = sight.budget.as_ref().filter(|_| !is_inside(sight.rollout, step))?;
+    let is_held = || !step.action.is_copy_ahead() && !is_inside(sight.rollout, step);
+    let budget = sight.budget.as_ref().filter(|_| is_held())?;
     let window = budget.window;
     let (left, again) = match budget.hours {
         Some(Hours::Open { begin: Millis(0), again, .. }) if !budget.begun => {
@@ -94,7 +95,7 @@ pub(super) fn holds(sight: &Sight<'_>, step: &Step) -> Option<Wait> {
 pub(super) struct Budget<'a> {
     window: &'a Window,
     hours: Option<&'a Hours>,
-    /// Whether any step was tried.
+    /// Whether any step was tried that waits for the window.
     begun: bool,
     /// Whether users may be out already.
     out: bool,
@@ -123,7 +124,7 @@ impl<'a> Budget<'a> {
         Some(Self {
             window,
             hours: facts.window.as_ref(),
-            begun: plan.steps.iter().any(tried),
+            begun: plan.steps.iter().any(|s| !s.action.is_copy_ahead() && tried(s)),
             out: plan.steps.iter().any(|s| s.phase == Phase::Outage && tried(s)),
             back: longest(plan.undo.iter().filter(|s| gives(s).is_some_and(|key| owed.contains(key)))),
             undo,

@@ -207,7 +207,23 @@ impl Group {
         plan
     }
 
+    /// All agents are of a build that knows this feature, and the group uses it.
+    pub fn learn(&mut self, feature: u32) {
+        if feature <= self.state.floor() {
+            return;
+        }
+        for member in self.state.nodes.keys().cloned().collect::<Vec<_>>() {
+            let (agent_version, actions) = ("0.2.0".to_owned(), ActionKind::ALL.into_iter().collect());
+            self.must(None, Command::Announce { member, agent_version, feature, actions });
+        }
+        self.must(
+            None,
+            Command::Trust(lockkeeper_core::rollout::trust::TrustCommand::RaiseFloor { feature }),
+        );
+    }
+
     pub fn approve_and_start(&mut self, plan: &Plan) {
+        self.learn(plan.feature());
         let approve = Command::Approve { plan: plan.hash.clone(), reference: "CHG-1".into() };
         self.must(Some(&person("bea", Role::Approver)), approve);
         self.must(Some(&person("ola", Role::Operator)), Command::Apply { plan: Box::new(plan.clone()) });

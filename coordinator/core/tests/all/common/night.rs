@@ -12,7 +12,7 @@ use lockkeeper_core::{
     ids::{DatabaseName, MemberName, Token},
     plan::{Action, ActionKind, Plan},
     rollout::{
-        Assignment, Command, Owner, Reply, Rollout, State, Status, TrustCommand, apply, state::GrantState,
+        Assignment, Command, Owner, Reply, Rollout, State, Status, apply, state::GrantState,
         why,
     },
     stored,
@@ -51,13 +51,7 @@ impl Night {
     /// The same in a group whose agents all know `feature`.
     pub fn of_builds(feature: u32, change: impl FnOnce(&mut Plan)) -> Self {
         let mut group = Group::new(SAMPLE);
-        if feature > 1 {
-            for member in group.state.nodes.keys().cloned().collect::<Vec<_>>() {
-                let (agent_version, actions) = ("0.2.0".to_owned(), ActionKind::ALL.into_iter().collect());
-                group.must(None, Command::Announce { member, agent_version, feature, actions });
-            }
-            group.must(None, Command::Trust(TrustCommand::RaiseFloor { feature }));
-        }
+        group.learn(feature);
         let mut plan = group.plan("26.5.0");
         change(&mut plan);
         plan.hash = lockkeeper_core::plan::hash(&plan);

@@ -1,0 +1,74 @@
+//! What a step asks to know that something is so.
+
+use super::action::CommandSpec;
+use crate::{ids::DatabaseName, time::Millis};
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+
+/// One positive proof.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(tag = "probe", rename_all = "kebab-case")]
+pub enum Probe {
+    /// An HTTP answer.
+    Http {
+        /// `http://` or `https://` URL.
+        url: String,
+        /// Expected status.
+        status: u16,
+        /// Text the body must contain; empty: any.
+        contains: String,
+        /// Headers that must have exactly this value.
+        headers: BTreeMap<String, String>,
+        /// JSON pointer -> expected value as text.
+        json: BTreeMap<String, String>,
+        /// Limit of one request.
+        timeout: Millis,
+    },
+    /// A TCP connect that is accepted.
+    Tcp {
+        /// `host:port`.
+        address: String,
+        /// Limit of one connect.
+        timeout: Millis,
+    },
+    /// A query answers one expected value.
+    Sql {
+        /// Which database.
+        database: DatabaseName,
+        /// SQL that answers one value.
+        query: String,
+        /// Expected value as text.
+        equals: String,
+    },
+    /// A command ends well and its output contains a text.
+    Command {
+        /// What to run.
+        command: CommandSpec,
+        /// Text stdout must contain; empty: any.
+        contains: String,
+    },
+    /// The log since this attempt's start holds what it must and nothing it must not.
+    Log {
+        /// The file.
+        file: String,
+        /// Regular expressions, each must match some line.
+        must: Vec<String>,
+        /// Regular expressions, none may match any line.
+        must_not: Vec<String>,
+        /// Regular expressions of lines that `must_not` is not about.
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        harmless: Vec<String>,
+    },
+    /// A properties file (`key = value`, `key: value`) says what it shall say.
+    Settings {
+        /// The file.
+        file: String,
+        /// Key -> expected value.
+        values: BTreeMap<String, String>,
+    },
+    /// No process of the member uses a directory: has something in it open or mapped, runs from there or works there.
+    Unused {
+        /// The directory; a link is followed.
+        directory: String,
+    },
+}
