@@ -10,7 +10,7 @@ use crate::{
 };
 use clap::Subcommand;
 use lockkeeper_core::{
-    fault::{Fault, FaultCode, Report},
+    fault::{Fault, FaultCode, Report, Severity},
     ids::ProfileName,
     profile::{BUILT_IN, Profile, ProfileCatalog, read_profile},
 };
@@ -119,21 +119,22 @@ fn check(scene: &Scene, file: &std::path::Path, as_json: bool) -> Result<Exit, C
     let (exit, report) = match read_profile(&file.display().to_string(), &read_text(file)?) {
         Ok(profile) => {
             let steps: usize = profile.stages.iter().map(|stage| stage.steps.len()).sum();
+            let doubts = profile.doubts();
+            let verdict = if doubts.is_empty() { "is in order" } else { "upgrades no database as it is" };
             out::say(&format!(
-                "profile {} is in order: {} stages, {steps} steps, digest {}",
+                "profile {} {verdict}: {} stages, {steps} steps, digest {}",
                 profile.name,
                 profile.stages.len(),
                 profile.digest
             ));
-            (Exit::Done, Report::new(Vec::new(), String::new()))
+            let warning = |fault| Fault { severity: Severity::Warning, ..fault };
+            (Exit::Done, Report::new(doubts.into_iter().map(warning).collect(), String::new()))
         }
-        Err(report) => {
-            if !as_json {
-                out::say(&faults::text(&report, scene.style));
-            }
-            (Exit::Error, report)
-        }
+        Err(report) => (Exit::Error, report),
     };
+    if !as_json && !report.faults.is_empty() {
+        out::say(&faults::text(&report, scene.style));
+    }
     if as_json {
         let text = serde_json::to_string(&report);
         let text = text.map_err(|e| CliError::BadAnswer { what: "profile check", reason: e.to_string() })?;

@@ -116,7 +116,8 @@ fn planned_lines(step: &Step) -> Vec<String> {
         lines.push(format!("  about      {}", step.about));
     }
     if let Some(serial) = &step.serial {
-        lines.push(format!("  serial     one member at a time through {:?}", serial.run));
+        let who = if serial.together { "the upgrader, then all others," } else { "one member at a time" };
+        lines.push(format!("  serial     {who} through {:?}", serial.run));
     }
     if let Some(key) = &step.owes {
         lines.push(format!("  owes       {key}"));

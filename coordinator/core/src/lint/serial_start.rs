@@ -1,4 +1,5 @@
-//! Law: members start one after another, each proven before the next begins, the upgrader first.
+//! Law: members start one after another, each proven before the next begins, the upgrader first. Only behind a proven upgrader
+//! may the others start together.
 
 use super::{Case, broken, graph::Graph};
 use crate::{
@@ -21,6 +22,10 @@ fn way(case: &Case<'_>, graph: &Graph<'_>, forward: bool, faults: &mut Vec<Fault
             continue;
         };
         runs.insert(&serial.run);
+        if serial.together && (!forward || serial.first.is_none()) {
+            let text = "members could start at the same time before the upgrader is proven";
+            faults.push(broken(FaultCode::LawSerialStart, start, text));
+        }
         let own_proof = graph.on_member(ActionKind::Prove, &serial.member).any(|proof| {
             graph.before(start, proof)
                 && proof.serial.as_ref().is_some_and(|s| s.run == serial.run && s.member == serial.member)

@@ -244,7 +244,7 @@ pub(super) fn stages(input: &PlanInput<'_>) -> Vec<(For, Stage)> {
             wait = Wait::All;
             all.push((For::All, Stage::new("reopen", Wait::All, of(input, ActionKind::OpenDoor))));
         }
-        all.push((For::Old, Stage { steps, wait, first_upgrader: false, ..stage.clone() }));
+        all.push((For::Old, Stage { steps, wait, first_upgrader: false, together: false, ..stage.clone() }));
     }
     all.retain(|(_, stage)| !stage.steps.is_empty());
     all

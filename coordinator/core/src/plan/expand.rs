@@ -246,6 +246,7 @@ impl<'a> Expansion<'a> {
             run: frame.stage.name.clone(),
             member: member.clone(),
             first: first.filter(|_| frame.stage.first_upgrader).cloned(),
+            together: frame.stage.together,
         });
         if matches!(kind, ActionKind::Drain | ActionKind::Admit) {
             let made = self.balancer_steps(frame, member);

@@ -103,6 +103,9 @@ fn ways(input: &PlanInput<'_>, from: &Version, may: &safety::WhoMay) -> Result<W
     let mut expansion = Expansion::new(input, from, &may.upgraders);
     expansion.every_way();
     let (ways, mut faults) = expansion.finish();
+    if input.strategy == Strategy::Offline && !input.adopt && !input.cluster.databases.is_empty() {
+        faults.extend(input.profile.doubts());
+    }
     let count = ways.steps.len() + ways.undo.len() + ways.restore.len();
     if count > STEPS_MAX {
         faults.push(

@@ -3,6 +3,7 @@
 //! Knows the kinds of steps, but no product: names of products stand in profiles only.
 
 mod catalog;
+mod doubts;
 mod facts;
 pub mod ladder;
 pub mod model;

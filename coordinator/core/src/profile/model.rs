@@ -291,6 +291,8 @@ pub struct Stage {
     pub serial: bool,
     /// With `serial`: the elected upgrader passes first.
     pub first_upgrader: bool,
+    /// With `first_upgrader`: after it the others pass at the same time.
+    pub together: bool,
     /// Where it stands relative to the outage, if the profile says so.
     pub phase: Option<Phase>,
     /// Its steps, in order for each member or database.
@@ -306,6 +308,7 @@ impl Stage {
             wait,
             serial: false,
             first_upgrader: false,
+            together: false,
             phase: None,
             steps,
         }

@@ -6,7 +6,9 @@ use super::{
     command::{BlockedReport, Command, HaltCause},
     outlook::{Outlook, outlook},
     rules::{
+        Survey,
         last_look::{LastLook, is_before_outage},
+        serial,
         window::Hours,
     },
     state::{GrantState, Rollout, State, StepPhase},
@@ -17,7 +19,10 @@ use crate::{
     time::{BootTime, Millis},
 };
 use serde::{Deserialize, Serialize};
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    cell::LazyCell,
+    collections::{BTreeMap, BTreeSet},
+};
 
 /// How long past its hard deadline an assignment may stay unanswered: the agent ends the attempt itself at the
 /// deadline, and needs this to kill a unit (10 s grace) and to report.
@@ -107,10 +112,12 @@ pub fn next(state: &State, facts: &Facts) -> Vec<Command> {
     }
     let mut commands: Vec<Command> = Vec::new();
     let mut inside: BTreeMap<&str, &MemberName> = BTreeMap::new();
+    let survey = LazyCell::new(|| Survey::of(rollout));
+    let is_open = |step: &Step| serial::is_open_to_all(&survey, step);
     for (step, outlook) in in_turn(rollout, outlook(rollout, facts)) {
         match outlook {
             // Several steps may wait for one executor or election; each asks for it, once is enough.
-            Outlook::Ready(command) if is_news(&commands, &command) && enters(&mut inside, step) => {
+            Outlook::Ready(command) if is_news(&commands, &command) && enters(&mut inside, step, is_open) => {
                 commands.push(command);
             }
             Outlook::Ready(_) | Outlook::UnderWay | Outlook::Stopped | Outlook::Waits(_) => {}
@@ -151,9 +158,14 @@ fn is_news(commands: &[Command], command: &Command) -> bool {
 
 /// Whether a step's member may enter its serial run beside what is proposed already. A second member would be rejected,
 /// and a rejected proposal is not repeated for a while: the outage would wait for nothing.
-fn enters<'a>(inside: &mut BTreeMap<&'a str, &'a MemberName>, step: &'a Step) -> bool {
+fn enters<'a>(
+    inside: &mut BTreeMap<&'a str, &'a MemberName>,
+    step: &'a Step,
+    is_open: impl Fn(&Step) -> bool,
+) -> bool {
     let Some(serial) = &step.serial else { return true };
-    *inside.entry(&serial.run).or_insert(&serial.member) == &serial.member
+    (serial.together && is_open(step))
+        || *inside.entry(&serial.run).or_insert(&serial.member) == &serial.member
 }
 
 /// An assignment whose agent is gone or silent past the deadline. Time only ever causes a halt. In a halt only the closing of a

@@ -165,6 +165,9 @@ pub struct Serial {
     pub member: MemberName,
     /// The elected upgrader of this database goes first.
     pub first: Option<DatabaseName>,
+    /// Only the first passes alone. Once one member is through, the others need not wait for each other.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub together: bool,
 }
 
 /// Names one setting that is changed and must be given back, such as `front/n1`.

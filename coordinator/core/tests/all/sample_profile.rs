@@ -7,13 +7,13 @@ use crate::common::{
 };
 use lockkeeper_core::{
     cluster::read_cluster,
-    fault::Report,
+    fault::{FaultCode, Report},
     identity::Role,
     ids::{ClusterId, Digest},
     lint::lint,
-    plan::{Action, ActionKind, Plan, PlanInput, Strategy, action::ServiceSpec, plan},
+    plan::{Action, ActionKind, Glyphs, Plan, PlanInput, PlanReport, Strategy, action::ServiceSpec, plan},
     profile::ProfileCatalog,
-    rollout::{Assignment, Command},
+    rollout::{Assignment, Command, Reply},
 };
 
 const PROFILE: &str = include_str!("../../../../deploy/sample/profile.toml");
@@ -94,6 +94,54 @@ fn whoever_was_never_stopped_is_let_in_first_after_an_abort() {
     assert_eq!(kinds.iter().filter(|kind| **kind == ActionKind::StartService).count(), 1, "{kinds:?}");
     assert!(place(&kinds, ActionKind::Admit) < place(&kinds, ActionKind::StartService), "{kinds:?}");
     assert!(group.state.rollout.is_none(), "it is aborted");
+}
+
+/// The sample with other words in the stage that starts members.
+fn started_by(words: &str) -> String {
+    let first = PROFILE.lines().find(|line| line.starts_with("first ")).unwrap();
+    PROFILE.replace(first, words)
+}
+
+/// The members that are being started or proven after each turn of the leader's, where there are any.
+fn turns(profile: &str) -> Vec<usize> {
+    let mut group = Group::new(SAMPLE);
+    let plan = group.bound_here(planned(profile).unwrap_or_else(|report| panic!("{report}")));
+    assert_eq!(lint(&plan).errors(), 0, "{}", lint(&plan));
+    group.approve_and_start(&plan);
+    let mut turns = Vec::new();
+    while group.state.rollout.is_some() {
+        assert!(group.lead().iter().all(|(_, reply)| matches!(reply, Reply::Applied { .. })));
+        let given = group.assignments();
+        let starts = |kind| matches!(kind, ActionKind::StartService | ActionKind::Prove);
+        turns.push(given.iter().filter(|one| starts(one.step.action.kind())).count());
+        given.iter().for_each(|assignment| group.finish(assignment));
+    }
+    turns.retain(|members| *members > 0);
+    turns
+}
+
+#[test]
+fn the_others_start_together_only_behind_a_proven_upgrader() {
+    assert_eq!(turns(PROFILE), [1; 6]);
+    let together = started_by("first = \"upgrader\"\nothers = \"together\"");
+    assert_eq!(turns(&together), [1, 1, 2, 2]);
+    let mut wrong = planned(&together).unwrap();
+    assert!(PlanReport::new(&wrong, None, Vec::new()).text(Glyphs::Ascii).contains("the same, all at once"));
+    wrong.undo.iter_mut().filter_map(|step| step.serial.as_mut()).for_each(|serial| serial.together = true);
+    assert!(lint(&wrong).has(FaultCode::LawSerialStart), "{}", lint(&wrong));
+}
+
+/// Who wrote the profile is told what it lacks, and not that the planner is wrong.
+#[test]
+fn a_profile_that_lets_anybody_start_first_is_told_so() {
+    let refused = planned(&started_by("")).unwrap_err();
+    assert!(
+        refused.has(FaultCode::IncompleteProfile) && refused.text().contains("first = \"upgrader\""),
+        "{refused}"
+    );
+    let refused =
+        ProfileCatalog::built_in().add("profile.toml", &started_by("others = \"together\"")).unwrap_err();
+    assert!(refused.text().contains("nobody is first"), "{refused}");
 }
 
 /// The two files that operators of Keycloak get, as they are.

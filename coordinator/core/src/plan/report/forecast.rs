@@ -49,11 +49,17 @@ pub(super) fn forecast(plan: &Plan) -> Forecast {
         0
     };
     let others: u64 = runs.values().copied().sum::<u64>().saturating_sub(ahead);
+    let others = if others_together(plan) { others.min(ahead) } else { others };
     let admitted = if users_wait(plan) { first.saturating_add(others) } else { first };
     Forecast {
         outage: Millis(admitted.saturating_sub(begin_of_outage)),
         total: Millis(first.saturating_add(others)),
     }
+}
+
+/// Whether the members behind the first pass the serial run at the same time.
+pub(super) fn others_together(plan: &Plan) -> bool {
+    plan.steps.iter().filter_map(|step| step.serial.as_ref()).any(|serial| serial.together)
 }
 
 /// Whether nobody is admitted before all members are proven.

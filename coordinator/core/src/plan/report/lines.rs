@@ -3,7 +3,7 @@
 
 use super::{
     Line, Ruler,
-    forecast::{member_of, users_wait},
+    forecast::{member_of, others_together, users_wait},
     words::{names, place, what},
 };
 use crate::{
@@ -158,15 +158,17 @@ fn serial(plan: &Plan, steps: &[Step]) -> Vec<Line> {
             ..made
         });
     }
+    let one_by_one = !others_together(plan);
+    let how = if one_by_one { "one member after another" } else { "all at once" };
     let first_end = Line {
         before: Some(Ruler::OutageEnds),
         steps: all.iter().map(|s| s.id).collect(),
         place: "others".to_owned(),
-        what: format!("the same, one member after another ({})", names(&members)),
-        serial: true,
+        what: format!("the same, {how} ({})", names(&members)),
+        serial: one_by_one,
         undo: lines.first().map(|l| l.undo.clone()).unwrap_or_default(),
         about: lines.first().map(|l| l.about).unwrap_or_default(),
-        each: true,
+        each: one_by_one,
     };
     if members.len() > 1 {
         lines.push(first_end);

@@ -132,7 +132,12 @@ pub(super) fn serial(plan: &Plan) -> Vec<String> {
             Strategy::Offline => "a fault stops one and not all",
             Strategy::Rolling => "the others serve meanwhile",
         };
-        lines.push(format!("one member after another, each proven before the next: {why}"));
+        let how = if super::forecast::others_together(plan) {
+            "the upgrader alone, and the others together once it is proven"
+        } else {
+            "one member after another, each proven before the next"
+        };
+        lines.push(format!("{how}: {why}"));
     }
     let grant =
         |id: &StepId| plan.steps.iter().find(|step| step.id == *id).and_then(|step| step.grant.as_ref());

@@ -33,6 +33,14 @@ fn stage(item: &Item<'_>, context: &Context, names: &mut BTreeSet<String>) -> Op
     let wait = table.get("wait").and_then(|i| i.word(&[("all", Wait::All), ("own", Wait::Own)]));
     let serial = table.get("serial").and_then(|i| i.flag()).unwrap_or(false);
     let first = table.get("first").and_then(|i| i.word(&[("upgrader", true)])).unwrap_or(false);
+    let others = table.get("others");
+    let together = others.as_ref().and_then(|i| i.word(&[("one-by-one", false), ("together", true)]));
+    if let Some(others) = others.filter(|_| !first) {
+        others.fault(
+            Fault::new(FaultCode::BadStep, "there are no others where nobody is first")
+                .help("add first = \"upgrader\""),
+        );
+    }
     let phases = [("before", Phase::Before), ("outage", Phase::Outage), ("after", Phase::After)];
     let phase = table.get("phase").and_then(|i| i.word(&phases));
     let items = table.need("step", "give the stage at least one [[…step]]").and_then(|i| i.list());
@@ -58,6 +66,7 @@ fn stage(item: &Item<'_>, context: &Context, names: &mut BTreeSet<String>) -> Op
         wait: wait.unwrap_or(Wait::All),
         serial,
         first_upgrader: first,
+        together: together.unwrap_or(false),
         phase,
         steps,
     })

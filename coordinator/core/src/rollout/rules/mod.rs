@@ -15,7 +15,7 @@ pub mod notice;
 mod order;
 pub(super) mod owed;
 mod remedy;
-mod serial;
+pub(super) mod serial;
 pub(super) mod stopped;
 mod twin;
 pub(super) mod under_way;

@@ -3,7 +3,7 @@
 use super::{Refusal, Survey, WAYS, Wait};
 use crate::{
     ids::{Attempt, DatabaseName, MemberName},
-    plan::{Direction, Step},
+    plan::{ActionKind, Direction, Step},
     rollout::{
         rejection::Rejection,
         state::{Rollout, StepPhase, StepRecord},
@@ -13,8 +13,9 @@ use crate::{
 use std::collections::BTreeMap;
 
 /// One member at a time between its first and its last step of the run, the upgrader first where the plan says so.
+/// Where it says `together`, that holds until one member is through.
 pub(super) fn refuses<'a>(survey: &Survey<'a>, step: &Step) -> Option<Refusal<'a>> {
-    let serial = step.serial.as_ref()?;
+    let serial = step.serial.as_ref().filter(|_| !is_open_to_all(survey, step))?;
     let rollout = survey.rollout;
     let run = survey.runs().0.get(&(rollout.way_of(step.id), serial.run.as_str()))?;
     let holder = |database: &DatabaseName| rollout.grants.get(database).map(|grant| &grant.member);
@@ -23,6 +24,12 @@ pub(super) fn refuses<'a>(survey: &Survey<'a>, step: &Step) -> Option<Refusal<'a
     let inside = run.goes(first).or(first.filter(is_open)).filter(|member| **member != serial.member)?;
     let rejection = Rejection::SerialBusy { step: step.id, inside: inside.clone() };
     Some(Refusal::new(rejection, |_, text| Wait::for_rollout(Word::Serial, text)))
+}
+
+/// Whether members need not wait for each other in this step's run any more.
+pub(in crate::rollout) fn is_open_to_all(survey: &Survey<'_>, step: &Step) -> bool {
+    let Some(serial) = step.serial.as_ref().filter(|serial| serial.together) else { return false };
+    survey.runs().0.get(&(survey.rollout.way_of(step.id), serial.run.as_str())).is_some_and(|run| run.is_led)
 }
 
 /// The serial runs by way and name.
@@ -34,6 +41,8 @@ struct Run<'a> {
     passes: BTreeMap<&'a MemberName, Pass>,
     /// Members that have begun and not ended it, in the plan's order.
     inside: Vec<&'a MemberName>,
+    /// Whether some member has passed it to its end. One that is left out has not.
+    is_led: bool,
 }
 
 /// One member's steps of a run.
@@ -44,12 +53,14 @@ struct Pass {
     untried: bool,
     first_done: bool,
     last_done: bool,
+    /// A proof of it is done, and not just of no need.
+    proven: bool,
 }
 
 impl Pass {
     /// What every pass is before its first step is looked at.
     const EMPTY: Self =
-        Self { begun: false, ended: true, untried: false, first_done: true, last_done: false };
+        Self { begun: false, ended: true, untried: false, first_done: true, last_done: false, proven: false };
 
     fn add(&mut self, record: &StepRecord, is_first: bool) {
         let tried = record.attempt > Attempt(0);
@@ -82,6 +93,7 @@ impl<'a> Runs<'a> {
             let pass = passes.entry(&serial.member).or_insert(Pass::EMPTY);
             let had_ended = pass.ended;
             pass.add(record, is_first);
+            pass.proven |= step.action.kind() == ActionKind::Prove && rollout.is_done(step.id);
             if had_ended && !pass.ended {
                 open.push((key, &serial.member));
             }
@@ -92,6 +104,9 @@ impl<'a> Runs<'a> {
             {
                 run.inside.push(member);
             }
+        }
+        for run in runs.values_mut() {
+            run.is_led = run.passes.values().any(|pass| pass.ended && pass.proven);
         }
         Self(runs)
     }
