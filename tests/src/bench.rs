@@ -3,11 +3,15 @@
 
 pub mod demo;
 pub mod disk;
+pub mod files;
 pub mod idle_host;
+pub mod keycloak;
+mod pgbackrest;
 pub mod planning;
 pub mod processes;
 pub mod restart;
 pub mod rollouts;
+pub mod trial;
 pub mod trio;
 pub mod usage;
 pub mod way_back;

@@ -27,8 +27,10 @@ pub const OLD: &str = "26.4.0";
 pub const NEW: &str = "26.7.3";
 
 /// Its database, which also is the name of the database's owner.
-const DATABASE: &str = "keycloak";
+pub(crate) const DATABASE: &str = "keycloak";
 const PASSWORD: &str = "keycloak-of-the-bed";
+/// Starts and stops it on every host.
+pub(crate) const CONTROL: &str = "/opt/keycloak/keycloakctl";
 const PORT: u16 = 8080;
 /// Where it tells whether it is well.
 const MANAGEMENT: u16 = 9000;
@@ -233,9 +235,9 @@ fn install(host: &Host, releases: &Path, postgres: &Postgres) -> Result<()> {
 }
 
 /// Starts these nodes and waits until all of them are well.
-fn bring_up(hosts: &[Host]) -> Result<()> {
+pub(crate) fn bring_up(hosts: &[Host]) -> Result<()> {
     for host in hosts {
-        host.run(WITHIN, &["/opt/keycloak/keycloakctl", "start", "keycloak"])?.ok()?;
+        host.run(WITHIN, &[CONTROL, "start", "keycloak"])?.ok()?;
     }
     let url = format!("http://127.0.0.1:{MANAGEMENT}{READY}");
     for host in hosts {
@@ -269,7 +271,7 @@ impl Ground for Keycloak {
 
     /// The sample, by a script in place of systemd's.
     fn cluster_file(&self) -> String {
-        format!("{CLUSTER}control = \"/opt/keycloak/keycloakctl\"\njava = \"{JAVA}\"\n")
+        format!("{CLUSTER}control = \"{CONTROL}\"\njava = \"{JAVA}\"\n")
     }
 
     fn profile(&self) -> Option<&str> {

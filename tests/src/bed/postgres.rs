@@ -259,7 +259,7 @@ impl Postgres {
 }
 
 /// The newest server's directory of programs, as Debian lays them out.
-fn programs() -> Result<PathBuf> {
+pub(crate) fn programs() -> Result<PathBuf> {
     let mut found: Vec<(u32, PathBuf)> = fs::read_dir("/usr/lib/postgresql")
         .context("no PostgreSQL server is installed (package postgresql)")?
         .filter_map(|entry| {

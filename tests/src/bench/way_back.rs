@@ -1,6 +1,6 @@
 //! What a database's way back costs: a night whose migration breaks, and its restore, on a database of some gigabytes.
 
-use super::Figure;
+use super::{Figure, pgbackrest};
 use crate::bed::{
     Bed, Options,
     kinto::cluster_file,
@@ -32,15 +32,20 @@ pub fn figures(gigabytes: u64, kinds: &[String]) -> Result<Vec<Figure>> {
     let mut figures = vec![copied_by_cp(&bed)?];
     for kind in kinds {
         let etc = bed.hosts()[0].directory().join("etc/lockkeeper/cluster.toml");
-        let chosen = format!("backups   = \"/var/lib/lockkeeper/backups\"\nway_back  = \"{kind}\"");
+        let mut chosen = format!("backups   = \"/var/lib/lockkeeper/backups\"\nway_back  = \"{kind}\"");
+        let _tool = (kind == "program").then(|| pgbackrest::install(&bed)).transpose()?;
+        if kind == "program" {
+            chosen += &format!("\nbackup_command = [\"{}\"]", pgbackrest::COMMAND);
+        }
         fs::write(etc, cluster_file().replace("backups   = \"/var/lib/lockkeeper/backups\"", &chosen))?;
         site.command(&bed, 0, &["cluster", "apply", "/etc/lockkeeper/cluster.toml"])?;
-        if kind == "dump" {
+        if kind != "copy" {
             let begun = Instant::now();
             let trial = site.argv(OLA, &["trial", "--to", bed.target(), "--json"]);
             let ran = bed.hosts()[0].run(WITHIN, &trial)?;
             ensure!(ran.code == 3, "the trial ended with {}: {}{}", ran.code, ran.stdout, ran.stderr);
-            figures.push(Figure::of("a trial", begun.elapsed().as_secs_f64(), "s"));
+            ensure!(ran.stdout.contains("\"upgrade-database\""), "it made no copy: {}", ran.stdout);
+            figures.push(Figure::of(format!("{kind}: a trial"), begun.elapsed().as_secs_f64(), "s"));
         }
         // What the trial found is there on purpose.
         let plan = site.planned(&bed)?;

@@ -7,9 +7,9 @@ use lockkeeper_tests::{
     bench::{
         Figure, demo,
         disk::{self, Processors},
-        head, planning,
+        files, head, keycloak, planning,
         processes::Processes,
-        restart, rollouts,
+        restart, rollouts, trial,
         trio::Trio,
         way_back,
     },
@@ -41,11 +41,19 @@ async fn main() -> Result<ExitCode> {
         [] => KILLS,
         [word, count] if word == "--kills" => count.parse().context("--kills N")?,
         [word] if word == "--restart" => return shown(restart::figures()?),
+        [word] if word == "--keycloak" => return shown(keycloak::figures()?),
+        [word, count] if word == "--files" => {
+            return shown(files::figures(count.parse().context("--files N")?)?);
+        }
+        [word, rates @ ..] if word == "--trial" => return shown(trial::figures(rates)?),
         [word, size, kinds @ ..] if word == "--way-back" => {
-            return shown(way_back::figures(size.parse().context("--way-back GIGABYTES copy dump")?, kinds)?);
+            return shown(way_back::figures(
+                size.parse().context("--way-back GIGABYTES copy dump program")?,
+                kinds,
+            )?);
         }
         other => bail!(
-            "unknown arguments {other:?}; allowed: --kills N, --restart, --way-back GIGABYTES copy dump"
+            "unknown arguments {other:?}; allowed: --kills N, --restart, --keycloak, --files N, --trial RATE…, --way-back GIGABYTES copy dump program"
         ),
     };
     let mut figures = Table::begin();

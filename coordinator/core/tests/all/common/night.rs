@@ -11,10 +11,7 @@ use lockkeeper_core::{
     identity::Role,
     ids::{DatabaseName, MemberName, Token},
     plan::{Action, ActionKind, Plan},
-    rollout::{
-        Assignment, Command, Owner, Reply, Rollout, State, Status, apply, state::GrantState,
-        why,
-    },
+    rollout::{Assignment, Command, Owner, Reply, Rollout, State, Status, apply, state::GrantState, why},
     stored,
 };
 
