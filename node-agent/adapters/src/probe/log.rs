@@ -1,11 +1,12 @@
 //! Scanning what a log gained since a mark: whole, also when it was rotated or truncated meanwhile.
 //!
 //! The mark is the file (device and inode) and its length. If the name leads to another file now, the marked one is looked
-//! for beside it and read to its end first. Lines that cannot be found any more cannot be proven harmless, so then the
+//! for beside it, also compressed, and read to its end first. Lines that cannot be found any more cannot be proven harmless, so then the
 //! probe does not pass.
 
 use super::Sight;
 use crate::code::HostCode;
+use flate2::read::MultiGzDecoder;
 use lockkeeper_core::ids::Digest;
 use lockkeeper_platform::fs::MetadataExt as _;
 use regex::Regex;
@@ -18,6 +19,12 @@ use std::{
 
 /// The most that is read of one log since its mark, in bytes. More than that in one start is itself a finding.
 const SCAN_MAX: u64 = 64 * 1024 * 1024;
+
+/// A longer log is not looked for among compressed ones: each look would take seconds.
+const COMPRESSED_MAX: u64 = 4 * SCAN_MAX;
+
+/// So many of the newest compressed files are tried. An application may roll several logs over at one start.
+const COMPRESSED_TRIED: usize = 8;
 
 /// Where a log stood.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -133,26 +140,44 @@ fn gained(path: &Path, mark: &Mark) -> io::Result<String> {
             let same = now.dev() == *device && now.ino() == *inode;
             match (same, now.len() >= *length && before(path, *length)? == *was) {
                 (true, true) => read_from(path, *length, &mut bytes)?,
-                // Truncated: all that is there is new. What was written between mark and truncation is lost, but a log
-                // is truncated when it was copied away, and the copy is not known here.
-                (true, false) => read_from(path, 0, &mut bytes)?,
-                (false, _) => {
-                    let rotated = beside(path, *device, *inode).ok_or_else(|| {
-                        io::Error::other("it was rotated, and the file it was is not beside it any more")
-                    })?;
-                    read_from(&rotated, *length, &mut bytes)?;
+                (same, _) => {
+                    // The number of a file that was removed is given again.
+                    let is_it = |file: &PathBuf| before(file, *length).is_ok_and(|found| found == *was);
+                    let rotated = beside(path, *device, *inode).filter(is_it);
+                    match (rotated, same) {
+                        (Some(rotated), _) => read_from(&rotated, *length, &mut bytes)?,
+                        (None, _) if let Some(rest) = compressed(path, *length, was) => {
+                            read_rest(rest, &mut bytes)?
+                        }
+                        // Truncated: all that is there is new. What was written between mark and truncation is lost, but a log
+                        // is truncated when it was copied away, and the copy is not known here.
+                        (None, true) => return read_from(path, 0, &mut bytes).map(|()| text(&bytes)),
+                        (None, false) => {
+                            return Err(io::Error::other(
+                                "it was rotated, and the file it was is not beside it any more",
+                            ));
+                        }
+                    }
                     bytes.push(b'\n');
                     read_from(path, 0, &mut bytes)?;
                 }
             }
         }
     }
-    Ok(String::from_utf8_lossy(&bytes).into_owned())
+    Ok(text(&bytes))
+}
+
+fn text(bytes: &[u8]) -> String {
+    String::from_utf8_lossy(bytes).into_owned()
 }
 
 fn read_from(path: &Path, from: u64, into: &mut Vec<u8>) -> io::Result<()> {
     let mut file = File::open(path)?;
     file.seek(SeekFrom::Start(from))?;
+    read_rest(file, into)
+}
+
+fn read_rest(file: impl Read, into: &mut Vec<u8>) -> io::Result<()> {
     let read = file.take(SCAN_MAX + 1).read_to_end(into)?;
     if u64::try_from(read).unwrap_or(u64::MAX) > SCAN_MAX {
         return Err(io::Error::other(format!("more than {SCAN_MAX} bytes are new, too many to scan")));
@@ -160,9 +185,33 @@ fn read_from(path: &Path, from: u64, into: &mut Vec<u8>) -> io::Result<()> {
     Ok(())
 }
 
+fn directory(path: &Path) -> &Path {
+    path.parent().filter(|p| !p.as_os_str().is_empty()).unwrap_or(Path::new("."))
+}
+
+/// The marked log from its mark on, if it was compressed since: Log4j and Logback do that at a start, also into a directory for the
+/// month. It is known by the bytes before the mark, so one that was empty cannot be known.
+fn compressed(path: &Path, length: u64, before: &Digest) -> Option<impl Read + use<>> {
+    if !(1..=COMPRESSED_MAX).contains(&length) {
+        return None;
+    }
+    let all = walkdir::WalkDir::new(directory(path)).max_depth(2).into_iter().flatten();
+    let all = all
+        .filter(|entry| entry.file_type().is_file() && entry.path().extension().is_some_and(|e| e == "gz"));
+    let mut all: Vec<_> =
+        all.filter_map(|entry| Some((entry.metadata().ok()?.modified().ok()?, entry.into_path()))).collect();
+    all.sort();
+    all.iter().rev().take(COMPRESSED_TRIED).find_map(|(_, file)| {
+        let mut log = MultiGzDecoder::new(File::open(file).ok()?);
+        io::copy(&mut log.by_ref().take(length.saturating_sub(BEFORE)), &mut io::sink()).ok()?;
+        let mut last = Vec::new();
+        log.by_ref().take(length.min(BEFORE)).read_to_end(&mut last).ok()?;
+        (Digest::of(&last) == *before).then_some(log)
+    })
+}
+
 fn beside(path: &Path, device: u64, inode: u64) -> Option<PathBuf> {
-    let parent = path.parent().filter(|p| !p.as_os_str().is_empty()).unwrap_or(Path::new("."));
-    fs::read_dir(parent)
+    fs::read_dir(directory(path))
         .ok()?
         .flatten()
         .find(|e| e.metadata().is_ok_and(|m| m.is_file() && m.dev() == device && m.ino() == inode))
@@ -228,6 +277,31 @@ mod tests {
         assert!(why.text.contains("before the rotation"), "{why}");
         fs::remove_file(root.path().join("app.log.1")).unwrap();
         assert!(!passed(&scan(&log, &mark)));
+    }
+
+    #[test]
+    fn a_log_that_the_start_compresses_is_followed() {
+        for (between, is_good) in [("", true), ("ERROR before the rotation\n", false)] {
+            let root = tempfile::tempdir().unwrap();
+            let (log, month) = (root.path().join("app.log"), root.path().join("2026-12"));
+            fs::create_dir(&month).unwrap();
+            let gzip = |name: &str| {
+                fs::rename(&log, month.join(name)).unwrap();
+                append(&log, "");
+                assert!(std::process::Command::new("gzip").arg(month.join(name)).status().unwrap().success());
+            };
+            append(&log, &"ERROR of last week\n".repeat(200));
+            gzip("app-2.log");
+            append(&log, &format!("started in 1 s\n{}", "ERROR of yesterday\n".repeat(100)));
+            let mark = Mark::of(&log).unwrap();
+            append(&log, between);
+            gzip("app-1.log");
+            assert!(!passed(&scan(&log, &mark)), "the old start proves nothing");
+            append(&log, "started in 2 s\n");
+            assert_eq!(passed(&scan(&log, &mark)), is_good);
+            fs::remove_file(month.join("app-1.log.gz")).unwrap();
+            assert!(!passed(&scan(&log, &mark)), "another compressed log is not this one");
+        }
     }
 
     #[test]
