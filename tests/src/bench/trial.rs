@@ -54,7 +54,9 @@ pub fn figures(rates: &[String]) -> Result<Vec<Figure>> {
     quiet.push(during(wait)?);
     for mut load in loads {
         ensure!(load.alive()?, "a transaction of pgbench failed");
-        load.stop()?;
+        // It has no other end than by the signal.
+        load.signal("TERM")?;
+        load.wait(WITHIN)?;
     }
     site.stop_agents()?;
     let mut figures = Vec::new();
