@@ -233,6 +233,7 @@ pub fn reading(
         address,
         record,
         sessions,
+        total: stat.number("stot").ok(),
     })
 }
 

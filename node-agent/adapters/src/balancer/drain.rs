@@ -6,10 +6,14 @@
 use super::{Admin, Balancer, Reading};
 use crate::{clock, code::HostCode};
 use lockkeeper_agent::host::Failure;
-use lockkeeper_core::time::Millis;
+use lockkeeper_core::time::{BootTime, Millis};
 
-/// What requests that came with a cookie in the last moment of draining get at least.
+/// What open sessions get at least once nobody reaches the server any more.
 const LAST_WAIT: Millis = Millis::from_secs(1);
+
+/// How long beyond its wait a drain lasts for requests that came late. With [`FORCED_LIMIT`] and [`AGENT_ASKED`] it is below the
+/// margin of the step's deadline.
+const LATE_WAIT_MAX: Millis = Millis::from_secs(30);
 
 /// After sessions were ended by force they are gone at once or something is wrong.
 const FORCED_LIMIT: Millis = Millis::from_secs(10);
@@ -42,7 +46,7 @@ pub struct Drained {
 /// Refuses to act on after a pause.
 #[derive(Debug)]
 pub(super) struct Watch {
-    last: lockkeeper_core::time::BootTime,
+    last: BootTime,
 }
 
 impl Watch {
@@ -61,6 +65,32 @@ impl Watch {
             )));
         }
         Ok(())
+    }
+}
+
+/// When a server last got a new session. Cookies pierce a drain, so on a busy server that is its last moment.
+#[derive(Debug)]
+struct Arrivals {
+    sessions: u64,
+    total: Option<u64>,
+    last: BootTime,
+}
+
+impl Arrivals {
+    const fn begin(reading: &Reading, now: BootTime) -> Self {
+        Self { sessions: reading.sessions, total: reading.total, last: now }
+    }
+
+    /// Where the balancer tells no total, only a rising count shows an arrival.
+    fn note(&mut self, reading: &Reading, now: BootTime) {
+        let came = reading.total != self.total || reading.sessions > self.sessions;
+        *self = Self::begin(reading, if came { now } else { self.last });
+    }
+
+    /// How much longer the open sessions may take, of a drain that began at `begin`.
+    fn rest(&self, wait: Millis, begin: BootTime, now: BootTime) -> Millis {
+        let left = |since: BootTime| Millis(wait.0.saturating_sub(now.since(since).0));
+        left(self.last).min(Millis(left(begin).0 + LATE_WAIT_MAX.0)).max(LAST_WAIT)
     }
 }
 
@@ -91,25 +121,30 @@ pub(super) async fn insist(
     }
 }
 
-/// Takes `server` out: after `wait` what is left is ended by force, and told so. Comes back when the balancer itself
-/// reports maintenance and zero. May be repeated.
+/// Takes `server` out: a session that is still open `wait` after the last one came is ended by force, and told so. Comes back
+/// when the balancer itself reports maintenance and zero. May be repeated.
 pub async fn drain(balancer: &Balancer, server: &str, wait: Millis) -> Result<Drained, Failure> {
     let mut drained = Drained::default();
     let mut watch = Watch::begin();
     let begin = clock::boot();
     let mut reading = insist(balancer, server, None, &mut watch).await?;
+    let mut arrivals = Arrivals::begin(&reading, begin);
     if reading.admin != Admin::Maint {
         if reading.admin != Admin::Drain {
             insist(balancer, server, Some(Admin::Drain), &mut watch).await?;
         }
         // What is left after the wait is ended below, in maintenance: while it only drains, clients with a cookie come
         // back as fast as they are sent away.
-        let _left = reached(balancer, server, Admin::Drain, wait, &mut drained, &mut watch).await?;
+        let note = |reading: &Reading| arrivals.note(reading, clock::boot());
+        let _left = reached(balancer, server, Admin::Drain, wait, &mut drained, &mut watch, note).await?;
         reading = insist(balancer, server, Some(Admin::Maint), &mut watch).await?;
+        arrivals.note(&reading, clock::boot());
     }
     if reading.sessions > 0 {
-        let rest = Millis(wait.0.saturating_sub(clock::boot().since(begin).0)).max(LAST_WAIT);
-        if let Some(last) = reached(balancer, server, Admin::Maint, rest, &mut drained, &mut watch).await? {
+        let rest = arrivals.rest(wait, begin, clock::boot());
+        if let Some(last) =
+            reached(balancer, server, Admin::Maint, rest, &mut drained, &mut watch, |_| {}).await?
+        {
             force(balancer, server, last.sessions, &mut drained, &mut watch).await?;
         }
     }
@@ -155,7 +190,7 @@ async fn force(
     watch.check()?;
     balancer.end_sessions(server).await?;
     drained.forced += left;
-    match reached(balancer, server, Admin::Maint, FORCED_LIMIT, drained, watch).await? {
+    match reached(balancer, server, Admin::Maint, FORCED_LIMIT, drained, watch, |_| {}).await? {
         None => Ok(()),
         Some(last) => Err(HostCode::BalancerReadBack.failure(format!(
             "{}: sessions were ended by force, but {FORCED_LIMIT} later it reads: {last}",
@@ -172,11 +207,12 @@ async fn reached(
     wait: Millis,
     drained: &mut Drained,
     watch: &mut Watch,
+    mut seen: impl FnMut(&Reading),
 ) -> Result<Option<Reading>, Failure> {
     let begin = clock::boot();
     loop {
         watch.check()?;
-        match balancer.read(server).await {
+        match balancer.read(server).await.inspect(&mut seen) {
             Ok(reading) if !balancer.keeps(admin, reading.admin) => {
                 drained.set_again += 1;
                 if drained.set_again > SET_AGAIN_MAX {
@@ -208,7 +244,6 @@ async fn reached(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use lockkeeper_core::time::BootTime;
 
     #[test]
     fn after_a_pause_nothing_more_is_done() {
@@ -217,5 +252,28 @@ mod tests {
         let before = clock::boot().0 - PAUSE_MAX.0 - 1;
         let mut frozen = Watch { last: BootTime(before) };
         assert_eq!(frozen.check().unwrap_err().code, HostCode::ActingLate.as_str());
+    }
+
+    #[test]
+    fn only_a_late_arrival_makes_a_drain_longer() {
+        let reading = |sessions: u64, total| Reading {
+            total,
+            ..crate::balancer::program::reading(&format!("drain up {sessions}")).unwrap()
+        };
+        let second = |n: u64| BootTime(n * 1000);
+        // Two sessions are open at first; `then` is read `at` a second of the drain, and the rest is asked for after `wait`.
+        let rest = |wait: u64, total, at: u64, then: Reading| {
+            let mut arrivals = Arrivals::begin(&reading(2, total), second(0));
+            arrivals.note(&then, second(at));
+            arrivals.note(&then, second(wait));
+            arrivals.rest(Millis::from_secs(wait), second(0), second(wait))
+        };
+        assert_eq!(rest(10, Some(7), 9, reading(1, Some(7))), LAST_WAIT, "nobody came");
+        assert_eq!(rest(10, Some(7), 9, reading(2, Some(8))), Millis::from_secs(9), "one went and one came");
+        assert_eq!(rest(10, None, 4, reading(3, None)), Millis::from_secs(4), "by the count alone");
+        assert_eq!(rest(10, None, 4, reading(1, None)), LAST_WAIT);
+        assert_eq!(rest(600, Some(7), 599, reading(2, Some(8))), LATE_WAIT_MAX);
+        let beyond = LATE_WAIT_MAX.0 + FORCED_LIMIT.0 + AGENT_ASKED.0;
+        assert!(beyond < lockkeeper_core::plan::limits::DRAIN_MARGIN.0);
     }
 }

@@ -152,6 +152,8 @@ pub struct Reading {
     pub record: Option<String>,
     /// Requests being worked on and waiting.
     pub sessions: u64,
+    /// Sessions that it was ever given, where the balancer counts them.
+    pub total: Option<u64>,
 }
 
 /// What a balancer derives by itself, and takes back by itself: it is never captured, and never set.

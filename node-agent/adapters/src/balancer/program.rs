@@ -82,7 +82,7 @@ pub(super) const fn keeps(wanted: Admin, found: Admin) -> bool {
 }
 
 /// `ready|drain|maint up|down SESSIONS`, and nothing else: an answer that is half understood is none.
-fn reading(said: &str) -> Option<Reading> {
+pub(super) fn reading(said: &str) -> Option<Reading> {
     let words: Vec<&str> = said.split_ascii_whitespace().collect();
     let [admin, up, sessions] = words.as_slice() else { return None };
     let up = match *up {
@@ -104,6 +104,7 @@ fn reading(said: &str) -> Option<Reading> {
         address: String::new(),
         record: None,
         sessions: sessions.parse().ok()?,
+        total: None,
     })
 }
 

@@ -225,6 +225,36 @@ async fn a_request_that_never_ends_meets_the_named_deadline() {
     drop(n2);
 }
 
+/// On a busy server the count never falls to zero while cookies pierce the drain, so requests arrive up to its last moment.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_request_that_comes_late_in_a_drain_has_as_long_as_the_first() {
+    let (n1, n2) = pair().await;
+    let front = Front::start(3, n1.address, n2.address).await;
+    n1.set(Page { delay: Duration::from_secs(2), ..Page::ok("n1") });
+    let (host, drain) = (host(&front.data()), front.drain(6000));
+    let mut requests = Vec::new();
+    let keep_coming = async {
+        loop {
+            requests.push(tokio::spawn(get(front.address, "cookie: SRV=n1\r\n")));
+            tokio::time::sleep(Duration::from_millis(100)).await;
+        }
+    };
+    let take_out = async {
+        wait_for("a busy server", || n1.count() > 3).await;
+        carry_out(&host, &drain).await.unwrap()
+    };
+    let done = tokio::select! {
+        done = take_out => done,
+        () = keep_coming => unreachable!(),
+    };
+    assert!(!done.evidence.contains("forced"), "{done:?}");
+    assert!(n1.count() > 20, "only {} pierced the drain", n1.count());
+    for request in requests {
+        assert_eq!(request.await.unwrap().unwrap().0, 200);
+    }
+    drop(n2);
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_lost_drain_is_set_again() {
     let (n1, n2) = pair().await;
