@@ -85,15 +85,12 @@ fn rows<'a>(
     Ok(lines.map(move |line| Row { table, cells: columns.iter().copied().zip(split(line)).collect() }))
 }
 
-/// The one for which `is_it` holds.
-fn row<'a>(
-    table: &'static str,
-    answer: &'a str,
-    separator: char,
-    is_it: impl Fn(&Row<'a>) -> bool,
-    server: &str,
-) -> Result<Row<'a>, AnswerError> {
-    rows(table, answer, separator)?.find(is_it).ok_or_else(|| AnswerError::NoServer(server.to_owned()))
+/// The rows that `key` gives a name, by that name.
+fn index<'a>(
+    rows: impl Iterator<Item = Row<'a>>,
+    key: impl Fn(&Row<'a>) -> Option<&'a str>,
+) -> BTreeMap<&'a str, Row<'a>> {
+    rows.filter_map(|row| Some((key(&row)?, row))).collect()
 }
 
 /// The first line with something on it, not longer than an operator reads.
@@ -102,18 +99,67 @@ pub fn first_line(answer: &str) -> String {
     line.chars().take(200).collect()
 }
 
-/// The line of `show servers state` for a server: by its name, or by the host that an SRV record has put into it for now.
-fn found<'a>(backend: &str, server: &str, state: &'a str) -> Result<Row<'a>, AnswerError> {
-    let find = |is_it: &dyn Fn(&Row<'a>) -> bool| {
-        row("show servers state", state, ' ', |r| r.text("be_name") == backend && is_it(r), server)
-    };
-    let by_record = |r: &Row<'a>| !matches!(r.text("srvrecord"), "" | "-");
-    match find(&|r| r.text("srv_name") == server) {
-        Err(AnswerError::NoServer(_)) if server.contains('.') && find(&by_record).is_ok() => {
-            find(&|r| by_record(r) && r.text("srv_fqdn") == server)
-                .map_err(|_| AnswerError::NoRecord(server.to_owned()))
+/// What `show servers state` says of one backend, read once for any number of servers.
+pub struct Backend<'a> {
+    name: &'a str,
+    servers: BTreeMap<&'a str, Row<'a>>,
+    /// Servers that SRV records fill, by the host that they have for now.
+    records: BTreeMap<&'a str, &'a str>,
+}
+
+impl<'a> Backend<'a> {
+    /// The backend `name` of an answer, which may tell of others too.
+    pub fn read(name: &'a str, state: &'a str) -> Result<Self, AnswerError> {
+        let ours = |row: &Row<'a>| (row.text("be_name") == name).then(|| row.text("srv_name"));
+        let servers = index(rows("show servers state", state, ' ')?, ours);
+        let filled = servers.iter().filter(|(_, row)| !matches!(row.text("srvrecord"), "" | "-"));
+        let records = filled.map(|(name, row)| (row.text("srv_fqdn"), *name)).collect();
+        Ok(Self { name, servers, records })
+    }
+
+    /// The line of a server: by its name, or by the host that an SRV record has put into it for now.
+    fn found(&self, server: &str) -> Result<&Row<'a>, AnswerError> {
+        match self.servers.get(server) {
+            Some(row) => Ok(row),
+            None if server.contains('.') && !self.records.is_empty() => {
+                let row = self.records.get(server).and_then(|name| self.servers.get(name));
+                row.ok_or_else(|| AnswerError::NoRecord(server.to_owned()))
+            }
+            None => Err(AnswerError::NoServer(server.to_owned())),
         }
-        found => found,
+    }
+
+    /// What a server was told.
+    pub fn told(&self, server: &str) -> Result<Admin, AnswerError> {
+        self.found(server)?.number("srv_admin_state").map(set_by)
+    }
+
+    /// The number of the backend, which no frontend has too.
+    pub fn number(&self, server: &str) -> Result<u32, AnswerError> {
+        self.found(server)?.number("be_id")
+    }
+
+    /// The name that commands need.
+    pub fn own_name(&self, server: &str) -> Result<&'a str, AnswerError> {
+        Ok(self.found(server)?.text("srv_name"))
+    }
+
+    /// Puts this table and those of `show stat` and `show servers conn` together, for each of `servers`.
+    pub fn readings(&self, servers: &[&str], stat: &str, conn: &str) -> Result<Vec<Reading>, AnswerError> {
+        let stat = index(rows("show stat", stat, ',')?, |row| {
+            (row.text("pxname") == self.name).then(|| row.text("svname"))
+        });
+        let conn = index(rows("show servers conn", conn, ' ')?, |row| {
+            row.text("bkname/svname").strip_prefix(self.name)?.strip_prefix('/')
+        });
+        let one = |server: &&str| {
+            let state = self.found(server)?;
+            let name = state.text("srv_name");
+            let rows = stat.get(name).zip(conn.get(name));
+            let (stat, conn) = rows.ok_or_else(|| AnswerError::NoServer(name.to_owned()))?;
+            reading(state, stat, conn)
+        };
+        servers.iter().map(one).collect()
     }
 }
 
@@ -123,21 +169,6 @@ const fn set_by(admin_bits: u32) -> Admin {
         bits if bits & SET_DRAIN != 0 => Admin::Drain,
         _ => Admin::Ready,
     }
-}
-
-/// What a server was told.
-pub fn told(backend: &str, server: &str, state: &str) -> Result<Admin, AnswerError> {
-    found(backend, server, state)?.number("srv_admin_state").map(set_by)
-}
-
-/// The number of the backend, which no frontend has too.
-pub fn number(backend: &str, server: &str, state: &str) -> Result<u32, AnswerError> {
-    found(backend, server, state)?.number("be_id")
-}
-
-/// The name that commands need.
-pub fn own_name(backend: &str, server: &str, state: &str) -> Result<String, AnswerError> {
-    found(backend, server, state).map(|row| row.text("srv_name").to_owned())
 }
 
 /// A server that is named in no entry of the cluster file, and leads to a member all the same.
@@ -156,15 +187,18 @@ pub fn unnamed(
     members: &[(&str, &str)],
     others: &[(&str, &str)],
 ) -> Result<Vec<Unnamed>, AnswerError> {
-    let own = |names: &[(&str, &str)]| -> Vec<Row<'_>> {
-        names.iter().filter_map(|(backend, server)| found(backend, server, state).ok()).collect()
+    let names: BTreeSet<&str> = members.iter().chain(others).map(|(backend, _)| *backend).collect();
+    let backends = names.into_iter().map(|name| Ok((name, Backend::read(name, state)?)));
+    let backends = backends.collect::<Result<BTreeMap<_, _>, AnswerError>>()?;
+    let own = |names: &[(&str, &str)]| -> Vec<&Row<'_>> {
+        names.iter().filter_map(|(backend, server)| backends.get(*backend)?.found(server).ok()).collect()
     };
     let name = |row: &Row<'_>| format!("{}/{}", row.text("be_name"), row.text("srv_name"));
     let place = |row: &Row<'_>| format!("{} {}", row.text("srv_addr"), row.text("srv_port"));
     let (members, others) = (own(members), own(others));
     let places: BTreeSet<String> =
-        members.iter().filter(|row| !matches!(row.text("srv_addr"), "" | "-")).map(place).collect();
-    let named: BTreeSet<String> = members.iter().chain(&others).map(name).collect();
+        members.iter().copied().filter(|row| !matches!(row.text("srv_addr"), "" | "-")).map(place).collect();
+    let named: BTreeSet<String> = members.iter().chain(&others).copied().map(name).collect();
     let is_in = |row: &Row<'_>| row.number("srv_admin_state").is_ok_and(|bits: u32| bits & SET_MAINT == 0);
     rows("show servers state", state, ' ')?
         .filter(|row| places.contains(&place(row)) && !named.contains(&name(row)) && is_in(row))
@@ -172,27 +206,15 @@ pub fn unnamed(
         .collect()
 }
 
-/// Whom a server tracks, as `show stat` of its backend tells; empty: nobody.
-pub fn tracked<'a>(name: &str, stat: &'a str) -> &'a str {
-    let is_it = |row: &Row<'_>| format!("{}/{}", row.text("pxname"), row.text("svname")) == name;
-    row("show stat", stat, ',', is_it, name).map_or("", |row| row.text("tracked"))
+/// Servers that track another one, as `backend/server`, by `show stat` of their backend.
+pub fn tracking(stat: &str) -> BTreeSet<String> {
+    let rows = rows("show stat", stat, ',').into_iter().flatten();
+    rows.filter(|row| !row.text("tracked").is_empty())
+        .map(|row| format!("{}/{}", row.text("pxname"), row.text("svname")))
+        .collect()
 }
 
-/// Puts the three tables together.
-pub fn reading(
-    backend: &str,
-    server: &str,
-    state: &str,
-    stat: &str,
-    conn: &str,
-) -> Result<Reading, AnswerError> {
-    let state = found(backend, server, state)?;
-    let server = state.text("srv_name");
-    let stat =
-        row("show stat", stat, ',', |r| r.text("pxname") == backend && r.text("svname") == server, server)?;
-    let full_name = format!("{backend}/{server}");
-    let conn = row("show servers conn", conn, ' ', |r| r.text("bkname/svname") == full_name, server)?;
-
+fn reading(state: &Row<'_>, stat: &Row<'_>, conn: &Row<'_>) -> Result<Reading, AnswerError> {
     let admin_bits: u32 = state.number("srv_admin_state")?;
     let admin = set_by(admin_bits);
     let away = match admin_bits {
@@ -260,6 +282,16 @@ mod tests {
         app/n3 3/3 127.0.0.1 18083 - 5000 0 0 0 0\n";
     const STAT: &str = "# pxname,svname,qcur,qmax,scur,smax,status,tracked,check_rise,check_fall,check_health,\n\
         app,n1,1,0,2,0,DRAIN 1/3,,2,3,2,\napp,n2,0,0,0,0,MAINT,,,,,\napp,n3,0,0,0,0,no check,web/n3,,,,\n";
+
+    fn reading(
+        backend: &str,
+        server: &str,
+        state: &str,
+        stat: &str,
+        conn: &str,
+    ) -> Result<Reading, AnswerError> {
+        Ok(Backend::read(backend, state)?.readings(&[server], stat, conn)?.remove(0))
+    }
 
     #[test]
     fn the_tables_are_read_by_their_headers() {

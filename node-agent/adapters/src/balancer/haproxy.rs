@@ -5,7 +5,7 @@
 
 use super::{
     Admin, Reading,
-    answer::{self, AnswerError},
+    answer::{self, AnswerError, Backend},
 };
 use crate::code::HostCode;
 use lockkeeper_agent::host::Failure;
@@ -80,25 +80,38 @@ impl Haproxy {
         }
     }
 
-    /// What the balancer says of a server now.
-    pub async fn read(&self, server: &str) -> Result<Reading, Failure> {
-        let (backend, server) = (&self.backend, checked(server)?);
-        let state = self.ask(&format!("show servers state {backend}")).await?;
-        // By its number: a frontend may have the same name, and would be shown in its place.
-        let number = answer::number(backend, server, &state).map_err(|error| self.not_read(&error))?;
-        let stat = self.ask(&format!("show stat {number} 4 -1")).await?;
-        let conn = self.ask(&format!("show servers conn {backend}")).await?;
-        answer::reading(backend, server, &state, &stat, &conn).map_err(|error| self.not_read(&error))
+    async fn state(&self) -> Result<String, Failure> {
+        self.ask(&format!("show servers state {}", self.backend)).await
     }
 
-    /// What a server was told, by one question. None: it has no SRV record now, and so no users.
-    pub async fn told(&self, server: &str) -> Result<Option<Admin>, Failure> {
-        let (backend, server) = (&self.backend, checked(server)?);
-        let state = self.ask(&format!("show servers state {backend}")).await?;
-        match answer::told(backend, server, &state) {
+    /// What the balancer says of a server now.
+    pub async fn read(&self, server: &str) -> Result<Reading, Failure> {
+        let reading = self.read_all(&[server]).await?.pop();
+        reading.ok_or_else(|| self.not_read(&AnswerError::NoServer(server.to_owned())))
+    }
+
+    /// The same of several, in their order, by three questions for all of them.
+    pub async fn read_all(&self, servers: &[&str]) -> Result<Vec<Reading>, Failure> {
+        servers.iter().try_for_each(|server| checked(server).map(drop))?;
+        let Some(first) = servers.first() else { return Ok(Vec::new()) };
+        let not_read = |error| self.not_read(&error);
+        let state = self.state().await?;
+        let backend = Backend::read(&self.backend, &state).map_err(not_read)?;
+        // By its number: a frontend may have the same name, and would be shown in its place.
+        let stat = self.ask(&format!("show stat {} 4 -1", backend.number(first).map_err(not_read)?)).await?;
+        let conn = self.ask(&format!("show servers conn {}", self.backend)).await?;
+        backend.readings(servers, &stat, &conn).map_err(not_read)
+    }
+
+    /// What servers were told, in their order, by one question. None: it has no SRV record now, and so no users.
+    pub async fn told(&self, servers: &[&str]) -> Result<Vec<Option<Admin>>, Failure> {
+        let state = self.state().await?;
+        let backend = Backend::read(&self.backend, &state).map_err(|error| self.not_read(&error))?;
+        let told = |server: &&str| match backend.told(checked(server)?) {
             Err(AnswerError::NoRecord(_)) => Ok(None),
             told => told.map(Some).map_err(|error| self.not_read(&error)),
-        }
+        };
+        servers.iter().map(told).collect()
     }
 
     fn not_read(&self, error: &AnswerError) -> Failure {
@@ -117,9 +130,9 @@ impl Haproxy {
         if !server.contains('.') {
             return Ok(format!("{backend}/{server}"));
         }
-        let state = self.ask(&format!("show servers state {backend}")).await?;
-        let own = answer::own_name(backend, server, &state).map_err(|error| self.not_read(&error))?;
-        Ok(format!("{backend}/{}", checked(&own)?))
+        let state = self.state().await?;
+        let own = Backend::read(backend, &state).and_then(|backend| backend.own_name(server));
+        Ok(format!("{backend}/{}", checked(own.map_err(|error| self.not_read(&error))?)?))
     }
 
     /// Whether this socket may set servers, and on which host HAProxy runs. It says so itself, and nothing is set for that: what a
@@ -165,8 +178,8 @@ impl Haproxy {
         let mut found = answer::unnamed(&state, members, others).map_err(|error| self.not_read(&error))?;
         let backends: BTreeSet<u32> = found.iter().map(|server| server.number).collect();
         for number in backends {
-            let stat = self.ask(&format!("show stat {number} 4 -1")).await?;
-            found.retain(|server| server.number != number || answer::tracked(&server.name, &stat).is_empty());
+            let tracking = answer::tracking(&self.ask(&format!("show stat {number} 4 -1")).await?);
+            found.retain(|server| !tracking.contains(&server.name));
         }
         Ok(found.into_iter().map(|server| server.name).collect())
     }

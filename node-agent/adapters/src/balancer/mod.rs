@@ -34,6 +34,20 @@ impl Balancer {
         }
     }
 
+    /// The same of several, in their order.
+    pub async fn read_all(&self, servers: &[&str]) -> Result<Vec<Reading>, Failure> {
+        match self {
+            Balancer::Haproxy(haproxy) => haproxy.read_all(servers).await,
+            Balancer::Program(program) => {
+                let mut readings = Vec::with_capacity(servers.len());
+                for server in servers {
+                    readings.push(program.read(server).await?);
+                }
+                Ok(readings)
+            }
+        }
+    }
+
     /// Sets a server's state and reads it back.
     pub async fn set(&self, server: &str, admin: Admin) -> Result<Reading, Failure> {
         match self {

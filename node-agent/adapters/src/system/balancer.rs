@@ -46,11 +46,18 @@ pub(super) async fn may_be_set(
     all: &BTreeMap<BalancerName, BalancerSpec>,
 ) -> Result<Fitness, Failure> {
     let balancer = open(spec)?;
-    let servers: Vec<&String> = spec.servers.values().chain(&spec.maintenance).collect();
+    let servers: Vec<&str> = spec.servers.values().chain(&spec.maintenance).map(String::as_str).collect();
     let mut seen = vec![format!("{} servers stand as they stood", servers.len())];
     let (mut agents, mut records) = (Vec::new(), Vec::new());
+    // A program is asked right before it is told the same, so that it undoes nothing that somebody did in between.
+    let at_once = if matches!(balancer, Balancer::Haproxy(_)) { &servers[..] } else { &[] };
+    let mut readings = balancer.read_all(at_once).await?.into_iter();
     for server in servers {
-        let (reading, name) = (balancer.read(server).await?, balancer.name_of(server));
+        let reading = match readings.next() {
+            Some(reading) => reading,
+            None => balancer.read(server).await?,
+        };
+        let name = balancer.name_of(server);
         match &balancer {
             Balancer::Haproxy(_) => {}
             Balancer::Program(program) if reading.admin == Admin::Ready && reading.up => {
@@ -132,15 +139,15 @@ async fn forgotten(
 /// What a balancer wants of each member's server, as the words that are captured.
 pub(super) async fn states(spec: &BalancerSpec) -> Result<BTreeMap<MemberName, String>, Failure> {
     let balancer = open(spec)?;
-    let mut states = BTreeMap::new();
-    for (member, server) in &spec.servers {
-        let admin = match &balancer {
-            Balancer::Haproxy(haproxy) => haproxy.told(server).await?,
-            Balancer::Program(program) => Some(program.read(server).await?.admin),
-        };
-        states.extend(admin.map(|admin| (member.clone(), admin.as_str().to_owned())));
-    }
-    Ok(states)
+    let servers: Vec<&str> = spec.servers.values().map(String::as_str).collect();
+    let told = match &balancer {
+        Balancer::Haproxy(haproxy) => haproxy.told(&servers).await?,
+        Balancer::Program(_) => {
+            balancer.read_all(&servers).await?.into_iter().map(|reading| Some(reading.admin)).collect()
+        }
+    };
+    let states = spec.servers.keys().zip(told);
+    Ok(states.filter_map(|(member, admin)| Some((member.clone(), admin?.as_str().to_owned()))).collect())
 }
 
 /// The state an admission gives back: what was captured, else ready. A member that was out before Lockkeeper came is
@@ -193,8 +200,9 @@ async fn too_few(
         return Ok(None);
     };
     let (mut left, mut missing) = (0, Vec::new());
-    for (member, other) in spec.servers.iter().filter(|(_, other)| **other != server.server) {
-        let reading = balancer.read(other).await?;
+    let others = spec.servers.iter().filter(|(_, other)| **other != server.server);
+    let (members, others): (Vec<_>, Vec<_>) = others.map(|(member, other)| (member, other.as_str())).unzip();
+    for (member, reading) in members.into_iter().zip(balancer.read_all(&others).await?) {
         if reading.serves() {
             left += 1;
         } else {
