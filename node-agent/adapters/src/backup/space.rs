@@ -4,6 +4,9 @@ use crate::refusal::{Answer, DatabaseCode};
 use lockkeeper_platform::fs;
 use std::path::Path;
 
+/// Bytes that work by day leaves free for users and agents on the same disk, unless the disk is small.
+pub const ROOM_KEPT: u64 = 1_000_000_000;
+
 /// Refuses when the file system of `directory`, or of its nearest ancestor that exists, has less than `bytes` free.
 pub fn enough(directory: &Path, bytes: u64) -> Answer<()> {
     let (free, _) = room(directory)?;

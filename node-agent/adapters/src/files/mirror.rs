@@ -34,9 +34,6 @@ const WORKERS: usize = 8;
 /// Entries between two writes to the seal: at most so many are copied again after a crash.
 const BATCH: usize = 256;
 
-/// Bytes that stay free while users write to the same disk.
-const ROOM_KEPT: u64 = 1_000_000_000;
-
 /// Begins the names of the passes' seals.
 const SEAL: &str = "seal.";
 
@@ -122,7 +119,11 @@ impl<'a> Mirror<'a> {
         self.home.join("files")
     }
 
+    /// Removes the copy, unless another agent has gone on with it since this one did.
     pub(super) fn remove(&self) -> Result<(), Failure> {
+        if self.claim.get().is_some() {
+            self.still_ours()?;
+        }
         mark::gone(fs::remove_dir_all(&self.home), "removing", &self.home)
     }
 
@@ -314,7 +315,7 @@ impl<'a> Mirror<'a> {
     /// Users' uploads would fail on a disk that the copy has filled.
     fn has_room(&self, bytes: u64) -> Result<(), Failure> {
         let (free, whole) = space::room(&self.home)?;
-        if free >= bytes.saturating_add(ROOM_KEPT.min(whole / 10)) {
+        if free >= bytes.saturating_add(space::ROOM_KEPT.min(whole / 10)) {
             return Ok(());
         }
         Err(HostCode::NoRoom.failure(format!(

@@ -41,10 +41,7 @@ use std::{
 };
 use tokio::sync::watch;
 
-/// Bytes that stay free where the agent keeps its log, whatever the tool writes.
-const ROOM_KEPT: u64 = 1_000_000_000;
-
-/// How often that is looked at: a fast disk takes a gigabyte in a second.
+/// How often the room is looked at where the agent keeps its log: a fast disk takes a gigabyte in a second.
 const ROOM_EVERY: Duration = Duration::from_millis(250);
 
 /// What is told of a trial whose copy a person gave up.
@@ -374,7 +371,7 @@ const fn open(failure: Failure) -> (TrialVerdict, Failure) {
 async fn filled(place: &Path) -> String {
     let free = || space::room(place).map(|(free, _)| free);
     // Where little was free, half of that stays.
-    let kept = free().map_or(0, |free| ROOM_KEPT.min(free / 2));
+    let kept = free().map_or(0, |free| space::ROOM_KEPT.min(free / 2));
     loop {
         match free() {
             Ok(free) if free >= kept => tokio::time::sleep(ROOM_EVERY).await,

@@ -139,6 +139,7 @@ fn whose_copy_was_taken_over_touches_it_no_more() {
     pass().unwrap();
     store.finish();
     assert!(pass().is_err_and(|failure| failure.text.contains("another agent has taken")));
+    assert!(cut_off.remove().is_err(), "as when it finds no room");
     assert_eq!(store.finish().copied, 0);
 }
 
