@@ -27,6 +27,7 @@ mod postgres {
     mod failover;
     mod fence;
     mod foreign;
+    mod jobs;
     mod ledger;
     mod left;
     mod loss;

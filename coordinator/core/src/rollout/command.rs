@@ -393,7 +393,11 @@ impl Command {
         match self {
             Command::Trust(command) => command.feature(),
             Command::Apply { plan } => plan.feature(),
-            Command::SetCluster { spec, .. } if spec.databases.values().any(|d| !d.way_back.is_dump()) => 4,
+            Command::SetCluster { spec, .. }
+                if spec.databases.values().any(|d| !d.way_back.is_dump() || d.jobs.is_some()) =>
+            {
+                4
+            }
             Command::ExcludeBalancer { .. } => 4,
             Command::SetCluster { spec, .. }
                 if spec.notify.iter().any(|notify| notify.to.is_for_reading()) =>

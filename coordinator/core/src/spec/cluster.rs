@@ -171,6 +171,9 @@ pub struct DatabaseSpec {
     /// What a set is.
     #[serde(default, skip_serializing_if = "WayBack::is_dump")]
     pub way_back: WayBack,
+    /// PostgreSQL: tables that are dumped and restored at once; absent: a dump is one file, made by one session.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub jobs: Option<u32>,
     /// Who may act on it, in this order; empty: every voter.
     pub executors: Vec<MemberName>,
     /// Who accepts that nothing was proven on a real server of this engine, and why; empty for engines that were.

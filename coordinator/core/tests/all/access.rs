@@ -36,7 +36,7 @@ fn where_nothing_is_written_no_byte_is_stored() {
     let database = spec.databases.values().next().unwrap();
     assert_eq!(database.access.connections(), UPGRADE_CONNECTIONS);
     let stored = serde_json::to_value(database).unwrap();
-    for key in ["access", "application", "upgrade_connections", "poolers"] {
+    for key in ["access", "application", "upgrade_connections", "poolers", "jobs"] {
         assert!(stored.get(key).is_none(), "{key} in {stored}");
     }
     assert_eq!(&serde_json::from_value::<lockkeeper_core::cluster::DatabaseSpec>(stored).unwrap(), database);
@@ -46,6 +46,8 @@ fn where_nothing_is_written_no_byte_is_stored() {
 fn what_cannot_be_meant_is_refused() {
     for (lines, code) in [
         ("upgrade_connections = 0", FaultCode::OutOfRange),
+        ("jobs = 0", FaultCode::OutOfRange),
+        ("jobs = 65", FaultCode::OutOfRange),
         ("poolers = [\"pgbouncer\"]", FaultCode::BadAddress),
         ("application = \"lockkeeper\"", FaultCode::SharedLogin),
     ] {
@@ -64,6 +66,16 @@ fn what_a_set_is_can_be_chosen_for_postgresql_alone() {
     assert!(refused.contains("dump") && refused.contains("copy"), "{refused}");
     let refused = other(&file("way_back = \"copy\"").replace("= \"postgres\"", "= \"mariadb\""));
     assert!(refused.contains("way_back"), "{refused}");
+}
+
+#[test]
+fn several_jobs_are_for_agents_that_read_such_a_dump() {
+    let feature = |lines: &str| {
+        let (text, spec) = (file(lines), Box::new(cluster(&file(lines))));
+        lockkeeper_core::rollout::Command::SetCluster { text, profile: String::new(), spec }.feature()
+    };
+    assert_eq!(cluster(&file("jobs = 4")).databases.into_values().next().unwrap().jobs, Some(4));
+    assert_eq!((feature(""), feature("jobs = 4")), (1, 4));
 }
 
 #[test]

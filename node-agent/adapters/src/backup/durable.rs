@@ -53,6 +53,11 @@ pub fn remove_file_if_there(path: &Path) -> io::Result<()> {
     }
 }
 
+/// Removes a file, or a directory with all in it.
+pub fn remove_if_there(path: &Path) -> io::Result<()> {
+    if path.is_dir() { remove_dir_if_there(path) } else { remove_file_if_there(path) }
+}
+
 /// Removes a directory with all in it; that it is not there is as good.
 pub fn remove_dir_if_there(path: &Path) -> io::Result<()> {
     match fs::remove_dir_all(path) {

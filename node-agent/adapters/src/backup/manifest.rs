@@ -59,7 +59,7 @@ impl Manifest {
     }
 }
 
-/// One file.
+/// One file, or one directory of files.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FileEntry {
     /// Its size.

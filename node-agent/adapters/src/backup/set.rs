@@ -8,7 +8,7 @@ use crate::refusal::{Answer, DatabaseCode, Refusal};
 use lockkeeper_core::ids::{Digest, RolloutId, Token};
 use serde::{Serialize, de::DeserializeOwned};
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     fs, io,
     path::{Path, PathBuf},
 };
@@ -60,7 +60,7 @@ impl Draft {
         let files = hash_files(directory)?;
         for name in files.keys() {
             let path = directory.join(name);
-            durable::sync_file(&path).map_err(|e| place("sync", &path, &e))?;
+            sync(&path).map_err(|e| place("sync", &path, &e))?;
         }
         Ok(files)
     }
@@ -231,12 +231,42 @@ fn hash_files(directory: &Path) -> Answer<BTreeMap<String, FileEntry>> {
         if name == MANIFEST || name == PROOF {
             continue;
         }
-        let mut hasher = blake3::Hasher::new();
-        let mut file = fs::File::open(entry.path()).map_err(|e| place("open", &entry.path(), &e))?;
-        let bytes = io::copy(&mut file, &mut hasher).map_err(|e| place("read", &entry.path(), &e))?;
-        files.insert(name, FileEntry { bytes, blake3: Digest(hasher.finalize().to_hex().to_string()) });
+        let path = entry.path();
+        files.insert(name, if path.is_dir() { hash_directory(&path)? } else { hash_file(&path)? });
     }
     Ok(files)
+}
+
+fn hash_file(path: &Path) -> Answer<FileEntry> {
+    let mut hasher = blake3::Hasher::new();
+    let mut file = fs::File::open(path).map_err(|e| place("open", path, &e))?;
+    let bytes = io::copy(&mut file, &mut hasher).map_err(|e| place("read", path, &e))?;
+    Ok(FileEntry { bytes, blake3: Digest(hasher.finalize().to_hex().to_string()) })
+}
+
+/// A dump that is a directory is one entry, over the names and hashes of its files: it has one for each table and large object.
+fn hash_directory(directory: &Path) -> Answer<FileEntry> {
+    let (mut hasher, mut bytes) = (blake3::Hasher::new(), 0);
+    for path in sorted(directory).map_err(|e| place("list", directory, &e))? {
+        let file = hash_file(&path)?;
+        hasher.update(path.file_name().unwrap_or_default().as_encoded_bytes());
+        hasher.update(format!("\0{}\n", file.blake3).as_bytes());
+        bytes += file.bytes;
+    }
+    Ok(FileEntry { bytes, blake3: Digest(hasher.finalize().to_hex().to_string()) })
+}
+
+fn sorted(directory: &Path) -> io::Result<BTreeSet<PathBuf>> {
+    fs::read_dir(directory)?.map(|entry| Ok(entry?.path())).collect()
+}
+
+/// Makes a file last, or a directory with its files.
+fn sync(path: &Path) -> io::Result<()> {
+    if !path.is_dir() {
+        return durable::sync_file(path);
+    }
+    sorted(path)?.iter().try_for_each(|file| durable::sync_file(file))?;
+    lockkeeper_platform::fs::sync_directory(path)
 }
 
 fn write<T: Serialize>(path: &Path, value: &T) -> Answer<()> {

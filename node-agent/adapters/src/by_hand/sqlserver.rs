@@ -193,6 +193,7 @@ mod tests {
             backups: "/srv".into(),
             executors: Vec::new(),
             way_back: WayBack::Dump,
+            jobs: None,
             unproven: "a test".into(),
         };
         let main = DatabaseName::new("main").unwrap();

@@ -85,6 +85,7 @@ impl Bed {
             backups: text("backups"),
             executors: Vec::new(),
             way_back: lockkeeper_core::cluster::WayBack::Dump,
+            jobs: None,
             unproven: String::new(),
         };
         let databases = BTreeMap::from([(main_database(), spec)]);

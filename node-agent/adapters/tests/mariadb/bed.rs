@@ -73,6 +73,7 @@ impl Bed {
             backups: home.path().join("backups").to_string_lossy().into_owned(),
             executors: Vec::new(),
             way_back: lockkeeper_core::cluster::WayBack::Dump,
+            jobs: None,
             unproven: String::new(),
         };
         Self { server, spec, home }

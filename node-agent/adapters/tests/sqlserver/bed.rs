@@ -54,6 +54,7 @@ impl Bed {
             backups: home.path().join("backups").display().to_string(),
             executors: Vec::new(),
             way_back: lockkeeper_core::cluster::WayBack::Dump,
+            jobs: None,
             unproven: "a test".into(),
         };
         Self { spec, world, home }

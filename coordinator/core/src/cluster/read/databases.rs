@@ -15,6 +15,9 @@ use std::{collections::BTreeMap, ops::Range};
 /// More sessions than this no server has for one login.
 const UPGRADE_CONNECTIONS_MAX: u32 = 10_000;
 
+/// Each job is a session of the server's and keeps one of its processors busy.
+const JOBS_MAX: u32 = 64;
+
 /// A database with its places.
 #[derive(Debug)]
 pub(super) struct ReadDatabase {
@@ -80,6 +83,7 @@ fn database(item: &Item<'_>, name_at: Range<usize>) -> Option<ReadDatabase> {
     let unproven = unproven(&table, engine);
     // Others are left to find it unknown.
     let way_back = way_back(&table, engine).unwrap_or_default();
+    let jobs = table_key(&table, engine, "jobs").and_then(|item| item.number(1..=JOBS_MAX));
     let door_item = table.get("door");
     let door = door_item.as_ref().map_or(engine.map(natural_door), |item| {
         item.word(&[("login", Door::Login), ("path-per-epoch", Door::PathPerEpoch)])
@@ -114,6 +118,7 @@ fn database(item: &Item<'_>, name_at: Range<usize>) -> Option<ReadDatabase> {
         backups: backups.unwrap_or_else(|| "/var/lib/lockkeeper/backups".to_owned()),
         executors: executors.iter().map(|r| r.name.clone()).collect(),
         way_back,
+        jobs,
         unproven: unproven.unwrap_or_default().to_owned(),
     };
     Some(ReadDatabase { spec, name_at, door_at, admin_at, executors })

@@ -107,7 +107,7 @@ impl Postgres {
         let list = dump.with_extension("list");
         let worked = async {
             self.dump(login, &dump, &live, What::Nothing).await?;
-            self.list(instance, login, &dump, &list, live.version).await
+            self.list(login, &dump, &list, &live).await
         };
         let worked = worked.await;
         for file in [&dump, &list] {
@@ -185,7 +185,7 @@ impl Postgres {
         for name in [&from, &to] {
             drop_database(&server.session, name).await?;
         }
-        durable::remove_file_if_there(&file).map_err(|error| {
+        durable::remove_if_there(&file).map_err(|error| {
             DatabaseCode::BackupPlace.refuse(format!("cannot remove {}: {error}", file.display()))
         })?;
         done
@@ -216,7 +216,7 @@ impl Postgres {
         source.run(&fill).await?;
         self.dump(login, file, &source, What::Everything).await?;
         let copy = Session::open(instance, to, login, Purpose::Inspect).await?.ok_or_else(|| absent(to))?;
-        self.load(instance, login, file, &copy, None, &[]).await?;
+        self.load(login, file, &copy, None, &[]).await?;
         let digest = "select count(*)::text || ' rows, ' || md5(string_agg(text, ',' order by id)) from public.lk_check";
         let (there, here) = (source.value(digest, &[]).await?, copy.value(digest, &[]).await?);
         if there != here {

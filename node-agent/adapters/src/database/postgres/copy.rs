@@ -324,13 +324,12 @@ impl Postgres {
         begins(TrialPart::ProveBackup);
         let source = Source { dump: &dump, make: &make, properties: &properties };
         let left_out = self.restore_as(server, instance, login, source, name, &mark).await?;
-        match self.spec.way_back {
-            WayBack::Dump | WayBack::Program(_) => {
-                let copy = (name, source, left_out.as_slice(), mark.as_str());
-                self.compare(found, server, &live, Some(&moment), copy).await?;
-            }
+        if matches!(self.spec.way_back, WayBack::Copy) {
             // At night no dump is relied on.
-            WayBack::Copy => settle(server, &found.login, source, name).await?,
+            settle(server, &found.login, source, name).await?;
+        } else {
+            let copy = (name, source, left_out.as_slice(), mark.as_str());
+            self.compare(found, server, &live, Some(&moment), copy).await?;
         }
         Ok(bytes)
     }

@@ -26,8 +26,8 @@ pub(super) const PROGRAM_LIMIT: Duration = Duration::from_secs(48 * 3600);
 /// Compression: the dump is read once more within the outage, so speed counts more than size.
 const COMPRESSION: &str = "--compress=1";
 
-/// Jobs of a restore: more than one hides the building of an index behind the loading of another table.
-const RESTORE_JOBS: &str = "--jobs=2";
+/// Jobs of a restore, unless the cluster file says: more than one hides the building of an index behind the loading of another table.
+const RESTORE_JOBS: u32 = 2;
 
 /// No rate holds the server back while it builds an index. So that takes one process, and what it writes goes to the disk little by
 /// little instead of all at once before somebody's commit.
@@ -69,7 +69,12 @@ fn connection(name: &str) -> String {
 }
 
 impl Postgres {
-    /// Dumps the session's database into `file`.
+    /// Tables that are worked on at once, where the cluster file or a rate says it.
+    fn jobs(&self) -> Option<u32> {
+        if self.engine.rate.is_some() { Some(1) } else { self.spec.jobs }
+    }
+
+    /// Dumps the session's database into `file`, which is a directory if several jobs write: `pg_restore` reads both alike.
     pub(super) async fn dump(
         &self,
         login: &Login,
@@ -77,7 +82,16 @@ impl Postgres {
         from: &Session,
         what: What<'_>,
     ) -> Answer<()> {
-        let mut arguments = vec!["--format=custom", COMPRESSION, "--no-password"];
+        // Also for the structure alone, so that `check` finds a server that has too few sessions left.
+        let jobs = self.jobs().filter(|jobs| *jobs > 1 && what != What::Nothing);
+        let jobs = jobs.map(|jobs| format!("--jobs={jobs}"));
+        let format = if jobs.is_some() { "--format=directory" } else { "--format=custom" };
+        let mut arguments = vec![format, COMPRESSION, "--no-password"];
+        arguments.extend(jobs.as_deref());
+        // What an attempt left that broke off: `pg_dump` writes into no directory that holds anything.
+        durable::remove_if_there(file).map_err(|error| {
+            DatabaseCode::BackupPlace.refuse(format!("cannot remove {}: {error}", file.display()))
+        })?;
         arguments.extend(match what {
             What::Everything => ["--lock-wait-timeout=20000"].as_slice(),
             What::At(_) => &[PATIENCE],
@@ -99,7 +113,6 @@ impl Postgres {
     /// take part in replication. With a `list`, only what it names is restored, and with `parts` only those.
     pub(super) async fn load(
         &self,
-        instance: &Instance,
         login: &Login,
         file: &Path,
         into: &Session,
@@ -109,9 +122,9 @@ impl Postgres {
         let name = into.value("select current_database()::text", &[]).await?;
         let database = connection(&name);
         let list = list.map(|list| format!("--use-list={}", list.display()));
-        let jobs = if self.engine.rate.is_some() { "--jobs=1" } else { RESTORE_JOBS };
+        let jobs = format!("--jobs={}", self.jobs().unwrap_or(RESTORE_JOBS));
         let mut arguments =
-            vec!["--exit-on-error", "--no-password", "--no-subscriptions", jobs, database.as_str()];
+            vec!["--exit-on-error", "--no-password", "--no-subscriptions", &jobs, database.as_str()];
         arguments.extend(list.as_deref());
         arguments.extend(parts);
         // Event triggers are made before the last views are filled, and would note that.
@@ -122,20 +135,21 @@ impl Postgres {
         if self.engine.rate.is_some() {
             options.push_str(GENTLY);
         }
-        self.program("pg_restore", &arguments, file, instance, login, options).await
+        self.program("pg_restore", &arguments, file, &into.instance, login, options).await
     }
 
     /// Writes what is in the dump `file` into `list`, one line for each object.
-    pub(super) async fn list(
-        &self,
-        instance: &Instance,
-        login: &Login,
-        file: &Path,
-        list: &Path,
-        version: u32,
-    ) -> Answer<()> {
+    pub(super) async fn list(&self, login: &Login, file: &Path, list: &Path, beside: &Session) -> Answer<()> {
         let list = format!("--file={}", list.display());
-        self.program("pg_restore", &["--list", &list], file, instance, login, without_limits(version)).await
+        self.program(
+            "pg_restore",
+            &["--list", &list],
+            file,
+            &beside.instance,
+            login,
+            without_limits(beside.version),
+        )
+        .await
     }
 
     async fn program(

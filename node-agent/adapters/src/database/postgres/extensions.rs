@@ -3,7 +3,7 @@
 
 use super::{
     Postgres,
-    session::{Instance, Login, Session},
+    session::{Login, Session},
 };
 use crate::{
     backup::durable,
@@ -152,7 +152,6 @@ impl Postgres {
     /// A list of what to restore from `dump` when something is left out; it is removed by whoever asked for it.
     pub(super) async fn shortened(
         &self,
-        instance: &Instance,
         login: &Login,
         dump: &Path,
         copy: &Session,
@@ -167,7 +166,7 @@ impl Postgres {
         let directory = self.means.data.join("run");
         durable::make_private_dir(&directory).map_err(kept)?;
         let path = directory.join(format!("restore-{}.list", self.name));
-        self.list(instance, login, dump, &path, copy.version).await?;
+        self.list(login, dump, &path, copy).await?;
         let list = fs::read_to_string(&path).map_err(kept)?;
         durable::write_private(&path, filtered(&list, left_out).as_bytes()).map_err(kept)?;
         Ok(Some(path))

@@ -240,8 +240,8 @@ impl Postgres {
             copy.run(source.made("drop")).await?;
         }
         extensions::owned(&copy, source.make, &left_out).await?;
-        let list = self.shortened(instance, login, source.dump, &copy, &left_out).await?;
-        let loaded = self.load_in_parts(instance, login, source, &copy, list.as_deref()).await;
+        let list = self.shortened(login, source.dump, &copy, &left_out).await?;
+        let loaded = self.load_in_parts(login, source, &copy, list.as_deref()).await;
         if let Some(list) = list {
             durable::remove_file_if_there(&list).map_err(|error| {
                 DatabaseCode::BackupPlace.refuse(format!("cannot remove {}: {error}", list.display()))
@@ -256,19 +256,17 @@ impl Postgres {
     /// Loads the dump, at once or with a pause before the rows: see [`functions`].
     async fn load_in_parts(
         &self,
-        instance: &Instance,
         login: &Login,
         source: Source<'_>,
         copy: &Session,
         list: Option<&Path>,
     ) -> Answer<()> {
         if !functions::are_noted(source.make) {
-            return self.load(instance, login, source.dump, copy, list, &[]).await;
+            return self.load(login, source.dump, copy, list, &[]).await;
         }
-        self.load(instance, login, source.dump, copy, list, &["--section=pre-data"]).await?;
+        self.load(login, source.dump, copy, list, &["--section=pre-data"]).await?;
         functions::give_path(copy, source.make, true).await?;
-        self.load(instance, login, source.dump, copy, list, &["--section=data", "--section=post-data"])
-            .await?;
+        self.load(login, source.dump, copy, list, &["--section=data", "--section=post-data"]).await?;
         functions::give_path(copy, source.make, false).await
     }
 

@@ -55,7 +55,7 @@ impl Postgres {
     /// Removes the dump of a copy; that it is not there is as good.
     pub(super) fn forget_structure(&self, name: &str) -> Answer<()> {
         let file = self.structure_file(name);
-        durable::remove_file_if_there(&file).map_err(|error| unkept(&file, &error))
+        durable::remove_if_there(&file).map_err(|error| unkept(&file, &error))
     }
 
     async fn copy_by(
