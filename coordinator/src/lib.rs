@@ -8,6 +8,7 @@ pub mod consensus;
 pub mod console;
 pub mod doctor;
 pub mod flight;
+mod gate;
 pub mod greeting;
 pub mod incumbents;
 pub mod last_look;

@@ -61,6 +61,12 @@ pub const ADDRESSES_TOLD: usize = 5;
 /// How long a session of nobody's must stay to count: the door would wait for it.
 pub const STRANGER_STAYS: Millis = Millis(3_000);
 
+/// Members that try the login of an upgrade at once. Each takes two sessions of a server that has users, and often only a hundred.
+pub const LOGINS_AT_ONCE: usize = 8;
+
+/// How long one of them keeps the next waiting: a host that is away or slow takes no session.
+pub const LOGIN_TURN: Millis = Millis(1_000);
+
 /// How long the last look before an outage holds.
 pub const LOOK_HOLDS: Millis = Millis::from_secs(600);
 

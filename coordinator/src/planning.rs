@@ -2,12 +2,14 @@
 //!
 //! Decides nothing: the planner does, and it is pure.
 
-pub use crate::questions::may_act;
-
 use crate::{
     api::Api,
+    gate::Gate,
     limits, preflight,
-    questions::{application, balancers_of, databases, needed, query, settings, tools, upgraded_by},
+    questions::{
+        application, balancers_of, databases, is_executor, may_look, needed, of_upgrader, own_query, query,
+        settings, tools, upgraded_by,
+    },
     sight::Sightings,
 };
 use futures::future::join_all;
@@ -102,6 +104,8 @@ pub async fn try_out(
     let heard = api.sightings.view(api.clock.boot());
     let restores = restorers(api, state, &config.spec, &heard);
     let idle = state.rollout.is_none() || plan.is_some();
+    let needed = plan.map(needed).unwrap_or_default();
+    let tools = plan.map(|plan| tools(plan, &needed)).unwrap_or_default();
     let mut looks = asked(api, state, |member| {
         let elsewhere =
             restores.iter().filter(|(_, by)| *by != member).map(|(name, _)| name.clone()).collect();
@@ -112,16 +116,14 @@ pub async fn try_out(
         let enter = upgraded_by(&config.spec, profile, member);
         let installed = heard.get(member).and_then(|heard| heard.app_version.as_deref());
         let application = application(&config.spec, profile, member, installed)?;
-        let needed = plan.map(|plan| needed(plan, member)).unwrap_or_default();
-        let tools = plan.map(|plan| tools(plan, &needed)).unwrap_or_default();
         let asked = query(&config.spec, profile, member, plan.map(|plan| &plan.to))?;
         Ok(FactsQuery {
             prove,
             settings,
             enter,
             elsewhere,
-            needed,
-            tools,
+            needed: of_upgrader(plan, member, &needed),
+            tools: of_upgrader(plan, member, &tools),
             application,
             balancers: balancers_of(&config.spec, member),
             locks: true,
@@ -165,7 +167,7 @@ fn restorers(
 ) -> BTreeMap<DatabaseName, MemberName> {
     let chosen = spec.databases.iter().filter_map(|(name, database)| {
         let may = |member: &MemberName| {
-            may_act(&database.executors, member) && !state.excluded.contains_key(member)
+            is_executor(spec, &database.executors, member) && !state.excluded.contains_key(member)
         };
         let other = || state.nodes.keys().find(|member| may(member) && is_heard(heard.get(*member)));
         let by = if may(&api.me) { Some(&api.me) } else { other() };
@@ -188,8 +190,14 @@ pub async fn examine(api: &Api, state: &State) -> Looks {
     asked(api, state, |member| {
         let mut asked = FactsQuery::default();
         if let Some((config, profile)) = config.zip(profile) {
-            asked = query(&config.spec, profile, member, None)?;
-            asked.balancers = balancers_of(&config.spec, member);
+            asked = if *member == api.me {
+                own_query(&config.spec, profile, member)?
+            } else {
+                FactsQuery {
+                    balancers: balancers_of(&config.spec, member),
+                    ..query(&config.spec, profile, member, None)?
+                }
+            };
         }
         Ok(FactsQuery { locks: true, machine: true, ..asked })
     })
@@ -216,7 +224,7 @@ pub async fn trials(api: &Api, state: &State) -> Looks {
 pub async fn reaches(api: &Api, state: &State, balancer: &BalancerName) -> Option<MemberName> {
     let spec = state.rollout.as_ref()?.plan.targets.balancers.get(balancer)?;
     let asked = [(balancer.clone(), spec.clone())];
-    let may = |member: &MemberName| may_act(&spec.executors, member);
+    let may = |member: &MemberName| may_look(&spec.executors, member);
     let query = |_: &MemberName| Ok(FactsQuery { balancers: asked.clone().into(), ..FactsQuery::default() });
     let looks = asked_of(api, state, may, query).await;
     let answers = |facts: &HostFacts| facts.balancers.get(balancer).is_some_and(Result::is_ok);
@@ -232,8 +240,13 @@ pub async fn foreign_locks(api: &Api, state: &State) -> BTreeMap<DatabaseName, R
         return config.spec.databases.keys().map(|name| (name.clone(), Err(why.clone()))).collect();
     };
     let wanted = |member: &MemberName| {
-        let asked = query(&config.spec, profile, member, None)?;
-        Ok(FactsQuery { version: None, locks: true, ..asked })
+        let spec = &config.spec;
+        let asked = if *member == api.me {
+            own_query(spec, profile, member)
+        } else {
+            query(spec, profile, member, None)
+        };
+        Ok(FactsQuery { databases: asked?.databases, locks: true, ..FactsQuery::default() })
     };
     let mut looks = asked_of(api, state, |member| *member == api.me, wanted).await;
     let told = |looks: &Looks, name: &DatabaseName| {
@@ -261,28 +274,40 @@ async fn asked_of(
     whom: impl Fn(&MemberName) -> bool,
     query: impl Fn(&MemberName) -> Result<FactsQuery, String>,
 ) -> Looks {
-    let query = &query;
+    let (query, logins) = (&query, &Gate::new(limits::LOGINS_AT_ONCE, limits::LOGIN_TURN));
     let nodes: Vec<_> = state.nodes.iter().filter(|(member, _)| whom(member)).collect();
     let asks = nodes.iter().map(|(member, node)| async move {
         let (member, node) = (*member, *node);
         let query = query(member)?;
-        if *member == api.me {
-            return Ok(api.observer.observe(&query).await);
-        }
-        let channel = api.dialer.patient_channel(&node.address, ExpectedPeer::Member(member.clone()));
-        let client = GroupClient::new(channel, limits::MESSAGE_MAX);
-        let begun = api.clock.boot();
-        match client.observe(&query).await {
-            Ok((facts, _)) => Ok(facts),
-            Err(status) => {
-                let now = api.clock.boot();
-                let lives = is_heard(api.sightings.view(now).get(member));
-                unanswered(&status, now.since(begun), lives)
-            }
-        }
+        let look = observe(api, member, &node.address, &query);
+        // Executors are few, and have the most to do.
+        let only_logs_in = query.prove.is_some() && !query.enter.is_empty() && query.databases.is_empty();
+        if only_logs_in { logins.pass(api.clock.as_ref(), look).await } else { look.await }
     });
     let answers = join_all(asks).await;
     nodes.iter().map(|(member, _)| (*member).clone()).zip(answers).collect()
+}
+
+async fn observe(
+    api: &Api,
+    member: &MemberName,
+    address: &str,
+    query: &FactsQuery,
+) -> Result<HostFacts, String> {
+    if *member == api.me {
+        return Ok(api.observer.observe(query).await);
+    }
+    let channel = api.dialer.patient_channel(address, ExpectedPeer::Member(member.clone()));
+    let client = GroupClient::new(channel, limits::MESSAGE_MAX);
+    let begun = api.clock.boot();
+    match client.observe(query).await {
+        Ok((facts, _)) => Ok(facts),
+        Err(status) => {
+            let now = api.clock.boot();
+            let lives = is_heard(api.sightings.view(now).get(member));
+            unanswered(&status, now.since(begun), lives)
+        }
+    }
 }
 
 /// What is known of a host whose agent gave no answer. One that gives signs of life is busy, and not away.

@@ -1,9 +1,6 @@
 //! `check`: what would stand in the way of a rollout, from what every agent sees now.
 
-use crate::{
-    pki::keeper::WARN_BELOW,
-    planning::{Looks, may_act},
-};
+use crate::{pki::keeper::WARN_BELOW, planning::Looks, questions::is_executor};
 use lockkeeper_core::{
     cluster::{ClusterSpec, DatabaseSpec},
     ids::{DatabaseName, MemberName},
@@ -55,7 +52,7 @@ pub fn findings(state: &State, spec: &ClusterSpec, looks: &Looks, now: LogTime) 
             of_agent(state.nodes.contains_key(name), spec.members.contains_key(name), looks.get(name))?;
         Some(Finding::new(name.to_string(), verdict, text))
     }));
-    all.extend(spec.databases.iter().map(|(name, database)| of_database(name, database, looks)));
+    all.extend(spec.databases.iter().map(|(name, database)| of_database(spec, name, database, looks)));
     all.extend(spec.databases.iter().filter_map(|(name, database)| {
         Some(Finding::new(name.to_string(), Warning, format!("{} (LK2027)", database.doubt()?)))
     }));
@@ -118,12 +115,12 @@ fn of_agent(
 }
 
 /// Who reaches a database, and its schema.
-fn of_database(name: &DatabaseName, database: &DatabaseSpec, looks: &Looks) -> Finding {
+fn of_database(spec: &ClusterSpec, name: &DatabaseName, database: &DatabaseSpec, looks: &Looks) -> Finding {
     use FindingVerdict::{Blocked, Good, Warning};
     let seen: Vec<_> = looks.values().filter_map(|look| look.as_ref().ok()?.databases.get(name)).collect();
     let good = seen.iter().filter(|s| s.is_ok()).count();
     let first_bad = seen.iter().find_map(|s| s.as_ref().err());
-    let may_look = || looks.keys().any(|member| may_act(&database.executors, member));
+    let may_look = || looks.keys().any(|member| is_executor(spec, &database.executors, member));
     let is_slow = || looks.values().flatten().any(|facts| !facts.late.is_empty());
     let mut second = false;
     let (verdict, text) = match (seen.iter().find_map(|s| s.as_ref().ok()), first_bad) {

@@ -1,7 +1,7 @@
 //! What an agent is asked, by the cluster file, the profile and the plan that is about to begin. Pure: nobody is asked here.
 
 use lockkeeper_core::{
-    cluster::{BalancerSpec, ClusterSpec, DatabaseSpec, Door},
+    cluster::{BalancerKind, BalancerSpec, ClusterSpec, DatabaseSpec, Door},
     ids::{BalancerName, DatabaseName, MemberName, SettingName},
     observe::{ApplicationQuery, DatabaseQuery, FactsQuery, ToolQuery},
     plan::{
@@ -31,12 +31,12 @@ pub(crate) fn query(
     if to.is_some() {
         query.balancers = balancers_of(spec, member);
     }
-    query.databases = databases(spec, profile, |database| may_act(&database.executors, member))?;
+    query.databases = databases(spec, profile, |database| is_executor(spec, &database.executors, member))?;
     Ok(query)
 }
 
-/// What the vendor's tools need on a member that may be chosen to run them. A release that the plan copies is not there yet.
-pub(crate) fn needed(plan: &Plan, member: &MemberName) -> BTreeMap<DatabaseName, BTreeSet<String>> {
+/// What the vendor's tools need where they run. A release that the plan copies is not there yet.
+pub(crate) fn needed(plan: &Plan) -> BTreeMap<DatabaseName, BTreeSet<String>> {
     let copied: Vec<&str> = plan
         .steps
         .iter()
@@ -53,9 +53,6 @@ pub(crate) fn needed(plan: &Plan, member: &MemberName) -> BTreeMap<DatabaseName,
     let mut needed: BTreeMap<DatabaseName, BTreeSet<String>> = BTreeMap::new();
     for step in &plan.steps {
         let Action::UpgradeDatabase(upgrade) = &step.action else { continue };
-        if !plan.policy.upgraders.get(&upgrade.database).is_some_and(|may| may.contains(member)) {
-            continue;
-        }
         let program = upgrade.command.argv.first().filter(|_| !upgrade.command.shell);
         let template = match &upgrade.credential {
             CredentialDelivery::FileTemplate { template } => Some(template),
@@ -65,6 +62,17 @@ pub(crate) fn needed(plan: &Plan, member: &MemberName) -> BTreeMap<DatabaseName,
         needed.entry(upgrade.database.clone()).or_default().extend(files);
     }
     needed
+}
+
+/// What of `all` is about databases that a member may be chosen to upgrade.
+pub(crate) fn of_upgrader<T: Clone>(
+    plan: Option<&Plan>,
+    member: &MemberName,
+    all: &BTreeMap<DatabaseName, T>,
+) -> BTreeMap<DatabaseName, T> {
+    let may =
+        |name| plan.and_then(|plan| plan.policy.upgraders.get(name)).is_some_and(|may| may.contains(member));
+    all.iter().filter(|(name, _)| may(*name)).map(|(name, what)| (name.clone(), what.clone())).collect()
 }
 
 /// The tools themselves, as far as they are on the member by now: among the files that are [`needed`] there.
@@ -107,9 +115,29 @@ pub(crate) fn application(
     Ok(Some(ApplicationQuery { service, ready: plan::ready_of(profile, spec, member, &version)? }))
 }
 
-/// Whether an agent may look at a database or act on a balancer: one of its executors, else anybody.
-pub fn may_act(executors: &[MemberName], member: &MemberName) -> bool {
+/// Whether an agent may be told to act on a database or a balancer with these `executors`, as plans have it. Others need neither the
+/// way there nor the programs, and each that looks costs a server sessions.
+pub fn is_executor(spec: &ClusterSpec, executors: &[MemberName], member: &MemberName) -> bool {
+    if executors.is_empty() { spec.voter_names().contains(member) } else { executors.contains(member) }
+}
+
+/// Whether the cluster file leaves an agent a look at a database or a balancer with these `executors`.
+pub(crate) fn may_look(executors: &[MemberName], member: &MemberName) -> bool {
     executors.is_empty() || executors.contains(member)
+}
+
+/// What the agent that a person asks looks at itself: no voter may be left that could.
+pub(crate) fn own_query(
+    spec: &ClusterSpec,
+    profile: &Profile,
+    me: &MemberName,
+) -> Result<FactsQuery, String> {
+    let balancers = spec.balancers.iter().filter(|(_, balancer)| may_look(&balancer.executors, me));
+    Ok(FactsQuery {
+        databases: databases(spec, profile, |database| may_look(&database.executors, me))?,
+        balancers: balancers.map(|(name, balancer)| (name.clone(), balancer.clone())).collect(),
+        ..query(spec, profile, me, None)?
+    })
 }
 
 /// The databases that this member may be told to upgrade.
@@ -125,10 +153,19 @@ pub(crate) fn upgraded_by(
     if may { spec.databases.clone() } else { BTreeMap::new() }
 }
 
-/// The balancers this agent may act on.
+/// The balancers this agent may act on. Also those that would be another one on each host, unless executors are named: only by
+/// asking everybody is it found that there are several.
 pub(crate) fn balancers_of(spec: &ClusterSpec, member: &MemberName) -> BTreeMap<BalancerName, BalancerSpec> {
-    let mine = spec.balancers.iter().filter(|(_, balancer)| may_act(&balancer.executors, member));
+    let mine = spec.balancers.iter().filter(|(_, balancer)| {
+        is_executor(spec, &balancer.executors, member) || balancer.executors.is_empty() && is_local(balancer)
+    });
     mine.map(|(name, balancer)| (name.clone(), balancer.clone())).collect()
+}
+
+/// Whether a HAProxy's socket leads each agent to its own host.
+fn is_local(balancer: &BalancerSpec) -> bool {
+    let BalancerKind::Haproxy { socket, .. } = &balancer.kind else { return false };
+    ["unix:", "tcp://localhost:", "tcp://127.", "tcp://[::1]:"].iter().any(|own| socket.starts_with(own))
 }
 
 /// What this agent may have to change for all members, and how that is asked whether it could be. The commands need not be where
@@ -138,11 +175,7 @@ pub(crate) fn settings(
     profile: &Profile,
     member: &MemberName,
 ) -> Result<BTreeMap<DatabaseName, BTreeMap<SettingName, CommandSpec>>, String> {
-    let voters = spec.voter_names();
-    let mine = spec.databases.iter().filter(|(_, database)| {
-        let named = if database.executors.is_empty() { &voters } else { &database.executors };
-        named.contains(member)
-    });
+    let mine = spec.databases.iter().filter(|(_, database)| is_executor(spec, &database.executors, member));
     mine.map(|(name, _)| {
         let looks = profile.setting_looks(spec, name).map_err(|e| e.to_string())?;
         Ok((name.clone(), looks))
@@ -163,4 +196,69 @@ pub(crate) fn databases(
             Ok((name.clone(), DatabaseQuery { spec: database.clone(), schema }))
         })
         .collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use lockkeeper_core::{cluster::read_cluster, profile::ProfileCatalog};
+
+    /// Who of seven members is asked about the balancer, and who about the database, with `more` at the balancer.
+    fn asked(
+        socket: &str,
+        more: &str,
+        query: impl Fn(&ClusterSpec, &Profile, &MemberName) -> FactsQuery,
+    ) -> [String; 2] {
+        let members: String =
+            (1..=7).map(|n| format!("[members.n{n}]\naddress = \"10.0.0.{n}:7440\"\n")).collect();
+        let servers: Vec<String> = (1..=7).map(|n| format!("n{n} = \"n{n}\"")).collect();
+        let text = format!(
+            r#"cluster = "seven"
+profile = "generic"
+{members}
+[balancers.front]
+kind    = "haproxy"
+socket  = "{socket}"
+backend = "app"
+servers = {{ {} }}
+{more}
+[databases.main]
+engine    = "postgres"
+instances = ["10.0.0.20:5432"]
+name      = "app"
+admin     = {{ user = "lockkeeper", password = "file:/etc/lockkeeper/secrets/pg" }}
+[parameters]
+release = {{ directory = "/opt/app" }}
+service = {{ kind = "command", start = ["/opt/s", "start"], stop = ["/opt/s", "stop"], status = ["/opt/s", "status"] }}
+schema  = {{ query = "select version from schema" }}
+upgrade = {{ command = ["{{release}}/migrate"], environment = {{ U = "{{credential.user}}", P = "{{credential.password}}" }} }}
+ready   = {{ http = "http://{{member.host}}:8080/" }}
+"#,
+            servers.join(", ")
+        );
+        let catalog = ProfileCatalog::built_in();
+        let (spec, _) =
+            read_cluster("cluster.toml", &text, &catalog).map_err(|report| report.text()).unwrap();
+        let profile = catalog.get(&spec.profile).unwrap();
+        let who = |is_asked: fn(FactsQuery) -> bool| {
+            let members = spec.members.keys().filter(|member| is_asked(query(&spec, profile, member)));
+            members.map(MemberName::as_str).collect::<Vec<_>>().join(" ")
+        };
+        [who(|query| !query.balancers.is_empty()), who(|query| !query.databases.is_empty())]
+    }
+
+    #[test]
+    fn only_who_may_be_told_to_act_has_to_reach_balancer_and_database() {
+        let (voters, all, tcp) = ("n1 n2 n3 n4 n5", "n1 n2 n3 n4 n5 n6 n7", "tcp://10.0.0.10:9999");
+        let to = Version::new("2.0").unwrap();
+        let usual = |spec: &_, profile: &_, member: &_| query(spec, profile, member, Some(&to)).unwrap();
+        assert_eq!(asked(tcp, "", usual), [voters, voters]);
+        assert_eq!(asked(tcp, r#"executors = ["n6", "n7"]"#, usual), ["n6 n7", voters]);
+        for own in ["unix:/run/haproxy.sock", "tcp://127.0.0.1:9999", "tcp://localhost:9999"] {
+            assert_eq!(asked(own, "", usual), [all, voters], "{own}");
+        }
+        let by_a_person = |spec: &_, profile: &_, member: &_| own_query(spec, profile, member).unwrap();
+        assert_eq!(asked(tcp, "", by_a_person), [all, all]);
+        assert_eq!(asked(tcp, r#"executors = ["n6", "n7"]"#, by_a_person), ["n6 n7", all]);
+    }
 }
