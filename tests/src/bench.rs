@@ -1,11 +1,13 @@
 //! What Lockkeeper costs, beside its budgets. Everything is measured in one run on one machine, so that ratios mean
 //! something.
 
+mod ansible;
 pub mod demo;
 pub mod disk;
 pub mod files;
 pub mod idle_host;
 pub mod keycloak;
+pub mod members;
 mod pgbackrest;
 pub mod planning;
 pub mod processes;

@@ -1,7 +1,13 @@
 //! A host on which every step is done at once, so that what is left is coordination.
 
-use lockkeeper_agent::host::{Done, FactsQuery, Failure, Host, HostFacts, Postcheck, Precheck, Unit, Work};
-use lockkeeper_core::plan::{Action, StepValue};
+use lockkeeper_agent::host::{
+    DatabaseFacts, Done, FactsQuery, Failure, Host, HostFacts, Postcheck, Precheck, Proof, Unit, Work,
+};
+use lockkeeper_core::{
+    cluster::BalancerSpec,
+    ids::Digest,
+    plan::{Action, StepValue},
+};
 
 /// Looks, acts and proves in no time.
 #[derive(Debug, Clone, Copy, Default)]
@@ -38,7 +44,25 @@ impl Host for IdleHost {
         Postcheck::Proven(done)
     }
 
-    async fn facts(&self, _: &FactsQuery) -> HostFacts {
-        HostFacts::default()
+    async fn facts(&self, query: &FactsQuery) -> HostFacts {
+        let database = || Ok(DatabaseFacts { identity: "7438/main".to_owned(), schema: "23".to_owned() });
+        let ready = |spec: &BalancerSpec| {
+            Ok(spec.servers.keys().map(|member| (member.clone(), "ready".to_owned())).collect())
+        };
+        let entered = query.enter.keys().map(|name| Proof {
+            subject: name.to_string(),
+            act: "log in as an upgrade would".to_owned(),
+            seen: Ok("a new login gets in".to_owned()),
+            by: String::new(),
+            warns: false,
+        });
+        HostFacts {
+            version: query.version.as_ref().map(|_| Ok("1.0".to_owned())),
+            release: (!query.release.is_empty()).then(|| Ok(Digest::of(b"release").0)),
+            databases: query.databases.keys().map(|name| (name.clone(), database())).collect(),
+            balancers: query.balancers.iter().map(|(name, spec)| (name.clone(), ready(spec))).collect(),
+            proofs: entered.collect(),
+            ..HostFacts::default()
+        }
     }
 }

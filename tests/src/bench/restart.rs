@@ -1,6 +1,6 @@
-//! A rolling restart of three trivial services behind HAProxy, beside a script that does the same and looks at nothing else.
+//! A rolling restart of three trivial services behind HAProxy, beside Ansible and beside a script that looks at nothing else.
 
-use super::{Figure, Samples};
+use super::{Figure, Samples, ansible::Ansible};
 use crate::bed::{
     cluster_file::{PRODUCTION, cluster_file},
     haproxy::{Admin, Haproxy},
@@ -8,7 +8,7 @@ use crate::bed::{
     hosts::Hosts,
     process::wait_for,
     site::{Ground, Site},
-    tools::{Share, script},
+    tools::{Share, path, script, scripts},
 };
 use anyhow::{Context as _, Result, ensure};
 use std::{
@@ -70,7 +70,7 @@ impl Ground for Web<'_> {
     }
 }
 
-/// What both took, and how many times the other's time one took.
+/// What each took, their ratios, and the requests that failed meanwhile.
 pub fn figures() -> Result<Vec<Figure>> {
     let Hosts { front, db: _db, client, members, switch: _switch, guard: _guard, lock: _lock, mut directory } =
         Hosts::start(Share::Light)?;
@@ -88,20 +88,57 @@ pub fn figures() -> Result<Vec<Figure>> {
     let files = directory.path().to_owned();
     let web = Web { members: &members, client: &client, files: &files };
     let mut site = Site::beside(&web)?;
-    let (mut by_script, mut by_us) = (Samples::default(), Samples::default());
+    let ansible = Ansible::start(&haproxy.host, &members, &files)?;
+    let _users = client.daemon("poll", &["python3", path(&scripts().join("poll.py"))?, &haproxy.url()?])?;
+    let log = client.directory().join("log/poll.out");
+    let [mut by_script, mut by_ansible, mut by_us] = <[Runs; 3]>::default();
     for _ in 0..TIMES {
-        by_script.push(acts_and_polls(&members, &haproxy)?);
-        by_us.push(rollout(&web, &site)?);
+        by_script.add(&log, || acts_and_polls(&members, &haproxy))?;
+        by_ansible.add(&log, || {
+            let begun = Instant::now();
+            ansible.play(&scripts().join("restart.yml")).map(|()| begun.elapsed())
+        })?;
+        by_us.add(&log, || rollout(&web, &site))?;
     }
     site.stop_agents()?;
     directory.passed();
-    let ratio = by_us.median().as_secs_f64() / by_script.median().as_secs_f64();
-    let note = format!("median of {TIMES}; 3 trivial services, checks every 500 ms, rise 2");
+    let over = |other: &Runs| by_us.times.median().as_secs_f64() / other.times.median().as_secs_f64();
     Ok(vec![
-        Figure::ms("rolling restart by a script that acts and polls", by_script.median()),
-        Figure::ms("rolling restart", by_us.median()).note(note),
-        Figure::of("rolling restart over the script's", ratio, "x").within(3.0),
+        by_script.figure("rolling restart by a script that acts and polls"),
+        by_ansible.figure("rolling restart by Ansible"),
+        by_us.figure("rolling restart"),
+        Figure::of("rolling restart over the script's", over(&by_script), "x").within(3.0),
+        Figure::of("rolling restart over Ansible's", over(&by_ansible), "x").within(0.1),
     ])
+}
+
+/// The restarts by one tool.
+#[derive(Default)]
+struct Runs {
+    times: Samples,
+    requests: usize,
+    failed: usize,
+}
+
+impl Runs {
+    /// One more, with the lines that the users' `log` gains by it.
+    fn add(&mut self, log: &Path, restart: impl FnOnce() -> Result<Duration>) -> Result<()> {
+        let before = fs::read_to_string(log)?.lines().count();
+        self.times.push(restart()?);
+        // The last request that it could have cut off has ended, too.
+        let ended = fs::read_to_string(log)?.lines().count();
+        let all = wait_for("one more request", WITHIN, || {
+            Ok(Some(fs::read_to_string(log)?).filter(|all| all.lines().count() > ended))
+        })?;
+        self.requests += all.lines().skip(before).count();
+        self.failed += all.lines().skip(before).filter(|line| line.starts_with("failed")).count();
+        Ok(())
+    }
+
+    fn figure(&self, name: &str) -> Figure {
+        let note = format!("median of {TIMES}; {} of {} requests failed", self.failed, self.requests);
+        Figure::ms(name, self.times.median()).note(note)
+    }
 }
 
 fn control(host: &Host, verb: &str) -> Result<()> {

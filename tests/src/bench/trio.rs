@@ -28,7 +28,11 @@ use lockkeeper_proto::{
     transport::{Credentials, ListenLimits, Revocations, Tls, TlsDialer, install_crypto, listen},
     wire::raft::Seat,
 };
-use std::{path::Path, sync::Arc, time::Duration};
+use std::{
+    path::{Path, PathBuf},
+    sync::Arc,
+    time::Duration,
+};
 use tokio::{net::TcpListener, sync::watch, task::JoinHandle, time::timeout};
 
 /// A debug build on a busy machine needs seconds to make voters of all three.
@@ -40,7 +44,8 @@ pub struct Voter {
     pub name: MemberName,
     /// Its coordinator.
     pub coordinator: Coordinator,
-    address: String,
+    /// Where it listens.
+    pub address: String,
     // Aborted when dropped.
     agent: Option<Node>,
     served: JoinHandle<()>,
@@ -54,15 +59,16 @@ pub struct Trio {
     pub voters: Vec<Voter>,
     /// The group.
     pub cluster: ClusterId,
+    makings: Makings,
     requests: u64,
 }
 
 /// What all three are made with.
-struct Makings<'a> {
-    cluster: &'a ClusterId,
+struct Makings {
+    cluster: ClusterId,
     root: Vec<u8>,
     issuing: IssuingCa,
-    directory: &'a Path,
+    directory: PathBuf,
     now: LogTime,
 }
 
@@ -74,18 +80,23 @@ impl Trio {
         let now = LogTime(SystemClock.wall_ms());
         let root = RootCa::create(&cluster, now)?;
         let issuing = root.issuing(now)?;
-        let makings =
-            Makings { cluster: &cluster, root: root.certificate().to_vec(), issuing, directory, now };
+        let makings = Makings {
+            cluster: cluster.clone(),
+            root: root.certificate().to_vec(),
+            issuing,
+            directory: directory.into(),
+            now,
+        };
         let mut voters = Vec::new();
         for number in 1..=3 {
             voters.push(makings.voter(number).await?);
         }
-        let mut trio = Self { voters, cluster: cluster.clone(), requests: 0 };
-        trio.found(now, cluster_file).await?;
+        let mut trio = Self { voters, cluster, makings, requests: 0 };
+        trio.found(cluster_file).await?;
         Ok(trio)
     }
 
-    async fn found(&mut self, now: LogTime, cluster_file: impl FnOnce(&[String]) -> String) -> Result<()> {
+    async fn found(&mut self, cluster_file: impl FnOnce(&[String]) -> String) -> Result<()> {
         let first = &self.voters[0];
         let seat =
             Seat { name: first.name.clone(), address: first.address.clone(), incarnation: Incarnation(1) };
@@ -93,33 +104,24 @@ impl Trio {
         let (cluster, name) = (self.cluster.clone(), ClusterName::new("bench")?);
         self.must(None, Command::Init { cluster, name, generation: Generation(1) }).await?;
         let addresses: Vec<String> = self.voters.iter().map(|v| v.address.clone()).collect();
-        let admin = person("ada", Role::Admin);
-        for (at, address) in addresses.iter().enumerate() {
-            let member = self.voters[at].name.clone();
-            let token = (at > 0).then(|| Digest::of(member.as_str().as_bytes()));
-            if let Some(hash) = token.clone() {
-                let expires = LogTime(now.0 + 3_600_000);
-                self.must(Some(&admin), Command::TokenCreate { hash, member: member.clone(), expires })
-                    .await?;
-            }
-            let enrol = Enrol {
-                member,
-                node_id: NodeId(u64::try_from(at)? + 1),
-                incarnation: Incarnation(1),
-                address: address.clone(),
-                fingerprint: Digest::of(b"machine"),
-                token,
-            };
-            self.must(None, Command::Enrol(enrol)).await?;
+        let mut commands = Vec::new();
+        for (number, address) in (1..).zip(&addresses) {
+            commands.extend(enrolment(number, address, self.makings.now)?);
         }
-        let text = cluster_file(&addresses);
-        let spec = Box::new(super::planning::read(&text)?);
-        self.must(Some(&admin), Command::SetCluster { text, profile: String::new(), spec }).await?;
+        commands.push(set_cluster(cluster_file(&addresses))?);
+        for (actor, command) in commands {
+            self.must(actor.as_ref(), command).await?;
+        }
         let mut leadership = self.voters[0].coordinator.group.consensus().leadership();
         timeout(VOTERS_WITHIN, leadership.wait_for(|l| l.leading && l.voters.len() == 3))
             .await
             .context("waited in vain for three voters")??;
         Ok(())
+    }
+
+    /// What a member of this group proves itself with.
+    pub fn tls(&self, member: &MemberName) -> Result<Tls> {
+        self.makings.tls(member)
     }
 
     /// Commits a command on the first voter, which must lead.
@@ -182,21 +184,57 @@ pub fn person(name: &str, role: Role) -> Actor {
     Actor { name: name.to_owned(), role, via: "m1".to_owned() }
 }
 
-impl Makings<'_> {
-    async fn voter(&self, number: u64) -> Result<Voter> {
-        let name = MemberName::new(format!("m{number}"))?;
-        let directory = self.directory.join(name.as_str());
-        std::fs::create_dir(&directory)?;
+/// A command, and the person who gives it.
+pub type Order = (Option<Actor>, Command);
+
+/// What enrols the member of this number; the first needs no token.
+pub fn enrolment(number: u64, address: &str, now: LogTime) -> Result<Vec<Order>> {
+    let member = name(number)?;
+    let token = (number > 1).then(|| Digest::of(member.as_str().as_bytes()));
+    let expires = LogTime(now.0 + 3_600_000);
+    let create = token.clone().map(|hash| Command::TokenCreate { hash, member: member.clone(), expires });
+    let enrol = Enrol {
+        member,
+        node_id: NodeId(number),
+        incarnation: Incarnation(1),
+        address: address.to_owned(),
+        fingerprint: Digest::of(b"machine"),
+        token,
+    };
+    let create = create.map(|create| (Some(person("ada", Role::Admin)), create));
+    Ok(create.into_iter().chain([(None, Command::Enrol(enrol))]).collect())
+}
+
+/// What puts a cluster file into force.
+pub fn set_cluster(text: String) -> Result<Order> {
+    let spec = Box::new(super::planning::read(&text)?);
+    Ok((Some(person("ada", Role::Admin)), Command::SetCluster { text, profile: String::new(), spec }))
+}
+
+/// The name of the member of this number.
+pub fn name(number: u64) -> Result<MemberName> {
+    Ok(MemberName::new(format!("m{number}"))?)
+}
+
+impl Makings {
+    fn tls(&self, name: &MemberName) -> Result<Tls> {
         let key = PrivateKey::generate()?;
         let leaf = Validity::leaf(self.now);
-        let issued = self.issuing.issue_node(&key.request()?, &name, Incarnation(1), leaf)?;
+        let issued = self.issuing.issue_node(&key.request()?, name, Incarnation(1), leaf)?;
         let credentials = Credentials {
             cluster: self.cluster.clone(),
             chain: issued.chain,
             key: key.to_der(),
             roots: vec![self.root.clone()],
         };
-        let tls = Tls::new(credentials, Revocations::none())?;
+        Ok(Tls::new(credentials, Revocations::none())?)
+    }
+
+    async fn voter(&self, number: u64) -> Result<Voter> {
+        let name = name(number)?;
+        let directory = self.directory.join(name.as_str());
+        std::fs::create_dir(&directory)?;
+        let tls = self.tls(&name)?;
         let marker = Marker {
             cluster: self.cluster.clone(),
             generation: Generation(1),

@@ -16,23 +16,29 @@ use std::{
 /// Far more than a dump of 10 GB takes.
 const WITHIN: Duration = Duration::from_secs(3 * 3600);
 
-/// A gigabyte of rows that do not compress, by a program on the server's host: a quarter more characters than bytes.
-const FILL: &str = "copy filler from program 'head -c 750000000 /dev/urandom | base64 -w 1000'";
+/// A quarter of a gigabyte of rows that do not compress, by a program on the server's host: a third more characters than bytes.
+const FILL: &str = "from program 'head -c 187500000 /dev/urandom | base64 -w 1000'";
 
-/// For each kind of way back: what grows with the database within the outage, and the restore.
+/// So many times that, each in a table of its own, so that several jobs have something to share.
+const TABLES: usize = 4;
+
+/// For each kind of way back, where `jobs=N` is a dump by so many: what grows with the database within the outage, and the restore.
 pub fn figures(gigabytes: u64, kinds: &[String]) -> Result<Vec<Figure>> {
     let bed = Bed::start(Options::default())?;
     let mut site = Site::beside(&bed)?;
-    let make = format!("create table filler (text text); alter table filler owner to {DATABASE}");
-    bed.postgres.ask(DATABASE, &make)?;
-    for _ in 0..gigabytes {
-        bed.postgres.ask(DATABASE, FILL)?;
+    for table in (0..TABLES).map(|number| format!("filler_{number}")) {
+        let make = format!("create table {table} (text text); alter table {table} owner to {DATABASE}");
+        bed.postgres.ask(DATABASE, &make)?;
+        for _ in 0..gigabytes {
+            bed.postgres.ask(DATABASE, &format!("copy {table} {FILL}"))?;
+        }
     }
     bed.postgres.break_migration(25)?;
     let mut figures = vec![copied_by_cp(&bed)?];
     for kind in kinds {
         let etc = bed.hosts()[0].directory().join("etc/lockkeeper/cluster.toml");
-        let mut chosen = format!("backups   = \"/var/lib/lockkeeper/backups\"\nway_back  = \"{kind}\"");
+        let mut chosen = "backups   = \"/var/lib/lockkeeper/backups\"\n".to_owned();
+        chosen += &if kind.starts_with("jobs=") { kind.clone() } else { format!("way_back = \"{kind}\"") };
         let _tool = (kind == "program").then(|| pgbackrest::install(&bed)).transpose()?;
         if kind == "program" {
             chosen += &format!("\nbackup_command = [\"{}\"]", pgbackrest::COMMAND);

@@ -7,7 +7,7 @@ use lockkeeper_tests::{
     bench::{
         Figure, demo,
         disk::{self, Processors},
-        files, head, keycloak, planning,
+        files, head, keycloak, members, planning,
         processes::Processes,
         restart, rollouts, trial,
         trio::Trio,
@@ -45,6 +45,13 @@ async fn main() -> Result<ExitCode> {
         [word, count] if word == "--files" => {
             return shown(files::figures(count.parse().context("--files N")?)?);
         }
+        [word, counts @ ..] if word == "--members" => {
+            let mut all = Vec::new();
+            for count in counts {
+                all.extend(members::figures(count.parse().context("--members N…")?).await?);
+            }
+            return shown(all);
+        }
         [word, rates @ ..] if word == "--trial" => return shown(trial::figures(rates)?),
         [word, size, kinds @ ..] if word == "--way-back" => {
             return shown(way_back::figures(
@@ -53,7 +60,7 @@ async fn main() -> Result<ExitCode> {
             )?);
         }
         other => bail!(
-            "unknown arguments {other:?}; allowed: --kills N, --restart, --keycloak, --files N, --trial RATE…, --way-back GIGABYTES copy dump program"
+            "unknown arguments {other:?}; allowed: --kills N, --restart, --keycloak, --files N, --members N…, --trial RATE…, --way-back GIGABYTES copy dump jobs=N program"
         ),
     };
     let mut figures = Table::begin();
