@@ -19,6 +19,9 @@ async fn a_plan_is_tried_without_a_cluster() {
     let rows = json["simulated"]["rows"].as_array().unwrap();
     assert_eq!(rows.len(), FaultKind::ALL.len());
     assert_eq!(rows[0]["endings"]["completed"], 3, "{}", rows[0]);
+    // A version that no name of a member or a group could hold.
+    bed.write("other.plan", &plan_text("26.5.0_1"));
+    bed.run_plain(&["plan", "simulate", "other.plan", "--seeds", "3"]).await.ends(5);
     bed.write("no.plan", "{}");
     bed.run_plain(&["plan", "simulate", "no.plan"]).await.ends(1);
     bed.run_plain(&["plan", "simulate", "night.plan", "--seeds", "0"]).await.ends(64);
