@@ -192,14 +192,8 @@ async fn look_at_database(
     if query.prove.is_some()
         && let Some(spec) = query.enter.get(name)
     {
-        let opened = engines.open(name, spec);
-        let enter = to_its_end(async move {
-            match opened {
-                Ok(adapter) => adapter.enter_as_upgrader().await,
-                Err(failure) => Some(Err(failure)),
-            }
-        });
-        let entered = looking.at(subject, "the log-in of an upgrade", enter).await?.flatten();
+        let entering = to_its_end(enter(engines.open(name, spec), database.is_some()));
+        let entered = looking.at(subject, "the log-in of an upgrade", entering).await?.flatten();
         seen.proofs.extend(entered.map(|seen| proof(subject, "log in as an upgrade would", seen)));
     }
     match adapter {
@@ -216,6 +210,22 @@ async fn look_at_database(
         }
     }
     Some(())
+}
+
+/// Gets in as an upgrade would. Where no new login is tried, the administrator's must get in at least, by which an upgrader judges
+/// the schema; of a host that has `looked` at the database that is told already.
+async fn enter(
+    opened: Result<Arc<dyn DatabaseAdapter>, Failure>,
+    looked: bool,
+) -> Option<Result<String, Failure>> {
+    let adapter = match opened {
+        Ok(adapter) => adapter,
+        Err(failure) => return Some(Err(failure)),
+    };
+    match adapter.enter_as_upgrader().await {
+        None if !looked => Some(adapter.before_start("").await.map(|_| "the database is reached".to_owned())),
+        entered => entered,
+    }
 }
 
 /// The acts of a trial, one trial of a database at a time.

@@ -295,6 +295,23 @@ async fn a_touched_schema_is_not_begun_on_and_facts_name_it() {
     assert_eq!(facts.databases[&main_database()].as_ref().unwrap().schema, "1.5");
 }
 
+/// No engine but PostgreSQL tries a new login, and a member that is no executor is asked nothing else about the database.
+#[tokio::test]
+async fn an_upgrader_that_cannot_reach_the_database_is_found_by_day() {
+    let bed = Bed::granted().await;
+    let spec = bed.upgrade(TOOL, environment()).targets.databases[&main_database()].clone();
+    let seen = async |spec: DatabaseSpec| {
+        let enter = BTreeMap::from([(main_database(), spec)]);
+        let query = FactsQuery { prove: Some(BTreeMap::new()), enter, ..FactsQuery::default() };
+        let [proof] = bed.host().facts(&query).await.proofs.try_into().unwrap();
+        proof.seen
+    };
+    assert_eq!(seen(spec.clone()).await.as_deref(), Ok("the database is reached"));
+    let away = bed.root.path().join("not-mounted").display().to_string();
+    let refused = seen(DatabaseSpec { instances: vec![away], ..spec }).await.unwrap_err();
+    assert!(refused.contains("not-mounted"), "{refused}");
+}
+
 /// The set is the database and the files that were copied in the same pause: an old database on changed files is corrupt, and
 /// nobody would notice.
 #[tokio::test]
