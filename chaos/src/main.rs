@@ -78,6 +78,8 @@ enum What {
 }
 
 fn main() -> anyhow::Result<ExitCode> {
+    // h2 forgets a reset stream after a second of `std::time::Instant`. On the real clock a busy machine would play another run.
+    let _virtual_time = mad_turmoil::time::SimClocksGuard::init();
     tracing_subscriber::fmt()
         .with_env_filter(tracing_subscriber::EnvFilter::from_default_env())
         .with_writer(std::io::stderr)
