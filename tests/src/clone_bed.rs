@@ -422,7 +422,7 @@ fn machine(host: &Host, signs: Signs, card: u8) -> Result<()> {
     fs::create_dir_all(root.join("sys/class/net/eth0/device"))?;
     put("sys/class/net/eth0/address", format!("02:00:00:00:00:{card:02x}\n"))?;
     if signs == Signs::Hypervisor {
-        put("sys/class/dmi/id/product_uuid", format!("03000200-0400-0500-0006-0007000800{card:02}\n"))?;
+        put("sys/class/dmi/id/product_uuid", format!("564d7a1c-93be-40f2-8d55-6e0b7c21a4{card:02}\n"))?;
         generation(host, card)?;
     }
     let id = root.join("etc/machine-id");

@@ -14,6 +14,8 @@ pub struct Fingerprint {
     pub signals: Vec<(Signal, Digest)>,
     /// Digests of the network cards' addresses.
     pub macs: BTreeSet<Digest>,
+    /// Signals whose value many machines share: that it is the same proves nothing, that it differs does. Follows from the digests.
+    placeholders: BTreeSet<Signal>,
 }
 
 /// A kind of signal.
@@ -40,6 +42,30 @@ impl Signal {
 }
 
 impl Signal {
+    /// What it reads on every machine that nobody gave a value of its own, in small letters.
+    const fn placeholders(self) -> &'static [&'static str] {
+        match self {
+            // Defaults of firmware; the first two are one in both byte orders.
+            Signal::Smbios => &[
+                "03000200-0400-0500-0006-000700080009",
+                "00020003-0004-0005-0006-000700080009",
+                "12345678-1234-5678-90ab-cddeefaabbcc",
+            ],
+            // What cloud-init writes where its data source names no instance.
+            Signal::Cloud => &[
+                "nocloud",
+                "iid-datasource",
+                "iid-datasource-none",
+                "iid-dsconfigdrive",
+                "iid-dsopennebula",
+                "iid-dsopenstack",
+                "iid-dsovf",
+                "iid-vmware-imc",
+            ],
+            Signal::MachineId | Signal::VmGeneration => &[],
+        }
+    }
+
     /// Where it is read from.
     pub(super) const fn source(self) -> Source {
         match self {
@@ -88,10 +114,13 @@ pub struct Changes {
     pub macs_new: usize,
 }
 
+fn digest(cluster: &ClusterId, kind: impl fmt::Display, value: &str) -> Digest {
+    Digest::of(format!("{cluster}/{kind}/{value}").as_bytes())
+}
+
 impl Fingerprint {
     /// Seals what was read.
     pub fn seal(cluster: &ClusterId, signals: &Signals) -> Self {
-        let digest = |kind: &str, value: &str| Digest::of(format!("{cluster}/{kind}/{value}").as_bytes());
         let all = [
             (Signal::MachineId, &signals.machine_id),
             (Signal::Smbios, &signals.smbios),
@@ -99,9 +128,22 @@ impl Fingerprint {
             (Signal::VmGeneration, &signals.vm_generation),
         ];
         let read = all.into_iter().filter_map(|(signal, value)| {
-            value.as_ref().map(|value| (signal, digest(&signal.to_string(), value)))
+            value.as_ref().map(|value| (signal, digest(cluster, signal, value)))
         });
-        Self { signals: read.collect(), macs: signals.macs.iter().map(|mac| digest("mac", mac)).collect() }
+        Self::new(
+            cluster,
+            read.collect(),
+            signals.macs.iter().map(|mac| digest(cluster, "mac", mac)).collect(),
+        )
+    }
+
+    /// Of digests that were sealed for this cluster.
+    pub(super) fn new(cluster: &ClusterId, signals: Vec<(Signal, Digest)>, macs: BTreeSet<Digest>) -> Self {
+        let is_placeholder = |(signal, sealed): &&(Signal, Digest)| {
+            signal.placeholders().iter().any(|value| digest(cluster, signal, value) == *sealed)
+        };
+        let placeholders = signals.iter().filter(is_placeholder).map(|(signal, _)| *signal).collect();
+        Self { signals, macs, placeholders }
     }
 
     /// The digest of the whole, which enrolment puts into the replicated state.
@@ -118,8 +160,13 @@ impl Fingerprint {
 
     /// How much an unchanged fingerprint proves.
     pub fn strength(&self) -> Strength {
-        let outside = self.signals.iter().any(|(signal, _)| signal.outside_the_disk());
-        if outside { Strength::Strong } else { Strength::Weak }
+        let vouched = self.signals.iter().any(|(signal, _)| self.vouches(*signal));
+        if vouched { Strength::Strong } else { Strength::Weak }
+    }
+
+    /// Whether no copy of the disk would show this signal as it was sealed.
+    pub(super) fn vouches(&self, signal: Signal) -> bool {
+        signal.outside_the_disk() && self.read(signal).is_some() && !self.placeholders.contains(&signal)
     }
 
     /// How `now` differs, as far as the chosen sources go.

@@ -98,28 +98,25 @@ pub fn from_bytes(bytes: &[u8]) -> Result<Identity, IdentityError> {
     if !rest.is_empty() {
         return Err(damaged("its content does not read"));
     }
+    let cluster = ClusterId(stored.cluster);
+    let signals = stored.signals.into_iter().map(|(signal, digest)| {
+        let signal = match signal {
+            SignalV1::MachineId => Signal::MachineId,
+            SignalV1::Smbios => Signal::Smbios,
+            SignalV1::Cloud => Signal::Cloud,
+            SignalV1::VmGeneration => Signal::VmGeneration,
+        };
+        (signal, Digest(digest))
+    });
+    let fingerprint =
+        Fingerprint::new(&cluster, signals.collect(), stored.macs.into_iter().map(Digest).collect());
     Ok(Identity {
-        cluster: ClusterId(stored.cluster),
+        cluster,
         name: MemberName::new(stored.name).map_err(|_| damaged("its name is none"))?,
         node: NodeId(stored.node),
         incarnation: Incarnation(stored.incarnation),
         generation: Generation(stored.generation),
         store: Uuid::from_bytes(stored.store),
-        fingerprint: Fingerprint {
-            signals: stored
-                .signals
-                .into_iter()
-                .map(|(signal, digest)| {
-                    let signal = match signal {
-                        SignalV1::MachineId => Signal::MachineId,
-                        SignalV1::Smbios => Signal::Smbios,
-                        SignalV1::Cloud => Signal::Cloud,
-                        SignalV1::VmGeneration => Signal::VmGeneration,
-                    };
-                    (signal, Digest(digest))
-                })
-                .collect(),
-            macs: stored.macs.into_iter().map(Digest).collect(),
-        },
+        fingerprint,
     })
 }

@@ -86,6 +86,26 @@ fn a_strong_identity_survives_a_new_network_card_and_a_weak_one_does_not() {
 }
 
 #[test]
+fn a_default_that_many_machines_share_vouches_for_none_of_them() {
+    let board = Signals { smbios: Some("03000200-0400-0500-0006-000700080009".into()), ..signals() };
+    let image = Signals { smbios: None, cloud: Some("nocloud".into()), ..signals() };
+    for machine in [board, image] {
+        let mut disk = MemoryDisk::default();
+        identity(&machine).create(&mut disk).unwrap();
+        let enrolled = Identity::load(&mut disk).unwrap();
+        assert_eq!(enrolled.fingerprint.strength(), Strength::Weak, "{machine:?}");
+        let start = |now: &Signals| enrolled.clone().check(&name("n1"), now, &Source::ALL.into());
+        assert_eq!(start(&machine).unwrap().strength, Strength::Weak);
+        let copy = Signals { macs: ["02:00:00:00:00:02".to_owned()].into(), ..machine.clone() };
+        assert_eq!(start(&copy).unwrap_err().code(), "LK6212");
+        let other = Signals { smbios: Some("s-2".into()), cloud: Some("i-2".into()), ..machine.clone() };
+        assert_eq!(start(&other).unwrap_err().code(), "LK6207");
+    }
+    let beside = Signals { cloud: Some("nocloud".into()), ..signals() };
+    assert_eq!(identity(&beside).fingerprint.strength(), Strength::Strong, "its UUID is its own");
+}
+
+#[test]
 fn a_signal_that_cannot_be_read_any_more_proves_nothing() {
     let unread = Signals { smbios: None, ..signals() };
     let error = identity(&signals()).check(&name("n1"), &unread, &Source::ALL.into()).unwrap_err();

@@ -36,7 +36,7 @@ pub fn compare(sealed: &Fingerprint, now: &Fingerprint, chosen: &BTreeSet<Source
             changes.differ == [Signal::VmGeneration] && changes.gone.is_empty() && !changes.cards();
         return Verdict::Changed { changes, reverted };
     }
-    let equal = |signal: &Signal| sealed.read(*signal).is_some() && sealed.read(*signal) == now.read(*signal);
+    let equal = |signal: &Signal| sealed.vouches(*signal) && sealed.read(*signal) == now.read(*signal);
     let outside = [Signal::Smbios, Signal::Cloud, Signal::VmGeneration];
     let strong = outside.iter().any(|signal| chosen.contains(&signal.source()) && equal(signal));
     match (strong, changes.is_none()) {
