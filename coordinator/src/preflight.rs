@@ -120,7 +120,7 @@ fn of_database(spec: &ClusterSpec, name: &DatabaseName, database: &DatabaseSpec,
     let seen: Vec<_> = looks.values().filter_map(|look| look.as_ref().ok()?.databases.get(name)).collect();
     let good = seen.iter().filter(|s| s.is_ok()).count();
     let first_bad = seen.iter().find_map(|s| s.as_ref().err());
-    let may_look = || looks.keys().any(|member| is_executor(spec, &database.executors, member));
+    let has_executor = || looks.keys().any(|member| is_executor(spec, &database.executors, member));
     let is_slow = || looks.values().flatten().any(|facts| !facts.late.is_empty());
     let mut second = false;
     let (verdict, text) = match (seen.iter().find_map(|s| s.as_ref().ok()), first_bad) {
@@ -140,7 +140,7 @@ fn of_database(spec: &ClusterSpec, name: &DatabaseName, database: &DatabaseSpec,
         (Some(facts), Some(why)) => (Warning, format!("schema {}, but one agent says: {why}", facts.schema)),
         (None, Some(why)) => (Blocked, why.clone()),
         (None, None) if is_slow() => (Warning, "nobody has told of it so far".to_owned()),
-        (None, None) if may_look() => (Blocked, "no agent that may look at it answers".to_owned()),
+        (None, None) if has_executor() => (Blocked, "no agent that may look at it answers".to_owned()),
         (None, None) => {
             second = true;
             (Blocked, "no agent may look at it (executors)".to_owned())

@@ -124,7 +124,7 @@ pub(crate) fn application(
 /// Whether an agent may be told to act on a database or a balancer with these `executors`, as plans have it. Others need neither the
 /// way there nor the programs, and each that looks costs a server sessions.
 pub fn is_executor(spec: &ClusterSpec, executors: &[MemberName], member: &MemberName) -> bool {
-    if executors.is_empty() { spec.voter_names().contains(member) } else { executors.contains(member) }
+    spec.executors(executors).contains(member)
 }
 
 /// Whether the cluster file leaves an agent a look at a database or a balancer with these `executors`.

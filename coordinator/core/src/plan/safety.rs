@@ -142,11 +142,10 @@ fn executors(
         database.extend([ActionKind::AdmitHolder, ActionKind::CloseGrant, ActionKind::RestoreDatabase]);
         database.extend(ahead::stage(input).map(|_| ActionKind::Run));
     }
-    let voters = input.cluster.voter_names();
     let mut all = Vec::new();
     for (name, spec) in &input.cluster.balancers {
         let target = SharedTarget::Balancer(name.clone());
-        let named = if spec.executors.is_empty() { &voters } else { &spec.executors };
+        let named = &input.cluster.executors(&spec.executors);
         let mut balancer = balancer.clone();
         if spec.maintenance.is_some() && !input.adopt && input.strategy == Strategy::Offline {
             balancer.extend([ActionKind::MaintenanceOn, ActionKind::MaintenanceOff]);
@@ -156,7 +155,7 @@ fn executors(
     // A rolling plan has nothing to do at a database.
     for (name, spec) in input.cluster.databases.iter().filter(|_| !database.is_empty()) {
         let target = SharedTarget::Database(name.clone());
-        let named = if spec.executors.is_empty() { &voters } else { &spec.executors };
+        let named = &input.cluster.executors(&spec.executors);
         all.push((target.clone(), candidates(input, &target, named, &database, faults)));
     }
     all

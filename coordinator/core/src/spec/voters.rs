@@ -12,6 +12,11 @@ impl ClusterSpec {
         self.members.iter().chain(&self.witnesses)
     }
 
+    /// Who may be told to act on a database or a balancer whose file names these `executors`: those, or else the voters.
+    pub fn executors(&self, named: &[MemberName]) -> Vec<MemberName> {
+        if named.is_empty() { self.voter_names() } else { named.to_vec() }
+    }
+
     /// The agents that vote. `auto` takes the largest odd number up to five; witnesses first, because voting is
     /// what they are there for, then members by name.
     pub fn voter_names(&self) -> Vec<MemberName> {

@@ -53,9 +53,13 @@ pub fn remove_file_if_there(path: &Path) -> io::Result<()> {
     }
 }
 
-/// Removes a file, or a directory with all in it.
+/// Removes whatever is at this place; a link is not followed.
 pub fn remove_if_there(path: &Path) -> io::Result<()> {
-    if path.is_dir() { remove_dir_if_there(path) } else { remove_file_if_there(path) }
+    match fs::symlink_metadata(path) {
+        Ok(meta) if meta.is_dir() => remove_dir_if_there(path),
+        Ok(meta) if meta.is_symlink() => lockkeeper_platform::fs::remove_link(path),
+        Ok(_) | Err(_) => remove_file_if_there(path),
+    }
 }
 
 /// Removes a directory with all in it; that it is not there is as good.

@@ -10,7 +10,10 @@ use super::{
     stage::{copy_entry, give_away_directories, lead_to, make_private},
     tree::{Content, inside, metadata, walk},
 };
-use crate::{backup::space, code::HostCode};
+use crate::{
+    backup::{durable, space},
+    code::HostCode,
+};
 use lockkeeper_agent::host::Failure;
 use lockkeeper_core::plan::trial::size;
 use std::{
@@ -372,14 +375,8 @@ fn own_directory(path: &Path) -> Result<(), Failure> {
     make_private(path)
 }
 
-/// Removes whatever is at this place; a link is not followed.
 fn remove(path: &Path) -> Result<(), Failure> {
-    let removed = fs::symlink_metadata(path).and_then(|meta| match meta.file_type() {
-        kind if kind.is_dir() => fs::remove_dir_all(path),
-        kind if kind.is_symlink() => lockkeeper_platform::fs::remove_link(path),
-        _ => fs::remove_file(path),
-    });
-    mark::gone(removed, "removing", path)
+    durable::remove_if_there(path).map_err(failed("removing", path))
 }
 
 #[cfg(test)]
