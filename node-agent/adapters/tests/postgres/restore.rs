@@ -332,3 +332,22 @@ async fn a_proof_of_the_first_builds_still_leads_back() {
     rollout.step(&executor, "n1", Do::Restore, token(33)).await;
     assert_eq!(bed.server.sql("appdb", "select count(*) from record"), "50");
 }
+
+/// Another agent tries whether an upgrade's login gets in, at the moment in which this one reads the database.
+#[tokio::test(flavor = "multi_thread")]
+async fn the_login_of_a_check_is_no_part_of_a_backup() {
+    let bed = Bed::new();
+    bed.server.sql(
+        "postgres",
+        "create role lk_main_0_7; comment on role lk_main_0_7 is 'lockkeeper check 99999999999';
+         alter role lk_main_0_7 in database appdb set role to appowner; grant connect on database appdb to lk_main_0_7",
+    );
+    let executor = bed.adapter("n1");
+    let mut rollout = Rollout::new("c-1").granted("n2", token(20));
+    let done = rollout.step(&executor, "n1", Do::Backup, token(12)).await;
+    bed.server.sql("postgres", "revoke connect on database appdb from lk_main_0_7; drop role lk_main_0_7");
+    rollout.step(&executor, "n1", Do::Prove, token(13)).await;
+    let set = PathBuf::from(&done.outputs["backup.main.set"]);
+    let manifest = std::fs::read_to_string(set.join("manifest.json")).unwrap();
+    assert!(manifest.contains("grant CONNECT") && !manifest.contains("lk_main_0_7"), "{manifest}");
+}

@@ -8,6 +8,7 @@ use super::{
     further::{self, sorted},
     marked::{Catalog, later, printed, state},
     session::Session,
+    trial::lasts,
 };
 use crate::database::Answer;
 
@@ -38,10 +39,15 @@ pub(super) const USER_SCHEMA: &str = "n.nspname !~ '^pg_' and n.nspname <> 'info
 
 /// Privileges of `acl`, written out and sorted; a missing list is the default one of `kind` and `owner`.
 pub(super) fn acl(acl: &str, kind: char, owner: &str) -> String {
+    acl_where(acl, kind, owner, "true")
+}
+
+/// The same, of those entries for which `which` holds.
+fn acl_where(acl: &str, kind: char, owner: &str, which: &str) -> String {
     format!(
         "coalesce((select string_agg(line, ',' order by line) from (select case grantee when 0 then 'public' \
          else pg_get_userbyid(grantee)::text end || '=' || privilege_type || case when is_grantable then '*' else '' end \
-         as line from aclexplode(coalesce({acl}, acldefault('{kind}', {owner})))) privileges), '')"
+         as line from aclexplode(coalesce({acl}, acldefault('{kind}', {owner}))) where {which}) privileges), '')"
     )
 }
 
@@ -74,7 +80,7 @@ fn frame_sql() -> Vec<(&'static str, String)> {
                 "select format('encoding %s, collation %s, ctype %s, owner %s, privileges %s', \
                  pg_encoding_to_char(d.encoding), d.datcollate, d.datctype, pg_get_userbyid(d.datdba), {}) || {} \
                  from pg_database d where {here}",
-                acl("d.datacl", 'd', "d.datdba"),
+                acl_where("d.datacl", 'd', "d.datdba", &lasts("grantee")),
                 later(beyond)
             ),
         ),
@@ -83,7 +89,8 @@ fn frame_sql() -> Vec<(&'static str, String)> {
             format!(
                 "select format('for %s: %s', coalesce(r.rolname::text, 'all'), line) from pg_db_role_setting s \
                  join pg_database d on d.oid = s.setdatabase left join pg_roles r on r.oid = s.setrole, \
-                 unnest(s.setconfig) line where {here}"
+                 unnest(s.setconfig) line where {here} and {}",
+                lasts("s.setrole")
             ),
         ),
     ]

@@ -8,6 +8,7 @@ use super::{
     session::{Instance, Login, Purpose, Session},
     settings::written,
     sql,
+    trial::lasts,
 };
 use crate::{
     backup::{durable, set::BackupSet},
@@ -37,13 +38,13 @@ const SETTINGS: &str = "
     select coalesce(r.rolname::text, ''), split_part(line, '=', 1), substr(line, strpos(line, '=') + 1)
     from pg_db_role_setting s join pg_database d on d.oid = s.setdatabase
     left join pg_roles r on r.oid = s.setrole, unnest(s.setconfig) with ordinality as l (line, place)
-    where d.datname = current_database() order by 1, l.place";
+    where d.datname = current_database() and {lasts} order by 1, l.place";
 
 /// Privileges on the database, when they are not the default ones.
 const PRIVILEGES: &str = "
     select case a.grantee when 0 then '' else pg_get_userbyid(a.grantee)::text end, a.privilege_type,
            a.is_grantable::text
-    from pg_database d, aclexplode(d.datacl) a where d.datname = current_database() order by 1, 2";
+    from pg_database d, aclexplode(d.datacl) a where d.datname = current_database() and {lasts} order by 1, 2";
 
 /// What a database is made with, and statements for what a dump leaves out.
 pub(super) async fn properties(target: &Session) -> Answer<(BTreeMap<String, String>, Vec<String>)> {
@@ -68,7 +69,7 @@ pub(super) async fn properties(target: &Session) -> Answer<(BTreeMap<String, Str
     .collect();
     make.extend(extensions::noted(target).await?);
     let mut statements = Vec::new();
-    for row in target.rows(SETTINGS, &[]).await? {
+    for row in target.rows(&SETTINGS.replace("{lasts}", &lasts("s.setrole")), &[]).await? {
         let [Some(role), Some(key), Some(value)] = row.as_slice() else { continue };
         let value = written(key, value);
         statements.push(if role.is_empty() {
@@ -81,7 +82,7 @@ pub(super) async fn properties(target: &Session) -> Answer<(BTreeMap<String, Str
             )
         });
     }
-    let privileges = target.rows(PRIVILEGES, &[]).await?;
+    let privileges = target.rows(&PRIVILEGES.replace("{lasts}", &lasts("a.grantee")), &[]).await?;
     let owner = "select pg_get_userbyid(datdba)::text from pg_database where datname = current_database() and datacl is not null";
     if let [owner] = target.column(owner, &[]).await?.as_slice() {
         statements.push(format!("revoke all on database {{database}} from public, {}", sql::name(owner)));

@@ -40,6 +40,12 @@ const LEFT: &str = "
     select rolname::text, shobj_description(oid, 'pg_authid') from pg_roles
     where shobj_description(oid, 'pg_authid') like 'lockkeeper check %'";
 
+/// SQL that is true unless the role with this number is a trial login. One comes and goes whenever some agent checks, so what it has
+/// in a database is no part of it: a copy that names it could not be restored a moment later.
+pub(super) fn lasts(role: &str) -> String {
+    format!("coalesce(shobj_description({role}, 'pg_authid'), '') not like '{SAYS}%'")
+}
+
 /// Tables that the session's user may change, all of them, whom it acts as, and who owns the others.
 const TABLES: &str = "
     select count(*) filter (where own)::text, count(*)::text, quote_ident(current_user),
