@@ -4,6 +4,7 @@ use lockkeeper_core::{
     cluster::{BalancerKind, BalancerSpec, ClusterSpec, DatabaseSpec, Door, Engine},
     ids::{BalancerName, DatabaseName, MemberName, SettingName},
     observe::{ApplicationQuery, DatabaseQuery, FactsQuery, ToolQuery},
+    path::is_absolute,
     plan::{
         self, Action, Plan,
         action::{CommandSpec, CredentialDelivery, UpgradeDatabase},
@@ -52,7 +53,7 @@ pub(crate) fn needed(plan: &Plan) -> BTreeMap<DatabaseName, BTreeSet<String>> {
         })
         .collect();
     let is_there = |file: &&String| {
-        file.starts_with('/')
+        is_absolute(file)
             && !file.contains('{')
             && !copied.iter().any(|directory| file.starts_with(directory))
     };

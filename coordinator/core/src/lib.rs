@@ -15,6 +15,7 @@ pub mod leave;
 pub mod lint;
 pub mod observe;
 pub mod page;
+pub mod path;
 pub mod plan;
 pub mod profile;
 pub mod record;

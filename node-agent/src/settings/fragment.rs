@@ -8,7 +8,11 @@ use lockkeeper_core::{
     ids::MemberName,
     plan::ActionKind,
 };
-use std::{collections::BTreeSet, net::SocketAddr, path::PathBuf};
+use std::{
+    collections::BTreeSet,
+    net::SocketAddr,
+    path::{Path, PathBuf},
+};
 
 /// What one source says.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -240,13 +244,17 @@ fn endpoint(item: &Item<'_>) -> Option<String> {
 
 fn absolute(item: &Item<'_>) -> Option<PathBuf> {
     let text = item.filled()?;
-    if text.starts_with('/') && !text.contains('\0') {
+    if Path::new(text).has_root() && !text.contains('\0') {
         return Some(PathBuf::from(text));
     }
     item.fault(
         Fault::new(FaultCode::BadText, format!("{:?} is not an absolute path", item.path()))
             .found(format!("{text:?}"))
-            .allowed("a path that begins with /")
+            .allowed(if cfg!(windows) {
+                r"a path that begins with a drive (D:\)"
+            } else {
+                "a path that begins with /"
+            })
             .help("the agent's working directory is not defined"),
     );
     None

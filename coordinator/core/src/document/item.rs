@@ -186,7 +186,7 @@ impl<'d> Item<'d> {
     pub fn texts(&self) -> Option<Vec<String>> {
         let text = |item: &Item<'_>| {
             let text = item.verbatim()?;
-            let path = trimmed(text).starts_with(['/', '{']);
+            let path = crate::path::is_absolute(trimmed(text)) || trimmed(text).starts_with('{');
             Some(if path { trimmed(text) } else { text }.to_owned())
         };
         Some(self.list()?.iter().filter_map(text).collect())

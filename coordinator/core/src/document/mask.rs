@@ -1,6 +1,9 @@
 //! Keeps secrets out of excerpts: the shown text is the original with every secret's characters replaced.
 
-use crate::fault::{Fault, FaultCode};
+use crate::{
+    fault::{Fault, FaultCode},
+    path::is_absolute,
+};
 use std::{collections::BTreeSet, ops::Range};
 
 /// Parts of key names whose values are secrets.
@@ -16,7 +19,7 @@ pub fn looks_secret(key: &str, value: &str) -> bool {
     let named = SECRET_WORDS.iter().any(|w| key.contains(w));
     let reference = value.is_empty() || REFERENCES.iter().any(|r| value.starts_with(r));
     // A path or name of a template, a query and the like are no secrets although the key says `credential`.
-    (named && !reference && !value.starts_with('/')) || password_in_url(value)
+    (named && !reference && !is_absolute(value)) || password_in_url(value)
 }
 
 /// Whether a key is one of a secret, or a slip of the pen away from one.
@@ -137,7 +140,7 @@ fn values_of_secret_keys(text: &str, broken: bool) -> Vec<Range<usize>> {
 /// A quoted reference or placeholder, or a path (a template's, say).
 fn is_reference(value: &str) -> bool {
     let inner = value.trim_start_matches(['"', '\'']);
-    inner.len() < value.len() && (inner.starts_with('/') || REFERENCES.iter().any(|r| inner.starts_with(r)))
+    inner.len() < value.len() && (is_absolute(inner) || REFERENCES.iter().any(|r| inner.starts_with(r)))
 }
 
 /// Where the value that begins at `begin` ends: at its closing quote, else at the end of the line.

@@ -4,7 +4,8 @@
 //! changed for the upgrade, such as replication with other sites, is asked whether it could be: a site that would not let go is
 //! known then while users are still served.
 
-use super::{action::ActionKind, build::lies_in, observed::PlanInput, step::Phase};
+use super::{action::ActionKind, observed::PlanInput, step::Phase};
+use crate::path::lies_in;
 use crate::profile::{
     model::{Alternative, CommandTemplate, Condition, On, Stage, StepTemplate, Wait, With},
     proof::{ProbeTemplate, ProofTemplate},

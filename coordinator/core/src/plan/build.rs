@@ -12,6 +12,7 @@ use super::{
 use crate::{
     fault::{Fault, FaultCode},
     ids::{DatabaseName, Digest, MemberName},
+    path::lies_in,
     profile::{
         Profile, command_spec,
         model::{Alternative, CredentialTemplate, ServiceTemplate, StepTemplate, With},
@@ -403,12 +404,6 @@ fn probe_of(cluster: &ClusterSpec, scope: &Scope<'_>, probe: &ProbeTemplate) -> 
         }
         ProbeTemplate::Unused(directory) => vec![Probe::Unused { directory: scope.text(directory)? }],
     })
-}
-
-/// Whether a directory is the other one or a part of it.
-pub(super) fn lies_in(inner: &str, outer: &str) -> bool {
-    let rest = inner.strip_prefix(outer.trim_end_matches('/'));
-    rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
 }
 
 /// What passes when a member's application is ready, outside of any plan, while `version` is installed: what the way back asks of it.

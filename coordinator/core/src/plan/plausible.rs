@@ -4,7 +4,10 @@ use super::{
     Step,
     action::{Action, CommandSpec, Probe, ServiceAction, ServiceSpec, WindowsService},
 };
-use crate::fault::{Fault, FaultCode};
+use crate::{
+    fault::{Fault, FaultCode},
+    path::{allowed, is_absolute, is_windows},
+};
 use std::{collections::BTreeSet, ops::RangeInclusive};
 
 /// What an HTTP server may answer with.
@@ -27,6 +30,15 @@ pub(super) fn doubts<'s>(steps: impl Iterator<Item = &'s Step>) -> Vec<Fault> {
         doubts.action(&step.action);
     }
     doubts.faults
+}
+
+/// Most of them are below `C:\Program Files`. Whoever put arguments behind one has its ending in the middle.
+fn is_windows_program(text: &str) -> bool {
+    let small = text.to_ascii_lowercase();
+    let endings = [".exe", ".cmd", ".bat"];
+    is_windows(text)
+        && endings.iter().any(|ending| small.ends_with(ending))
+        && !endings.iter().any(|ending| small.contains(&format!("{ending} ")))
 }
 
 impl Doubts {
@@ -77,11 +89,11 @@ impl Doubts {
 
     fn path(&mut self, what: &str, path: &str) {
         // A placeholder at its beginning is filled in by the host.
-        if !path.is_empty() && !path.starts_with(['/', '{']) {
+        if !path.is_empty() && !is_absolute(path) && !path.starts_with('{') {
             self.say(
                 Fault::new(FaultCode::BadText, format!("{what} is not an absolute path"))
                     .found(format!("{path:?}"))
-                    .allowed("a path that begins with /"),
+                    .allowed(allowed(path)),
             );
         }
     }
@@ -114,6 +126,7 @@ impl Doubts {
         if let Some(program) = command.argv.first()
             && program.contains(char::is_whitespace)
             && !command.shell
+            && !is_windows_program(program)
         {
             self.say(
                 Fault::new(FaultCode::ProgramWithBlanks, "a program has blanks in its name")

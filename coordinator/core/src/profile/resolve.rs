@@ -6,6 +6,7 @@ use super::{
 };
 use crate::{
     ids::{DatabaseName, MemberName},
+    path::join,
     spec::{ClusterSpec, MemberSpec, Parameter},
     time::Millis,
     version::Version,
@@ -241,11 +242,6 @@ impl<'a> Scope<'a> {
         let layout = &self.profile.release;
         Ok(join(&self.text(&layout.root)?, &self.text(&layout.link)?))
     }
-}
-
-/// `path` beside others in `root`, unless it stands for itself.
-fn join(root: &str, path: &str) -> String {
-    if path.starts_with('/') { path.to_owned() } else { format!("{}/{path}", root.trim_end_matches('/')) }
 }
 
 /// A value as text; lists have none.

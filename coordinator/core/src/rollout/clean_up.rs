@@ -8,6 +8,7 @@ use crate::{
     cluster::{Engine, OnUpgraderLoss},
     fault::{Fault, FaultCode, Report},
     ids::{MemberName, PlanHash, StepId},
+    path::{join, lies_in},
     plan::{
         self, Action, ActionKind, BoundFacts, BoundMember, Phase, Plan, PlanPolicy, PlanReport, Step,
         Strategy, Target, Targets, Who,
@@ -78,7 +79,7 @@ impl Inventory {
             Action::Backup(backup) => match rollout.plan.targets.databases.get(&backup.database) {
                 // What SQL Server backs up lies where no agent can reach it.
                 Some(spec) if spec.engine != Engine::Sqlserver => {
-                    let directory = format!("{}/{}", spec.backups.trim_end_matches('/'), backup.set);
+                    let directory = join(&spec.backups, &backup.set);
                     let (set, database) = (backup.set.clone(), backup.database.clone());
                     self.add(by, directory, Leftover::Backup { set, database, rollout: rollout.id });
                 }
@@ -150,15 +151,12 @@ fn leftovers(state: &State, known: &Inventory, accepted: &Rollout) -> Vec<(Membe
     let mut needed: Vec<&str> =
         databases.flat_map(|spec| spec.instances.iter().chain([&spec.backups])).map(String::as_str).collect();
     needed.extend(known.made.iter().filter(|made| !is_old(made)).map(|made| made.gone.directory.as_str()));
-    let is_in = |inner: &str, outer: &str| {
-        inner.strip_prefix(outer).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
-    };
     let mut gone: Vec<(MemberName, CleanUp)> = known
         .made
         .iter()
         .filter(is_old)
         .filter(|made| state.nodes.contains_key(&made.member))
-        .filter(|made| !needed.iter().any(|needed| is_in(needed, &made.gone.directory)))
+        .filter(|made| !needed.iter().any(|needed| lies_in(needed, &made.gone.directory)))
         .map(|made| (made.member.clone(), made.gone.clone()))
         .collect();
     gone.sort_by(|(a, one), (b, other)| (&one.directory, a).cmp(&(&other.directory, b)));

@@ -10,8 +10,8 @@ use crate::{
     products::{PRODUCTS, planned, sample, waits},
 };
 use lockkeeper_core::{
-    cluster::read_cluster,
-    fault::FaultCode,
+    cluster::{ClusterSpec, read_cluster},
+    fault::{FaultCode, Report},
     identity::Role,
     lint::lint,
     plan::{
@@ -308,4 +308,54 @@ fn names_of_a_staged_upgrade_are_known_before_anybody_is_out() {
     let said = "\n[parameters]\nnames = { known = [\"/opt/uwm/site\", \"names\"] }\n";
     let silent = sample(profile);
     assert_eq!((asks(&silent), asks(&silent.replace("\n[parameters]\n", said))), (0, 3));
+}
+
+fn read(text: &str) -> Result<(ClusterSpec, Report), Report> {
+    read_cluster("cluster.toml", text, &ProfileCatalog::built_in())
+}
+
+/// A sample as a site on Windows writes it.
+fn with_drives(profile: &str) -> String {
+    let mut text = sample(profile)
+        .replace("\"file:/etc/lockkeeper/secrets/db\"", r"'file:C:\ProgramData\Lockkeeper\db.txt'")
+        .replace("\"/var/lib/lockkeeper/backups\"", r"'E:\Backups'")
+        .replace("\"/srv/profisee/{from}/Attachments\"", r"'\\files\Profisee\{from}\Attachments'")
+        .replace("\"/srv/profisee/{to}/Attachments\"", r"'\\files\Profisee\{to}\Attachments'");
+    for name in ["profisee", "prysm", "uwm"] {
+        text = text
+            .replace(&format!("\"/opt/{name}/site\""), r"'C:\Program Files\Site\site.cmd'")
+            .replace(&format!("\"/opt/{name}\""), r"'D:\Media'")
+            .replace(&format!("\"/etc/{name}/answers.template\""), r"'D:\Media\answers.txt'");
+    }
+    text
+}
+
+#[test]
+fn a_site_names_its_places_by_drives_and_shares() {
+    for (profile, from, to, schema) in &PRODUCTS[1..] {
+        let (spec, warnings) = read(&with_drives(profile)).unwrap_or_else(|r| panic!("{r}"));
+        assert!(!warnings.has(FaultCode::ProgramWithBlanks), "{warnings}");
+        let (plan, _) = plan(&spec, &observed(&spec, from, schema), to).unwrap_or_else(|r| panic!("{r}"));
+        assert_eq!(lint(&plan).errors(), 0, "{}", lint(&plan));
+        let staged = plan.steps.iter().find_map(|step| match &step.action {
+            Action::StageRelease(stage) => Some(stage.directory.clone()),
+            _ => None,
+        });
+        assert_eq!(staged, Some(format!(r"D:\Media\{to}")));
+    }
+}
+
+#[test]
+fn slips_in_paths_of_windows_are_found() {
+    for (right, wrong, words) in [
+        (r"E:\Backups", "E:Backups", r"with a drive (D:\)"),
+        (r"'D:\Media'", r"'Media\Profisee'", r"with a drive (D:\)"),
+        (r"Lockkeeper\db.txt", r"Lockkeeper\", "names no file"),
+        (r"Profisee\{to}\Attachments", r"PROFISEE\{from}\attachments\new", "their own directory"),
+        (r"Site\site.cmd'", r"Site\run.exe /c site.cmd'", "blanks"),
+    ] {
+        let (Ok((_, report)) | Err(report)) = read(&with_drives("profisee").replace(right, wrong));
+        let told = report.text();
+        assert!(told.contains(words), "{wrong}: {told}");
+    }
 }

@@ -295,7 +295,14 @@ fn backups(name: &DatabaseName, spec: &DatabaseSpec) -> Answer<PathBuf> {
             DatabaseCode::BackupPlace.refuse(format!("database {name} names no directory for `backups`"))
         );
     }
-    Ok(PathBuf::from(&spec.backups))
+    let directory = PathBuf::from(&spec.backups);
+    // A drive of Windows would be a name in the working directory here.
+    if !directory.has_root() {
+        let text =
+            format!("`backups` of database {name} is no absolute path on this system: {}", spec.backups);
+        return Err(DatabaseCode::BackupPlace.refuse(text));
+    }
+    Ok(directory)
 }
 
 /// The administrator whom the cluster file names, with the password that this host finds.

@@ -149,6 +149,10 @@ fn sweep(parent: &Path, name: &str) {
 
 /// Makes the directories that a copy will be in. Who works with it has to get there, whatever the agent's own umask is.
 pub(super) fn lead_to(directory: &Path) -> Result<(), Failure> {
+    // A drive of Windows would be a name in the working directory here.
+    if !directory.has_root() {
+        return Err(HostCode::Files.failure(format!("{directory:?} is no absolute path on this system")));
+    }
     let missing: Vec<&Path> = directory.ancestors().take_while(|above| !above.exists()).collect();
     // Each is open before there is another in it, so that a crash does not leave a row of closed ones.
     for level in missing.into_iter().rev() {

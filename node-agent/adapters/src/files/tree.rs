@@ -11,7 +11,7 @@ use lockkeeper_platform::{ffi::OsStrExt as _, fs::PermissionsExt as _};
 use std::{
     collections::BTreeMap,
     fs::{self, File, Metadata},
-    path::Path,
+    path::{MAIN_SEPARATOR, Path},
 };
 use walkdir::DirEntry;
 
@@ -76,7 +76,8 @@ pub fn release_files(root: &Path, own: &[String]) -> Result<BTreeMap<String, Str
         let entry = entry?;
         if counts(root, &entry, own) {
             let digest = Content::of(&entry)?.digest();
-            files.insert(inside(root, &entry).display().to_string(), digest.chars().take(16).collect());
+            let path = inside(root, &entry).display().to_string().replace(MAIN_SEPARATOR, "/");
+            files.insert(path, digest.chars().take(16).collect());
         }
         if files.len() > TOLD_MAX {
             return Ok(BTreeMap::new());
@@ -207,7 +208,9 @@ impl TreeHasher {
     /// Lengths first, so that no two lists of entries make the same bytes.
     pub(super) fn add(&mut self, path: &Path, content: &Content) {
         self.0.update(&[content.kind]);
-        for part in [path.as_os_str().as_bytes(), content.value.as_slice()] {
+        let names: Vec<&[u8]> = path.iter().map(|name| name.as_bytes()).collect();
+        // With slashes on Windows too: members on both systems compare their releases.
+        for part in [&names.join(&b'/'), &content.value] {
             self.0.update(&u64::try_from(part.len()).unwrap_or(u64::MAX).to_le_bytes());
             self.0.update(part);
         }

@@ -6,6 +6,7 @@ use crate::{
     document::{Item, bad_name, closest, looks_secret},
     fault::{Fault, FaultCode},
     ids::MemberName,
+    path::{allowed, is_absolute},
 };
 use std::ops::Range;
 
@@ -55,7 +56,7 @@ pub(crate) fn secret(item: &Item<'_>) -> Option<SecretRef> {
     let bad = |why: &str| Fault::new(FaultCode::BadSecretRef, format!("{:?} {why}", item.path()));
     let fault = match form {
         Some((_, "")) => bad("refers to nothing"),
-        Some(("file:", path)) if !path.starts_with('/') => bad("needs an absolute path"),
+        Some(("file:", path)) if !is_absolute(path) => bad("needs an absolute path"),
         Some(("file:", path)) if !names_file(path) => bad("names no file").found(format!("{path:?}")),
         Some(("env:", name)) if !is_variable(name) => {
             let mut fault = bad("names no variable").found(format!("{name:?}"));
@@ -94,8 +95,8 @@ pub(crate) fn secret(item: &Item<'_>) -> Option<SecretRef> {
 
 /// Whether an absolute path can be that of a file. A quote or a comma at its end was left over from something else.
 pub(super) fn names_file(path: &str) -> bool {
-    path.starts_with('/')
-        && !path.ends_with(['/', '"', '\'', '`', ',', ';'])
+    is_absolute(path)
+        && !path.ends_with(['/', '\\', '"', '\'', '`', ',', ';'])
         && !path.contains(char::is_control)
 }
 
@@ -122,13 +123,13 @@ pub(super) fn no_secret(item: &Item<'_>, key: &str, text: &str) -> bool {
 /// An absolute path.
 pub(super) fn path(item: &Item<'_>) -> Option<String> {
     let text = item.filled()?;
-    if text.starts_with('/') {
+    if is_absolute(text) {
         return Some(text.to_owned());
     }
     item.fault(
         Fault::new(FaultCode::BadText, format!("{:?} is not an absolute path", item.path()))
             .found(format!("{text:?}"))
-            .allowed("a path that begins with /"),
+            .allowed(allowed(text)),
     );
     None
 }
