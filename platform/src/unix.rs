@@ -86,6 +86,11 @@ pub mod fs {
         std::fs::rename(made, link)
     }
 
+    /// Its device and its number there, which it keeps under another name.
+    pub fn file_id(path: &Path) -> io::Result<(u64, u64)> {
+        path.metadata().map(|meta| (meta.dev(), meta.ino()))
+    }
+
     /// Removes a link, and not what it leads to.
     pub fn remove_link(link: &Path) -> io::Result<()> {
         std::fs::remove_file(link)

@@ -145,6 +145,13 @@ pub mod fs {
         }
     }
 
+    /// Its volume and its number there, which it keeps under another name. [`MetadataExt::ino`] does not do for that: a new file
+    /// inherits the moment from one that had its name seconds ago.
+    pub fn file_id(path: &Path) -> io::Result<(u64, u64)> {
+        let told = winapi_util::file::information(winapi_util::Handle::from_path_any(path)?)?;
+        Ok((told.volume_serial_number(), told.file_index()))
+    }
+
     /// Owners are not kept.
     pub fn lchown(_path: &Path, _user: Option<u32>, _group: Option<u32>) -> io::Result<()> {
         Ok(())

@@ -181,7 +181,9 @@ impl RunResult {
     /// [`RunResult::judge`] by all that the plan says of the command's exit codes. Answers what people have to know of a success.
     pub fn judge_all(&self, what: &str, command: &CommandSpec) -> Result<String, Failure> {
         if let End::Exited(status) = &self.end {
-            let meant = |codes: &[i32]| codes.iter().copied().find(|code| code % 256 == *status);
+            // Linux gets the last 8 bits of a code, Windows all of it.
+            let arrives = |code: i32| if cfg!(windows) { code } else { code % 256 };
+            let meant = |codes: &[i32]| codes.iter().copied().find(|code| arrives(*code) == *status);
             if let Some(code) = meant(&command.restart) {
                 return Ok(format!("{what} ended with {code}: done, and its machine has to be restarted"));
             }

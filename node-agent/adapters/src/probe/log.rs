@@ -8,7 +8,7 @@ use super::Sight;
 use crate::code::HostCode;
 use flate2::read::MultiGzDecoder;
 use lockkeeper_core::ids::Digest;
-use lockkeeper_platform::fs::MetadataExt as _;
+use lockkeeper_platform::fs::file_id;
 use regex::Regex;
 use serde::{Deserialize, Serialize};
 use std::{
@@ -54,8 +54,8 @@ impl Mark {
     pub fn of(path: &Path) -> io::Result<Self> {
         match fs::metadata(path) {
             Ok(meta) => {
-                let length = meta.len();
-                Ok(Mark::At { device: meta.dev(), inode: meta.ino(), length, before: before(path, length)? })
+                let (length, (device, inode)) = (meta.len(), file_id(path)?);
+                Ok(Mark::At { device, inode, length, before: before(path, length)? })
             }
             Err(e) if e.kind() == io::ErrorKind::NotFound => Ok(Mark::Absent),
             Err(e) => Err(e),
@@ -137,7 +137,7 @@ fn gained(path: &Path, mark: &Mark) -> io::Result<String> {
         Mark::Absent => read_from(path, 0, &mut bytes)?,
         Mark::At { device, inode, length, before: was } => {
             let now = fs::metadata(path)?;
-            let same = now.dev() == *device && now.ino() == *inode;
+            let same = file_id(path)? == (*device, *inode);
             match (same, now.len() >= *length && before(path, *length)? == *was) {
                 (true, true) => read_from(path, *length, &mut bytes)?,
                 (same, _) => {
@@ -214,7 +214,10 @@ fn beside(path: &Path, device: u64, inode: u64) -> Option<PathBuf> {
     fs::read_dir(directory(path))
         .ok()?
         .flatten()
-        .find(|e| e.metadata().is_ok_and(|m| m.is_file() && m.dev() == device && m.ino() == inode))
+        .find(|e| {
+            e.metadata().is_ok_and(|m| m.is_file())
+                && file_id(&e.path()).is_ok_and(|id| id == (device, inode))
+        })
         .map(|e| e.path())
 }
 
