@@ -20,6 +20,7 @@ pub mod process;
 pub mod site;
 pub mod telemetry;
 pub mod tools;
+pub mod wine;
 
 use std::fs::{self, File};
 use std::net::Ipv4Addr;

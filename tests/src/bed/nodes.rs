@@ -254,7 +254,8 @@ impl Nodes {
         Ok(())
     }
 
-    fn happened(&self, host: &Host, event: &str, since: f64) -> Result<bool> {
+    /// Whether the node on a host has told of this event since then.
+    pub fn happened(&self, host: &Host, event: &str, since: f64) -> Result<bool> {
         let events = fs::read_to_string(self.events(host))?;
         let lines =
             events.lines().map(serde_json::from_str).collect::<Result<Vec<serde_json::Value>, _>>()?;

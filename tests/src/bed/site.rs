@@ -130,13 +130,17 @@ impl Site {
             self.command(bed, 0, &["operator", "create", name, "--role", role, "--output", directory])?;
         }
         // Of an even number one has no vote.
-        let wanted = (bed.hosts().len() - 1) | 1;
+        self.voters(bed, (bed.hosts().len() - 1) | 1)
+    }
+
+    /// Waits until at least so many vote.
+    pub fn voters(&self, bed: &dyn Ground, wanted: usize) -> Result<()> {
         wait_for("all voters", JOIN_WITHIN, || {
             let members = self.json(bed, 0, &["members", "--json"])?;
             let voters = members["members"]
                 .as_array()
                 .map_or(0, |all| all.iter().filter(|m| m["voter"] == true).count());
-            Ok((voters == wanted).then_some(()))
+            Ok((voters >= wanted).then_some(()))
         })
     }
 

@@ -1,5 +1,6 @@
 #!/bin/sh
 # How a site starts, stops and asks for the one node of a host. The product's own part follows, and says `product`.
+# Programs of a release are read by `sh`: where a member is on Windows, no file of a release is executable.
 set -eu
 
 running() {

@@ -20,19 +20,19 @@ usual_login() { grep -qsx "$(grep '^user=' "$answers")" "$instance"; }
 
 remove() {
   [ -e "$instance" ] || return 0
-  "$opt/$(sed -n 's/^version=//p' "$instance")/bin/profisee" remove --answers "$answers"
+  sh "$opt/$(sed -n 's/^version=//p' "$instance")/bin/profisee" remove --answers "$answers"
 }
 
 configure() {
   if has "$(cat $opt/current/VERSION)" && usual_login; then return 0; fi
   remove
-  $opt/current/bin/profisee create
+  sh $opt/current/bin/profisee create
 }
 
 bring_up() {
   if running; then return 0; fi
   configure
-  start /var/log/profisee/SystemLog.log $opt/current/bin/profisee run
+  start /var/log/profisee/SystemLog.log sh $opt/current/bin/profisee run
 }
 
 autostart() { cat /etc/profisee/autostart 2>/dev/null || echo auto; }
@@ -42,7 +42,7 @@ start) bring_up ;;
 configure) configure ;;
 stop) stop ;;
 status) status ;;
-remove) [ ! -e "$instance" ] || "$2/bin/profisee" remove --answers "$answers" ;;
+remove) [ ! -e "$instance" ] || sh "$2/bin/profisee" remove --answers "$answers" ;;
 gone) [ ! -e "$instance" ] ;;
 made)
   if has "$2" && usual_login && grep -qsx "database=$3" "$instance"; then exit 0; fi
@@ -60,7 +60,7 @@ boot)
 upgrade)
   answers=$3
   remove
-  "$opt/$2/bin/profisee" create --upgrade --answers "$answers"
+  sh "$opt/$2/bin/profisee" create --upgrade --answers "$answers"
   ;;
 upgraded) has "$2" && ! grep -qsx config_rev=0 "$instance" ;;
 *)

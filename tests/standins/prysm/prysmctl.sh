@@ -43,7 +43,7 @@ log_service_stop() {
   done
 }
 
-sites_start() { start /var/log/prysm/server.log "$package/$(cat $host/installed)/bin/prysm" run; }
+sites_start() { start /var/log/prysm/server.log sh "$package/$(cat $host/installed)/bin/prysm" run; }
 
 free() {
   [ "$(cat $host/cloud-port)" != "$1" ] || { echo "synthesis-cloud claims port $1" >&2; exit 1; }
@@ -79,17 +79,17 @@ installed)
   now=$(cat $host/installed)
   if [ -n "$wanted" ] && [ "$wanted" != "$now" ]; then
     if [ "$(cat $host/before 2>/dev/null)" = "$wanted" ]; then
-      "$package/$now/bin/prysm" remove >&2
+      sh "$package/$now/bin/prysm" remove >&2
     else
       ready_for "$wanted"
-      "$package/$wanted/bin/prysm" install >&2
+      sh "$package/$wanted/bin/prysm" install >&2
     fi
   fi
   cat $host/installed
   ;;
 upgrade)
   ready_for "$2"
-  "$package/$2/bin/prysm" install --database --answers "$3"
+  sh "$package/$2/bin/prysm" install --database --answers "$3"
   ;;
 cloud-port | autostart) keep "$@" ;;
 new-autostart)

@@ -20,12 +20,12 @@ installed() {
   now=$(cat $host/installed)
   if [ -n "${1:-}" ] && [ "$1" != "$now" ]; then
     if [ "$(cat $host/before)" = "$1" ]; then
-      "$media/$now/bin/uwm" remove >&2
+      sh "$media/$now/bin/uwm" remove >&2
     else
       $windows msiexec /i "$media/$1/uwm.msi" /qn /norestart '/l*v' 'C:\logs\uwm.log' || ended=$?
       # 194 is 3010, as much of it as arrives here: installed, and the server is to be restarted.
       case $ended in 0 | 194) ;; *) exit "$ended" ;; esac
-      "$media/$1/bin/uwm" install >&2
+      sh "$media/$1/bin/uwm" install >&2
     fi
   fi
   cat $host/installed
@@ -34,14 +34,14 @@ installed() {
 case ${1:-} in
 start)
   ! grep -q '"start": "disabled"' $host/server.json || { echo "its services are disabled" >&2; exit 1; }
-  start /var/log/uwm/server.log "$media/$(cat $host/installed)/bin/uwm" run
+  start /var/log/uwm/server.log sh "$media/$(cat $host/installed)/bin/uwm" run
   ;;
 stop) stop ;;
 status) status ;;
 installed) installed "${2:-}" ;;
 upgrade)
   installed "$2"
-  "$media/$2/bin/uwm" update --database "$(name "$3")" --answers "$4"
+  sh "$media/$2/bin/uwm" update --database "$(name "$3")" --answers "$4"
   ;;
 autostart)
   if [ $# = 2 ]; then
@@ -50,7 +50,7 @@ autostart)
   fi
   $windows appcmd list site uwm /text:serverAutoStart
   ;;
-replication) "$media/$(cat $host/installed)/bin/uwm" replication ${3:+"$3"} --database "$(name "$2")" ;;
+replication) sh "$media/$(cat $host/installed)/bin/uwm" replication ${3:+"$3"} --database "$(name "$2")" ;;
 root) [ "$(cat $host/root)" = uwm ] || { echo "the root holds $(cat $host/root)" >&2; exit 1; } ;;
 *)
   sed -n 's/^#   //p' "$0" >&2

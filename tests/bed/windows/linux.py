@@ -1,0 +1,31 @@
+"""Runs programs of Linux for those of Wine, which can start one but neither hear it nor wait for it.
+
+    linux.py DRIVE     DRIVE is the directory that is C: there
+
+A caller (src/bin/linux.rs) sends program and arguments, and gets exit code, output and errors; zeros stand between them.
+"""
+import os
+import socketserver
+import subprocess
+import sys
+
+# An exit status of Linux has eight bits. These are the codes of installers that end in them.
+WHOLE = {code % 256: code for code in (1618, 1641, 3010)}
+
+
+def on_linux(word: str) -> str:
+    if not word.startswith("C:\\"):
+        return word
+    path = word[2:].replace("\\", "/")
+    return path if os.path.exists(path) else sys.argv[1] + path
+
+
+class Call(socketserver.StreamRequestHandler):
+    def handle(self) -> None:
+        words = [on_linux(word) for word in self.rfile.read().decode().split("\0")]
+        ran = subprocess.run(words, stdin=subprocess.DEVNULL, capture_output=True, check=False)
+        print(ran.returncode, *words, flush=True)
+        self.wfile.write(b"\0".join([b"%d" % WHOLE.get(ran.returncode, ran.returncode), ran.stdout, ran.stderr]))
+
+
+socketserver.ThreadingTCPServer(("127.0.0.1", 7439), Call).serve_forever()

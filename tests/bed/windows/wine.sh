@@ -1,0 +1,29 @@
+#!/usr/bin/env bash
+# Windows on a host of the bed, as far as Wine is one.
+#
+#   wine.sh install DIRECTORY...    makes it; these directories of the host are on C: too, at the same paths
+#   wine.sh session                 keeps it up: Wine ends its services soon after the last program
+#   wine.sh run PROGRAM [ARG...]
+set -euo pipefail
+here=$(dirname "$0")
+export WINEPREFIX=/var/lib/wine WINEDEBUG=-all HOME=/var/lib/wine-home
+wine=/usr/lib/wine/wine64 server=/usr/lib/wine/wineserver64 drive=$WINEPREFIX/drive_c
+mkdir -p $HOME
+what=$1
+shift
+case $what in
+install)
+  $wine winecfg -v win10
+  $server -w
+  # No server has the root of Linux as a drive.
+  rm $WINEPREFIX/dosdevices/z:
+  x86_64-w64-mingw32-gcc -O2 -Wall -shared -s "$here/bcryptprimitives.c" "$here/junctions.c" -ladvapi32 \
+    -o $drive/windows/system32/bcryptprimitives.dll
+  for directory in "$@"; do
+    mkdir -p "$drive$directory" "$directory"
+    mount --bind "$directory" "$drive$directory"
+  done
+  ;;
+session) sleep infinity | $wine cmd ;;
+run) cd $drive && exec $wine "$@" ;;
+esac
