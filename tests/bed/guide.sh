@@ -152,6 +152,8 @@ first_night() {
   types 0 'lockkeeper status --why'
   says "$net.20"
   interrupts
+  types 0 'lockkeeper console --role viewer'
+  says ':7440/?pass=' 'with the role viewer'
   types 0 "lockkeeper pause --reason 'storage team asks for ten minutes'"
   says 'no further step is handed out; running steps end. Go on with: lockkeeper resume'
   types 0 'lockkeeper status'
