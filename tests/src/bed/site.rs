@@ -47,6 +47,10 @@ pub trait Ground {
     }
     /// The release it is to be taken to.
     fn target(&self) -> &str;
+    /// How many of its hosts vote once all have joined. Of an even number one has no vote.
+    fn voters(&self) -> usize {
+        (self.hosts().len() - 1) | 1
+    }
     /// What `agent.toml` says on every member beside name and addresses.
     fn agent_settings(&self) -> String {
         format!("[traces]\notlp = \"http://{CLIENT}:{OTLP_PORT}\"\n")
@@ -129,18 +133,17 @@ impl Site {
             let directory = files.trim_end_matches("/library.toml");
             self.command(bed, 0, &["operator", "create", name, "--role", role, "--output", directory])?;
         }
-        // Of an even number one has no vote.
-        self.voters(bed, (bed.hosts().len() - 1) | 1)
+        self.wait_for_voters(bed, bed.voters())
     }
 
-    /// Waits until at least so many vote.
-    pub fn voters(&self, bed: &dyn Ground, wanted: usize) -> Result<()> {
+    /// Waits until exactly so many vote.
+    pub fn wait_for_voters(&self, bed: &dyn Ground, wanted: usize) -> Result<()> {
         wait_for("all voters", JOIN_WITHIN, || {
             let members = self.json(bed, 0, &["members", "--json"])?;
             let voters = members["members"]
                 .as_array()
                 .map_or(0, |all| all.iter().filter(|m| m["voter"] == true).count());
-            Ok((voters >= wanted).then_some(()))
+            Ok((voters == wanted).then_some(()))
         })
     }
 

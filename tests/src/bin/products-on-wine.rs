@@ -55,6 +55,11 @@ impl Ground for Mixed<'_> {
         self.nodes.target()
     }
 
+    /// The cluster file has a third member, so both vote.
+    fn voters(&self) -> usize {
+        2
+    }
+
     fn agent_settings(&self) -> String {
         String::new()
     }
@@ -95,7 +100,7 @@ fn upgrade(nodes: &Nodes, programs: &Path, (product, verbs): (&str, &str), file:
     let bed = Mixed { nodes, file };
     let site = Site::beside(&bed)?;
     wine.join(&site.command(&bed, 0, &["token", "create", windows.name()])?.stdout)?;
-    site.voters(&bed, 3)?;
+    site.wait_for_voters(&bed, 3)?;
     let since = Nodes::now()?;
     site.begin(&bed)?;
     site.ends(&bed, WITHIN, "completed")?;
