@@ -36,7 +36,7 @@ pub(crate) fn join(root: &str, path: &str) -> String {
 }
 
 /// Whether a directory is the other one or a part of it.
-pub(crate) fn lies_in(inner: &str, outer: &str) -> bool {
+pub fn lies_in(inner: &str, outer: &str) -> bool {
     let (inner, outer) = (comparable(inner), comparable(outer));
     let rest = inner.strip_prefix(outer.trim_end_matches('/'));
     rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))

@@ -17,9 +17,11 @@ mod sqlserver {
     mod backup;
     mod bed;
     mod door;
+    mod holders;
     mod restore;
     mod server;
     mod shelf;
+    mod snapshot;
     mod tsql;
     mod wire;
     mod world;

@@ -394,7 +394,10 @@ impl Command {
             Command::Trust(command) => command.feature(),
             Command::Apply { plan } => plan.feature(),
             Command::SetCluster { spec, .. }
-                if spec.databases.values().any(|d| !d.way_back.is_dump() || d.jobs.is_some()) =>
+                if spec
+                    .databases
+                    .values()
+                    .any(|d| !d.way_back.is_dump() || d.jobs.is_some() || !d.access.holders.is_empty()) =>
             {
                 4
             }

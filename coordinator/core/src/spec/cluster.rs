@@ -205,6 +205,10 @@ pub struct Access {
     /// PostgreSQL: addresses of poolers, which keep sessions of the application after it was stopped.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub poolers: BTreeSet<ClientAddress>,
+    /// SQL Server: for each member the account of Windows that is enabled for its grant, in place of a minted login. No two
+    /// members have the same, so that one who lost its grant cannot come back under another's.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub holders: BTreeMap<MemberName, String>,
 }
 
 impl Access {
@@ -239,6 +243,8 @@ pub enum WayBack {
     Copy,
     /// PostgreSQL: a restore point that the site's own backup tool keeps, by this program and its first arguments.
     Program(Vec<String>),
+    /// SQL Server: a database snapshot, to which the database is reverted.
+    Snapshot,
 }
 
 impl WayBack {

@@ -36,15 +36,49 @@ fn sql_server_needs_somebody_who_accepts_it() {
     assert_eq!(faults(&format!("{tls}\n{ACCEPTED}")), "");
 }
 
-/// Nothing that Lockkeeper sends could log it in, and the server would say no more than that it failed.
+/// The sample with all that SQL Server needs, and these lines more.
+fn accepted(lines: &str) -> String {
+    file(&format!("tls = {{ ca = \"file:/etc/ca.pem\" }}\n{ACCEPTED}\n{lines}"))
+}
+
+/// Whether it can log in depends on the agent that tries, which `check` asks.
 #[test]
-fn an_account_of_windows_is_refused_by_day() {
-    let text = file(&format!("tls = {{ ca = \"file:/etc/ca.pem\" }}\n{ACCEPTED}"));
-    let user = "user = \"lockkeeper\"";
-    assert!(text.contains(user));
-    let text = text.replace(user, r#"user = 'FIRM\lockkeeper'"#);
-    let report = read_cluster("cluster.toml", &text, &ProfileCatalog::built_in()).unwrap_err();
-    assert!(report.has(FaultCode::BadText) && report.text().contains("mixed mode"), "{report}");
+fn the_administrator_may_be_an_account_of_windows() {
+    let spec = cluster(&accepted("").replace("user = \"lockkeeper\"", r"user = 'FIRM\lockkeeper'"));
+    let users: Vec<_> = spec.databases.values().map(|one| &one.admin.as_ref().unwrap().user).collect();
+    assert_eq!(users, [r"FIRM\lockkeeper"]);
+}
+
+#[test]
+fn everybody_who_may_upgrade_has_an_account_of_its_own() {
+    let read = |holders: &str| {
+        let text = accepted(&format!("holders = {{ {holders} }}"));
+        let text = text.replace("user = \"lockkeeper\"", r"user = 'FIRM\lk'");
+        read_cluster("cluster.toml", &text, &ProfileCatalog::built_in()).err().map(|report| report.text())
+    };
+    assert_eq!(read(r"n1 = 'FIRM\a', n2 = 'FIRM\b', n3 = 'FIRM\c'"), None);
+    for (holders, told) in [
+        (r"n1 = 'FIRM\a', n2 = 'FIRM\b'", "n3 may upgrade, and has no account"),
+        (r"n1 = 'FIRM\a', n2 = 'FIRM\b', n3 = 'firm\A'", "share an account"),
+        (r"n1 = 'FIRM\a', n2 = 'FIRM\b', n3 = 'c'", "is no account of Windows"),
+        (r"n1 = 'FIRM\a', n2 = 'FIRM\b', n3 = 'FIRM\LK'", "gets in without a grant"),
+        (r"n1 = 'FIRM\a', n2 = 'FIRM\b', n3 = 'FIRM\c', n9 = 'FIRM\d'", "n9"),
+    ] {
+        let said = read(holders).unwrap_or_default();
+        assert!(said.contains(told), "{holders}: {said}");
+    }
+}
+
+#[test]
+fn a_snapshot_is_a_way_back_of_sql_server_alone() {
+    let spec = cluster(&accepted("way_back = \"snapshot\""));
+    let (_, report) = plan(&spec, &observed(&spec, "20.6.1", "23"), "26.5.0").unwrap();
+    assert!(report.text(Glyphs::Unicode).contains("compare the snapshot"));
+    let postgres = SAMPLE.replace("engine         =", "way_back = \"snapshot\"\nengine =");
+    for wrong in [postgres, accepted("way_back = \"copy\"")] {
+        let report = read_cluster("cluster.toml", &wrong, &ProfileCatalog::built_in()).unwrap_err();
+        assert!(report.text().contains("way_back"), "{report}");
+    }
 }
 
 #[test]

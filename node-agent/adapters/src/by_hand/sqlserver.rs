@@ -6,7 +6,7 @@ use crate::{
     door::{captured::CapturedLogins, login::login_name},
 };
 use lockkeeper_core::{
-    cluster::DatabaseSpec,
+    cluster::{DatabaseSpec, WayBack},
     ids::{DatabaseName, Token},
 };
 
@@ -16,11 +16,12 @@ pub fn ask(spec: &DatabaseSpec, database: &str, statement: &str) -> String {
     let (host, port) = instance.rsplit_once(':').unwrap_or((instance, "1433"));
     let host = host.trim_start_matches('[').trim_end_matches(']');
     let user = spec.admin.as_ref().map(|admin| admin.user.as_str()).unwrap_or("sa");
+    // An account of Windows is that of whoever types it.
+    let login = if user.contains('\\') { "-E".to_owned() } else { format!("-U {}", word(user)) };
     // With `-b` an error is seen in the exit status, with `-I` a text in double quotes is a name.
     format!(
-        "sqlcmd -N -I -b -S {} -U {} -d {} -Q {}",
+        "sqlcmd -N -I -b -S {} {login} -d {} -Q {}",
         word(&format!("tcp:{host},{port}")),
-        word(user),
         word(database),
         word(statement)
     )
@@ -105,17 +106,24 @@ pub fn open(spec: &DatabaseSpec, name: &DatabaseName, captured: Option<&str>) ->
 /// Takes the way in of a grant's holder away.
 pub fn holder_out(spec: &DatabaseSpec, name: &DatabaseName, token: Token) -> Vec<String> {
     let mut lines = password(spec);
-    match login_name(name, token) {
-        Ok(login) => {
-            lines.push(ask(spec, "master", &format!("alter login {} disable", sql::name(&login))));
-            let left = format!(
-                "select session_id from sys.dm_exec_sessions where original_login_name = {}",
-                sql::literal(&login)
-            );
-            lines.push(format!("{}   # for each one:", ask(spec, "master", &left)));
-            lines.push(ask(spec, "master", "kill ID"));
+    let logins: Vec<_> = if spec.access.holders.is_empty() {
+        vec![login_name(name, token)]
+    } else {
+        spec.access.holders.values().cloned().map(Ok).collect()
+    };
+    for login in logins {
+        match login {
+            Ok(login) => {
+                lines.push(ask(spec, "master", &format!("alter login {} disable", sql::name(&login))));
+                let left = format!(
+                    "select session_id from sys.dm_exec_sessions where original_login_name = {}",
+                    sql::literal(&login)
+                );
+                lines.push(format!("{}   # for each one:", ask(spec, "master", &left)));
+                lines.push(ask(spec, "master", "kill ID"));
+            }
+            Err(refusal) => lines.push(format!("# {refusal}")),
         }
-        Err(refusal) => lines.push(format!("# {refusal}")),
     }
     lines
 }
@@ -123,6 +131,17 @@ pub fn holder_out(spec: &DatabaseSpec, name: &DatabaseName, token: Token) -> Vec
 /// The backup is restored beside, then both change names; the failed one is kept.
 pub fn restore(spec: &DatabaseSpec, set: &str) -> Vec<String> {
     let mut lines = password(spec);
+    if spec.way_back == WayBack::Snapshot {
+        lines.push(format!("# SNAPSHOT: under \"make\" in {set}/manifest.json; what failed is overwritten"));
+        let revert =
+            format!("restore database {} from database_snapshot = N'SNAPSHOT'", sql::name(&spec.name));
+        lines.push(ask(spec, "master", &revert));
+        lines.push(format!(
+            "# a backup that was made by hand is restored like any other, once no snapshot of {} is left",
+            spec.name
+        ));
+        return lines;
+    }
     let (live, restored) = (&spec.name, format!("{}_restored", spec.name));
     let file = "disk = N'FILE'";
     lines.push(format!("# FILE: under \"make\" in {set}/manifest.json; it is on the server's host"));
@@ -157,7 +176,7 @@ mod tsql;
 mod tests {
     use super::*;
     use lockkeeper_core::{
-        cluster::{AdminLogin, Door, Engine, SecretRef, WayBack},
+        cluster::{AdminLogin, Door, Engine, SecretRef},
         ids::{Generation, LogIndex},
     };
     use std::process::Command;
@@ -207,6 +226,7 @@ mod tests {
             open(&spec, &main, captured),
             holder_out(&spec, &main, grant),
             restore(&spec, "/srv/set-7"),
+            restore(&DatabaseSpec { way_back: WayBack::Snapshot, ..spec.clone() }, "/srv/set-7"),
         ];
         assert_eq!(tsql::faults(&statements(&lines.concat())), None);
     }

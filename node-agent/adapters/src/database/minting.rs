@@ -8,10 +8,15 @@ use crate::door::{
 use lockkeeper_agent::host::{Done, Postcheck, Precheck, Work};
 use lockkeeper_core::{ids::DatabaseName, plan::StepValue};
 
-/// Whether the secret is there already.
-pub(super) fn precheck(secrets: &GrantSecrets, database: &DatabaseName, work: &Work) -> Answer<Precheck> {
+/// Whether the secret is there already. With a declared `account` nothing will ever be checked by it.
+pub(super) fn precheck(
+    secrets: &GrantSecrets,
+    database: &DatabaseName,
+    work: &Work,
+    account: Option<&str>,
+) -> Answer<Precheck> {
     login_name(database, work.token)?;
-    Ok(match minted(secrets, database, work)? {
+    Ok(match minted(secrets, database, work, account)? {
         Some(done) => Precheck::AlreadyDone(done),
         None => Precheck::Ready { captured: String::new() },
     })
@@ -28,18 +33,39 @@ pub(super) fn perform(
 }
 
 /// Whether it was made.
-pub(super) fn postcheck(secrets: &GrantSecrets, database: &DatabaseName, work: &Work) -> Answer<Postcheck> {
-    Ok(match minted(secrets, database, work)? {
+pub(super) fn postcheck(
+    secrets: &GrantSecrets,
+    database: &DatabaseName,
+    work: &Work,
+    account: Option<&str>,
+) -> Answer<Postcheck> {
+    Ok(match minted(secrets, database, work, account)? {
         Some(done) => Postcheck::Proven(done),
         None => Postcheck::NotYet("no secret was made".to_owned()),
     })
 }
 
-fn minted(secrets: &GrantSecrets, database: &DatabaseName, work: &Work) -> Answer<Option<Done>> {
+fn minted(
+    secrets: &GrantSecrets,
+    database: &DatabaseName,
+    work: &Work,
+    account: Option<&str>,
+) -> Answer<Option<Done>> {
     let Some(verifier) = secrets.verifier(database, work.token)? else { return Ok(None) };
-    let login = login_name(database, work.token)?;
+    let (told, login) = match account {
+        Some(account) => {
+            (format!("this host gets in as {account}, which needs no secret"), account.to_owned())
+        }
+        None => {
+            let login = login_name(database, work.token)?;
+            (
+                format!("secret for login {login} made and kept on this host; its verifier is the output"),
+                login,
+            )
+        }
+    };
     Ok(Some(evidence::done_with(
-        format!("secret for login {login} made and kept on this host; its verifier is the output"),
+        told,
         [(StepValue::Verifier.of(database), verifier), (StepValue::Login.of(database), login)],
     )))
 }

@@ -10,7 +10,10 @@ use std::path::PathBuf;
 
 /// A rollout whose migration broke half-way, and whose grant is closed.
 async fn touched() -> (Bed, Rollout, PathBuf) {
-    let bed = Bed::new();
+    touch(Bed::new()).await
+}
+
+pub async fn touch(bed: Bed) -> (Bed, Rollout, PathBuf) {
     let executor = bed.adapter("n1");
     let mut rollout = Rollout::new("c-1").granted("n2", token(20));
     let done = rollout.step(&executor, "n1", Do::Backup, token(12)).await;
@@ -26,12 +29,12 @@ async fn touched() -> (Bed, Rollout, PathBuf) {
 }
 
 /// What a database holds, whose it is, and whether it takes one session only.
-fn database(bed: &Bed, name: &str) -> (String, String, bool) {
+pub fn database(bed: &Bed, name: &str) -> (String, String, bool) {
     let database = bed.world().shelf.databases[name].clone();
     (database.content, database.owner, database.single)
 }
 
-fn before() -> (String, String, bool) {
+pub fn before() -> (String, String, bool) {
     ("before".to_owned(), "app_owner".to_owned(), false)
 }
 

@@ -19,6 +19,8 @@ pub struct Database {
     pub restoring: bool,
     /// Whether its broker is on. All copies of a database have the same one, which only one of them may have on.
     pub broker: bool,
+    /// The database whose snapshot it is.
+    pub source: Option<String>,
 }
 
 /// A backup.
@@ -83,7 +85,8 @@ impl Shelf {
     }
 
     fn tell(&self, inside: &str, sql: &str) -> Option<Reply> {
-        let known: [(&str, &[&[&str]]); 8] = [
+        let known: [(&str, &[&[&str]]); 9] = [
+            ("from sys.master_files where type = 0 and", &[&["appdb", r"D:\data\appdb.mdf"]]),
             (
                 "select name, physical_name from sys.master_files",
                 &[&["appdb", r"D:\data\appdb.mdf"], &["appdb_log", r"E:\log\appdb.ldf"]],
@@ -108,6 +111,13 @@ impl Shelf {
         }
         if let Some(name) = sql.strip_prefix("select case when db_id(") {
             return rows(&[&[if self.databases.contains_key(&text(name)) { "1" } else { "0" }]]);
+        }
+        if let Some((_, name)) = sql.split_once("where source_database_id = db_id(") {
+            let online = |snapshot: &String| vec![snapshot.clone(), "0".to_owned()];
+            return Some(Reply::Rows(self.snapshots(&text(name)).iter().map(online).collect()));
+        }
+        if let Some((_, name)) = sql.split_once("where state = 1 and name = ") {
+            return rows(&[&[if self.databases[&text(name)].restoring { "1" } else { "0" }]]);
         }
         if sql.contains("is_db_chaining_on") {
             let (_, name) = sql.rsplit_once("name = ").unwrap();
@@ -149,7 +159,22 @@ impl Shelf {
                 database.restoring = false;
             }
         } else if let Some(rest) = statement.strip_prefix("create database [") {
-            self.databases.insert(quoted(rest), Database::default());
+            let source = rest.split_once("as snapshot of [").map(|(_, source)| quoted(source));
+            let was = source.as_ref().map(|source| self.databases[source].clone()).unwrap_or_default();
+            self.databases.insert(quoted(rest), Database { source, broker: false, ..was });
+        } else if let Some((live, snapshot)) = statement.split_once("] from database_snapshot = ") {
+            let live = live.trim_start_matches("restore database [");
+            // "The source database must have only one snapshot": error 3137.
+            if self.snapshots(live) != [text(snapshot)] {
+                return Some(3137);
+            }
+            let content = self.databases[&text(snapshot)].content.clone();
+            let restoring = self.cut.as_ref().is_some_and(|words| statement.contains(words.as_str()));
+            let database = self.databases.get_mut(live).unwrap();
+            database.restoring = restoring;
+            if !restoring {
+                database.content = content;
+            }
         } else if let Some(rest) = statement.strip_prefix("backup database [") {
             let content = self.databases[&quoted(rest)].content.clone();
             // To nowhere, nothing is kept.
@@ -171,8 +196,14 @@ impl Shelf {
             if self.databases.get(&quoted(name)).is_some_and(|database| database.restoring) {
                 return Some(3702);
             }
+            if !self.snapshots(&quoted(name)).is_empty() {
+                return Some(3709);
+            }
             self.databases.remove(&quoted(name));
         } else if let Some(rest) = statement.strip_prefix("alter database [") {
+            if self.databases[&quoted(rest)].restoring && !self.snapshots(&quoted(rest)).is_empty() {
+                return Some(5052);
+            }
             if rest.contains("enable_broker") && self.others(&quoted(rest)).any(|database| database.broker) {
                 return Some(9772);
             }
@@ -198,6 +229,11 @@ impl Shelf {
             return None;
         }
         Some(0)
+    }
+
+    fn snapshots(&self, source: &str) -> Vec<String> {
+        let all = self.databases.iter().filter(|(_, database)| database.source.as_deref() == Some(source));
+        all.map(|(name, _)| name.clone()).collect()
     }
 
     fn others(&self, name: &str) -> impl Iterator<Item = &Database> {

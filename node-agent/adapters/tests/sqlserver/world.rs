@@ -47,6 +47,8 @@ pub struct World {
     pub sysadmins: Vec<String>,
     /// Those of its logins that are groups.
     pub groups: BTreeSet<String>,
+    /// Accounts of Windows that may write.
+    pub accounts: Vec<String>,
     /// Schemas that the upgrade's tool made, each with the rights that others have in it.
     pub schemas: BTreeMap<String, Vec<String>>,
     /// Databases and backups.
@@ -120,7 +122,8 @@ impl World {
             let mut answer = rows(answer);
             if *words == "sys.server_role_members" {
                 answer.extend(self.sysadmins.iter().map(|login| vec![login.clone(), "s3".to_owned()]));
-                answer.extend(self.groups.iter().map(|group| vec![group.clone(), "d5".to_owned()]));
+                let writers = self.groups.iter().chain(&self.accounts);
+                answer.extend(writers.map(|login| vec![login.clone(), "d5".to_owned()]));
             }
             return answer;
         }

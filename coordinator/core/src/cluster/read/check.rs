@@ -26,6 +26,7 @@ pub(super) fn whole(document: &Document<'_>, draft: &Draft, profile: Option<&Pro
     if let Some(profile) = profile {
         upgrader(document, draft, profile);
         credentials(document, draft, profile);
+        holders(document, draft, profile);
         named_databases(document, draft);
     }
 }
@@ -310,6 +311,42 @@ fn upgrader(document: &Document<'_>, draft: &Draft, profile: &Profile) {
     }
 }
 
+/// Where accounts are declared, whoever may be elected needs one, and it is nobody else's way in.
+fn holders(document: &Document<'_>, draft: &Draft, profile: &Profile) {
+    let members: Vec<&str> = draft.members.all.keys().map(MemberName::as_str).collect();
+    for database in draft.databases.values().filter(|_| draft.agents_known) {
+        let (spec, say) = (&database.spec, |fault| document.at(database.name_at.clone(), fault));
+        let holders = &spec.access.holders;
+        let others =
+            || spec.infrastructure.iter().map(|i| &i.login).chain(spec.admin.iter().map(|a| &a.user));
+        for (member, account) in holders {
+            if !members.contains(&member.as_str()) {
+                say(unknown("member", member.as_str(), &members));
+            }
+            if others().any(|other| other.to_lowercase() == account.to_lowercase()) {
+                say(Fault::new(
+                    FaultCode::SharedLogin,
+                    format!("the holder {account} gets in without a grant"),
+                )
+                .help("take an account that is neither the administrator nor declared infrastructure"));
+            }
+        }
+        for (name, member) in draft.members.all.iter().filter(|_| !holders.is_empty()) {
+            let may = match &profile.upgrader {
+                Eligible::Any => true,
+                Eligible::Pinned(role) => member.spec.labels.get("role") == Some(role),
+            };
+            if may && !holders.contains_key(name) {
+                say(Fault::new(
+                    FaultCode::CredentialMissing,
+                    format!("{name} may upgrade, and has no account"),
+                )
+                .help(format!(r"add {name} = 'DOMAIN\NAME' to holders")));
+            }
+        }
+    }
+}
+
 /// A login door mints a login; without a way to tell the product nobody could use it.
 fn credentials(document: &Document<'_>, draft: &Draft, profile: &Profile) {
     let set = |key: &str| {
@@ -325,7 +362,7 @@ fn credentials(document: &Document<'_>, draft: &Draft, profile: &Profile) {
         crate::profile::model::Condition::Set(key) | crate::profile::model::Condition::Is(key, _) => set(key),
     });
     for (name, database) in &draft.databases {
-        if database.spec.door == Door::Login && !delivered {
+        if database.spec.door == Door::Login && !delivered && database.spec.access.holders.is_empty() {
             document.at(
                 database.door_at.clone(),
                 Fault::new(

@@ -8,7 +8,7 @@ use crate::{
     decode::trimmed,
     document::{Item, Section, bad_name, canonical_host, split_address},
     fault::{Fault, FaultCode},
-    ids::DatabaseName,
+    ids::{DatabaseName, MemberName},
 };
 use std::{collections::BTreeMap, ops::Range};
 
@@ -61,7 +61,7 @@ fn database(item: &Item<'_>, name_at: Range<usize>) -> Option<ReadDatabase> {
     let name =
         table.need("name", "name the database (SQLite: the file's stem)").and_then(|item| item.filled());
     let admin_item = table.get("admin");
-    let admin = admin_item.as_ref().and_then(|item| admin(item, engine));
+    let admin = admin_item.as_ref().and_then(|item| admin(item));
     match (engine, &admin_item) {
         (Some(Engine::Postgres | Engine::Mariadb | Engine::Sqlserver), None) => table.fault(
             Fault::new(FaultCode::MissingAdmin, format!("{} has no administrator's login", table.place()))
@@ -130,6 +130,10 @@ fn way_back(table: &Section<'_>, engine: Option<Engine>) -> Option<WayBack> {
         Dump,
         Copy,
         Program,
+    }
+    if engine == Some(Engine::Sqlserver) {
+        let snapshot = table.get("way_back")?.word(&[("dump", false), ("snapshot", true)])?;
+        return Some(if snapshot { WayBack::Snapshot } else { WayBack::Dump });
     }
     let kinds = [("dump", Kind::Dump), ("copy", Kind::Copy), ("program", Kind::Program)];
     let command = table_key(table, engine, "backup_command");
@@ -219,20 +223,9 @@ fn once(item: &Item<'_>, before: &[Item<'_>]) {
     }
 }
 
-fn admin(item: &Item<'_>, engine: Option<Engine>) -> Option<AdminLogin> {
+fn admin(item: &Item<'_>) -> Option<AdminLogin> {
     let table = item.table()?;
-    let user = table.need("user", "write user = \"LOGIN\"").and_then(|item| {
-        let user = item.filled()?;
-        if engine == Some(Engine::Sqlserver) && user.contains('\\') {
-            item.fault(
-                Fault::new(FaultCode::BadText, "Lockkeeper cannot log in with an account of Windows")
-                    .found(format!("{user:?}"))
-                    .allowed("a login of SQL Server itself, whose name has no backslash")
-                    .help("make one with `create login`; the server must allow them (mixed mode)"),
-            );
-        }
-        Some(user)
-    });
+    let user = table.need("user", "write user = \"LOGIN\"").and_then(|item| item.filled());
     let password =
         table.need("password", "write password = \"file:/PATH\"").and_then(|item| values::secret(&item));
     table.finish();
@@ -279,7 +272,35 @@ fn access(table: &Section<'_>, engine: Option<Engine>) -> Access {
         upgrade_connections: get(limits, "upgrade_connections")
             .and_then(|item| item.number(1..=UPGRADE_CONNECTIONS_MAX)),
         poolers: poolers.iter().filter_map(pooler).collect(),
+        holders: get(matches!(engine, Some(Engine::Sqlserver) | None), "holders")
+            .and_then(|item| holders(&item))
+            .unwrap_or_default(),
     }
+}
+
+/// An account of Windows for each member, and no account twice.
+fn holders(item: &Item<'_>) -> Option<BTreeMap<MemberName, String>> {
+    let table = item.table()?;
+    let mut all: BTreeMap<MemberName, String> = BTreeMap::new();
+    for (member, span, item) in table.entries() {
+        let Some(account) = item.filled() else { continue };
+        if !account.split_once('\\').is_some_and(|(domain, user)| !domain.is_empty() && !user.is_empty()) {
+            let fault = Fault::new(FaultCode::BadText, format!("{:?} is no account of Windows", item.path()));
+            item.fault(fault.found(format!("{account:?}")).allowed(r"'DOMAIN\NAME', in single quotes"));
+        }
+        if let Some((other, _)) = all.iter().find(|(_, taken)| taken.to_lowercase() == account.to_lowercase())
+        {
+            item.fault(
+                Fault::new(FaultCode::SharedLogin, format!("{member} and {other} share an account"))
+                    .help("a member that lost its grant could come back by it; give each one its own"),
+            );
+        }
+        match MemberName::new(member.as_str()) {
+            Ok(member) => drop(all.insert(member, account.to_owned())),
+            Err(error) => table.document().at(span, bad_name(&member, &error)),
+        }
+    }
+    Some(all)
 }
 
 /// An address as the server tells it of a session.

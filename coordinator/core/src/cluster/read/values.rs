@@ -6,7 +6,7 @@ use crate::{
     document::{Item, bad_name, closest, looks_secret},
     fault::{Fault, FaultCode},
     ids::MemberName,
-    path::{allowed, is_absolute},
+    path::{allowed, is_absolute, is_windows},
 };
 use std::ops::Range;
 
@@ -95,8 +95,10 @@ pub(crate) fn secret(item: &Item<'_>) -> Option<SecretRef> {
 
 /// Whether an absolute path can be that of a file. A quote or a comma at its end was left over from something else.
 pub(super) fn names_file(path: &str) -> bool {
+    let is_directory = is_windows(path) && path.ends_with('\\');
     is_absolute(path)
-        && !path.ends_with(['/', '\\', '"', '\'', '`', ',', ';'])
+        && !is_directory
+        && !path.ends_with(['/', '"', '\'', '`', ',', ';'])
         && !path.contains(char::is_control)
 }
 

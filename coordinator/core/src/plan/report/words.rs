@@ -31,6 +31,7 @@ fn does(plan: &Plan, step: &Step) -> String {
             match plan.targets.databases.get(&proof.database).map(|d| &d.way_back) {
                 Some(WayBack::Program(_)) => "let the backup program verify its restore point".to_owned(),
                 Some(WayBack::Copy) => "compare the server's copy with the database".to_owned(),
+                Some(WayBack::Snapshot) => "compare the snapshot with the database".to_owned(),
                 Some(WayBack::Dump) | None => "prove the backup by restore".to_owned(),
             }
         }

@@ -54,7 +54,9 @@ where
             Step::Backup(action) => self.backup_precheck(work, action).await,
             Step::ProveBackup(action) => self.prove_precheck(work, action).await,
             Step::ShutDoor => self.shut_precheck(work).await,
-            Step::MintCredential => minting::precheck(&self.secrets, &self.name, work),
+            Step::MintCredential => {
+                minting::precheck(&self.secrets, &self.name, work, self.account_of(work.me.as_str()))
+            }
             Step::AdmitHolder => self.admit_precheck(work).await,
             Step::CloseGrant => self.close_precheck(work).await,
             Step::OpenDoor => self.open_precheck(work).await,
@@ -82,7 +84,9 @@ where
             Step::Backup(action) => self.backup_postcheck(work, action).await,
             Step::ProveBackup(action) => self.prove_postcheck(work, action).await,
             Step::ShutDoor => self.shut_postcheck(work).await,
-            Step::MintCredential => minting::postcheck(&self.secrets, &self.name, work),
+            Step::MintCredential => {
+                minting::postcheck(&self.secrets, &self.name, work, self.account_of(work.me.as_str()))
+            }
             Step::AdmitHolder => self.admit_postcheck(work).await,
             Step::CloseGrant => self.close_postcheck(work).await,
             Step::OpenDoor => self.open_postcheck(work).await,
@@ -142,10 +146,12 @@ where
     }
 
     async fn holder_values(&self, work: &Work) -> Result<BTreeMap<String, SecretString>, Failure> {
-        let login = Login {
-            user: self.login_of(work.token)?,
-            password: self.secrets.secret(&self.name, work.token)?,
+        let password = match self.account_of(work.me.as_str()) {
+            // Windows vouches for it.
+            Some(_) => SecretString::from(""),
+            None => self.secrets.secret(&self.name, work.token)?,
         };
+        let login = Login { user: self.login_of(work.token, work.me.as_str())?, password };
         let instance = self.instance_for(&login).await?;
         let value = |text: String| SecretString::from(text);
         Ok(BTreeMap::from([

@@ -86,7 +86,7 @@ where
     pub(super) async fn admit_perform(&self, work: &Work) -> Answer<()> {
         let verifier = self.verifier(work)?;
         let member = other_holder(&self.name, work)?;
-        let login = self.login_of(work.token)?;
+        let login = self.login_of(work.token, &member)?;
         let found = self.find().await?;
         let writers = self.writers(&found).await?;
         let judge = self.judge(found.login(), &writers, Some(&login));
@@ -125,7 +125,7 @@ where
 
     /// Reads back that the holder may log in, and nobody else.
     async fn admit_proof(&self, work: &Work, found: &Found<Self>, rows: &LedgerRows) -> Answer<Done> {
-        let login = self.login_of(work.token)?;
+        let login = self.login_in(rows, work)?;
         if !self.can_log_in(found, &login).await? {
             return Err(DatabaseCode::NotReturned.refuse(format!("{login} cannot log in")));
         }
@@ -151,7 +151,7 @@ where
         let rows = found.ledger().await?;
         rows.may_admit(&work.cluster, work.token)?;
         same_timeline(&rows, work, &found)?;
-        let login = self.login_of(work.token)?;
+        let login = self.login_in(&rows, work)?;
         let writers = self.writers(&found).await?;
         let judge = self.judge(found.login(), &writers, Some(&login));
         let visitors = sessions::visitors(found.session(), &self.spec.name, &judge).await?;

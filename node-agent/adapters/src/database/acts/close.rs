@@ -64,16 +64,13 @@ where
     }
 
     pub(super) async fn close_perform(&self, work: &Work) -> Answer<()> {
-        let login = self.login_of(work.token)?;
         // A dead instance must not keep the holder in; what may be going on there is judged afterwards.
         let (found, silent) = self.find_answering(Purpose::Ledger).await?;
         for refusal in silent {
             tracing::warn!(database = %self.name, %refusal, "the grant is closed without this instance");
         }
         let found = Self::with_ledger(found).await?;
-        if !self.no_new_session(work, &found, &login).await? {
-            return Ok(());
-        }
+        let Some(login) = self.no_new_session(work, &found).await? else { return Ok(()) };
         // The holder's sessions are judged by their login alone, so nobody needs to know who can write.
         let writers = BTreeSet::new();
         let judge = self.judge(found.login(), &writers, Some(&login));
@@ -103,17 +100,18 @@ where
         Ok(Postcheck::Proven(self.left(work, &found, done).await))
     }
 
-    /// Keeps the login out. Answers whether there is anything left to do.
-    async fn no_new_session(&self, work: &Work, found: &Found<Self>, login: &str) -> Answer<bool> {
+    /// Keeps the login out. Answers it if there is anything left to do.
+    async fn no_new_session(&self, work: &Work, found: &Found<Self>) -> Answer<Option<String>> {
         let act = self.begin(found).await?;
         if act.rows().may_close(&work.cluster, work.token)? == ActStatus::Again {
-            return Ok(false);
+            return Ok(None);
         }
-        self.keep_holder_out(work, &act, login).await?;
+        let login = self.login_in(act.rows(), work)?;
+        self.keep_holder_out(work, &act, &login).await?;
         let row = act.rows().grant_in(work, GrantState::Closing, found.timeline());
-        act.put_grant(&row, login).await?;
+        act.put_grant(&row, &login).await?;
         act.finish(work, "close-grant", &format!("{login} may not log in any more")).await?;
-        Ok(true)
+        Ok(Some(login))
     }
 
     /// Drops the login, if nothing needs it, and writes that the grant is closed for good.
@@ -137,7 +135,7 @@ where
         rows: &LedgerRows,
         silent: &[Refusal],
     ) -> Answer<Done> {
-        let login = self.login_of(work.token)?;
+        let login = self.login_in(rows, work)?;
         let Some(kept) = self.left_of_holder(work, found, rows, &login).await? else {
             return Err(
                 DatabaseCode::DoorLeaks.refuse(format!("{login} can log in although its grant is closed"))

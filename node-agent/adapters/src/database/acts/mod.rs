@@ -229,8 +229,21 @@ impl<E> LoginAdapter<E> {
         Judge { admin: &login.user, holder, infrastructure: &self.spec.infrastructure, writers }
     }
 
-    pub(super) fn login_of(&self, token: Token) -> Answer<String> {
-        login_name(&self.name, token)
+    /// The account that the cluster file declares for a member's grants, if any.
+    pub(super) fn account_of(&self, member: &str) -> Option<&str> {
+        let mut holders = self.spec.access.holders.iter();
+        holders.find(|(name, _)| name.as_str() == member).map(|(_, account)| account.as_str())
+    }
+
+    /// As whom `member` gets in under this grant.
+    pub(super) fn login_of(&self, token: Token, member: &str) -> Answer<String> {
+        self.account_of(member)
+            .map_or_else(|| login_name(&self.name, token), |account| Ok(account.to_owned()))
+    }
+
+    /// The same for this step's grant, whose member the ledger knows from the moment in which it could get in.
+    pub(super) fn login_in(&self, rows: &LedgerRows, work: &Work) -> Answer<String> {
+        self.login_of(work.token, rows.grant(&work.cluster, work.token).map_or("", |row| &row.member))
     }
 
     /// The database's own backup directory on this host.

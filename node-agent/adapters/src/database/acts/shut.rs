@@ -150,6 +150,6 @@ where
     /// The login of this group's grant that is not closed, if there is one.
     fn holder_login(&self, work: &Work, rows: &LedgerRows) -> Answer<Option<String>> {
         let open = rows.grants.iter().find(|row| row.group == work.cluster && row.is_not_closed());
-        open.map(|row| self.login_of(row.token)).transpose()
+        open.map(|row| self.login_of(row.token, &row.member)).transpose()
     }
 }

@@ -86,16 +86,21 @@ impl<E: Engine> Admits for LoginAdapter<E> {
     ) -> Answer<String> {
         self.harmless_owner(found).await?;
         no_leak(&self.sorted(found, Some(login)).await?)?;
+        let declared = self.account_of(&row.member).is_some();
+        if declared {
+            fit_holder(&E::accounts(act.session(), &self.spec.name).await?, login, &self.spec.name)?;
         // Logins bear no mark, so the ledger says whose it is: it knows the grant before there is a login.
-        if act.rows.grant(&work.cluster, work.token).is_none()
+        } else if act.rows.grant(&work.cluster, work.token).is_none()
             && E::is_off(act.session(), login).await?.is_some()
         {
             return Err(DatabaseCode::LoginName
                 .refuse(format!("the server has {} {login} that is not ours", E::WORDS.a_login)));
         }
         act.put_grant(&GrantRow { state: GrantState::Opening, ..row.clone() }, login).await?;
-        for statement in E::made(&self.spec, login, verifier) {
-            act.session().run(&statement).await?;
+        if !declared {
+            for statement in E::made(&self.spec, login, verifier) {
+                act.session().run(&statement).await?;
+            }
         }
         act.still_ours().await?;
         act.session().run(&E::on(login)).await?;
@@ -131,7 +136,9 @@ impl<E: Engine> Closes for LoginAdapter<E> {
     }
 
     async fn drop_holder(&self, work: &Work, act: &Act<'_, E>, login: &str) -> Answer<String> {
-        if is_ours(work, &act.rows) {
+        if self.is_declared(login) {
+            Ok(format!("kept {}", E::WORDS.off))
+        } else if is_ours(work, &act.rows) {
             E::unmake(act.session(), &self.spec, login).await
         } else {
             Ok("never made".to_owned())
@@ -148,6 +155,7 @@ impl<E: Engine> Closes for LoginAdapter<E> {
         Ok(match E::is_off(&found.server.session, login).await? {
             None => Some("gone"),
             Some(_) if !is_ours(work, rows) => Some("somebody else's of the same name"),
+            Some(off) if self.is_declared(login) => off.then_some(E::WORDS.off),
             Some(off) => off.then_some(E::KEPT),
         })
     }
@@ -189,6 +197,25 @@ impl<E: Engine> Opens for LoginAdapter<E> {
 }
 
 impl<E: Engine> LoginAdapter<E> {
+    /// Whether a holder's login is the site's, which is neither made nor dropped.
+    fn is_declared(&self, login: &str) -> bool {
+        self.spec.access.holders.values().any(|account| account == login)
+    }
+
+    /// Whether every declared account could hold a grant, and is of no use to anybody without one.
+    pub(in crate::database) async fn could_hold(&self, found: &Found<E>) -> Answer<String> {
+        let accounts = E::accounts(&found.server.session, &self.spec.name).await?;
+        for login in self.spec.access.holders.values() {
+            if !fit_holder(&accounts, login, &self.spec.name)?.locked {
+                return Err(DatabaseCode::LoginName.refuse(format!(
+                    "the holder {login} can log in without a grant, so others may be using it: {}",
+                    E::off(login)
+                )));
+            }
+        }
+        Ok(format!("{} accounts, all {}", self.spec.access.holders.len(), E::WORDS.off))
+    }
+
     /// Accounts by what becomes of them.
     pub(super) fn sort(&self, found: &Found<E>, accounts: &[Account], holder: Option<&str>) -> Sorted {
         let ours = ours(&found.login.user, holder);
@@ -212,6 +239,19 @@ async fn shared<E: Ledger>(act: &Act<'_, E>, work: &Work, accounts: &[Account]) 
     }
     let kept = accounts.iter().filter(|a| a.locked && a.enters && elsewhere.contains(&a.name));
     Ok(kept.map(|account| account.name.clone()).collect())
+}
+
+/// A declared account, unless it could not upgrade the database, or could do more.
+fn fit_holder<'a>(accounts: &'a [Account], login: &str, database: &str) -> Answer<&'a Account> {
+    let refuse = |code: DatabaseCode, why: &str| Err(code.refuse(format!("the holder {login} {why}")));
+    match accounts.iter().find(|account| account.name == login) {
+        None => refuse(DatabaseCode::LoginName, "has no login at the server, in these capitals"),
+        Some(account) if account.opens => refuse(DatabaseCode::MightyOwner, "could let others in"),
+        Some(account) if !account.writes => {
+            refuse(DatabaseCode::LoginName, &format!("may not write in {database}"))
+        }
+        Some(account) => Ok(account),
+    }
 }
 
 /// Whether this group ever made the login of the grant: only a grant that was let in names its holder.

@@ -38,7 +38,7 @@ impl Postgres {
 impl Copies for Postgres {
     async fn room(&self, found: &Found) -> Answer<()> {
         match self.spec.way_back {
-            WayBack::Dump => self.dump_room(found).await,
+            WayBack::Dump | WayBack::Snapshot => self.dump_room(found).await,
             WayBack::Copy => self.server_room(found).await.map(drop),
             WayBack::Program(_) => Ok(()),
         }
@@ -46,7 +46,7 @@ impl Copies for Postgres {
 
     async fn take(&self, found: &Found, directory: &Path, group: &ClusterId, token: Token) -> Answer<Made> {
         match self.spec.way_back {
-            WayBack::Dump => {}
+            WayBack::Dump | WayBack::Snapshot => {}
             WayBack::Copy => return self.copy_files(found, group, token).await,
             WayBack::Program(_) => return self.take_point(found).await,
         }

@@ -1,20 +1,24 @@
-//! Backup sets of SQL Server: a receipt of the server's own backup.
+//! Backup sets of SQL Server: a receipt of the server's own backup, or of its snapshot.
 
 use super::{
     Found, SqlServer,
     media::Medium,
     restore::{check_pages, properties},
-    sql,
+    snapshot, sql,
 };
 use crate::{
     backup::{durable, manifest::Reprinted, set::BackupSet},
     database::{
         Answer, DatabaseCode,
-        acts::{Copies, Made, Proven},
+        acts::{Copies, Made, Proven, Reach as _},
+        purpose::Purpose,
     },
 };
 use async_trait::async_trait;
-use lockkeeper_core::ids::{ClusterId, Token};
+use lockkeeper_core::{
+    cluster::WayBack,
+    ids::{ClusterId, Token},
+};
 use std::path::Path;
 
 /// Name of the receipt in a set.
@@ -28,17 +32,28 @@ const ROOM: &str = "
 #[async_trait]
 impl Copies for SqlServer {
     async fn room(&self, found: &Found) -> Answer<()> {
+        if self.spec.way_back == WayBack::Snapshot {
+            self.may_revert(found).await?;
+        }
+        // A snapshot grows to the size of its database if the upgrade changes every page.
         self.free(found).await.map(drop)
     }
 
-    async fn take(&self, found: &Found, directory: &Path, _group: &ClusterId, token: Token) -> Answer<Made> {
-        let (generation, index) = (token.generation.0, token.index.0);
-        let name = format!("lk-{}-{generation}-{index}-{}", self.name, uuid::Uuid::now_v7().simple());
-        let (medium, receipt) = Medium::take(&found.server.session, &self.spec.name, &name).await?;
+    async fn take(&self, found: &Found, directory: &Path, group: &ClusterId, token: Token) -> Answer<Made> {
+        self.drop_snapshots(found, group).await?;
+        let (made, receipt) = if self.spec.way_back == WayBack::Snapshot {
+            let name = self.take_snapshot(found, group, token).await?;
+            ([(snapshot::KEY.to_owned(), name.clone())].into(), format!("snapshot {name}\n"))
+        } else {
+            let (generation, index) = (token.generation.0, token.index.0);
+            let name = format!("lk-{}-{generation}-{index}-{}", self.name, uuid::Uuid::now_v7().simple());
+            let (medium, receipt) = Medium::take(&found.server.session, &self.spec.name, &name).await?;
+            (medium.made(), receipt)
+        };
         durable::write_private(&directory.join(RECEIPT), receipt.as_bytes()).map_err(|error| {
             DatabaseCode::BackupPlace.refuse(format!("cannot write in {}: {error}", directory.display()))
         })?;
-        Ok((medium.made(), properties(&found.server.session, &self.spec.name).await?))
+        Ok((made, properties(&found.server.session, &self.spec.name).await?))
     }
 
     async fn prove(
@@ -49,6 +64,12 @@ impl Copies for SqlServer {
         group: &ClusterId,
     ) -> Answer<Proven> {
         self.prove_quiet(found, None, 1).await?;
+        if let Some(snapshot) = snapshot::of(set) {
+            self.only_snapshot(found, snapshot).await?;
+            let (compared, content) = self.compare(found, snapshot).await?;
+            let told = format!("{snapshot} is the only snapshot, equal in {compared}");
+            return Ok(Proven { told, content, reprinted: Reprinted::default() });
+        }
         self.sweep_scratch(found, group).await?;
         self.restore_as(found, set, scratch, group).await?;
         let compared = match check_pages(&found.server.session, scratch).await {
@@ -61,6 +82,11 @@ impl Copies for SqlServer {
         dropped?;
         let told = format!("restored as {scratch}, checked by DBCC and dropped again, equal in {compared}");
         Ok(Proven { told, content, reprinted: Reprinted::default() })
+    }
+
+    async fn forget(&self, set: &BackupSet, group: &ClusterId) -> Answer<()> {
+        let Some(snapshot) = snapshot::of(set) else { return Ok(()) };
+        self.drop_beside(&self.find_for(Purpose::Restore).await?, snapshot, group).await
     }
 }
 

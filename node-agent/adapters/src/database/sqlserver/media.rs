@@ -162,7 +162,7 @@ fn restore(medium: &Medium, to: &str, parts: &[Part]) -> String {
 }
 
 /// A file beside another one, of the same ending.
-fn beside(physical: &str, to: &str, at: usize) -> String {
+pub(super) fn beside(physical: &str, to: &str, at: usize) -> String {
     let (directory, file) = match physical.rfind(['/', '\\']) {
         Some(end) => physical.split_at(end + 1),
         None => ("", physical),

@@ -14,6 +14,7 @@ mod media;
 mod principals;
 mod restore;
 mod session;
+mod snapshot;
 pub(crate) mod sql;
 mod state;
 mod strangers;

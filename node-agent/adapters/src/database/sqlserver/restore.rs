@@ -4,6 +4,7 @@ use super::{
     Found, SqlServer, ledger,
     media::{Medium, unreadable},
     session::Session,
+    snapshot,
     sql::{literal, name},
 };
 use crate::{
@@ -97,8 +98,10 @@ impl SqlServer {
 
     /// Drops what this group left beside this database, whoever crashed over it.
     pub(super) async fn sweep_scratch(&self, found: &Found, group: &ClusterId) -> Answer<()> {
-        for beside in ledger::beside(&found.server, group).await? {
-            self.drop_beside(found, &beside, group).await?;
+        // A snapshot is a set, and no scratch.
+        let all = ledger::beside(&found.server, group).await?;
+        for beside in all.iter().filter(|beside| !beside.starts_with(snapshot::PREFIX)) {
+            self.drop_beside(found, beside, group).await?;
         }
         Ok(())
     }
@@ -108,6 +111,19 @@ impl SqlServer {
         drop_ours(&found.server.session, beside).await?;
         ledger::forget_beside(&found.server, group, beside).await
     }
+}
+
+/// Ends whoever has stayed in a database of ours.
+pub(super) async fn end_sessions(session: &Session, database: &str) -> Answer<()> {
+    let inside = format!(
+        "select distinct convert(nvarchar(10), request_session_id) from sys.dm_tran_locks \
+         where resource_type = 'DATABASE' and request_session_id <> @@spid and resource_database_id = db_id({})",
+        literal(database)
+    );
+    for _ in session.column(&inside).await? {
+        drop(session.try_rows(&END_ONE.replace("{literal}", &literal(database))).await?);
+    }
+    Ok(())
 }
 
 /// Drops a database of ours, if it is there.

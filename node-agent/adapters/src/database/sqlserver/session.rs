@@ -63,8 +63,8 @@ impl Protocol for MsSql {
                 login.user,
                 told(&error),
                 // The same is said of a wrong password, of a login that is not there, and where only Windows' accounts may log in.
-                if matches!(error.code(), 18452 | 18456) {
-                    "; if the password is right, the server may allow accounts of Windows alone: it needs mixed mode"
+                if matches!(error.code(), 18452 | 18456) && !login.user.contains('\\') {
+                    "; if the password is right, the server may allow accounts of Windows alone: name one as DOMAIN\\USER, or switch it to mixed mode"
                 } else {
                     ""
                 }
@@ -112,16 +112,32 @@ async fn connect(instance: &Instance, database: &str, login: &Login) -> Answer<R
         DatabaseCode::Unsupported
             .refuse(format!("{instance} has no `tls` in the cluster file, and a password could be read"))
     })?;
+    let authentication = authentication(login)?;
     let wire = wire::open(instance, authority).await?;
     let mut config = Config::new();
     config.host(&instance.host);
     config.port(instance.port);
     config.database(database);
     config.application_name(PROGRAM);
-    config.authentication(AuthMethod::sql_server(&login.user, login.password.expose_secret()));
+    config.authentication(authentication);
     // Every statement has a limit of ours; theirs would end a backup after half a minute.
     config.command_timeout(None);
     Ok(Client::connect(config, wire).await)
+}
+
+/// No login of the server itself has a backslash in its name. An account of Windows proves its password by NTLMv2.
+fn authentication(login: &Login) -> Answer<AuthMethod> {
+    let (user, password) = (&login.user, login.password.expose_secret());
+    if !user.contains('\\') {
+        return Ok(AuthMethod::sql_server(user, password));
+    }
+    #[cfg(windows)]
+    return Ok(AuthMethod::windows(user, password));
+    #[cfg(unix)]
+    Err(DatabaseCode::Unsupported.refuse(format!(
+        "{user} is an account of Windows, as which only an agent on Windows can log in: name such agents as `executors`, or make \
+         a login of SQL Server itself"
+    )))
 }
 
 fn text(value: ColumnData<'static>) -> Option<String> {

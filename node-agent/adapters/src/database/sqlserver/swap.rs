@@ -5,7 +5,7 @@ use super::{
     Found, SqlServer,
     ledger::beside,
     restore::{NAME_MAX, check_pages},
-    sql,
+    snapshot, sql,
     state::exists,
 };
 use crate::{
@@ -18,6 +18,7 @@ use crate::{
 };
 use async_trait::async_trait;
 use lockkeeper_agent::host::Work;
+use lockkeeper_core::cluster::WayBack;
 
 /// What a database that is going to take the live one's name is called before its number.
 const BESIDE: &str = "lk_restore_";
@@ -25,6 +26,9 @@ const BESIDE: &str = "lk_restore_";
 #[async_trait]
 impl Swaps for SqlServer {
     async fn swap(&self, work: &Work, found: Found, set: &BackupSet, proof: Proof) -> Answer<()> {
+        if snapshot::of(set).is_some() {
+            return self.revert(work, &found, set, &proof).await;
+        }
         let (session, live) = (&found.server.session, self.spec.name.as_str());
         let (generation, index) = (work.token.generation.0, work.token.index.0);
         let failed = format!("{}{generation}_{index}", failed(live));
@@ -55,6 +59,11 @@ impl Swaps for SqlServer {
     }
 
     async fn kept(&self, found: &Found) -> Answer<String> {
+        if self.spec.way_back == WayBack::Snapshot {
+            return Ok(
+                "what failed is overwritten, and log backups need a full backup before they go on".to_owned()
+            );
+        }
         let like = sql::literal(&failed(&self.spec.name));
         let kept =
             format!("select name from sys.databases where left(name, len({like})) = {like} order by 1");
@@ -82,6 +91,17 @@ impl SqlServer {
     /// Refuses a restored database that is not whole, or not what the set was proven to hold.
     async fn holds(&self, found: &Found, set: &BackupSet, proof: &Proof, database: &str) -> Answer<()> {
         check_pages(&found.server.session, database).await?;
+        self.same_content(found, set, proof, database).await
+    }
+
+    /// Refuses a database that is not what the set was proven to hold.
+    pub(super) async fn same_content(
+        &self,
+        found: &Found,
+        set: &BackupSet,
+        proof: &Proof,
+        database: &str,
+    ) -> Answer<()> {
         let content = self.content(found, database, &proof.content).await?;
         if content == proof.content {
             return Ok(());
