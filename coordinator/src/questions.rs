@@ -4,7 +4,7 @@ use lockkeeper_core::{
     cluster::{BalancerKind, BalancerSpec, ClusterSpec, DatabaseSpec, Door, Engine},
     ids::{BalancerName, DatabaseName, MemberName, SettingName},
     observe::{ApplicationQuery, DatabaseQuery, FactsQuery, ToolQuery},
-    path::is_absolute,
+    path::{is_absolute, lies_in},
     plan::{
         self, Action, Plan,
         action::{CommandSpec, CredentialDelivery, UpgradeDatabase},
@@ -53,9 +53,7 @@ pub(crate) fn needed(plan: &Plan) -> BTreeMap<DatabaseName, BTreeSet<String>> {
         })
         .collect();
     let is_there = |file: &&String| {
-        is_absolute(file)
-            && !file.contains('{')
-            && !copied.iter().any(|directory| file.starts_with(directory))
+        is_absolute(file) && !file.contains('{') && !copied.iter().any(|directory| lies_in(file, directory))
     };
     let mut needed: BTreeMap<DatabaseName, BTreeSet<String>> = BTreeMap::new();
     for step in &plan.steps {
@@ -119,7 +117,8 @@ pub(crate) fn application(
         return Ok(None);
     }
     let service = plan::service_of(profile, spec, member, &version)?;
-    Ok(Some(ApplicationQuery { service, ready: plan::ready_of(profile, spec, member, &version)? }))
+    let settings = profile.own_setting_looks(spec, member).map_err(|e| e.to_string())?;
+    Ok(Some(ApplicationQuery { service, ready: plan::ready_of(profile, spec, member, &version)?, settings }))
 }
 
 /// Whether an agent may be told to act on a database or a balancer with these `executors`, as plans have it. Others need neither the

@@ -90,6 +90,9 @@ pub struct ApplicationQuery {
     pub service: ServiceAction,
     /// What passes when it is ready.
     pub ready: Vec<Probe>,
+    /// By setting, the command that reads what a rollout would change on its host.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub settings: BTreeMap<SettingName, CommandSpec>,
 }
 
 /// A database to look at.

@@ -2,7 +2,7 @@
 
 use super::{
     Profile,
-    model::{CommandTemplate, On, SettingTemplate, VersionTemplate, With},
+    model::{CommandTemplate, Members, On, SettingTemplate, VersionTemplate, With},
     resolve::{Scope, Unfilled, Versions},
 };
 use crate::{
@@ -74,6 +74,32 @@ impl Profile {
         let looks = self.shared_changes(scope).map(|setting| {
             let command = setting.said_ready(&scope).unwrap_or(&setting.read);
             command_spec(&scope, command, OnAgentLoss::Kill).map(|command| (setting.name.clone(), command))
+        });
+        looks.filter(|look| !matches!(look, Err(Unfilled::NoMeaning(_)))).collect()
+    }
+
+    /// The same for what a member changes of its own before the upgrade. What it changes later may not be there yet.
+    pub fn own_setting_looks(
+        &self,
+        spec: &ClusterSpec,
+        member: &MemberName,
+    ) -> Result<BTreeMap<SettingName, CommandSpec>, Unfilled> {
+        let scope = Scope::new(self, spec).of_member(member);
+        let steps = self.stages.iter().flat_map(|stage| &stage.steps);
+        let early = steps.take_while(|step| step.kind != ActionKind::UpgradeDatabase);
+        let changes = early.filter(|step| {
+            let is_for = |members: &Members| spec.members.get(member).is_some_and(|own| members.hold(own));
+            let here = step.on == On::Each && step.members.as_ref().is_none_or(is_for);
+            step.kind == ActionKind::ChangeSetting && here && scope.holds(&step.when)
+        });
+        let settings = changes.filter_map(|step| {
+            self.settings
+                .iter()
+                .find(|setting| matches!(&step.with, With::Setting(name) if *name == setting.name))
+        });
+        let looks = settings.map(|setting| {
+            command_spec(&scope, &setting.read, OnAgentLoss::Kill)
+                .map(|command| (setting.name.clone(), command))
         });
         looks.filter(|look| !matches!(look, Err(Unfilled::NoMeaning(_)))).collect()
     }

@@ -1,6 +1,9 @@
 //! Puts the ruleset in force, cuts what was connected, reads it back, and takes it away.
 
-use super::rules::{Isolation, Shown, TABLE, shown};
+use super::{
+    Standing,
+    rules::{Isolation, Shown, TABLE, shown},
+};
 use crate::{
     code::HostCode,
     exec::{End, Job, RunResult, direct},
@@ -16,16 +19,8 @@ use std::{
 /// `nft` and `ss` answer in milliseconds; more means that the kernel is stuck.
 const LIMIT: Millis = Millis::from_secs(10);
 
-/// What stands in the kernel.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Standing {
-    /// No table of ours.
-    Absent,
-    /// Exactly what was wanted; outgoing packets refused so far.
-    Whole(u64),
-    /// Something else; what is missing and what is too much.
-    Differs(String),
-}
+/// What [`check`] has found when it succeeds.
+pub const CHECKED: &str = "nft would take them";
 
 /// Puts it in force: checked, in one transaction, read back, and established connections cut.
 pub async fn raise(isolation: &Isolation, scratch: &Path) -> Result<(), Failure> {
@@ -63,16 +58,7 @@ pub async fn lower() -> Result<(), Failure> {
 /// Compares what stands in the kernel with what is wanted.
 pub async fn standing(isolation: &Isolation) -> Result<Standing, Failure> {
     let Some(read) = table().await? else { return Ok(Standing::Absent) };
-    let expected = isolation.expected();
-    if read.lines == expected {
-        return Ok(Standing::Whole(read.refused));
-    }
-    let listed = |lines: BTreeSet<&String>| lines.into_iter().cloned().collect::<Vec<_>>().join(", ");
-    Ok(Standing::Differs(format!(
-        "missing: [{}]; too much: [{}]",
-        listed(expected.difference(&read.lines).collect()),
-        listed(read.lines.difference(&expected).collect())
-    )))
+    Ok(Standing::of(&isolation.expected(), &read.lines, read.refused))
 }
 
 async fn table() -> Result<Option<Shown>, Failure> {

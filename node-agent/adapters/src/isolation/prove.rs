@@ -4,10 +4,7 @@
 //! A refusal by the other side is an answer: a packet got there. Without the counter "no answer" might merely mean that
 //! the other side is down, and without the positive probes that this machine has no network yet.
 
-use super::{
-    firewall::{Standing, standing},
-    rules::Isolation,
-};
+use super::{Standing, firewall::standing, rules::Isolation};
 use crate::code::HostCode;
 use lockkeeper_agent::host::Failure;
 use serde::{Deserialize, Serialize};
@@ -44,6 +41,8 @@ pub struct Proof {
 enum Saw {
     Answer(String),
     Nothing(String),
+    /// This machine itself did not let the attempt out.
+    Denied(String),
 }
 
 /// Tries everything. The error says what got through, or what did not that should. Without anything forbidden there is
@@ -61,11 +60,14 @@ pub async fn prove(
     }
     let before = whole(isolation).await?;
     let (refused, reached) = tokio::join!(attempts(forbidden), attempts(allowed));
-    let packets_refused = whole(isolation).await?.saturating_sub(before);
+    let counted = whole(isolation).await?.saturating_sub(before);
+    // Windows has no counter, but tells each caller whom a filter stops.
+    let denied = refused.iter().filter(|(_, saw)| matches!(saw, Saw::Denied(_))).count() as u64;
+    let packets_refused = if cfg!(windows) { denied } else { counted };
     let mut proof = Proof { refused: Vec::new(), reached: Vec::new(), packets_refused };
     for (target, saw) in refused {
         match saw {
-            Saw::Nothing(saw) => proof.refused.push(Attempt { target, saw }),
+            Saw::Nothing(saw) | Saw::Denied(saw) => proof.refused.push(Attempt { target, saw }),
             Saw::Answer(saw) => {
                 return Err(HostCode::IsolationLeak
                     .failure(format!("{target} is forbidden and can be reached: {saw}")));
@@ -75,7 +77,7 @@ pub async fn prove(
     for (target, saw) in reached {
         match saw {
             Saw::Answer(saw) => proof.reached.push(Attempt { target, saw }),
-            Saw::Nothing(saw) => {
+            Saw::Nothing(saw) | Saw::Denied(saw) => {
                 let text = format!(
                     "{target} is allowed and cannot be reached ({saw}): perhaps there is no network yet"
                 );
@@ -110,9 +112,8 @@ async fn attempt(target: &SocketAddr) -> Saw {
     match tokio::time::timeout(ATTEMPT, TcpStream::connect(target)).await {
         Ok(Ok(_)) => Saw::Answer("it accepted".to_owned()),
         Ok(Err(error)) => match error.kind() {
-            io::ErrorKind::PermissionDenied | io::ErrorKind::NetworkUnreachable | io::ErrorKind::TimedOut => {
-                Saw::Nothing(error.to_string())
-            }
+            io::ErrorKind::PermissionDenied => Saw::Denied(error.to_string()),
+            io::ErrorKind::NetworkUnreachable | io::ErrorKind::TimedOut => Saw::Nothing(error.to_string()),
             _somebody_answered => Saw::Answer(error.to_string()),
         },
         Err(_) => Saw::Nothing(format!("no answer within {} ms", ATTEMPT.as_millis())),

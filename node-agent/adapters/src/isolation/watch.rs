@@ -1,7 +1,8 @@
 //! Proof is of a moment: it is repeated on a timer and whenever addresses, routes or our rules changed.
 
 use super::{
-    firewall::{Standing, raise, standing},
+    Standing,
+    firewall::{raise, standing},
     prove::{Proof, prove},
     rules::Isolation,
 };

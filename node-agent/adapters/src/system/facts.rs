@@ -8,7 +8,7 @@ use crate::{
         tree::{release_files, release_hash},
         version::version,
     },
-    isolation::{Isolation, check},
+    isolation::{CHECKED, Isolation, check},
     template::Values,
 };
 use futures::{
@@ -25,7 +25,7 @@ use lockkeeper_agent::{
 use lockkeeper_core::{
     cluster::BalancerSpec,
     ids::{BalancerName, DatabaseName, SettingName},
-    observe::{ForeignLocks, Late},
+    observe::{APPLICATION, ForeignLocks, Late},
     plan::action::CommandSpec,
     time::Millis,
 };
@@ -39,6 +39,9 @@ use tokio::time::{Instant, timeout_at};
 
 /// How long `check` waits for a setting's command. One that hangs, such as at a site that is away, is to be named.
 const SETTING_MAX: Millis = Millis::from_secs(10);
+
+/// The same for a member's own setting, whose command may have to ask every site, pool and service in turn.
+const OWN_SETTING_MAX: Millis = Millis::from_secs(30);
 
 /// How long a host looks. Whoever asks waits somewhat longer, so what is slow here does not hide what was seen.
 const LOOK_WITHIN: Duration = Duration::from_secs(34);
@@ -162,7 +165,7 @@ impl SystemHost {
             return None;
         }
         let checked = check(&Isolation { allow: rules.allow.clone() }).await;
-        Some(checked.map(|()| "nft would take them".to_owned()).map_err(|f| f.to_string()))
+        Some(checked.map(|()| CHECKED.to_owned()).map_err(|f| f.to_string()))
     }
 }
 
@@ -302,19 +305,25 @@ async fn fitness(query: &FactsQuery, looking: &Looking) -> Vec<Proof> {
 
 /// Whether each setting could be changed.
 async fn settings(query: &FactsQuery, looking: &Looking) -> Vec<Proof> {
-    let asked = query.settings.iter().filter(|_| query.prove.is_some());
-    let asked = asked
-        .flat_map(|(database, looks)| looks.iter().map(move |(name, command)| (database, name, command)));
-    let asked = join_all(asked.map(async |(database, name, command)| {
-        looking.at(database.as_str(), name.as_str(), ask(database, name, command)).await
-    }));
-    asked.await.into_iter().flatten().collect()
+    if query.prove.is_none() {
+        return Vec::new();
+    }
+    let shared = query.settings.iter().map(|(database, looks)| (database.as_str(), looks, SETTING_MAX));
+    let own =
+        query.application.iter().map(|application| (APPLICATION, &application.settings, OWN_SETTING_MAX));
+    let mut asked = Vec::new();
+    for (subject, looks, limit) in shared.chain(own) {
+        for (name, command) in looks {
+            asked.push(looking.at(subject, name.as_str(), ask(subject, name, command, limit)));
+        }
+    }
+    join_all(asked).await.into_iter().flatten().collect()
 }
 
-async fn ask(database: &DatabaseName, name: &SettingName, command: &CommandSpec) -> Proof {
-    let command = CommandSpec { timeout: command.timeout.min(SETTING_MAX), ..command.clone() };
+async fn ask(subject: &str, name: &SettingName, command: &CommandSpec, limit: Millis) -> Proof {
+    let command = CommandSpec { timeout: command.timeout.min(limit), ..command.clone() };
     let seen = printed(&Values::default(), name, &command).await;
-    proof(database.as_str(), &format!("look at {name}"), seen.map(|value| format!("it is {value}")))
+    proof(subject, &format!("look at {name}"), seen.map(|value| format!("it is {value}")))
 }
 
 fn proof(subject: &str, act: &str, seen: Result<String, Failure>) -> Proof {

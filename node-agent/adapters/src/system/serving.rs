@@ -182,6 +182,7 @@ mod tests {
             let query = ApplicationQuery {
                 service: ServiceAction { member: member.clone(), service, version },
                 ready: vec![ready],
+                settings: BTreeMap::new(),
             };
             host.serves(&FactsQuery::default(), &query).await
         };
