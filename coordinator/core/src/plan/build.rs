@@ -126,6 +126,7 @@ impl<'a> Build<'a> {
             write: command_spec(scope, &template.write, OnAgentLoss::Kill)?,
             value: scope.text(&template.value)?,
             before: scope.text(&template.before)?,
+            by_hand: scope.list(&step.by_hand)?,
         };
         match step.kind {
             ActionKind::ChangeSetting => Ok(Action::ChangeSetting(setting)),

@@ -455,7 +455,7 @@ impl<'a> Expansion<'a> {
             Ok(value) => return Some(value),
             Err(Problem::Unfilled(error)) => {
                 let code = match error {
-                    Unfilled::Parameter(_) => FaultCode::MissingParameter,
+                    Unfilled::Parameter(_) | Unfilled::Default(_, _) => FaultCode::MissingParameter,
                     Unfilled::ParameterType(_, _)
                     | Unfilled::MemberValue { .. }
                     | Unfilled::NoMeaning(_)

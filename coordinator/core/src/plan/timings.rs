@@ -210,6 +210,7 @@ fn waits_for_people(action: &Action) -> bool {
         Action::Drain(_) => true,
         Action::Prove(prove) => !prove.by_hand.is_empty(),
         Action::UpgradeDatabase(upgrade) => !upgrade.by_hand.is_empty(),
+        Action::ChangeSetting(setting) | Action::RestoreSetting(setting) => !setting.by_hand.is_empty(),
         _ => false,
     }
 }

@@ -1,6 +1,7 @@
 //! Reads a profile; every fault at once, each with its place.
 
 mod command;
+mod defaults;
 mod ladder;
 mod parameters;
 mod probe;
@@ -23,7 +24,6 @@ use crate::{
     document::{Document, Section, closest},
     fault::{Fault, FaultCode, Report},
     ids::{Digest, ProfileName},
-    spec::Parameter,
     step::ActionKind,
 };
 use std::{cell::RefCell, collections::BTreeMap};
@@ -82,7 +82,7 @@ fn profile(top: &Section<'_>, text: &str) -> Option<Profile> {
     let undo = stage::list(top, "undo", &context);
     let restore = stage::list(top, "restore", &context);
     top.check_keys();
-    defaults(top, &context);
+    defaults::check(top, &context);
     // What is missing may be what could not be read.
     if !top.document().failed() {
         whole(top, &service, &stages, (&undo, &restore));
@@ -258,30 +258,6 @@ fn one_of<T>(table: &Section<'_>, keys: &str) -> Option<T> {
             .allowed(keys),
     );
     None
-}
-
-/// Defaults may hold placeholders, but only such as have a meaning wherever the parameter is used.
-fn defaults(top: &Section<'_>, context: &Context) {
-    let uses = context.uses.borrow();
-    let texts = context.parameters.iter().flat_map(|(key, decl)| {
-        let all = decl.default.iter().chain(decl.defaults.iter().map(|(_, value)| value));
-        all.map(move |value| (key, decl, value))
-    });
-    for (key, decl, value) in texts {
-        let Parameter::Text(text) = value else { continue };
-        let place = uses.get(key).copied().unwrap_or(Place::PLAIN);
-        if !decl.defaults.is_empty() && !place.database {
-            let text =
-                format!("{key:?} has a default for each engine, and stands where no database is meant");
-            top.document().push(Fault::new(FaultCode::BadPlaceholder, text));
-        }
-        let Ok(template) = Template::parse(text) else { continue };
-        for (slot, refusal) in template.slots().filter_map(|slot| Some((slot, place.refuses(slot)?))) {
-            let mut fault = refused(slot, refusal);
-            fault.message = format!("the default of the parameter {key:?}: {}", fault.message);
-            top.document().push(fault);
-        }
-    }
 }
 
 /// What every offline upgrade must do and no profile may leave out.

@@ -19,6 +19,9 @@ pub enum Unfilled {
     /// The cluster file does not say it and there is no default.
     #[error("the parameter {0:?} is not set")]
     Parameter(String),
+    /// The cluster file says neither it nor what its default is made of.
+    #[error("the parameter {0:?} is not set, and its default needs {1:?}")]
+    Default(String, String),
     /// The parameter is of another type than is needed here.
     #[error("the parameter {0:?} is not {1}")]
     ParameterType(String, &'static str),
@@ -39,6 +42,16 @@ pub enum Unfilled {
     /// The parameter's value holds a placeholder nobody knows.
     #[error("the parameter {0:?} holds the unknown placeholder {{{1}}}")]
     Slot(String, String),
+}
+
+impl Unfilled {
+    /// The same, met in the default of `key`.
+    fn within(self, key: &str) -> Self {
+        match self {
+            Unfilled::Parameter(needed) => Unfilled::Default(key.to_owned(), needed),
+            other => other,
+        }
+    }
 }
 
 /// The versions of an upgrade, and the one a step is about.
@@ -155,13 +168,20 @@ impl<'a> Scope<'a> {
         }
     }
 
-    /// A parameter's own text, which may hold slots but no further parameters.
+    /// A parameter's own text, which may hold slots.
     fn value(&self, key: &str, text: &str) -> Result<String, Unfilled> {
+        self.text(&self.parsed(key, text)?).map_err(|unfilled| unfilled.within(key))
+    }
+
+    /// Only a default may be made of further parameters. The profile's reader has seen to it that theirs are not.
+    fn parsed(&self, key: &str, text: &str) -> Result<Template, Unfilled> {
         let template = Template::parse(text).map_err(|e| Unfilled::Slot(key.to_owned(), e.0))?;
-        if let Some(slot) = template.slots().find(|slot| matches!(slot, Slot::Parameter(_))) {
+        let is_default = !self.spec.parameters.contains_key(key)
+            && self.profile.parameters.get(key).is_some_and(|decl| decl.kind != ParameterKind::Table);
+        if let Some(slot) = template.slots().find(|slot| matches!(slot, Slot::Parameter(_)) && !is_default) {
             return Err(Unfilled::NoMeaning(slot.to_string()));
         }
-        self.text(&template)
+        Ok(template)
     }
 
     /// A list; a template that is just a parameter of type list stands for all its texts.
@@ -175,9 +195,9 @@ impl<'a> Scope<'a> {
                 None => out.push(self.text(template)?),
                 Some(key) => match parameter(self.profile, self.spec, key) {
                     Some(Parameter::List(items)) => {
-                        for item in items {
-                            out.push(self.value(key, item)?);
-                        }
+                        let items: Result<Vec<_>, _> =
+                            items.iter().map(|item| self.parsed(key, item)).collect();
+                        out.extend(self.list(&items?).map_err(|unfilled| unfilled.within(key))?);
                     }
                     Some(Parameter::Text(_) | Parameter::Number(_) | Parameter::Flag(_)) => {
                         return Err(Unfilled::ParameterType(key.to_owned(), "a list"));

@@ -124,10 +124,17 @@ fn open_grants(rollout: &Rollout) -> BTreeMap<DatabaseName, (MemberName, Token)>
 
 /// Settings of `me` and of the step's database that are changed while an installer works. Once `me` has upgraded a database, or
 /// somebody has tried to, an installer has been there, and a host's own settings are the new release's.
+///
+/// Only executors have what it takes to read those of a database. Where not everybody is one, they are read when the holder is let in.
 fn held(rollout: &Rollout, step: &Step, me: &MemberName) -> Vec<Setting> {
     let (steps, to) = (&rollout.plan.steps, rollout.plan.to.as_str());
     let upgrades = |step: &Step| matches!(step.action, Action::UpgradeDatabase(_));
-    if !upgrades(step) && !matches!(&step.action, Action::ChangeSetting(installed) if installed.value == to) {
+    let executors = |database: &DatabaseName| {
+        rollout.plan.targets.databases.get(database).map_or(&[][..], |spec| &spec.executors)
+    };
+    let admits = matches!(&step.action, Action::AdmitHolder(act) if !executors(&act.database).is_empty());
+    let installs = matches!(&step.action, Action::ChangeSetting(installed) if installed.value == to);
+    if !upgrades(step) && !installs && !admits {
         return Vec::new();
     }
     let by_me = |step: &Step| {
@@ -137,8 +144,10 @@ fn held(rollout: &Rollout, step: &Step, me: &MemberName) -> Vec<Setting> {
     let again = |step: &Step| rollout.record(step.id).is_some_and(|record| record.attempt > Attempt(1));
     let replaced = steps.iter().any(|step| upgrades(step) && (by_me(step) || again(step)));
     let concerns = |target: &Target| match target {
-        Target::Member(member) => member == me && !replaced,
-        Target::Database(_) => *target == step.target,
+        Target::Member(member) => member == me && !replaced && !admits,
+        Target::Database(database) => {
+            *target == step.target && (executors(database).is_empty() || executors(database).contains(me))
+        }
         Target::Balancer(..) | Target::Maintenance(_) => false,
     };
     // What was so already is owed by nobody, and is wanted all the same.

@@ -403,6 +403,9 @@ pub struct Setting {
     /// What it was before, where nobody had to read it; empty: only what was captured is given back.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub before: String,
+    /// What a person does while `write` waits for it, line by line; empty: nobody needs to.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub by_hand: Vec<String>,
 }
 
 /// See [`Action::CleanUp`].

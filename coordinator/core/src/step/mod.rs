@@ -121,6 +121,15 @@ impl Step {
         if let Action::Prove(prove) = &self.action { &prove.by_hand } else { &[] }
     }
 
+    /// What a person does while its command waits for that, line by line.
+    pub fn dialog(&self) -> &[String] {
+        match &self.action {
+            Action::UpgradeDatabase(upgrade) => &upgrade.by_hand,
+            Action::ChangeSetting(setting) | Action::RestoreSetting(setting) => &setting.by_hand,
+            _ => &[],
+        }
+    }
+
     /// What it waits for, for people: `5, 6`, `all up to 12`, or nothing.
     pub fn after_text(&self) -> String {
         let all = self.after_all.map(|id| format!("all up to {id}"));

@@ -138,7 +138,11 @@ impl SystemHost {
     ) -> Result<(), Failure> {
         let (attempt, mut values) = (self.attempt(work), self.values(work));
         values.plain("setting.value", value);
-        let job = Job::new(&values.command(&setting.write)?, values.secrets());
+        let mut write = setting.write.clone();
+        if !setting.by_hand.is_empty() {
+            write.env.insert(super::BY_HAND_VARIABLE.to_owned(), setting.by_hand.join("\n"));
+        }
+        let job = Job::new(&values.command(&write)?, values.secrets());
         attempt
             .noting(async {
                 let result = self.units.run(&attempt.name, job, started).await?;

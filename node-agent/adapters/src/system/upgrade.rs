@@ -28,7 +28,7 @@ use std::{
 const MEMBER_VARIABLE: &str = "LOCKKEEPER_MEMBER";
 
 /// Tells the tool what a person has to do while it waits, line by line.
-const BY_HAND_VARIABLE: &str = "LOCKKEEPER_BY_HAND";
+pub const BY_HAND_VARIABLE: &str = "LOCKKEEPER_BY_HAND";
 
 /// The one value of the adapter's list that nobody may see.
 const SECRET_VALUE: &str = "credential.password";

@@ -63,6 +63,7 @@ fn link(root: &Path, kind: &str) -> Setting {
         write: told("{setting.value}"),
         value: "off".into(),
         before: String::new(),
+        by_hand: Vec::new(),
     }
 }
 

@@ -139,7 +139,14 @@ async fn start_types_bindings_and_the_offline_page_are_settings() {
     );
     for (step, (read, write, [before, value])) in [(10, start_type), (20, bindings), (30, offline)] {
         let name = SettingName::new("thing").unwrap();
-        let setting = Setting { name, read, write, value: value.to_owned(), before: String::new() };
+        let setting = Setting {
+            name,
+            read,
+            write,
+            value: value.to_owned(),
+            before: String::new(),
+            by_hand: Vec::new(),
+        };
         let change = Work { step: StepId(step), ..work(Action::ChangeSetting(setting.clone())) };
         assert_eq!(host.precheck(&change).await, Precheck::Ready { captured: before.to_owned() });
         carry_out(&host, &change).await.unwrap();

@@ -14,6 +14,10 @@ pub(super) fn what(plan: &Plan, step: &Step) -> String {
 }
 
 fn does(plan: &Plan, step: &Step) -> String {
+    let by_hand = match step.dialog() {
+        [] => String::new(),
+        acts => format!(", by hand: {}", acts.join("; ")),
+    };
     match &step.action {
         Action::StageRelease(stage) if stage.source.is_empty() => match stage.own.join(", ").as_str() {
             "" => format!("compare the staged release {}", stage.version),
@@ -51,10 +55,6 @@ fn does(plan: &Plan, step: &Step) -> String {
                 (before, after) => format!(" {before} -> {after}"),
             };
             let how = if upgrade.until.is_some() { " by its first start" } else { "" };
-            let by_hand = match upgrade.by_hand.as_slice() {
-                [] => String::new(),
-                acts => format!(", by hand: {}", acts.join("; ")),
-            };
             format!("upgrade database{schema}{how} on one of {may}{by_hand}")
         }
         Action::CloseGrant(_) => "shut the holder out".to_owned(),
@@ -63,8 +63,8 @@ fn does(plan: &Plan, step: &Step) -> String {
         Action::MaintenanceOn(_) => "maintenance answer on".to_owned(),
         Action::MaintenanceOff(_) => "maintenance answer off, once one member is in".to_owned(),
         Action::JudgeSchema(judge) => format!("judge the schema: {} is finished", judge.schema.after),
-        Action::ChangeSetting(setting) => format!("{} to {}", setting.name, setting.value),
-        Action::RestoreSetting(setting) => format!("{} back to what it was", setting.name),
+        Action::ChangeSetting(setting) => format!("{} to {}{by_hand}", setting.name, setting.value),
+        Action::RestoreSetting(setting) => format!("{} back to what it was{by_hand}", setting.name),
         Action::KeepSetting(setting) => format!("{} stays {}", setting.name, setting.value),
         Action::CopyFiles(copy) if copy.ahead => "copy the shared files while users work".to_owned(),
         Action::CopyFiles(_) => "copy the shared files, compare hashes".to_owned(),

@@ -128,10 +128,14 @@ fn step(item: &Item<'_>, context: &Context) -> Option<StepTemplate> {
     }
     let by_hand = table.get("by_hand").and_then(|item| {
         let upgrades = kind == Some(ActionKind::UpgradeDatabase);
-        if !upgrades && kind != Some(ActionKind::Prove) {
+        let sets = matches!(kind, Some(ActionKind::ChangeSetting | ActionKind::RestoreSetting));
+        if !upgrades && !sets && kind != Some(ActionKind::Prove) {
             item.fault(
-                Fault::new(FaultCode::BadStep, "only a proof and an upgrade can wait for what a person does")
-                    .help("make it a step of its own: do = \"prove\", by_hand = […], prove = […]"),
+                Fault::new(
+                    FaultCode::BadStep,
+                    "only a proof, an upgrade and the change of a setting can wait for what a person does",
+                )
+                .help("make it a step of its own: do = \"prove\", by_hand = […], prove = […]"),
             );
         }
         let logs = |proof: &ProofTemplate| {

@@ -82,7 +82,7 @@ impl Context {
         self.uses_at(key, place);
     }
 
-    fn uses_at(&self, key: &str, place: Place) {
+    pub(super) fn uses_at(&self, key: &str, place: Place) {
         let mut uses = self.uses.borrow_mut();
         let known = uses.get(key).map_or(place, |known| known.and(place));
         uses.insert(key.to_owned(), known);

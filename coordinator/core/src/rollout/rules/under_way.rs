@@ -3,7 +3,7 @@
 use super::{Wait, remedy};
 use crate::{
     ids::MemberName,
-    plan::{Action, Step},
+    plan::Step,
     rollout::{
         apply::may_exclude,
         command::BlockedReport,
@@ -37,12 +37,10 @@ pub(in crate::rollout) fn wait(rollout: &Rollout, facts: &Facts, step: &Step) ->
     } else {
         String::new()
     };
-    if let Action::UpgradeDatabase(upgrade) = &step.action
-        && !upgrade.by_hand.is_empty()
-    {
+    if !step.dialog().is_empty() {
         // Its command waits for somebody, and nobody can tell from outside whether that is over.
         let text = format!("a person has to do something on {member}, heard of {silent} ago{late}");
-        let remedy = format!("on {member}: {}", upgrade.by_hand.join("; "));
+        let remedy = format!("on {member}: {}", step.dialog().join("; "));
         return Some(Wait::for_person(Word::ByHand, text, remedy));
     }
     let seen = blocked.as_ref().map(|b| format!("; not proven yet: {}", b.text)).unwrap_or_default();
