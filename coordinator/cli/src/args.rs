@@ -160,6 +160,8 @@ pub enum Command {
     Exclude(cmd::exclude::ExcludeArgs),
     Include(cmd::exclude::IncludeArgs),
     Guard(cmd::guard::Args),
+    Windows(cmd::windows::Args),
+    ByHand(cmd::by_hand::Args),
     /// Print the version, as --version does.
     #[command(hide = true)]
     Version,

@@ -247,6 +247,12 @@ pub enum CliError {
         /// Why not.
         reason: String,
     },
+    /// No step waits for a person here, or another one does already.
+    #[error("{0}")]
+    NotAsked(&'static str),
+    /// The person who was asked could not do it.
+    #[error("whoever did it by hand says that it failed: {0}")]
+    FailedByHand(String),
     /// A unit of this host.
     #[error(transparent)]
     Unit(#[from] UnitError),
@@ -311,6 +317,8 @@ impl CliError {
             CliError::CannotRecover(_) => "LK7406",
             CliError::Audit { code, .. } | CliError::Record { code, .. } => code,
             CliError::Data { .. } => "LK3608",
+            CliError::NotAsked(_) => "LK7451",
+            CliError::FailedByHand(_) => "LK7452",
             CliError::Unit(error) => error.code(),
             CliError::NotBack(_) => "LK7449",
             CliError::Pki(error) => error.code(),

@@ -4,6 +4,7 @@
 mod args;
 mod cmd;
 mod connect;
+mod dialog;
 mod error;
 mod exit;
 mod files;

@@ -16,6 +16,10 @@ use tracing_subscriber::{
 /// One export; a collector that takes longer loses spans, never holds up a rollout.
 const EXPORT_TIMEOUT: Duration = Duration::from_secs(5);
 
+/// Under this name warnings and errors stand in the application log of Windows.
+#[cfg(windows)]
+pub const EVENT_SOURCE: &str = "Lockkeeper";
+
 /// Where logs and traces go.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TelemetryConfig {
@@ -103,11 +107,15 @@ impl Telemetry {
                 .with_target("lockkeeper_coordinator", tracing::Level::INFO);
             tracing_opentelemetry::layer().with_tracer(tracer).with_filter(ours)
         });
-        tracing_subscriber::registry()
-            .with(logs.with_filter(filter))
-            .with(traces)
-            .try_init()
-            .map_err(|_| TelemetryError::Twice)?;
+        let all = tracing_subscriber::registry().with(logs.with_filter(filter)).with(traces);
+        // Of a service nobody sees a console, and a site's monitoring reads the event log. The file has all of it in any case.
+        #[cfg(windows)]
+        let all = all.with(config.file.as_ref().and_then(|_| {
+            let ours =
+                tracing_subscriber::filter::Targets::new().with_target("lockkeeper", tracing::Level::WARN);
+            Some(tracing_layer_win_eventlog::EventLogLayer::new(EVENT_SOURCE).ok()?.with_filter(ours))
+        }));
+        all.try_init().map_err(|_| TelemetryError::Twice)?;
         Ok(telemetry)
     }
 

@@ -35,6 +35,10 @@ pub enum HostCode {
     ServiceUnknown,
     /// The application could not be started.
     ServiceNotStarted,
+    /// A site, pool, service or program is not on this server, or not ours alone.
+    PartUnknown,
+    /// A port or a directory that the new release needs is somebody else's.
+    PlaceTaken,
     /// The balancer did not answer, or not in time.
     BalancerUnreachable,
     /// The balancer refused a command.
@@ -111,6 +115,8 @@ impl HostCode {
         HostCode::ServiceState,
         HostCode::ServiceUnknown,
         HostCode::ServiceNotStarted,
+        HostCode::PartUnknown,
+        HostCode::PlaceTaken,
         HostCode::BalancerUnreachable,
         HostCode::BalancerRefused,
         HostCode::BalancerAnswer,
@@ -158,6 +164,8 @@ impl HostCode {
             HostCode::ServiceState => "LK5101",
             HostCode::ServiceUnknown => "LK5102",
             HostCode::ServiceNotStarted => "LK5103",
+            HostCode::PartUnknown => "LK5104",
+            HostCode::PlaceTaken => "LK5105",
             HostCode::BalancerUnreachable => "LK5501",
             HostCode::BalancerRefused => "LK5502",
             HostCode::BalancerAnswer => "LK5503",

@@ -23,6 +23,7 @@ pub mod secret;
 pub mod service;
 pub mod system;
 pub mod template;
+pub mod windows;
 
 pub use code::HostCode;
 pub use exec::step_runner_main;

@@ -53,6 +53,9 @@ enum Command {
         /// This node's settings.
         #[arg(long)]
         config: PathBuf,
+        /// As the boot guard, and not as the agent.
+        #[arg(long)]
+        guard: bool,
     },
     /// Start the application only if nothing speaks against it: the boot guard.
     ///
@@ -123,7 +126,15 @@ pub async fn run(scene: &Scene, args: Args) -> Result<Exit, CliError> {
         }
         #[cfg(windows)]
         Command::Uninstall => {
-            node::service::remove().map_err(managed)?;
+            // Its program would go next, and then they could never start.
+            if let Some(guarded) = super::guard::windows::standing().first() {
+                out::say(&format!(
+                    "first take the boot guard away: lockkeeper guard disable {}",
+                    guarded.unit
+                ));
+                return Ok(Exit::Blocked);
+            }
+            node::service::remove(node::service::NAME).map_err(managed)?;
             out::say("the service is removed; its settings and data are left");
             Ok(Exit::Done)
         }
@@ -138,7 +149,7 @@ pub async fn run(scene: &Scene, args: Args) -> Result<Exit, CliError> {
 
 /// The service manager's refusal, with the system's own words.
 #[cfg(windows)]
-fn managed(error: windows_service::Error) -> CliError {
+pub(super) fn managed(error: windows_service::Error) -> CliError {
     let source = match error {
         windows_service::Error::Winapi(source) => source,
         other => std::io::Error::other(other),
@@ -155,8 +166,9 @@ impl Args {
 
     /// Serves until Windows ends it.
     pub fn serve(self) -> std::process::ExitCode {
-        let Command::Service { config } = self.command else { return Exit::Usage.into() };
-        match node::service::run(config) {
+        let Command::Service { config, guard } = self.command else { return Exit::Usage.into() };
+        match node::service::run(if guard { node::guard_service::NAME } else { node::service::NAME }, config)
+        {
             Ok(()) => Exit::Done.into(),
             Err(error) => {
                 out::say(&format!("only the service manager starts this: {error}"));

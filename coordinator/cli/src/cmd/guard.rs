@@ -39,7 +39,7 @@ enum Command {
     #[command(after_long_help = ENABLE_HELP)]
     Enable {
         /// The systemd unit that starts the application.
-        #[arg(value_name = "UNIT", value_parser = service_name)]
+        #[arg(value_name = "UNIT", value_parser = unit_name)]
         unit: String,
         /// This node's settings, which the guard will read.
         #[arg(long, value_name = "FILE", default_value = lockkeeper_agent::settings::FILE)]
@@ -49,7 +49,7 @@ enum Command {
     #[command(after_long_help = DISABLE_HELP)]
     Disable {
         /// The systemd unit that starts the application.
-        #[arg(value_name = "UNIT", value_parser = service_name)]
+        #[arg(value_name = "UNIT", value_parser = unit_name)]
         unit: String,
     },
     /// Show which units of this host have the boot guard, and whether its program is there.
@@ -59,6 +59,11 @@ enum Command {
         #[arg(long)]
         json: bool,
     },
+}
+
+/// A service of Windows may be called anything.
+fn unit_name(text: &str) -> Result<String, String> {
+    if cfg!(windows) { Ok(text.to_owned()) } else { service_name(text).map_err(|error| error.to_string()) }
 }
 
 const ENABLE_HELP: &str = "\
@@ -84,7 +89,15 @@ Exit codes: 0 shown; 2 a guard does nothing, because its program is not there.
 Example:
   lockkeeper guard show";
 
-pub fn run(_: &Scene, args: Args) -> Result<Exit, CliError> {
+pub async fn run(_: &Scene, args: Args) -> Result<Exit, CliError> {
+    #[cfg(windows)]
+    return windows::run(args.command).await;
+    #[cfg(unix)]
+    by_systemd(args)
+}
+
+#[cfg_attr(windows, expect(dead_code, reason = "Windows has no systemd"))]
+fn by_systemd(args: Args) -> Result<Exit, CliError> {
     let systemd = Systemd::default();
     match args.command {
         Command::Enable { unit, config } => {
@@ -265,3 +278,5 @@ fn show(all: &[Standing], json: bool) -> Result<Exit, CliError> {
 
 #[cfg(test)]
 mod tests;
+#[cfg(windows)]
+pub mod windows;

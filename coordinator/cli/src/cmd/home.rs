@@ -29,6 +29,14 @@ pub fn settings(scene: &Scene, path: &Path) -> Result<Result<Settings, Exit>, Cl
     }
 }
 
+/// Where this host's agent keeps its data, also before it has settings.
+pub fn data(scene: &Scene, path: &Path) -> Result<Result<std::path::PathBuf, Exit>, CliError> {
+    if path == Path::new(FILE) && !path.exists() {
+        return Ok(Ok(lockkeeper_agent::settings::DATA.into()));
+    }
+    Ok(settings(scene, path)?.map(|settings| settings.data))
+}
+
 /// The command that starts this node's agent for good: the service, unless that would read other settings.
 pub fn start_command(settings: &Path) -> String {
     if cfg!(windows) {

@@ -7,6 +7,7 @@ pub mod approve;
 pub mod audit;
 pub mod backup;
 pub mod breakglass;
+pub mod by_hand;
 pub mod ca;
 pub mod check;
 pub mod cluster;
@@ -47,6 +48,7 @@ pub mod status;
 pub mod takeover;
 pub mod token;
 pub mod trial;
+pub mod windows;
 
 use crate::{
     args::Command,
@@ -153,7 +155,9 @@ async fn dispatch(scene: &Scene, command: Command) -> Result<Exit, CliError> {
         Command::Takeover(args) => takeover::run(scene, args).await,
         Command::Exclude(args) => exclude::exclude(scene, args).await,
         Command::Include(args) => exclude::include(scene, args).await,
-        Command::Guard(args) => guard::run(scene, args),
+        Command::Guard(args) => guard::run(scene, args).await,
+        Command::Windows(args) => windows::run(scene, args).await,
+        Command::ByHand(args) => by_hand::run(scene, args).await,
         Command::Version => {
             out::data(&format!("lockkeeper {VERSION}"))?;
             Ok(Exit::Done)

@@ -33,6 +33,8 @@ pub async fn run(scene: &Scene, args: Args) -> Result<Exit, CliError> {
     let seen = look(&settings).await;
     let verdict = guard(seen.seen);
     let guarded = !standing(&Systemd::default()).is_empty();
+    #[cfg(windows)]
+    let guarded = guarded || !super::guard::windows::standing().is_empty();
     if let Some(why) = of_guard(verdict, guarded) {
         against.push(format!("{why} ({})", verdict.reason().code()));
         against.extend(seen.details.iter().map(|detail| format!("  {detail}")));

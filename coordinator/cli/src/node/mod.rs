@@ -5,6 +5,8 @@ mod application;
 mod error;
 mod found;
 pub mod guard;
+#[cfg(windows)]
+pub mod guard_service;
 pub mod isolated;
 mod memory;
 mod place;

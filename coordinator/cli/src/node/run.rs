@@ -75,7 +75,7 @@ pub fn read(config: &Path) -> Result<Settings, NodeError> {
     }
 }
 
-fn telemetry_config(settings: &Settings) -> TelemetryConfig {
+pub(super) fn telemetry_config(settings: &Settings) -> TelemetryConfig {
     TelemetryConfig {
         otlp: match &settings.traces {
             Traces::Off => None,

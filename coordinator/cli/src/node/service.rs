@@ -1,8 +1,11 @@
 //! This agent as a service of Windows: installed, started and stopped by its service manager. It has no console, so it logs
 //! into a file beside its data.
 
-use super::NodeError;
-use lockkeeper_platform::signal;
+use super::{NodeError, guard_service};
+use crate::exit::Exit;
+use lockkeeper_agent::settings::FILE;
+use lockkeeper_coordinator::telemetry::EVENT_SOURCE;
+use lockkeeper_platform::{fs::keep_private, signal};
 use std::{
     ffi::OsString,
     fs,
@@ -11,6 +14,7 @@ use std::{
     time::Duration,
 };
 use tracing::warn;
+use windows_registry::LOCAL_MACHINE;
 use windows_service::{
     define_windows_service,
     service::{
@@ -32,32 +36,58 @@ const PATIENCE: Duration = Duration::from_secs(60);
 /// From this size a log is set aside at the next start, one at most.
 const LOG_BYTES_MAX: u64 = 50 << 20;
 
-/// What the service was started with.
-static CONFIG: OnceLock<PathBuf> = OnceLock::new();
+/// Makes the event viewer show a message as it stands. Every Windows Server since 2012 has it.
+const MESSAGES: &str = r"%SystemRoot%\Microsoft.NET\Framework64\v4.0.30319\EventLogMessages.dll";
+
+/// What the service was started with: its name, and the settings.
+static STARTED: OnceLock<(&str, PathBuf)> = OnceLock::new();
 /// Where its state is told. Nobody is there where the agent runs in a console.
 static STATUS: OnceLock<ServiceStatusHandle> = OnceLock::new();
 
 define_windows_service!(entry, serve);
 
-/// Makes the service, to be started with Windows. Answers why Windows will not start it again after a failure, if that is so.
-pub fn install(config: &Path) -> windows_service::Result<Option<windows_service::Error>> {
+/// Makes a service of this program, or corrects the one that is there.
+pub(super) fn make(
+    (name, shown): (&str, &str),
+    start_type: ServiceStartType,
+    config: &Path,
+) -> windows_service::Result<Service> {
     let access = ServiceManagerAccess::CONNECT | ServiceManagerAccess::CREATE_SERVICE;
     let manager = ServiceManager::local_computer(None::<&str>, access)?;
     let program = std::env::current_exe().map_err(windows_service::Error::Winapi)?;
     let config = std::path::absolute(config).map_err(windows_service::Error::Winapi)?;
+    let mut arguments = vec!["agent".into(), "service".into(), "--config".into(), config.into()];
+    arguments.extend((name != NAME).then(|| "--guard".into()));
     let info = ServiceInfo {
-        name: NAME.into(),
-        display_name: "Lockkeeper agent".into(),
+        name: name.into(),
+        display_name: shown.into(),
         service_type: ServiceType::OWN_PROCESS,
-        start_type: ServiceStartType::AutoStart,
+        start_type,
         error_control: ServiceErrorControl::Normal,
         executable_path: program,
-        launch_arguments: vec!["agent".into(), "service".into(), "--config".into(), config.into()],
+        launch_arguments: arguments,
         dependencies: Vec::new(),
         account_name: None,
         account_password: None,
     };
-    let service = manager.create_service(&info, ServiceAccess::CHANGE_CONFIG | ServiceAccess::START)?;
+    let access = ServiceAccess::CHANGE_CONFIG | ServiceAccess::START;
+    match manager.open_service(name, access) {
+        Ok(there) => there.change_config(&info).map(|()| there),
+        Err(_) => manager.create_service(&info, access),
+    }
+}
+
+/// Makes the service, to be started with Windows. Answers why Windows will not start it again after a failure, if that is so.
+pub fn install(config: &Path) -> windows_service::Result<Option<windows_service::Error>> {
+    // Every user may put files into a directory below ProgramData, and programs are looked for beside the one that runs.
+    if let Some(home) = Path::new(FILE).parent().filter(|home| home.is_dir()) {
+        keep_private(home).map_err(windows_service::Error::Winapi)?;
+    }
+    let source = LOCAL_MACHINE
+        .create(format!(r"SYSTEM\CurrentControlSet\Services\EventLog\Application\{EVENT_SOURCE}"));
+    let registered = source.and_then(|source| source.set_expand_string("EventMessageFile", MESSAGES));
+    registered.map_err(|error| windows_service::Error::Winapi(error.into()))?;
+    let service = make((NAME, "Lockkeeper agent"), ServiceStartType::AutoStart, config)?;
     service.set_description("Takes part in the upgrades of this host's application.")?;
     // Without it the service is as good, until it fails.
     Ok(begins_again(&service).err())
@@ -74,21 +104,22 @@ fn begins_again(service: &Service) -> windows_service::Result<()> {
 }
 
 /// Removes the service. It ends first, if it runs.
-pub fn remove() -> windows_service::Result<()> {
+pub fn remove(name: &str) -> windows_service::Result<()> {
     let manager = ServiceManager::local_computer(None::<&str>, ServiceManagerAccess::CONNECT)?;
     let access = ServiceAccess::QUERY_STATUS | ServiceAccess::STOP | ServiceAccess::DELETE;
-    let service = manager.open_service(NAME, access)?;
-    if service.query_status()?.current_state != ServiceState::Stopped {
+    let service = manager.open_service(name, access)?;
+    // The guard's ends by itself.
+    if name == NAME && service.query_status()?.current_state != ServiceState::Stopped {
         service.stop()?;
     }
     service.delete()
 }
 
 /// Serves until the service manager ends it. Only that one may call this.
-pub fn run(config: PathBuf) -> windows_service::Result<()> {
+pub fn run(name: &'static str, config: PathBuf) -> windows_service::Result<()> {
     // It is the first call of this process.
-    let _set = CONFIG.set(config);
-    service_dispatcher::start(NAME, entry)
+    let _set = STARTED.set((name, config));
+    service_dispatcher::start(name, entry)
 }
 
 fn serve(_arguments: Vec<OsString>) {
@@ -102,7 +133,8 @@ fn serve(_arguments: Vec<OsString>) {
         _ => ServiceControlHandlerResult::NotImplemented,
     };
     // Without this handle nobody could ever be told of anything.
-    let Ok(status) = service_control_handler::register(NAME, told) else { return };
+    let Some((name, config)) = STARTED.get() else { return };
+    let Ok(status) = service_control_handler::register(name, told) else { return };
     let _set = STATUS.set(status);
     tell(ServiceState::StartPending, 0);
     let ended = tokio::runtime::Builder::new_multi_thread()
@@ -110,11 +142,17 @@ fn serve(_arguments: Vec<OsString>) {
         .build()
         .map_err(NodeError::Signals)
         .and_then(|runtime| {
-            let ended = runtime.block_on(super::run(CONFIG.get().map_or(Path::new(""), PathBuf::as_path)));
+            let ended = runtime.block_on(async {
+                if *name != NAME {
+                    return Ok(guard_service::answer(config).await);
+                }
+                tokio::spawn(guard_service::start_what_was_refused(config.clone()));
+                super::run(config).await.map(|()| Exit::Done)
+            });
             runtime.shutdown_background();
             ended
         });
-    tell(ServiceState::Stopped, u32::from(ended.is_err()));
+    tell(ServiceState::Stopped, ended.unwrap_or(Exit::Error).code().into());
 }
 
 /// Says that the agent runs.

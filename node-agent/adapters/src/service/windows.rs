@@ -1,5 +1,5 @@
-//! What Windows keeps of an application, worked by its own tools: `sc.exe` for services, `appcmd.exe` for sites and
-//! pools. Both return before their work is done, so what counts is the state that they read back.
+//! What Windows keeps of an application: services by its service manager, or by `sc.exe` from another host, and sites and
+//! pools by `appcmd.exe`. All return before their work is done, so what counts is the state that they read back.
 //!
 //! `sc.exe` speaks the language of its Windows, so its answers are read by places and numbers:
 //! <https://learn.microsoft.com/windows-server/administration/windows-commands/sc-query>, with the states of
@@ -101,7 +101,30 @@ impl Part<'_> {
         self.tool.iter().cloned().chain(arguments.iter().map(|text| (*text).to_owned())).collect()
     }
 
+    /// A service of this very host.
+    #[cfg(windows)]
+    fn is_here(&self) -> bool {
+        self.kind == Kind::Service && self.tool == [crate::windows::SC]
+    }
+
+    /// Says that it shall start or stop; the inner error is a refusal.
+    async fn tell(&self, starts: bool, wait: Millis) -> Result<Result<(), Failure>, Failure> {
+        #[cfg(windows)]
+        if self.is_here() {
+            return Ok(crate::windows::services::tell(self.name, starts).await);
+        }
+        let argv = if starts { self.start() } else { self.stop() };
+        let what = argv.join(" ");
+        Ok(direct::run(&Job::look(argv, wait)).await?.judge(&what, &[]))
+    }
+
     async fn mode(&self) -> Result<Mode, Failure> {
+        #[cfg(windows)]
+        if self.is_here() {
+            let state = crate::windows::services::state(self.name)?;
+            return mode(state)
+                .ok_or_else(|| HostCode::ServiceUnknown.failure(format!("{self} has state {state}")));
+        }
         let argv = self.look();
         let what = argv.join(" ");
         let result = direct::run(&Job::look(argv, LOOK)).await?;
@@ -136,8 +159,7 @@ impl Part<'_> {
                 if accepted && wanted == Mode::Running {
                     return Err(code.failure(format!("{self} was started and went down again")));
                 }
-                let result = direct::run(&Job::look(argv.clone(), wait)).await?;
-                match result.judge(&what, &[]) {
+                match self.tell(wanted == Mode::Running, wait).await? {
                     Ok(()) => accepted = true,
                     // It may refuse because it is on its way already; then it no longer is what it was.
                     Err(refused) if !accepted => {
@@ -220,7 +242,12 @@ fn number(field: &str) -> Option<u32> {
 
 /// Of `sc.exe query`.
 fn service_state(text: &str) -> Option<Mode> {
-    match number(second_field(text)?)? {
+    mode(number(second_field(text)?)?)
+}
+
+/// Of the number that the service manager has for a state.
+const fn mode(state: u32) -> Option<Mode> {
+    match state {
         1 => Some(Mode::Stopped),
         4 | 7 => Some(Mode::Running),
         2 | 3 | 5 | 6 => Some(Mode::Moving),

@@ -1,0 +1,216 @@
+//! The words of `lockkeeper windows`. Profiles put lists behind the options, and a list may be empty.
+
+use clap::{Subcommand, ValueEnum};
+use lockkeeper_core::version::Version;
+use std::path::PathBuf;
+
+/// Work the sites, pools, services and installed programs of this server.
+///
+/// These are the steps that profiles of products on Windows are made of; `report` is for people. Every name may be several, for
+/// parts that a vendor renames: 'Old Name|New Name'.
+#[derive(Debug, clap::Args)]
+pub struct Args {
+    /// This node's settings.
+    #[arg(long, global = true, value_name = "FILE", default_value = lockkeeper_agent::settings::FILE)]
+    pub(super) config: PathBuf,
+    #[command(subcommand)]
+    pub(super) command: Command,
+}
+
+/// What an application consists of.
+#[derive(Debug, clap::Args)]
+pub(super) struct Named {
+    /// Sites of IIS, with the pools of their applications.
+    #[arg(long, num_args = 0.., value_name = "SITE")]
+    pub sites: Vec<String>,
+    /// Applications in a site that serves others too: their pools, and those of applications below them.
+    #[arg(long, num_args = 0.., value_name = "SITE/PATH")]
+    pub applications: Vec<String>,
+    /// Services, by the key name or the one that is shown.
+    #[arg(long, num_args = 0.., value_name = "SERVICE")]
+    pub services: Vec<String>,
+    /// Leave out what this server does not have.
+    #[arg(long)]
+    pub if_there: bool,
+}
+
+/// The programs that a product consists of.
+#[derive(Debug, clap::Args)]
+pub(super) struct Programs {
+    /// As "Programs and Features" names them, each with the file of its package if it is to be installed.
+    #[arg(long, num_args = 1.., required = true, value_name = "NAME[=PACKAGE]")]
+    pub products: Vec<String>,
+    /// The releases that there are: with 8.6 among them, version 8.6.620 counts as 8.6.
+    #[arg(long, num_args = 0.., value_name = "RELEASE")]
+    pub known: Vec<String>,
+}
+
+/// What `status` can be asked.
+#[derive(Debug, Clone, Copy, ValueEnum)]
+pub(super) enum Wanted {
+    Stopped,
+    Present,
+    Absent,
+}
+
+#[derive(Debug, Subcommand)]
+pub(super) enum Command {
+    /// Try on this server all that is harmless, and write down what it answers.
+    #[command(after_long_help = help(REPORTS, "0 all of it works; 2 something does not", "report -o report.txt"))]
+    Report {
+        /// Write it to this file, too.
+        #[arg(short, long, value_name = "FILE")]
+        output: Option<PathBuf>,
+    },
+    /// Say whether any of the parts runs.
+    #[command(after_long_help = help(LOOKS, "0 one runs, or it is as --is says; 3 not so", "status --sites Shop --services ShopJobs"))]
+    Status {
+        #[command(flatten)]
+        named: Named,
+        /// Ask this instead, of all of them.
+        #[arg(long, value_enum)]
+        is: Option<Wanted>,
+    },
+    /// Start services, then pools, then sites. A disabled service stays off.
+    #[command(after_long_help = help("they run; if one does not start, all are stopped again.", DONE, "start --sites Shop"))]
+    Start {
+        #[command(flatten)]
+        named: Named,
+        /// The release that is started.
+        #[arg(long, requires = "renamed_in", value_parser = release)]
+        release: Option<Version>,
+        /// From this release on, --new-sites are started instead of --sites.
+        #[arg(long, requires = "release", value_name = "RELEASE", value_parser = release)]
+        renamed_in: Option<Version>,
+        /// The sites of that release.
+        #[arg(long, num_args = 1.., requires = "renamed_in", value_name = "SITE")]
+        new_sites: Vec<String>,
+    },
+    /// Stop sites, then pools, then services.
+    #[command(after_long_help = help("they are stopped.", DONE, "stop --applications 'Default Web Site/Shop'"))]
+    Stop {
+        #[command(flatten)]
+        named: Named,
+        /// First wait as `lockkeeper by-hand wait` does: a vendor's dialog starts what it has made.
+        #[arg(long)]
+        by_hand: bool,
+    },
+    /// Print or change whether the parts start by themselves: auto, delayed-auto, demand, disabled.
+    ///
+    /// Where they differ it prints a word for each, and takes that text back.
+    #[command(after_long_help = help(SETS, DONE, "start-type --services ShopJobs -- disabled"))]
+    StartType {
+        #[command(flatten)]
+        named: Named,
+        /// Stop what is disabled, and print `running` while it is not stopped.
+        #[arg(long)]
+        stops: bool,
+        /// What it shall be.
+        #[arg(last = true)]
+        value: Option<String>,
+    },
+    /// The same for sites and pools, in the words of IIS: true, false.
+    #[command(after_long_help = help(SETS, DONE, "auto-start --sites Shop -- false"))]
+    AutoStart {
+        #[command(flatten)]
+        named: Named,
+        /// What it shall be.
+        #[arg(last = true)]
+        value: Option<String>,
+    },
+    /// Print or change the port of a site. A certificate stays with the old port.
+    #[command(after_long_help = help(SETS, DONE, "port --site Shop --among 4433 4435 -- 4435"))]
+    Port {
+        /// Its name.
+        #[arg(long)]
+        site: String,
+        /// Only its bindings on these ports are meant.
+        #[arg(long, num_args = 0.., value_name = "PORT")]
+        among: Vec<u16>,
+        /// What it shall be.
+        #[arg(last = true, value_parser = clap::value_parser!(u16).range(1..))]
+        port: Option<u16>,
+    },
+    /// Ask whether no site claims a port, started or stopped, and no program listens there.
+    #[command(after_long_help = help(LOOKS, "0 it is free", "port-free --but Shop -- 4435"))]
+    PortFree {
+        /// These sites may have it.
+        #[arg(long, num_args = 0.., value_name = "SITE")]
+        but: Vec<String>,
+        /// Which.
+        #[arg(last = true, required = true)]
+        port: u16,
+    },
+    /// Ask whether the root of each site is the product's own, or holds no application.
+    #[command(after_long_help = help(LOOKS, "0 it is so", r"root --sites Shop --within 'C:\Program Files\Shop'"))]
+    Root {
+        /// Their names.
+        #[arg(long, num_args = 1.., required = true, value_name = "SITE")]
+        sites: Vec<String>,
+        /// The directories of the product.
+        #[arg(long, num_args = 1.., required = true, value_name = "DIRECTORY")]
+        within: Vec<String>,
+    },
+    /// Print or change whether an ASP.NET application shows its offline page: on, off.
+    #[command(after_long_help = help("with a value, app_offline.htm; one of somebody else stays.", DONE, "offline-page Shop -- on"))]
+    OfflinePage {
+        /// A site, or an application in one.
+        #[arg(value_name = "SITE[/PATH]")]
+        application: String,
+        /// A page of your own.
+        #[arg(long, value_name = "FILE")]
+        page: Option<PathBuf>,
+        /// What it shall be.
+        #[arg(last = true, value_parser = ["on", "off"])]
+        value: Option<String>,
+    },
+    /// Print the release that is installed.
+    #[command(after_long_help = help(LOOKS, "0 printed", "installed --products 'Shop Server' --known 8.6 10.1"))]
+    Installed(Programs),
+    /// Install a release by its packages, upwards or back, and leave the parts stopped.
+    ///
+    /// Only products that the server has are installed. Start types stay what they were. It may be repeated.
+    #[command(after_long_help = help(INSTALLS, INSTALLED, r"install 10.1 --media 'D:\Media' --products 'Shop Server=shop.msi' --sites Shop"))]
+    Install(Install),
+}
+
+#[derive(Debug, clap::Args)]
+pub(super) struct Install {
+    /// The release that the server shall have.
+    #[arg(value_parser = release)]
+    pub release: Version,
+    /// Has a directory of packages for each release.
+    #[arg(long, value_name = "DIRECTORY")]
+    pub media: PathBuf,
+    #[command(flatten)]
+    pub programs: Programs,
+    #[command(flatten)]
+    pub named: Named,
+    /// Only look whether its packages and the parts are there.
+    #[arg(long)]
+    pub check: bool,
+    /// Then wait as `lockkeeper by-hand wait` does.
+    #[arg(long, conflicts_with = "check")]
+    pub by_hand: bool,
+}
+
+fn release(text: &str) -> Result<Version, String> {
+    Version::new(text).map_err(|error| error.to_string())
+}
+
+const LOOKS: &str = "nothing.";
+const SETS: &str = "with a value, that setting; nothing is started.";
+const REPORTS: &str =
+    "nothing but the file; a link that it makes among the temporary files is removed again.";
+const INSTALLS: &str = "the installed programs; msiexec's logs are in `installer` below the agent's data.";
+const DONE: &str = "0 done";
+const INSTALLED: &str =
+    "0 done; 3010 done, restart the server; 1618 another installation runs, nothing was done";
+
+fn help(changes: &str, codes: &str, example: &str) -> String {
+    format!(
+        "Changes: {changes}\nCtrl-C: what was begun may be half done; say it again.\n\
+         Exit codes: {codes};\n  1 error (LK5104: no such part; LK5105: the place is taken); 64 wrong usage.\n\
+         Example:\n  lockkeeper windows {example}"
+    )
+}

@@ -1,0 +1,81 @@
+//! The boot guard on Windows, where nothing can be run before a service: it is a service itself, and the application's depend on it.
+//! Each of their starts starts it first. It runs for a moment if they may start, and fails if they may not.
+
+use super::{guard::look, run::telemetry_config, service};
+use crate::{exit::Exit, files::read_text};
+use lockkeeper_adapters::windows::services;
+use lockkeeper_agent::settings::{Fragment, Settings, from_file};
+use lockkeeper_coordinator::telemetry::Telemetry;
+use lockkeeper_core::guard::{Verdict, guard};
+use std::{
+    fs,
+    path::{Path, PathBuf},
+    time::Duration,
+};
+use tracing::{error, warn};
+use windows_service::service::ServiceStartType;
+
+/// What the service manager calls it.
+pub const NAME: &str = "lockkeeper-guard";
+/// Long enough for whoever waits for it to see it run. A start within this time is not asked about again.
+const RUNS_FOR: Duration = Duration::from_secs(5);
+/// As systemd does it. After a power failure the database may boot more slowly than the members.
+const AGAIN_AFTER: Duration = Duration::from_secs(15);
+/// In the data directory, while a start that was refused has not been tried again.
+const REFUSED: &str = "guard-refused";
+
+/// Makes the service.
+pub fn install(config: &Path) -> windows_service::Result<()> {
+    let service = service::make((NAME, "Lockkeeper boot guard"), ServiceStartType::OnDemand, config)?;
+    service.set_description("Fails while the application must not start. `lockkeeper agent guard` says why.")
+}
+
+fn settings(config: &Path) -> Option<Settings> {
+    let read = from_file(&config.display().to_string(), &read_text(config).ok()?, Fragment::default());
+    read.ok().map(|(settings, _)| settings)
+}
+
+/// Decides, and ends as `lockkeeper agent guard` would.
+pub(super) async fn answer(config: &Path) -> Exit {
+    if config.exists() {
+        let Some(settings) = settings(config) else { return Exit::Error };
+        // Without its log it decides all the same.
+        let _logs = Telemetry::start(&telemetry_config(&settings));
+        let look = look(&settings).await;
+        let verdict = guard(look.seen);
+        let (code, text, details) =
+            (verdict.reason().code(), verdict.reason().text(), look.details.join("; "));
+        match verdict {
+            Verdict::Refuse(_) => {
+                error!("{code}: the application is not started: {text} ({details})");
+                if let Err(error) = fs::write(settings.data.join(REFUSED), code) {
+                    warn!(%error, "nobody will try this start again");
+                }
+                return Exit::Blocked;
+            }
+            Verdict::Warn(_) => warn!("{code}: the application may start, but look: {text} ({details})"),
+            Verdict::Allow(_) => {}
+        }
+        look.keep(verdict).iter().for_each(|trouble| warn!("{trouble}"));
+    }
+    service::ready();
+    tokio::time::sleep(RUNS_FOR).await;
+    Exit::Done
+}
+
+/// Windows tries no start again that has failed, so the agent does, for services that start by themselves.
+pub(super) async fn start_what_was_refused(config: PathBuf) {
+    let Some(note) = settings(&config).map(|settings| settings.data.join(REFUSED)) else { return };
+    loop {
+        tokio::time::sleep(AGAIN_AFTER).await;
+        if fs::remove_file(&note).is_err() {
+            continue;
+        }
+        for key in services::dependents(NAME) {
+            if services::start_type(&key).await.is_ok_and(|start| start.ends_with("auto")) {
+                // It runs already, or the guard writes its note anew.
+                let _refused = services::tell(&key, true).await;
+            }
+        }
+    }
+}

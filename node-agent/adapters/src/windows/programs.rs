@@ -1,0 +1,117 @@
+//! Which release is installed, by the list that Windows shows as "Programs and Features":
+//! <https://learn.microsoft.com/windows/win32/msi/uninstall-registry-key>.
+
+#[cfg_attr(windows, path = "programs/windows.rs")]
+#[cfg_attr(unix, path = "programs/unix.rs")]
+mod registry;
+
+use super::aliases;
+use lockkeeper_core::version::Version;
+pub use registry::all;
+
+/// The lists of 64-bit and of 32-bit programs, below `HKEY_LOCAL_MACHINE`.
+const LISTS: [&str; 2] = [
+    r"SOFTWARE\Microsoft\Windows\CurrentVersion\Uninstall",
+    r"SOFTWARE\WOW6432Node\Microsoft\Windows\CurrentVersion\Uninstall",
+];
+
+/// One entry.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Program {
+    /// The name of its key; of a package of Windows Installer the product code.
+    pub code: String,
+    /// The name that is shown.
+    pub name: String,
+    /// The version that is shown, with its build.
+    pub version: String,
+}
+
+/// A product that is installed.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Installed {
+    /// Its newest entry.
+    pub program: Program,
+    /// Its release, as plans call it.
+    pub release: Version,
+    /// The file of its package in a release's directory; empty if that was not said.
+    pub package: String,
+}
+
+/// Whether an entry is this product: its name alone, or with a version behind it. A console or an agent of that name is another.
+fn is(shown: &str, name: &str) -> bool {
+    let rest = shown.to_lowercase().strip_prefix(&name.to_lowercase()).map(str::to_owned);
+    rest.is_some_and(|rest| {
+        let behind = rest.strip_prefix(' ').map(|rest| rest.trim_start_matches('v'));
+        rest.is_empty()
+            || behind.is_some_and(|rest| rest.starts_with(|c: char| c.is_ascii_digit() || c == '('))
+    })
+}
+
+/// The longest of the `known` releases that a version begins with, part by part; else the version itself.
+fn release<'v>(version: &'v str, known: &'v [String]) -> &'v str {
+    let begins = |known: &&String| {
+        version.strip_prefix(known.as_str()).is_some_and(|rest| rest.is_empty() || rest.starts_with('.'))
+    };
+    known.iter().filter(begins).max_by_key(|known| known.len()).map_or(version, String::as_str)
+}
+
+/// Those of the `products` that are among `all`. Each is `NAME`, `OLD NAME|NEW NAME`, or either with `=PACKAGE` behind it.
+pub fn among(all: &[Program], products: &[String], known: &[String]) -> Vec<Installed> {
+    let installed = products.iter().filter_map(|product| {
+        let (names, package) = product.split_once('=').unwrap_or((product, ""));
+        let entries = all.iter().filter(|program| aliases(names).any(|name| is(&program.name, name)));
+        // An installer that can go back keeps the entry of the release before it.
+        let versions =
+            entries.filter_map(|program| Some((Version::new(program.version.as_str()).ok()?, program)));
+        let (_, program) = versions.max_by(|one, other| one.0.cmp(&other.0))?;
+        let release = Version::new(release(&program.version, known)).ok()?;
+        Some(Installed { program: program.clone(), release, package: package.trim().to_owned() })
+    });
+    installed.collect()
+}
+
+/// Their release. Where they differ it is all of them, such as `10.1+8.6`, which is no release that anybody waits for.
+pub fn told(installed: &[Installed]) -> String {
+    let mut releases: Vec<&str> = installed.iter().map(|one| one.release.as_str()).collect();
+    releases.dedup();
+    releases.join("+")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn read(entries: &[(&str, &str)], products: &[&str]) -> String {
+        let program = |(name, version): &(&str, &str)| Program {
+            code: String::new(),
+            name: (*name).into(),
+            version: (*version).into(),
+        };
+        let owned = |texts: &[&str]| texts.iter().map(|text| (*text).to_owned()).collect::<Vec<_>>();
+        let all: Vec<_> = entries.iter().map(program).collect();
+        told(&among(&all, &owned(products), &owned(&["2.3", "2.3.1", "8.6", "10.1"])))
+    }
+
+    #[test]
+    fn a_product_is_known_by_its_name_and_its_release_by_the_ladder() {
+        let others = [
+            ("Shop Server Console 10.1", "10.1.4"),
+            ("Shop Servers", "10.1.4"),
+            ("Shop Server 8.6 SP1", "8.6.620.0"),
+        ];
+        assert_eq!(read(&others, &["Shop Server=shop.msi"]), "8.6");
+        assert_eq!(
+            read(&[("New Server", "10.1.4"), ("Old Server", "8.6.1")], &["Old Server|new server"]),
+            "10.1"
+        );
+        for (version, release) in [("2.3.1.7", "2.3.1"), ("2.3.10", "2.3"), ("8.60.1", "8.60.1")] {
+            assert_eq!(read(&[("Shop", version)], &["Shop"]), release);
+        }
+    }
+
+    #[test]
+    fn a_server_that_is_half_upgraded_has_neither_release() {
+        let half = [("Front", "10.1.4"), ("Back", "8.6.1")];
+        assert_eq!(read(&half, &["Front", "Back", "Not Here"]), "10.1+8.6");
+    }
+}
