@@ -63,14 +63,16 @@ impl Product {
             Product::Alfresco => {
                 (include_str!("../../deploy/sample/alfresco.toml"), "after = \"10200\"", "after = ")
             }
-            Product::Uwm => {
-                (include_str!("../../deploy/sample/uwm.toml"), "from product\"", "from product\", after = ")
-            }
+            Product::Uwm => (
+                include_str!("../../deploy/sample/by-scripts/uwm.toml"),
+                "from product\"",
+                "from product\", after = ",
+            ),
             Product::Profisee => {
-                (include_str!("../../deploy/sample/profisee.toml"), "after = \"2410\"", "after = ")
+                (include_str!("../../deploy/sample/by-scripts/profisee.toml"), "after = \"2410\"", "after = ")
             }
             Product::PrysmChc => {
-                (include_str!("../../deploy/sample/prysm-chc.toml"), "after = \"27\"", "after = ")
+                (include_str!("../../deploy/sample/by-scripts/prysm-chc.toml"), "after = \"27\"", "after = ")
             }
         }
     }

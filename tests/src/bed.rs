@@ -17,6 +17,7 @@ pub mod nodes;
 pub mod oracle;
 pub mod postgres;
 pub mod process;
+pub mod server;
 pub mod site;
 pub mod telemetry;
 pub mod tools;

@@ -11,6 +11,7 @@ pub mod loopback;
 pub mod maria;
 pub mod master_data;
 pub mod repository;
+pub mod samples;
 pub mod small_site;
 pub mod table;
 pub mod workspace;

@@ -7,7 +7,9 @@
 set -euo pipefail
 here=$(dirname "$0")
 export WINEPREFIX=/var/lib/wine WINEDEBUG=-all HOME=/var/lib/wine-home
-wine=/usr/lib/wine/wine64 server=/usr/lib/wine/wineserver64 drive=$WINEPREFIX/drive_c
+# Without a preloader, which Debian's Wine lacks, one start in some thousands finds Linux's heap where Windows has a page of its own.
+wine="setarch -R /usr/lib/wine/wine64"
+server=/usr/lib/wine/wineserver64 drive=$WINEPREFIX/drive_c
 mkdir -p $HOME
 what=$1
 shift

@@ -3,24 +3,31 @@
     windows.py STATE sc query|qc|start|stop NAME
     windows.py STATE sc config NAME start= auto|delayed-auto|demand|disabled
     windows.py STATE sc getkeyname DISPLAY
-    windows.py STATE appcmd list site|apppool NAME /text:ATTRIBUTE
+    windows.py STATE appcmd list site|app
+    windows.py STATE appcmd list site|apppool|vdir NAME /text:ATTRIBUTE
     windows.py STATE appcmd start|stop|set site|apppool /site.name:NAME|/apppool.name:NAME [/ATTRIBUTE:VALUE]
-    windows.py STATE msiexec /i PACKAGE … /l*v LOG
+    windows.py STATE msiexec /i PACKAGE|/x CODE … /l*v LOG
+    windows.py STATE reg query KEY /s /v DisplayName|DisplayVersion
     windows.py STATE cmd /c dir /b PATTERN
     windows.py STATE cmd /c ren PATTERN NAME
     windows.py STATE powershell -NoProfile -Command (Get-CimInstance … (Get-Item 'FILE').LastWriteTime
     windows.py STATE shutdown /r /t 0
     windows.py STATE nlb query|start|drainstop|stop
+    windows.py STATE merge JSON         no tool: what a vendor's dialog has done, as a merge patch of STATE
 
 STATE is a JSON file with `slow` (seconds that starting and stopping take), `service`, `site` and `apppool`: for each name
 whether it `runs`, and `start` and `display` of a service, `bindings` and `serverAutoStart` of a site, `autoStart` of a pool.
+`app` has the `pool` of each application and `vdir` its `physicalPath`, both as SITE/PATH. `program` has `DisplayName` and
+`DisplayVersion` of each product code; PACKAGE.json says these of a package, its `code`, its `family`, and a file that it `puts`.
 `file` holds for each path when it was written, `booted` when the server was started, `msi` how an installer `ends`, and how many
 times it is `busy` before. `nlb` says whether this host `runs` in its cluster, for how many seconds its last connection stays `open`
 once it drains, and whether it is `deaf`: takes every command and does nothing. `process`, if there is one, is a program that is told
-to `start` when the first service, site or pool runs, and to `stop` when none does any more. What was told is appended to STATE.told.
+to `start` when the first service, site or pool runs, and to `stop` when none does any more; those of `others` do not count.
+What was told is appended to STATE.told.
 An exit status has 8 bits here: of an installer's they are the last ones, other errors of Windows end with 1, and their number stands in
 the answer, as it does there.
 """
+import fcntl
 import fnmatch
 import json
 import os
@@ -123,7 +130,25 @@ def ports(part):
     return {binding.split(":")[1] for binding in part.get("bindings", "").split(",") if binding}
 
 
+def listed(state, kind):
+    for number, (name, part) in enumerate(state.get(kind, {}).items(), 1):
+        if kind == "app":
+            say(f'APP "{name}" (applicationPool:{part["pool"]})')
+        else:
+            say(f'SITE "{name}" (id:{number},bindings:{part["bindings"]},state:{"Started" if part["runs"] else "Stopped"})')
+    return 0 if state.get(kind) else 1
+
+
+def rebind(part, protocol, was, now):
+    bindings = part["bindings"].split(",")
+    if f"{protocol}/{was}" not in bindings:
+        error("Cannot find requested collection element.")
+    part["bindings"] = ",".join(f"{protocol}/{now}" if one == f"{protocol}/{was}" else one for one in bindings)
+
+
 def appcmd(state, verb, kind, *more):
+    if verb == "list" and not more:
+        sys.exit(listed(state, kind))
     if verb == "list":
         name, attribute = more[0], more[1].removeprefix("/text:")
         part = state[kind].get(name)
@@ -142,6 +167,9 @@ def appcmd(state, verb, kind, *more):
         error(f'Cannot find {kind.upper()} object with identifier "{name}".')
     if verb == "set":
         for change in more[1:]:
+            if one := re.fullmatch(r"/bindings\.\[protocol='(.+)',bindingInformation='(.+)'\]\.bindingInformation:(.+)", change):
+                rebind(part, *one.groups())
+                continue
             attribute, _, value = change.removeprefix("/").partition(":")
             part[attribute] = value
         say(f'{kind.upper()} object "{name}" changed')
@@ -160,7 +188,55 @@ def msiexec(state, *arguments):
         msi["busy"] -= 1
         return 1618
     state["file"][arguments[arguments.index("/l*v") + 1]] = time.time()
+    if arguments[0] == "/x":
+        return uninstall(state, arguments[1])
+    if os.path.exists(f"{arguments[1]}.json") and msi["ends"] in (0, 3010):
+        with open(f"{arguments[1]}.json", encoding="utf-8") as file:
+            return install(state, json.load(file)) or msi["ends"]
     return msi["ends"]
+
+
+def uninstall(state, code):
+    if code not in state["program"]:
+        return 1605
+    os.remove(state["program"].pop(code)["puts"])
+    return 0
+
+
+def install(state, package):
+    """Replaces an older release of its family, and refuses to replace a newer one. Its services start by themselves afterwards."""
+    def version(program):
+        return [int(part) for part in program["DisplayVersion"].split(".")]
+
+    for code, other in list(state["program"].items()):
+        if other.get("family") == package["family"]:
+            if version(other) > version(package):
+                return 1603
+            uninstall(state, code)
+    state["program"][package["code"]] = package
+    with open(package["puts"], "w", encoding="utf-8"):
+        pass
+    for part in state["service"].values():
+        part["start"] = "auto"
+    return 0
+
+
+def reg(state, _, key, *more):
+    found = {} if "WOW6432Node" in key else state["program"]
+    for code, program in found.items():
+        say("", f"HKEY_LOCAL_MACHINE{key.removeprefix('HKLM')}\\{code}", f"    {more[-1]}    REG_SZ    {program[more[-1]]}")
+    say("", f"End of search: {len(found)} match(es) found.")
+    return 0 if found else 1
+
+
+def merge(state, patch):
+    for key, value in (json.loads(patch) if isinstance(patch, str) else patch).items():
+        if value is None:
+            state.pop(key, None)
+        elif isinstance(value, dict):
+            merge(state.setdefault(key, {}), value)
+        else:
+            state[key] = value
 
 
 def cmd(state, _, verb, *more):
@@ -220,21 +296,24 @@ def nlb(state, verb):
 
 
 def at_work(state):
-    return any(part["runs"] for kind in ("service", "site", "apppool") for part in state.get(kind, {}).values())
+    parts = [part for kind in ("service", "site", "apppool") for part in state.get(kind, {}).values()]
+    return any(part["runs"] and not part.get("others") for part in parts)
 
 
 def main():
     path, tool, *arguments = sys.argv[1:]
+    # Held until the end: each call writes all of the state.
+    fcntl.flock(os.open(f"{path}.lock", os.O_CREAT | os.O_RDONLY), fcntl.LOCK_EX)
     with open(path, encoding="utf-8") as file:
         state = json.load(file)
     if arguments and arguments[0] not in ("query", "qc", "list", "getkeyname"):
         with open(f"{path}.told", "a", encoding="utf-8") as told:
             told.write(" ".join([tool, *arguments]) + "\n")
     tools = {"sc": sc, "appcmd": appcmd, "msiexec": msiexec, "cmd": cmd, "powershell": powershell, "shutdown": shutdown,
-             "nlb": nlb}
+             "nlb": nlb, "reg": reg, "merge": merge}
     worked = at_work(state)
     status = tools[tool](state, *arguments)
-    if "process" in state and at_work(state) != worked:
+    if "process" in state and tool != "merge" and at_work(state) != worked:
         if os.spawnv(os.P_WAIT, state["process"], [state["process"], "stop" if worked else "start"]):
             sys.exit(1)
     with open(f"{path}.new", "w", encoding="utf-8") as file:

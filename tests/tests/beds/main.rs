@@ -12,6 +12,8 @@ mod kinto_takeover;
 mod profisee;
 mod prysm;
 mod rehearsal;
+mod samples;
 mod setup;
 mod trial;
 mod uwm;
+mod windows;

@@ -61,7 +61,7 @@ fn people_read_the_labels_of_the_dialog_where_they_need_them() {
         ("F-12", "Configuration Manager of 24.1.0"),
         ("F-13", "as in a new installation"),
         ("F-14", "the application name Profisee"),
-        ("F-15", "log in to the database with what /run/profisee-by-hand shows"),
+        ("F-15", "by lockkeeper by-hand show or in /run/profisee-by-hand"),
         ("F-15", "Select Databases: the existing database"),
         ("F-16", "Upgrade existing database must be ticked"),
         ("F-17", "every step must say Succeeded"),

@@ -34,6 +34,7 @@ mod rollout;
 mod sample_profile;
 mod settings;
 mod setup;
+mod shipped;
 mod slips;
 mod stored;
 mod stored_rollout;

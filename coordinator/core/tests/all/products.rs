@@ -32,9 +32,14 @@ pub const PRODUCTS: [(&str, &str, &str, &str); 4] = [
     ("uwm", "8.6", "10.1", "86"),
 ];
 
+/// That of a site with scripts of its own.
 pub fn sample(profile: &str) -> String {
+    shipped(&if profile == "alfresco" { profile.to_owned() } else { format!("by-scripts/{profile}") })
+}
+
+pub fn shipped(name: &str) -> String {
     let samples = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../deploy/sample");
-    fs::read_to_string(samples.join(format!("{profile}.toml"))).unwrap()
+    fs::read_to_string(samples.join(format!("{name}.toml"))).unwrap()
 }
 
 pub fn planned((profile, from, to, schema): (&str, &str, &str, &str)) -> (Plan, String) {

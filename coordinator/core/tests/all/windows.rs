@@ -135,15 +135,17 @@ fn what_a_server_lacks_is_waited_for_before_anybody_is_out() {
         assert_eq!(looks.count(), 3, "{fact}, on every server");
     }
     let text = sample("prysm-chc");
-    for (word, missing) in [
-        ("credentials", "credentials.work"),
-        ("account", "account.lasts"),
-        ("maintenance", "maintenance.done"),
-        ("autostart", "autostart.read"),
-        ("shown", "shown.services"),
-    ] {
-        let silent: Vec<&str> = text.lines().filter(|line| !line.contains(word)).collect();
-        let read = read_cluster("cluster.toml", &silent.join("\n"), &ProfileCatalog::built_in());
+    let without =
+        |word: &str| text.lines().filter(|line| !line.contains(word)).collect::<Vec<_>>().join("\n");
+    // Where no command is named, a person is asked on every server.
+    for word in ["credentials", "account", "maintenance"] {
+        let (spec, (_, from, to, schema)) = (cluster(&without(word)), PRODUCTS[2]);
+        let (plan, _) = crate::common::plan(&spec, &observed(&spec, from, schema), to).unwrap();
+        let asks = |step: &&Step| format!("{step:?}").contains(&format!("\"confirmed\", \"{word}\""));
+        assert_eq!(plan.steps.iter().filter(asks).count(), 3, "{word}");
+    }
+    for (word, missing) in [("autostart", "autostart.read"), ("shown", "shown.services")] {
+        let read = read_cluster("cluster.toml", &without(word), &ProfileCatalog::built_in());
         let refused = read.expect_err(missing);
         assert!(refused.has(FaultCode::MissingParameter) && refused.text().contains(missing), "{refused}");
     }

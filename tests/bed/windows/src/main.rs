@@ -10,14 +10,14 @@ fn main() {
 fn main() -> Result<(), Box<dyn std::error::Error>> {
     match std::env::args().nth(1).as_deref() {
         Some("install") => service::install()?,
-        Some("service") => service::run()?,
+        Some("service" | "idle") => service::run()?,
         Some("migrate") => migration::run()?,
-        _ => return Err("library install | service | migrate".into()),
+        _ => return Err("library install | service | idle | migrate".into()),
     }
     Ok(())
 }
 
-/// Answers each request with what stands in the file `VERSION` beside it.
+/// Answers each request with what stands in the file `VERSION` beside it. As `idle` it only runs, under any name.
 #[cfg(windows)]
 mod service {
     use std::{
@@ -65,6 +65,23 @@ mod service {
         service_dispatcher::start(NAME, entry)
     }
 
+    fn answer() {
+        let home = std::env::current_exe().unwrap().parent().unwrap().to_owned();
+        let version = std::fs::read_to_string(home.join("VERSION")).unwrap();
+        let port = std::fs::read_to_string(home.join("PORT")).unwrap();
+        let listener = TcpListener::bind(format!("127.0.0.1:{}", port.trim())).unwrap();
+        std::thread::spawn(move || {
+            for caller in listener.incoming().flatten() {
+                let (mut caller, mut request) = (caller, [0; 1024]);
+                let _asked = caller.read(&mut request);
+                let body = version.trim();
+                let head =
+                    format!("HTTP/1.1 200 OK\r\nContent-Length: {}\r\nConnection: close\r\n\r\n", body.len());
+                let _told = caller.write_all((head + body).as_bytes());
+            }
+        });
+    }
+
     fn serve(_arguments: Vec<OsString>) {
         let (stop, stopped) = channel();
         let told = move |control| match control {
@@ -89,20 +106,9 @@ mod service {
                 })
                 .unwrap();
         };
-        let home = std::env::current_exe().unwrap().parent().unwrap().to_owned();
-        let version = std::fs::read_to_string(home.join("VERSION")).unwrap();
-        let port = std::fs::read_to_string(home.join("PORT")).unwrap();
-        let listener = TcpListener::bind(format!("127.0.0.1:{}", port.trim())).unwrap();
-        std::thread::spawn(move || {
-            for caller in listener.incoming().flatten() {
-                let (mut caller, mut request) = (caller, [0; 1024]);
-                let _asked = caller.read(&mut request);
-                let body = version.trim();
-                let head =
-                    format!("HTTP/1.1 200 OK\r\nContent-Length: {}\r\nConnection: close\r\n\r\n", body.len());
-                let _told = caller.write_all((head + body).as_bytes());
-            }
-        });
+        if std::env::args().nth(1).as_deref() != Some("idle") {
+            answer();
+        }
         tell(ServiceState::Running, ServiceControlAccept::STOP);
         stopped.recv().unwrap();
         tell(ServiceState::Stopped, ServiceControlAccept::empty());
