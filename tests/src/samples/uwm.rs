@@ -79,9 +79,11 @@ pub fn uwm(wine: Option<&Path>) -> Result<()> {
         }
         SERVICES.into_iter().try_for_each(|name| server.add_service(&service(name), &service(name)))?;
     }
-    // The site starts one service only when it needs it, and its installers want a restart.
+    // The site starts one service only when it needs it.
     let last = &sampled.servers[2];
-    last.merge(&json!({ "service": { service("Alerts"): { "start": "demand" } }, "msi": { "ends": 3010 } }))?;
+    last.merge(&json!({ "service": { service("Alerts"): { "start": "demand" } } }))?;
+    // The packages want a restart. Where there is Wine, only its installer says so.
+    last.merge(&json!({ "msi": { "ends": if wine.is_some() { 0 } else { 3010 } } }))?;
     let as_before = || {
         sampled.servers.iter().try_for_each(|server| {
             let types = SERVICES.map(|name| server.start_type(&service(name)).unwrap_or_default()).join(" ");
@@ -101,8 +103,8 @@ pub fn uwm(wine: Option<&Path>) -> Result<()> {
 
     let since = Nodes::now()?;
     bed.damage("management", false)?;
-    let restarts = sampled.good_night(&site, &portal)?.matches("ended with 3010").count();
-    ensure!(restarts > 0 || wine.is_none(), "nobody is told to restart the server on Windows");
+    let told = sampled.good_night(&site, &portal)?;
+    ensure!(told.contains("ended with 3010"), "nobody is told to restart a server");
     good(bed.judge(since, BETWEEN, 4))?;
     as_before()?;
     drop((site, sampled));
