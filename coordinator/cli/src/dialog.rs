@@ -190,7 +190,13 @@ mod tests {
         let dialog = Dialog::at(data.path());
         tokio::time::timeout(PAUSE, dialog.ask("click")).await.unwrap_err();
         assert!(dialog.0.join(QUESTION).exists());
-        assert_eq!(dialog.open().unwrap(), None);
+        // A process that another test is just starting shares the lock until it runs its program.
+        let gone = async {
+            while dialog.open().unwrap().is_some() {
+                tokio::time::sleep(PAUSE).await;
+            }
+        };
+        tokio::time::timeout(Duration::from_secs(60), gone).await.expect("it is still shown");
         assert_eq!(dialog.answer(None).unwrap_err().code(), "LK7451");
     }
 

@@ -101,6 +101,7 @@ impl Cluster {
 }
 
 fn upgraded() -> Bed {
+    let begun = std::time::Instant::now();
     let mut cluster = Cluster::start();
     for place in 0..3 {
         cluster.take_out(place);
@@ -108,6 +109,11 @@ fn upgraded() -> Bed {
     assert!(done(&mut cluster.bed.app("migrate", "n2", "2.0")).status.success());
     for place in [1, 0, 2] {
         cluster.bring_in(place);
+        cluster.serve_for(30);
+    }
+    // A client that has fallen behind sends its requests at once. The last member must be in for more than a column of the picture.
+    let whole = begun.elapsed() * 11 / 10;
+    while begun.elapsed() < whole {
         cluster.serve_for(30);
     }
     cluster.end()
