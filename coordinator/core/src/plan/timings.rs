@@ -2,7 +2,7 @@
 //!
 //! Knows steps and numbers. That the rollout behind them was a rehearsal on clones is the word of who brings them.
 
-use super::{Action, ActionKind, Plan, Step, Strategy, Target, hash, limits};
+use super::{ActionKind, Plan, Step, Strategy, Target, hash, limits};
 use crate::{
     fault::{Fault, FaultCode, Report},
     ids::{ClusterId, ClusterName, DatabaseName, Digest, PlanHash, ProfileName, StepId},
@@ -95,7 +95,7 @@ impl Timings {
     pub fn new(plan: &Plan, took: impl Fn(StepId) -> Option<Millis>) -> Self {
         let mut slowest: BTreeMap<Slot, Millis> = BTreeMap::new();
         for (slot, step) in slots(&plan.steps).into_iter().zip(&plan.steps) {
-            if let Some(took) = took(step.id).filter(|_| !waits_for_people(&step.action)) {
+            if let Some(took) = took(step.id).filter(|_| !waits_for_people(step)) {
                 let known = slowest.entry(slot).or_default();
                 *known = took.max(*known);
             }
@@ -205,12 +205,6 @@ fn role(target: &Target) -> TargetRole {
 }
 
 /// Clones have no users to wait for, and the time that a person took one day says nothing of another.
-fn waits_for_people(action: &Action) -> bool {
-    match action {
-        Action::Drain(_) => true,
-        Action::Prove(prove) => !prove.by_hand.is_empty(),
-        Action::UpgradeDatabase(upgrade) => !upgrade.by_hand.is_empty(),
-        Action::ChangeSetting(setting) | Action::RestoreSetting(setting) => !setting.by_hand.is_empty(),
-        _ => false,
-    }
+fn waits_for_people(step: &Step) -> bool {
+    step.action.kind() == ActionKind::Drain || !step.by_hand().is_empty() || !step.dialog().is_empty()
 }

@@ -71,11 +71,8 @@ impl Profile {
         database: &DatabaseName,
     ) -> Result<BTreeMap<SettingName, CommandSpec>, Unfilled> {
         let scope = Scope::new(self, spec).of_database(database);
-        let looks = self.shared_changes(scope).map(|setting| {
-            let command = setting.said_ready(&scope).unwrap_or(&setting.read);
-            command_spec(&scope, command, OnAgentLoss::Kill).map(|command| (setting.name.clone(), command))
-        });
-        looks.filter(|look| !matches!(look, Err(Unfilled::NoMeaning(_)))).collect()
+        let settings = self.shared_changes(scope);
+        looks(&scope, settings.map(|setting| (setting, setting.said_ready(&scope).unwrap_or(&setting.read))))
     }
 
     /// The same for what a member changes of its own before the upgrade. What it changes later may not be there yet.
@@ -97,11 +94,7 @@ impl Profile {
                 .iter()
                 .find(|setting| matches!(&step.with, With::Setting(name) if *name == setting.name))
         });
-        let looks = settings.map(|setting| {
-            command_spec(&scope, &setting.read, OnAgentLoss::Kill)
-                .map(|command| (setting.name.clone(), command))
-        });
-        looks.filter(|look| !matches!(look, Err(Unfilled::NoMeaning(_)))).collect()
+        looks(&scope, settings.map(|setting| (setting, &setting.read)))
     }
 
     /// Paths in a release that each member has for itself.
@@ -128,6 +121,17 @@ impl SettingTemplate {
         let empty = scope.list(&ready.argv).is_ok_and(|argv| argv.is_empty());
         (!empty).then_some(ready)
     }
+}
+
+/// These commands by setting, but for those that name the versions.
+fn looks<'a>(
+    scope: &Scope<'_>,
+    commands: impl Iterator<Item = (&'a SettingTemplate, &'a CommandTemplate)>,
+) -> Result<BTreeMap<SettingName, CommandSpec>, Unfilled> {
+    let looks = commands.map(|(setting, command)| {
+        Ok((setting.name.clone(), command_spec(scope, command, OnAgentLoss::Kill)?))
+    });
+    looks.filter(|look| !matches!(look, Err(Unfilled::NoMeaning(_)))).collect()
 }
 
 /// A command, filled in.
