@@ -35,10 +35,10 @@ enum Command {
     /// Put the boot guard before every start of a unit.
     ///
     /// Writes a drop-in beside the unit, which itself stays as it is. Again, it changes nothing, or the path of a program that
-    /// was moved. Once the program is gone the drop-in does nothing.
+    /// was moved. Once the program is gone the drop-in does nothing. On Windows the service is made to depend on the guard's.
     #[command(after_long_help = ENABLE_HELP)]
     Enable {
-        /// The systemd unit that starts the application.
+        /// The systemd unit that starts the application; on Windows its service.
         #[arg(value_name = "UNIT", value_parser = unit_name)]
         unit: String,
         /// This node's settings, which the guard will read.
@@ -48,7 +48,7 @@ enum Command {
     /// Take the boot guard away from a unit.
     #[command(after_long_help = DISABLE_HELP)]
     Disable {
-        /// The systemd unit that starts the application.
+        /// The systemd unit that starts the application; on Windows its service.
         #[arg(value_name = "UNIT", value_parser = unit_name)]
         unit: String,
     },
