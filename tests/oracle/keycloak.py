@@ -28,6 +28,9 @@ Span = tuple[float, float]
 DATABASE, OWNER, COORDINATOR = "keycloak", "keycloak", "lockkeeper"
 # Liquibase records every change set that is through.
 CHANGE_SET = re.compile(r"insert\s+into\s+(?:public\.)?databasechangelog\s", re.I)
+# Keycloak records its version when all else is through.
+RECORDED = re.compile(r"insert\s+into\s+(?:public\.)?(?:databasechangelog|migration_model)\s", re.I)
+ACCOUNT = re.compile(r"insert\s+into\s+(?:public\.)?user_entity\s", re.I)
 STRUCTURE = re.compile(r"(?:^|;)\s*(?:create|alter|drop)\s+(?:unlogged\s+|unique\s+)?(?:table|index|sequence|view)\b", re.I)
 # What a migration leaves as it is. A restore brings back everything that is in the files of rows.
 PEOPLE = {"user_entity", "credential"}
@@ -44,7 +47,13 @@ def judge_migration(entries: list[Line], restored: bool) -> Generator[Check, Non
         return None
     logins = {who(entry) for entry in sets}
     own = [entry for entry in entries if who(entry) in logins]
-    span = (own[0]["at"], own[-1]["at"])
+    sql_of_own = [(entry, sql) for entry, sql in told if who(entry) in logins]
+    # A first start that is through stays in service beside the others; one that broke is alone to its end.
+    last = own[-1] if restored else [entry for entry, sql in sql_of_own if STRUCTURE.search(sql) or RECORDED.search(sql)][-1]
+    span = (own[0]["at"], last["at"])
+    if not restored:
+        accounts = sum(entry["at"] > span[1] and bool(ACCOUNT.search(sql)) for entry, sql in sql_of_own)
+        yield Check("first_start_served", accounts > 0, f"{accounts} accounts were made through the node that migrated, by its login")
     others = sorted({"{}@{}".format(*who(entry)) for entry, sql in told
                      if who(entry) not in logins and (STRUCTURE.search(sql) or span[0] <= entry["at"] <= span[1] and writes(sql))})
     yield Check("one_writer", not others, f"structure changed, or written during the migration ({span[1] - span[0]:.1f} s), "

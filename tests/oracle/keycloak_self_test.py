@@ -30,6 +30,7 @@ class Night(kinto_self_test.Run):
                 line["hash"] = accounts[line["record"]][1]
             if line.get("version"):
                 line["version"] = VERSIONS[line["version"] != "20.6.1"]
+        self.statement("6920.1", "lk_main_1_7", 26.0, "insert into USER_ENTITY (ID) values ('a')")
         self.served = dict.fromkeys(self.served, VERSIONS[1])
         self.facts = {"version": VERSIONS[1], "owners": ["keycloak"], "minted": [], "nodes": ["n1-1", "n2-2", "n3-3"]}
 
@@ -73,6 +74,10 @@ def writer_beside_it(night: Night) -> None:
     night.statement("6920.9", "keycloak", 15.0, "UPDATE user_entity SET email = ''")
 
 
+def second_start(night: Night) -> None:
+    night.log = [entry for entry in night.log if "USER_ENTITY" not in str(entry)]
+
+
 def no_room(night: Night) -> None:
     night.entry("6920.1", "lk_main_1_7", 15.0, "ERROR", "could not extend file: No space left on device")
 
@@ -98,6 +103,7 @@ PLANTS = [
     ("a migration by the application's own login", owner_migrates, {"one_migration"}),
     ("somebody else changes the structure later", stranger_changes_structure, {"one_writer"}),
     ("somebody else writes during the migration", writer_beside_it, {"one_writer", "door_shut"}),
+    ("a first start that served nobody", second_start, {"first_start_served"}),
     ("a migration without room", no_room, {"migration_clean"}),
     ("a lost account", lost_account, {"rows_kept", "acknowledged_kept"}),
     ("a changed account", changed_account, {"rows_kept", "acknowledged_kept"}),

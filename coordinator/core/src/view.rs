@@ -298,9 +298,9 @@ pub fn status(
 
 /// A rollout as its plan and records tell it, without what waits.
 pub fn rollout_view(rollout: &Rollout) -> RolloutView {
-    let way = rollout.way_steps();
+    let way: Vec<_> = rollout.way_steps().iter().filter(|s| !rollout.ends_no_stay(s)).collect();
     let settled = way.iter().filter(|s| rollout.is_settled(s.id));
-    let open = way.iter().filter(|s| !rollout.is_settled(s.id));
+    let open = way.iter().copied().filter(|s| !rollout.is_settled(s.id));
     let steps: Vec<StepView> = rollout.plan.every_step().map(|s| step_view(rollout, s)).collect();
     let begun = |s: &&StepView| s.state == "done" || !matches!(s.action.as_str(), "drain" | "maintenance-on");
     let outage = steps.iter().filter(|s| s.phase == Phase::Outage && !s.undo).filter(begun);

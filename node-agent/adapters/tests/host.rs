@@ -25,6 +25,8 @@ mod program;
 mod replication;
 #[path = "host/service.rs"]
 mod service;
+#[path = "host/stay.rs"]
+mod stay;
 #[path = "host/steps.rs"]
 mod steps;
 #[path = "host/support.rs"]

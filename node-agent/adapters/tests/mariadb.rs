@@ -11,6 +11,8 @@ mod certificates;
 mod drill;
 #[path = "support/judge.rs"]
 mod judge;
+#[path = "support/stay.rs"]
+mod stay;
 #[path = "support/steps.rs"]
 mod steps;
 
@@ -34,6 +36,7 @@ mod mariadb {
     mod server;
     mod shared;
     mod site;
+    mod stay;
     mod strangers;
     mod tls;
 }

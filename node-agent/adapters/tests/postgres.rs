@@ -11,6 +11,8 @@ mod certificates;
 mod drill;
 #[path = "support/judge.rs"]
 mod judge;
+#[path = "support/stay.rs"]
+mod stay;
 #[path = "support/steps.rs"]
 mod steps;
 
@@ -38,6 +40,7 @@ mod postgres {
     mod restore_point;
     mod schemas;
     mod server;
+    mod stay;
     mod strangers;
     mod surroundings;
     mod tls;

@@ -165,7 +165,7 @@ impl Context {
 
 /// Outputs of earlier steps, and what the plan says elsewhere than in the action: the query that tells each database's
 /// schema, by which closing a grant reads what the attempt left, with its answers before and after the upgrade and whether a first
-/// start that makes it has not reached its end; and the floor that a drain of the way forward keeps.
+/// start that makes it has not reached its end; and the floor that a drain keeps.
 fn inputs(assignment: &Assignment, has_ended: impl Fn(StepId) -> bool) -> BTreeMap<String, String> {
     let mut inputs = assignment.inputs.clone();
     for step in &assignment.plan.steps {
@@ -178,11 +178,11 @@ fn inputs(assignment: &Assignment, has_ended: impl Fn(StepId) -> bool) -> BTreeM
                 inputs.insert(StepValue::SchemaUnended.of(database), "true".to_owned());
             }
         }
-        if step.id == assignment.step.id
-            && let (Action::Drain(_), Some(floor)) = (&step.action, assignment.plan.policy.capacity_floor)
-        {
-            inputs.insert(CAPACITY_FLOOR.to_owned(), floor.to_string());
-        }
     }
+    // Whoever closes a grant and is told of a kept login takes it away. A late attempt at the first closing must not.
+    if let Some(database) = &assignment.step.grant {
+        inputs.remove(&StepValue::StayLogin.of(database));
+    }
+    inputs.extend(assignment.floor.map(|floor| (CAPACITY_FLOOR.to_owned(), floor.to_string())));
     inputs
 }

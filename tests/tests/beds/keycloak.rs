@@ -84,6 +84,6 @@ fn the_judge_of_keycloak_catches_what_is_planted() -> Result<()> {
     let oracle = concat!(env!("CARGO_MANIFEST_DIR"), "/oracle/keycloak.py");
     let table = run(Duration::from_secs(60), &["python3", oracle, "--self-test"])?.ok()?;
     println!("\n{table}");
-    ensure!(table.contains("planted 12, caught 12; good night judged good"), "{table}");
+    ensure!(table.contains("planted 13, caught 13; good night judged good"), "{table}");
     Ok(())
 }

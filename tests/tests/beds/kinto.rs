@@ -98,12 +98,15 @@ fn kinto_is_upgraded_once_and_nobody_notices_outside_the_outage() -> Result<()> 
     Ok(())
 }
 
-/// Puts the profile into force that `docs/writing-a-profile.md` builds, as the guide says it.
-fn by_the_guides_profile(bed: &Bed, site: &Site) -> Result<()> {
+/// The profile that `docs/writing-a-profile.md` builds.
+pub const GUIDES_PROFILE: &str = include_str!("../../../deploy/sample/profile.toml");
+
+/// Puts a text of that profile into force, as the guide says it. `control` starts and stops Kinto.
+pub fn by_the_guides_profile(bed: &Bed, site: &Site, profile: &str, control: &str) -> Result<()> {
     let etc = bed.members[0].host.directory().join("etc/lockkeeper");
-    let parameters = "[parameters]\nroot = \"/opt/kinto\"\ncontrol = \"/opt/kinto/kintoctl\"\n";
-    fs::write(etc.join("cluster.toml"), cluster_file_for("kinto-first-start", parameters))?;
-    fs::write(etc.join("mine.toml"), include_str!("../../../deploy/sample/profile.toml"))?;
+    let parameters = format!("[parameters]\nroot = \"/opt/kinto\"\ncontrol = \"{control}\"\n");
+    fs::write(etc.join("cluster.toml"), cluster_file_for("kinto-first-start", &parameters))?;
+    fs::write(etc.join("mine.toml"), profile)?;
     let [cluster, profile] = ["/etc/lockkeeper/cluster.toml", "/etc/lockkeeper/mine.toml"];
     site.command(bed, 0, &["cluster", "apply", cluster, "--profile", profile]).map(drop)
 }
@@ -113,7 +116,7 @@ fn by_the_guides_profile(bed: &Bed, site: &Site) -> Result<()> {
 fn kinto_is_upgraded_although_the_leader_is_killed_in_the_middle() -> Result<()> {
     let mut bed = Bed::start(Options::default())?;
     let mut site = Site::start(&bed, env!("CARGO_BIN_EXE_otlp-receiver"))?;
-    by_the_guides_profile(&bed, &site)?;
+    by_the_guides_profile(&bed, &site, GUIDES_PROFILE, "/opt/kinto/kintoctl")?;
     let load = bed.start_load(100)?;
     let since = bed.note_rows_before()?;
     let mut killed = None;

@@ -8,6 +8,7 @@ mod keycloak;
 mod kinto;
 mod kinto_adopt;
 mod kinto_rolling;
+mod kinto_stay;
 mod kinto_takeover;
 mod profisee;
 mod prysm;

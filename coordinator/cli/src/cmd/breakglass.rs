@@ -14,7 +14,7 @@ use lockkeeper_adapters::by_hand;
 use lockkeeper_agent::data::GUARD_OPEN;
 use lockkeeper_core::{
     guard::{OPEN_MAX, OPEN_ONCE, Opening},
-    ids::{DatabaseName, Token},
+    ids::{DatabaseName, RolloutId, StepId, Token},
     plan::{Action, Plan},
     time::Millis,
     view::breakglass::{Hands, Known, Sheet},
@@ -124,6 +124,10 @@ impl Hands for ByHand {
 
     fn holder_out(&self, plan: &Plan, database: &DatabaseName, token: Token) -> Vec<String> {
         by_hand::holder_out(plan, database, token)
+    }
+
+    fn stop_unit(&self, rollout: RolloutId, step: StepId) -> Vec<String> {
+        by_hand::stop_unit(rollout, step)
     }
 
     fn restore(&self, plan: &Plan, database: &DatabaseName, set: &str) -> Vec<String> {

@@ -211,6 +211,8 @@ codes! {
     EngineUnproven = "LK2027", Warning;
     /// A maintenance window that is held against mere estimates.
     WindowGuessed = "LK2028", Warning;
+    /// A first start that the profile wants to stay in service, and that cannot.
+    CannotStay = "LK2029", Warning;
     /// Names of versions that do not tell which one is newer.
     OrderUnsure = "LK2060", Warning;
     /// The query for the schema's version answers nothing.
@@ -283,6 +285,8 @@ codes! {
     LawFilesWithSet = "LK2124", Error;
     /// A setting is changed too late, or shared ones come back too early.
     LawSettingsHeld = "LK2125", Error;
+    /// A first start that stays in service is not replaced by the service, or keeps its login.
+    LawStayEnds = "LK2126", Error;
     /// The way back after the point of no return is not whole.
     LawRestoreWhole = "LK2130", Error;
     /// The way back after the point of no return has another order.

@@ -39,7 +39,7 @@ pub(super) fn law(case: &Case<'_>, faults: &mut Vec<Fault>) {
         }
     }
     for step in case.every_step() {
-        let belongs = GROUP.contains(&step.action.kind());
+        let belongs = GROUP.contains(&step.action.kind()) && !step.ends_stay;
         let target = match &step.target {
             Target::Database(d) => Some(d),
             Target::Member(_) | Target::Balancer(_, _) | Target::Maintenance(_) => None,

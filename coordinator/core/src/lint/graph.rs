@@ -6,7 +6,8 @@ use crate::{
 };
 use std::collections::BTreeMap;
 
-/// Steps with their transitive order, as one row of bits a step.
+/// Steps with their transitive order, as one row of bits a step. Those that end the stay of a first start are in the order, and
+/// otherwise shown to their own law alone: the rest must be a whole way without them, for they may never be taken.
 pub(super) struct Graph<'p> {
     steps: &'p [Step],
     kinds: BTreeMap<ActionKind, Vec<&'p Step>>,
@@ -32,9 +33,11 @@ impl<'p> Graph<'p> {
         };
         for (at, step) in steps.iter().enumerate() {
             let kind = step.action.kind();
-            graph.kinds.entry(kind).or_default().push(step);
-            if let Target::Member(member) | Target::Balancer(_, member) = &step.target {
-                graph.members.entry((kind, member)).or_default().push(step);
+            if !step.ends_stay {
+                graph.kinds.entry(kind).or_default().push(step);
+                if let Target::Member(member) | Target::Balancer(_, member) = &step.target {
+                    graph.members.entry((kind, member)).or_default().push(step);
+                }
             }
             let place = |id: &StepId| usize::try_from(id.0).unwrap_or(usize::MAX).wrapping_sub(first);
             // All up to a barrier: whole words of ones, and the rest of one.
@@ -62,9 +65,14 @@ impl<'p> Graph<'p> {
         graph
     }
 
-    /// All steps.
+    /// All steps that end no stay.
     pub(super) fn steps(&self) -> impl Iterator<Item = &'p Step> {
-        self.steps.iter()
+        self.steps.iter().filter(|step| !step.ends_stay)
+    }
+
+    /// The others.
+    pub(super) fn ending_stay(&self) -> impl Iterator<Item = &'p Step> {
+        self.steps.iter().filter(|step| step.ends_stay)
     }
 
     /// Steps of one kind.

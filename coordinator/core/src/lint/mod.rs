@@ -33,6 +33,7 @@ mod rolling;
 mod serial_start;
 mod settings_held;
 mod staged_before_outage;
+mod stay_ends;
 mod stop_before_database;
 mod texts;
 mod two_executors;
@@ -145,6 +146,8 @@ pub fn lint(plan: &Plan) -> Report {
         for law in laws {
             law(&case, &mut faults);
         }
+        // No other law sees the steps that it is about, so it holds for every kind of plan.
+        stay_ends::law(&case, &mut faults);
     }
     Report::new(faults, String::new())
 }

@@ -8,6 +8,7 @@ use super::{
     },
     expand::Problem,
     observed::PlanInput,
+    stay,
 };
 use crate::{
     fault::{Fault, FaultCode},
@@ -144,6 +145,7 @@ impl<'a> Build<'a> {
             interval: scope.duration(&until.interval)?,
             stop_wait: scope.duration(&until.stop_wait)?,
             log: scope.text(&until.log)?,
+            stays: scope.flag(&until.stays)? && stay::obstacle(self.input).is_none(),
         }))
     }
 

@@ -1,12 +1,14 @@
 //! Turns the profile's stages into steps with edges, for every member, database and balancer.
 
 mod answer;
+mod balancer;
 mod owed;
 mod sequence;
+mod stay;
 
 use super::{
     Strategy,
-    action::{Action, ActionKind, BalancerServer},
+    action::{Action, ActionKind},
     adopt::{self, For},
     ahead,
     build::Build,
@@ -132,12 +134,16 @@ impl<'a> Expansion<'a> {
         for stage in &ahead::stages(self.input, self.build(Direction::Forward).scope()) {
             self.stage(stage, Direction::Forward);
         }
+        self.end_stay();
         self.turn_back();
         for stage in &self.input.profile.undo {
             self.stage(stage, Direction::Undo);
         }
         self.turn_back();
         for stage in restore::stages(self.input.profile) {
+            if stage.steps.iter().any(|step| step.kind == ActionKind::RestoreDatabase) {
+                self.shut_first_start_out(Direction::Restore);
+            }
             self.stage(&stage, Direction::Restore);
         }
     }
@@ -289,43 +295,6 @@ impl<'a> Expansion<'a> {
         }
     }
 
-    /// One step for every balancer the member is behind.
-    fn balancer_steps(&mut self, frame: &Frame<'_>, member: &MemberName) -> Vec<Made> {
-        let kind = frame.template.kind;
-        let mut all = Vec::new();
-        for (name, spec) in &self.input.cluster.balancers {
-            let Some(server) = spec.servers.get(member) else { continue };
-            let server = BalancerServer {
-                balancer: name.clone(),
-                member: member.clone(),
-                server: server.clone(),
-                wait: spec.drain_wait,
-            };
-            let target = Target::Balancer(name.clone(), member.clone());
-            // Who was out before us is not put back for our sake, but let in because it is proven.
-            let ours = self.whom != For::New && !self.out.get(name).is_some_and(|o| o.contains_key(member));
-            let key = ours.then(|| OwedKey(format!("{name}/{member}")));
-            let (mut deadline, mut estimate) = self.limits(frame.template, kind);
-            let made = if kind == ActionKind::Drain {
-                deadline.soft = Millis(deadline.soft.0.saturating_add(spec.drain_wait.0));
-                deadline.hard =
-                    deadline.hard.max(Millis(spec.drain_wait.0.saturating_add(limits::DRAIN_MARGIN.0)));
-                estimate = estimate.max(spec.drain_wait);
-                Made {
-                    owes: key,
-                    ..Made::new(Action::Drain(server), target, Who::Executor, (deadline, estimate))
-                }
-            } else {
-                Made {
-                    settles: key,
-                    ..Made::new(Action::Admit(server), target, Who::Executor, (deadline, estimate))
-                }
-            };
-            all.push(made);
-        }
-        all
-    }
-
     fn on_database(&mut self, frame: &Frame<'_>, database: &DatabaseName) {
         let kind = frame.template.kind;
         let build = self.build(frame.way);
@@ -398,6 +367,7 @@ impl<'a> Expansion<'a> {
             after_any: Vec::new(),
             serial,
             while_owed,
+            ends_stay: false,
             grant: made.grant,
             owes: made.owes,
             settles: made.settles,

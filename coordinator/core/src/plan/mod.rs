@@ -21,6 +21,7 @@ mod restore;
 mod rolling;
 mod route;
 mod safety;
+mod stay;
 mod timings;
 pub mod trial;
 

@@ -9,7 +9,7 @@ use super::{
     limits::STEPS_MAX,
     observed::PlanInput,
     report::PlanReport,
-    route, safety, trial,
+    route, safety, stay, trial,
 };
 use crate::{
     fault::{Fault, FaultCode, Report, Severity},
@@ -39,6 +39,7 @@ pub fn plan(input: &PlanInput<'_>) -> Result<(Plan, PlanReport), Report> {
     };
     let mut may = safety::who_may(input, &from)?;
     may.warnings.extend(route::unsure(input, &from));
+    may.warnings.extend(stay::warning(input));
     let Ways { steps, undo, restore } = ways(input, &from, &may)?;
     can_be_judged(input, &steps)?;
     has_version(input, &steps)?;

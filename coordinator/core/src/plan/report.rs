@@ -189,7 +189,7 @@ impl PlanReport {
                     format!("at failure number {}; a failed step of a grant stops at once", u64::from(n) + 1)
                 }
             },
-            owed: plan.steps.iter().filter_map(|s| s.owes.clone()).collect(),
+            owed: forecast::split(plan).0.iter().filter_map(|s| s.owes.clone()).collect(),
             needs: needs(plan),
             warnings,
         }

@@ -18,6 +18,8 @@ pub struct UntilTemplate {
     pub stop_wait: Template,
     /// File its output is appended to.
     pub log: Template,
+    /// Of an upgrade: whether it stays in service instead.
+    pub stays: Template,
 }
 
 /// Proofs that must hold for a while.

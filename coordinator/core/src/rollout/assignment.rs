@@ -7,7 +7,7 @@ use super::{
 use crate::{
     cluster::ClientAddress,
     ids::{Attempt, DatabaseName, MemberName, StepId, Token},
-    plan::{Action, Plan, Step, Target, action::Setting},
+    plan::{Action, Direction, Plan, Step, Target, action::Setting},
     time::LogTime,
 };
 use std::{
@@ -34,6 +34,8 @@ pub struct Assignment {
     pub permitted: BTreeSet<ClientAddress>,
     /// For a step that runs an installer: what was changed to make room for it, and must read so when it starts.
     pub held: Vec<Setting>,
+    /// For a drain: how many other members must get users of that balancer.
+    pub floor: Option<u32>,
     /// Whether the effect may still be started. What has started goes on to its end.
     pub wanted: bool,
     /// `traceparent` of the step's span, the parent of the attempt's.
@@ -56,6 +58,7 @@ impl Assignment {
             grants: BTreeMap::new(),
             permitted: BTreeSet::new(),
             held: Vec::new(),
+            floor: None,
             wanted: false,
             trace: super::trace::of_step(rollout, step.id).traceparent(),
             at: rollout.started,
@@ -96,6 +99,7 @@ pub fn assignments_for(state: &State, me: &MemberName) -> Vec<Assignment> {
                     grants: open_grants(rollout),
                     permitted: rollout.excluded.addresses.keys().cloned().collect(),
                     held: held(rollout, &step, me),
+                    floor: floor(rollout, &step),
                     trace: super::trace::of_step(rollout, *id).traceparent(),
                     at: *at,
                     step,
@@ -115,6 +119,15 @@ fn is_wanted(rollout: &Rollout, step: &Step) -> bool {
     super::apply::is_shutting(rollout, step)
         || super::apply::stays_out(rollout, step)
         || rollout.lets_begin(step.id)
+}
+
+/// On a way back whoever is drained is out already, or all have to be.
+fn floor(rollout: &Rollout, step: &Step) -> Option<u32> {
+    match (&step.action, rollout.way_of(step.id)) {
+        (Action::Drain(_), Direction::Forward) if step.ends_stay => rollout.floor_after_stay(step),
+        (Action::Drain(_), Direction::Forward) => rollout.plan.policy.capacity_floor,
+        _ => None,
+    }
 }
 
 fn open_grants(rollout: &Rollout) -> BTreeMap<DatabaseName, (MemberName, Token)> {

@@ -275,6 +275,7 @@ fn step(id: StepId, member: MemberName, gone: CleanUp) -> Step {
         owes: None,
         settles: None,
         while_owed: None,
+        ends_stay: false,
         deadline,
         estimate,
         facts: Vec::new(),

@@ -376,7 +376,11 @@ impl Plan {
     pub fn feature(&self) -> u32 {
         let mut serial = self.steps.iter().filter_map(|step| step.serial.as_ref());
         // Older agents would drop these words, find another hash, and not begin what the others begin.
-        if self.steps.iter().any(|step| step.action.is_copy_ahead()) || serial.any(|serial| serial.together) {
+        if self.steps.iter().any(|step| step.ends_stay) {
+            5
+        } else if self.steps.iter().any(|step| step.action.is_copy_ahead())
+            || serial.any(|serial| serial.together)
+        {
             4
         } else if self.versions().any(|version| version.as_str().contains('_')) {
             // Older agents take no `_` in a version, so they could not read the plan.

@@ -112,9 +112,10 @@ pub(super) const fn worked(step: &Step) -> Option<&BalancerName> {
     }
 }
 
-/// Whether a step about a member that is left out is not taken: its own ones, and whatever would let it in.
+/// Whether a step about a member that is left out is not taken: its own ones, whatever would let it in, and the restart of
+/// its first start, which its agent stops like any application that is left out.
 pub(super) fn is_spared(step: &Step) -> bool {
-    matches!(step.who, Who::Member(_)) || step.action.kind() == ActionKind::Admit
+    matches!(step.who, Who::Member(_)) || step.action.kind() == ActionKind::Admit || step.ends_stay
 }
 
 impl Rollout {

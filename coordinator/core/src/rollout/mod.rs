@@ -26,6 +26,7 @@ pub mod rejection;
 mod renewal;
 mod rules;
 pub mod state;
+mod stay;
 mod strayed;
 pub mod trace;
 pub mod trust;

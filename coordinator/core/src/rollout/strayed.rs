@@ -5,19 +5,21 @@ use crate::{
     ids::StepId,
     plan::{OwedKey, Step},
 };
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The drains that have to be done once more. `let_in` tells of a drain whether its member gets users by now.
 pub fn strayed(rollout: &Rollout, let_in: impl Fn(&Step) -> bool) -> Vec<StepId> {
-    // A way back drains anew: the last drain of a server is the one that keeps it out.
-    let mut last: BTreeMap<&OwedKey, StepId> = BTreeMap::new();
+    // Whether a drain holds takes a look at the whole plan, so it is asked of these servers alone.
+    let strays: BTreeSet<&OwedKey> =
+        rollout.plan.every_step().filter(|step| let_in(step)).filter_map(|step| step.owes.as_ref()).collect();
+    // A way back drains anew, and so does the end of a stay: the last drain of a server is the one that keeps it out.
+    let mut last: BTreeMap<&OwedKey, &Step> = BTreeMap::new();
     for step in rollout.plan.every_step() {
-        if let Some(key) = &step.owes
-            && let_in(step)
+        if let Some(key) = step.owes.as_ref().filter(|key| strays.contains(key))
             && stays_out(rollout, step)
         {
-            last.insert(key, step.id);
+            last.insert(key, step);
         }
     }
-    last.into_values().collect()
+    last.into_values().filter(|step| let_in(step)).map(|step| step.id).collect()
 }

@@ -298,6 +298,16 @@ pub struct Until {
     pub stop_wait: Millis,
     /// File its output is appended to; empty: only the end of it is kept.
     pub log: String,
+    /// Of an upgrade's first start: it is not ended, but stays in service until the other members serve.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub stays: bool,
+}
+
+impl UpgradeDatabase {
+    /// See [`Until::stays`].
+    pub fn stays(&self) -> bool {
+        self.until.as_ref().is_some_and(|until| until.stays)
+    }
 }
 
 /// How the upgrade tool is told the login that was minted for it.

@@ -54,6 +54,10 @@ pub struct Step {
     /// On the way back: taken while this is owed, whatever the step itself gives back.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub while_owed: Option<OwedKey>,
+    /// It puts the member's service in the place of a first start that stayed, or takes that one's login away. It is taken only
+    /// where one did stay.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub ends_stay: bool,
     /// Limits on the executing agent's boot clock.
     pub deadline: Deadline,
     /// How long it should take.

@@ -36,11 +36,17 @@ pub enum StepValue {
     SchemaAfter,
     /// There when a first start makes that answer and was not seen to reach its end.
     SchemaUnended,
+    /// The unit in which a first start runs on after its upgrade.
+    StayUnit,
+    /// The login that such a first start has kept although its grant is closed.
+    StayLogin,
+    /// The member whose `start-service` found it running, and started nothing.
+    StayMember,
 }
 
 impl StepValue {
     /// All but the copied files.
-    const FIXED: [StepValue; 14] = [
+    const FIXED: [StepValue; 17] = [
         StepValue::Path,
         StepValue::Verifier,
         StepValue::Login,
@@ -55,6 +61,9 @@ impl StepValue {
         StepValue::SchemaBefore,
         StepValue::SchemaAfter,
         StepValue::SchemaUnended,
+        StepValue::StayUnit,
+        StepValue::StayLogin,
+        StepValue::StayMember,
     ];
 
     /// What stands before and after the database's name.
@@ -75,6 +84,9 @@ impl StepValue {
             StepValue::SchemaBefore => ("schema", Some("before")),
             StepValue::SchemaAfter => ("schema", Some("after")),
             StepValue::SchemaUnended => ("schema", Some("unended")),
+            StepValue::StayUnit => ("stay", Some("unit")),
+            StepValue::StayLogin => ("stay", Some("login")),
+            StepValue::StayMember => ("stay", Some("member")),
         }
     }
 
@@ -125,6 +137,9 @@ mod tests {
             ("schema.a-b.before", StepValue::SchemaBefore),
             ("schema.a-b.after", StepValue::SchemaAfter),
             ("schema.a-b.unended", StepValue::SchemaUnended),
+            ("stay.a-b.unit", StepValue::StayUnit),
+            ("stay.a-b.login", StepValue::StayLogin),
+            ("stay.a-b.member", StepValue::StayMember),
         ];
         let database = DatabaseName::new("a-b").unwrap();
         assert_eq!(names.len(), StepValue::FIXED.len() + 1);

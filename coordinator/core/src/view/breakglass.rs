@@ -4,11 +4,11 @@
 //! Knows the order and the captured values. The words of vendors come from [`Hands`], because no product is known here.
 
 use crate::{
-    ids::{DatabaseName, LogIndex, MemberName, Token},
+    ids::{DatabaseName, LogIndex, MemberName, RolloutId, StepId, Token},
     plan::{Action, ActionKind, OwedKey, Plan, Step, StepValue, Target, Who},
     rollout::{
         Exclusion, Rollout, State,
-        state::{GrantState, StepPhase},
+        state::{Grant, GrantState, StepPhase},
     },
     view::{CurrentView, rollout_view},
 };
@@ -21,6 +21,8 @@ pub trait Hands {
     fn act(&self, plan: &Plan, action: &Action, captured: Option<&str>) -> Vec<String>;
     /// Lines that keep the holder of a grant out.
     fn holder_out(&self, plan: &Plan, database: &DatabaseName, token: Token) -> Vec<String>;
+    /// Lines that stop what this step of this rollout has left running.
+    fn stop_unit(&self, rollout: RolloutId, step: StepId) -> Vec<String>;
     /// Lines that restore a backup set.
     fn restore(&self, plan: &Plan, database: &DatabaseName, set: &str) -> Vec<String>;
 }
@@ -174,7 +176,7 @@ fn sheet(known: Known<'_>, rollout: &Rollout, hands: &dyn Hands) -> RolloutSheet
         what: format!("{} {}", step.action.kind(), step.target),
         on: on(rollout, step),
         settles: step.settles.as_ref().map(ToString::to_string),
-        lines: hands.act(plan, &step.action, captured),
+        lines: lines(rollout, step, captured, hands),
     };
     let captured = |key: &Option<OwedKey>| {
         let key = key.as_ref()?;
@@ -213,6 +215,37 @@ fn sheet(known: Known<'_>, rollout: &Rollout, hands: &dyn Hands) -> RolloutSheet
         backups: backups(rollout, hands),
         owed,
     }
+}
+
+/// The upgrade whose first start may still be in service, with its database and its grant.
+fn stay(rollout: &Rollout) -> Option<(StepId, &DatabaseName, &Grant)> {
+    rollout.plan.steps.iter().find_map(|step| match &step.action {
+        Action::UpgradeDatabase(upgrade) if upgrade.stays() && rollout.is_tried(step.id) => {
+            Some((step.id, &upgrade.database, rollout.grants.get(&upgrade.database)?))
+        }
+        _ => None,
+    })
+}
+
+/// No service manager knows of a first start that stays, so it is stopped before its member's service is worked.
+fn lines(rollout: &Rollout, step: &Step, captured: Option<&str>, hands: &dyn Hands) -> Vec<String> {
+    let usual = || hands.act(&rollout.plan, &step.action, captured);
+    let Some((upgrade, database, grant)) = stay(rollout) else { return usual() };
+    match &step.action {
+        Action::StopService(service) | Action::StartService(service) if service.member == grant.member => {
+            [hands.stop_unit(rollout.id, upgrade), usual()].concat()
+        }
+        Action::CloseGrant(_) if step.ends_stay => hands.holder_out(&rollout.plan, database, grant.token),
+        _ => usual(),
+    }
+}
+
+/// What comes before a restore where a first start may have stayed.
+fn end_stay(rollout: &Rollout, hands: &dyn Hands) -> Vec<String> {
+    let Some((upgrade, database, grant)) = stay(rollout) else { return Vec::new() };
+    let (stop, out) =
+        (hands.stop_unit(rollout.id, upgrade), hands.holder_out(&rollout.plan, database, grant.token));
+    [vec![format!("# first on {}:", grant.member)], stop, vec!["# then here:".to_owned()], out].concat()
 }
 
 /// Owed by what is certain or by what this node holds beyond.
@@ -312,7 +345,7 @@ fn backups(rollout: &Rollout, hands: &dyn Hands) -> Vec<BackupSheet> {
         .filter_map(|database| {
             let (on, _) = done(taken, database)?;
             let set = output(database, StepValue::BackupSet);
-            let lines = hands.restore(&rollout.plan, database, &set);
+            let lines = [end_stay(rollout, hands), hands.restore(&rollout.plan, database, &set)].concat();
             let proof = done(proven, database).map(|(_, evidence)| evidence).unwrap_or_default();
             Some(BackupSheet {
                 database: database.to_string(),

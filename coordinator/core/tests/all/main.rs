@@ -36,6 +36,7 @@ mod settings;
 mod setup;
 mod shipped;
 mod slips;
+mod stay;
 mod stored;
 mod stored_rollout;
 mod stories;

@@ -16,10 +16,27 @@ mod sqlserver;
 
 pub use database::{holder_out, restore};
 
-use lockkeeper_core::plan::{
-    Action, Plan,
-    action::{Probe, RunCommand},
+use crate::exec::UNIT_MARK;
+use lockkeeper_core::{
+    ids::{RolloutId, StepId},
+    plan::{
+        Action, Plan,
+        action::{Probe, RunCommand},
+    },
 };
+
+/// The lines that stop what any attempt at this step has left running: its processes carry the unit's name in their environment.
+pub fn stop_unit(rollout: RolloutId, step: StepId) -> Vec<String> {
+    let found = format!(
+        "grep -lsz '^{UNIT_MARK}=.*/r{}-s{}-a' /proc/[0-9]*/environ | cut -d/ -f3",
+        rollout.0, step.0
+    );
+    vec![
+        "# the first start may still be in service; it is asked to stop, and waited for".to_owned(),
+        format!("{found} | xargs -r kill"),
+        format!("while [ -n \"$({found})\" ]; do sleep 1; done"),
+    ]
+}
 
 /// The lines that do `action` by hand. `captured` is the value to give back when the action settles something that is
 /// owed; without it the action is done as the plan has it.

@@ -69,7 +69,7 @@ pub enum End {
     Killed,
     /// Never began, and why.
     NotStarted(String),
-    /// Ended by the runner because it had done its work, with the proof.
+    /// It had done its work, with the proof. The runner ended it, unless it stays.
     Through(String),
     /// Ended by itself before it had done its work, and how.
     Early(String),
@@ -129,9 +129,15 @@ impl Job {
         }
     }
 
-    /// The same, ended once it has done its work.
+    /// The same, ended once it has done its work unless it stays.
     pub fn until(self, until: Option<Until>) -> Self {
-        Self { until, ..self }
+        let job = Self { until, ..self };
+        if job.stays() { job.spooling() } else { job }
+    }
+
+    /// Whether it is left running once it has done its work.
+    pub(super) fn stays(&self) -> bool {
+        self.until.as_ref().is_some_and(|until| until.stays)
     }
 
     /// The same with its output in files.

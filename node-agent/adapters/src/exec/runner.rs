@@ -156,7 +156,12 @@ async fn unit(spool: Spool) -> Result<(), RunnerError> {
                 () = agent_gone(&mut agent, job.on_agent_loss) => End::AgentLost,
                 () = &mut told_to_end => End::Killed,
             };
-            if matches!(end, End::TimedOut | End::AgentLost | End::Killed | End::Through(_) | End::Refuted(_))
+            let stays = job.stays() && matches!(end, End::Through(_));
+            if !stays
+                && matches!(
+                    end,
+                    End::TimedOut | End::AgentLost | End::Killed | End::Through(_) | End::Refuted(_)
+                )
             {
                 // An application that serves by now is stopped as it would be on any other day.
                 let grace = job.until.as_ref().map_or(KILL_GRACE, |until| until.stop_wait.into());

@@ -198,6 +198,14 @@ impl Units {
         Ok(())
     }
 
+    /// The processes of the unit of this name, also those that outlived its runner; none if it never began.
+    pub fn family_of(&self, name: &str) -> Result<Option<Family>, Failure> {
+        Ok(match self.known(name)? {
+            Known::Begun(unit) => Some(self.family(&unit, None)),
+            Known::Nothing => None,
+        })
+    }
+
     fn family(&self, unit: &Unit, spare: Option<u32>) -> Family {
         Family { leader: Identity::from(unit), mark: Job::mark(self.spool(&unit.name).dir()), spare }
     }

@@ -34,6 +34,8 @@ pub struct Pace {
 /// How far a proof is; kept between calls for one attempt.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Progress {
+    /// When it was first looked at.
+    begun: Option<BootTime>,
     /// All probes passed from here on.
     good_since: Option<BootTime>,
     /// End of the last round.
@@ -63,6 +65,7 @@ pub async fn pursue(
     progress: &mut Progress,
 ) -> Finding {
     let begin = clock::boot();
+    progress.begun.get_or_insert(begin);
     let interval = pace.interval.max(INTERVAL_MIN);
     loop {
         if let Some(last) = progress.last {
@@ -126,6 +129,11 @@ async fn round_of(probes: &[Probe], around: &Surroundings<'_>) -> Result<String,
 }
 
 impl Progress {
+    /// How long it has been looked at.
+    pub fn age(&self) -> Millis {
+        self.begun.map_or(Millis(0), |begun| clock::boot().since(begun))
+    }
+
     fn broke(&mut self) {
         if self.good_since.take().is_some() {
             self.breaks += 1;

@@ -188,7 +188,7 @@ fn somebody_else<'a>(work: &'a Work, server: &BalancerServer, reading: &Reading)
     others.next().map(|(member, _)| member)
 }
 
-/// What keeps a rolling rollout from taking this server out: the balancer itself has too few others. The group knows whose
+/// What keeps a rollout from taking this server out while users work: the balancer itself has too few others. The group knows whose
 /// agents are silent, but not whom somebody took out before, nor whose application is down.
 async fn too_few(
     work: &Work,
@@ -209,7 +209,8 @@ async fn too_few(
             missing.push(format!("{member} ({reading})"));
         }
     }
-    let blocked = || Blocked {
+    let blocked = || {
+        Blocked {
         code: Word::CapacityFloor.into(),
         text: format!(
             "without {} only {left} would be left in {}, the floor is {floor}; missing: {}",
@@ -217,7 +218,8 @@ async fn too_few(
             server.balancer,
             missing.join(", ")
         ),
-        remedy: "put those that are missing back into the balancer, or lockkeeper abort".to_owned(),
+        remedy: "put those that are missing back into the balancer; before a point of no return also lockkeeper abort".to_owned(),
+    }
     };
     Ok((left < floor).then(blocked))
 }

@@ -21,6 +21,7 @@ mod run;
 mod service;
 mod serving;
 mod setting;
+mod stay;
 mod timed;
 mod trial;
 mod twin;
@@ -274,6 +275,7 @@ impl Host for SystemHost {
 
     async fn kill(&self, work: &Work, unit: &Unit) -> Result<(), Failure> {
         self.units.kill(unit).await?;
+        self.end_failed_stay(work).await?;
         self.forget_credential(work);
         Ok(())
     }

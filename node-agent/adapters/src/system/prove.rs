@@ -14,6 +14,7 @@ use lockkeeper_agent::host::{Blocked, Failure, Postcheck, Precheck, Work};
 use lockkeeper_core::{
     plan::action::{Probe, Prove},
     rollout::Word,
+    time::Millis,
 };
 use std::collections::BTreeMap;
 
@@ -63,17 +64,25 @@ impl SystemHost {
             Ok(databases) => databases,
             Err(failure) => return Postcheck::Refuted(failure),
         };
+        let first_start = match self.first_start(work) {
+            Ok(first_start) => first_start,
+            Err(failure) => return Postcheck::NotYet(failure.to_string()),
+        };
         let values = self.values(work);
         let around = Surroundings { values: &values, databases: &databases, marks: &marks };
         let mut progress = self.take_progress(&attempt.name);
         let pace = Pace { settle: step.settle, interval: step.interval };
-        let finding = pursue(&step.probes, pace, &around, &mut progress).await;
+        let finding = pursue(&first_start.asked(&step.probes), pace, &around, &mut progress).await;
         match finding {
             Finding::Settled(evidence) => match attempt.done(evidence) {
                 Ok(done) => Postcheck::Proven(done),
                 Err(error) => Postcheck::Refuted(error.into()),
             },
             Finding::NotYet(why) => {
+                let waited = Millis(progress.age().0.saturating_sub(step.settle.0));
+                if let Some(failure) = first_start.unfit(waited, &why) {
+                    return Postcheck::Refuted(failure);
+                }
                 self.put_progress(&attempt.name, progress);
                 Postcheck::NotYet(why)
             }

@@ -1,6 +1,6 @@
 //! StopService and StartService as steps, for every kind of service.
 
-use super::{SystemHost, reading_back};
+use super::{SystemHost, reading_back, stay::FirstStart};
 use crate::{
     HostCode,
     exec::{End, Job, RunResult, end::Ended, spool::write_json, unit::Known},
@@ -15,7 +15,7 @@ use lockkeeper_agent::host::{BUSY, Done, Failure, Postcheck, Precheck, Unit, Wor
 use lockkeeper_core::{
     ids::Digest,
     plan::{
-        Action,
+        Action, StepValue,
         action::{CommandSpec, ServiceAction, ServiceSpec},
     },
 };
@@ -103,6 +103,9 @@ impl SystemHost {
         if let Some(running) = self.unit_of(work)? {
             return Ok(running);
         }
+        if self.first_start(work)?.runs() {
+            return Ok(Precheck::Ready { captured: RUNNING.to_owned() });
+        }
         Ok(match self.state(work, action).await? {
             ServiceState::Stopped { evidence } => {
                 self.note_stopped(work, &action.service)?;
@@ -124,6 +127,11 @@ impl SystemHost {
     ) -> Result<String, Failure> {
         let untouched = self.is_untouched(work)?;
         self.note_stopped(work, &action.service)?;
+        if self.end_first_start().await?
+            && matches!(self.state(work, action).await?, ServiceState::Stopped { .. })
+        {
+            return Ok("its first start was stopped".to_owned());
+        }
         match &action.service {
             ServiceSpec::Process { stop_wait, .. } => {
                 let ended = self.process_service(action).stop((*stop_wait).into()).await?;
@@ -203,6 +211,19 @@ impl SystemHost {
         if let Some(running) = self.unit_of(work)? {
             return Ok(running);
         }
+        match self.first_start(work)? {
+            FirstStart::Serving => {
+                let evidence = "its first start stays in service until the others serve".to_owned();
+                let in_place = |database| (StepValue::StayMember.of(database), action.member.to_string());
+                let outputs = work.targets.databases.keys().map(in_place).collect();
+                let done = Done { evidence, outputs, ..Done::default() };
+                return Ok(Precheck::AlreadyDone(reading_back(work, done, RUNNING)));
+            }
+            FirstStart::GivenUp => {
+                return Ok(Precheck::Ready { captured: STOPPED.to_owned() });
+            }
+            FirstStart::Gone | FirstStart::Died => {}
+        }
         let stays_stopped = work.captured.as_deref() == Some(STOPPED);
         Ok(match self.state(work, action).await? {
             ServiceState::Stopped { evidence } if stays_stopped => {
@@ -252,6 +273,7 @@ impl SystemHost {
         started: &(dyn Fn(Unit) + Send + Sync),
     ) -> Result<String, Failure> {
         let attempt = self.attempt(work);
+        self.end_first_start().await?;
         match &action.service {
             ServiceSpec::Process { command, log, stop_wait } => {
                 if self.is_superseded(work, action)? {

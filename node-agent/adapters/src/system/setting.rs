@@ -138,10 +138,7 @@ impl SystemHost {
     ) -> Result<(), Failure> {
         let (attempt, mut values) = (self.attempt(work), self.values(work));
         values.plain("setting.value", value);
-        let mut write = setting.write.clone();
-        if !setting.by_hand.is_empty() {
-            write.env.insert(super::BY_HAND_VARIABLE.to_owned(), setting.by_hand.join("\n"));
-        }
+        let write = super::upgrade::with_dialog(&setting.write, &setting.by_hand);
         let job = Job::new(&values.command(&write)?, values.secrets());
         attempt
             .noting(async {

@@ -26,7 +26,7 @@ use lockkeeper_core::{
     cluster::WayBack,
     ids::{DatabaseName, MemberName},
     plan::{
-        action::{OnAgentLoss, StageRelease, UpgradeDatabase},
+        action::{OnAgentLoss, StageRelease, Until, UpgradeDatabase},
         trial::{Trial, TrialAsk, TrialEnd, TrialOrder, TrialPart, TrialVerdict, Trials},
     },
     time::LogTime,
@@ -392,5 +392,6 @@ fn job(
     values.plain("token", "trial");
     add_login(&mut values, copy.values());
     let job = tool_job(step, step.command.clone(), values, member, &place.join(credential_name(step)))?;
-    Ok(Job { on_agent_loss: OnAgentLoss::Kill, ..job })
+    let until = job.until.clone().map(|until| Until { stays: false, ..until });
+    Ok(Job { on_agent_loss: OnAgentLoss::Kill, until, ..job })
 }

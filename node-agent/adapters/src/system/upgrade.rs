@@ -13,7 +13,10 @@ use crate::{
 use lockkeeper_agent::host::{BUSY, Done, Failure, Postcheck, Precheck, REACHED_END, Unit, Work};
 use lockkeeper_core::{
     ids::MemberName,
-    plan::action::{Action, CommandSpec, CredentialDelivery, UpgradeDatabase},
+    plan::{
+        StepValue,
+        action::{Action, CommandSpec, CredentialDelivery, UpgradeDatabase},
+    },
 };
 use lockkeeper_platform::fs::OpenOptionsExt as _;
 use secrecy::{ExposeSecret, SecretString};
@@ -106,9 +109,11 @@ impl SystemHost {
     ) -> Result<(), Failure> {
         let attempt = self.attempt(work);
         let values = self.upgrade_values(work, step).await?;
-        let mut command = step.command.clone();
-        if !step.by_hand.is_empty() {
-            command.env.insert(BY_HAND_VARIABLE.to_owned(), step.by_hand.join("\n"));
+        let command = with_dialog(&step.command, &step.by_hand);
+        // That of an earlier grant would keep its ports.
+        self.end_first_start().await?;
+        if let Some(until) = step.until.as_ref().filter(|until| until.stays) {
+            self.note_stay(work, until, self.credential_file(work))?;
         }
         let job = tool_job(step, command, values, &work.me, &self.credential_file(work))?;
         attempt.noting(self.watched(work, step, self.units.run(&attempt.name, job, started))).await
@@ -121,9 +126,31 @@ impl SystemHost {
         step: &UpgradeDatabase,
         tool: impl Future<Output = Result<RunResult, Failure>>,
     ) -> Result<String, Failure> {
+        let told = self.beside_the_door(work, step, tool).await;
+        if told.is_err() {
+            self.give_up_stay(work).await;
+        }
+        told
+    }
+
+    /// The attempt's own failure is what people are told; the next start or stop of the service tries this again.
+    async fn give_up_stay(&self, work: &Work) {
+        if let Err(failure) = self.end_failed_stay(work).await {
+            tracing::warn!(%failure, "the first start of a failed upgrade still runs");
+        }
+    }
+
+    async fn beside_the_door(
+        &self,
+        work: &Work,
+        step: &UpgradeDatabase,
+        tool: impl Future<Output = Result<RunResult, Failure>>,
+    ) -> Result<String, Failure> {
         let adapter = self.engines.of(&work.targets, &step.database)?;
         let (result, breach) = watch::beside(tool, || adapter.watch(work)).await;
-        self.forget_credential(work);
+        if !step.stays() {
+            self.forget_credential(work);
+        }
         let told = self.upgraded(work, step, &result?).await;
         let Some(breach) = breach else { return told };
         let breach = Failure::from(breach);
@@ -180,9 +207,15 @@ impl SystemHost {
         let before = if step.schema.before.is_empty() { "unknown" } else { &step.schema.before };
         Ok(match judgement {
             Judgement::Finished if ended_well || step.until.is_none() => {
-                Postcheck::Proven(attempt.done(format!("schema {before} -> {value}, judged finished"))?)
+                let mut done = attempt.done(format!("schema {before} -> {value}, judged finished"))?;
+                if step.stays() && self.first_start(work)?.runs() {
+                    done.evidence.push_str("; it stays in service");
+                    done.outputs.insert(StepValue::StayUnit.of(&step.database), attempt.name);
+                }
+                Postcheck::Proven(done)
             }
             Judgement::Finished | Judgement::AsBefore | Judgement::Touched => {
+                self.give_up_stay(work).await;
                 let expected = match step.schema.after.trim() {
                     "" => "another version, not below the one before".to_owned(),
                     after => format!("{after:?}"),
@@ -196,6 +229,15 @@ impl SystemHost {
             }
         })
     }
+}
+
+/// The command, told what a person has to do while it waits.
+pub(super) fn with_dialog(command: &CommandSpec, by_hand: &[String]) -> CommandSpec {
+    let mut command = command.clone();
+    if !by_hand.is_empty() {
+        command.env.insert(BY_HAND_VARIABLE.to_owned(), by_hand.join("\n"));
+    }
+    command
 }
 
 /// What a failed attempt left, as far as the schema's version tells. The rest is judged once nobody can write any more.

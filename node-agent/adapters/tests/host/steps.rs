@@ -81,7 +81,14 @@ fn until(root: &Path, text: &str, log: &str) -> Option<Until> {
     let (must, must_not, harmless) = (Vec::new(), vec!["ERROR".into()], vec!["ERROR: no mail".into()]);
     let clean = Probe::Log { file: file.clone(), must, must_not, harmless };
     let (settle, interval) = (Millis(100), Millis(50));
-    Some(Until { probes: vec![clean, ready], settle, interval, stop_wait: Millis::from_secs(20), log: file })
+    Some(Until {
+        probes: vec![clean, ready],
+        settle,
+        interval,
+        stop_wait: Millis::from_secs(20),
+        stays: false,
+        log: file,
+    })
 }
 
 /// The product that upgrades when it is started for the first time has no tool that ends by itself.

@@ -5,7 +5,7 @@ use lockkeeper_adapters::SystemHost;
 use lockkeeper_agent::host::{Done, FactsQuery, Host, Postcheck, Precheck, Work};
 use lockkeeper_core::{
     cluster::{DatabaseSpec, Door, Engine},
-    ids::{DatabaseName, Generation, LogIndex, MemberName, StepId, Token},
+    ids::{DatabaseName, Generation, LogIndex, MemberName, RolloutId, StepId, Token},
     plan::{
         Action, Targets,
         action::{
@@ -22,18 +22,19 @@ use tempfile::TempDir;
 const SCHEMA: &str = "select version from schema";
 
 /// What the vendor's tool does to the file `$DB`; `$D` is the bed.
-const TOOL: &str = "echo ran >> $D/ran; python3 -c \"import sqlite3, sys; c = sqlite3.connect(sys.argv[1]); \
+pub const TOOL: &str = "echo ran >> $D/ran; python3 -c \"import sqlite3, sys; c = sqlite3.connect(sys.argv[1]); \
                     c.execute('update schema set version = 2'); c.commit()\" \"$DB\"";
 
-struct Bed {
-    root: TempDir,
-    done: BTreeMap<String, String>,
+pub struct Bed {
+    pub root: TempDir,
+    pub done: BTreeMap<String, String>,
+    pub rollout: RolloutId,
     captured: String,
 }
 
 impl Bed {
     /// A database with its door shut and this member's grant open.
-    async fn granted() -> Self {
+    pub async fn granted() -> Self {
         let root = tempfile::tempdir().unwrap();
         let data = root.path().join("db");
         fs::create_dir(&data).unwrap();
@@ -43,7 +44,7 @@ impl Bed {
             .unwrap();
         drop(connection);
         std::os::unix::fs::symlink("main.db", data.join("current")).unwrap();
-        let mut bed = Self { root, done: BTreeMap::new(), captured: String::new() };
+        let mut bed = Self { root, done: BTreeMap::new(), rollout: RolloutId(1), captured: String::new() };
         let host = bed.host();
         bed.database(&host, 1, 11, Action::Backup).await;
         bed.database(&host, 2, 12, Action::ProveBackup).await;
@@ -62,7 +63,7 @@ impl Bed {
         bed
     }
 
-    fn host(&self) -> SystemHost {
+    pub fn host(&self) -> SystemHost {
         host(&self.root.path().join("agent"))
     }
 
@@ -70,7 +71,7 @@ impl Bed {
         DatabaseAction { database: main_database(), set: "set-1".into() }
     }
 
-    fn work(&self, step: u32, index: u64, action: Action) -> Work {
+    pub fn work(&self, step: u32, index: u64, action: Action) -> Work {
         let text = |name: &str| self.root.path().join(name).display().to_string();
         let spec = DatabaseSpec {
             engine: Engine::Sqlite,
@@ -96,6 +97,7 @@ impl Bed {
         let me = if holders { member() } else { MemberName::new("n2").unwrap() };
         Work {
             me,
+            rollout: self.rollout,
             step: StepId(step),
             token: token(index),
             targets: Arc::new(targets),
@@ -117,7 +119,7 @@ impl Bed {
         done
     }
 
-    fn upgrade(&self, tool: &str, credential: CredentialDelivery) -> Work {
+    pub fn upgrade(&self, tool: &str, credential: CredentialDelivery) -> Work {
         let mut command: CommandSpec = script(tool);
         command.env.insert("D".into(), self.root.path().display().to_string());
         command.on_agent_loss = OnAgentLoss::Finish;
@@ -142,7 +144,7 @@ fn token(index: u64) -> Token {
     Token { generation: Generation(1), index: LogIndex(index) }
 }
 
-fn environment() -> CredentialDelivery {
+pub fn environment() -> CredentialDelivery {
     let variables = BTreeMap::from([("DB".to_owned(), "{database.main.path}".to_owned())]);
     CredentialDelivery::Environment { variables }
 }

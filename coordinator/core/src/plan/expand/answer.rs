@@ -77,7 +77,7 @@ impl Expansion<'_> {
         self.push(&Frame { stage: &stage, template: &template, way }, made, None, None);
     }
 
-    fn way(&mut self, way: Direction) -> &mut Vec<Step> {
+    pub(super) fn way(&mut self, way: Direction) -> &mut Vec<Step> {
         match way {
             Direction::Forward => &mut self.steps,
             Direction::Undo => &mut self.undo,

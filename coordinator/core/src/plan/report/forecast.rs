@@ -14,17 +14,17 @@ pub(super) fn forecast(plan: &Plan) -> Forecast {
     if plan.strategy == Strategy::Rolling {
         return Forecast { outage: Millis(0), total: longest(plan.steps.iter()) };
     }
-    let ends = ends(plan.steps.iter());
+    let (steps, ending_stay) = split(plan);
+    let ends = ends(steps.iter());
     let end = |step: &Step| ends.get(&step.id).copied().unwrap_or(0);
-    let begin_of_outage = plan
-        .steps
+    let begin_of_outage = steps
         .iter()
         .filter(|s| s.phase != Phase::Before)
         .map(|s| end(s).saturating_sub(s.estimate.0))
         .min()
         .unwrap_or(0);
     let mut last: BTreeMap<&MemberName, u64> = BTreeMap::new();
-    for step in &plan.steps {
+    for step in steps {
         if let Some(member) = member_of(step) {
             let known = last.entry(member).or_insert(0);
             *known = (*known).max(end(step));
@@ -53,8 +53,13 @@ pub(super) fn forecast(plan: &Plan) -> Forecast {
     let admitted = if users_wait(plan) { first.saturating_add(others) } else { first };
     Forecast {
         outage: Millis(admitted.saturating_sub(begin_of_outage)),
-        total: Millis(first.saturating_add(others)),
+        total: Millis(first.saturating_add(others).saturating_add(longest(ending_stay.iter()).0)),
     }
+}
+
+/// The way forward, and behind it the steps that end the stay of a first start.
+pub(super) fn split(plan: &Plan) -> (&[Step], &[Step]) {
+    plan.steps.split_at(plan.steps.iter().take_while(|step| !step.ends_stay).count())
 }
 
 /// Whether the members behind the first pass the serial run at the same time.

@@ -3,7 +3,7 @@
 
 use super::{
     Line, Ruler,
-    forecast::{member_of, others_together, users_wait},
+    forecast::{member_of, others_together, split, users_wait},
     words::{names, place, what},
 };
 use crate::{
@@ -18,12 +18,36 @@ pub(super) fn forward(plan: &Plan) -> Vec<Line> {
     if plan.strategy == Strategy::Rolling {
         return side_by_side(plan, &plan.steps);
     }
+    let (steps, ending_stay) = split(plan);
     // Where users wait for all members no serial run ends with an admission, and there may be one before the upgrade.
-    if plan.adopt.is_some() || users_wait(plan) {
-        return as_it_is(plan);
-    }
-    let run = plan.steps.iter().position(|s| s.serial.is_some()).unwrap_or(plan.steps.len());
-    let (before, after) = plan.steps.split_at(run);
+    let mut lines = if plan.adopt.is_some() || users_wait(plan) {
+        as_it_is(plan, steps)
+    } else {
+        first_and_others(plan, steps)
+    };
+    lines.extend(end_of_stay(plan, ending_stay));
+    lines
+}
+
+/// Only the upgrader passes them, so they are told once.
+fn end_of_stay(plan: &Plan, steps: &[Step]) -> Vec<Line> {
+    let Some(example) = steps.first().and_then(member_of) else { return Vec::new() };
+    let (of_members, shared): (Vec<&Step>, Vec<&Step>) = steps.iter().partition(|s| member_of(s).is_some());
+    let of_example: Vec<&Step> =
+        of_members.iter().filter(|s| member_of(s) == Some(example)).copied().collect();
+    let restart = Line {
+        steps: of_members.iter().map(|s| s.id).collect(),
+        place: "first".to_owned(),
+        about: Millis(of_example.iter().map(|s| s.estimate.0).sum()),
+        ..line(plan, &of_example)
+    };
+    [restart].into_iter().chain(side_by_side(plan, shared)).collect()
+}
+
+/// What all pass side by side, then the serial run.
+fn first_and_others(plan: &Plan, steps: &[Step]) -> Vec<Line> {
+    let run = steps.iter().position(|s| s.serial.is_some()).unwrap_or(steps.len());
+    let (before, after) = steps.split_at(run);
     let mut lines = side_by_side(plan, before);
     mark(plan, &mut lines);
     lines.extend(serial(plan, after));
@@ -32,8 +56,8 @@ pub(super) fn forward(plan: &Plan) -> Vec<Line> {
 }
 
 /// All is told as it is: an adoption elects nobody, and whoever upgrades first admits nobody first.
-fn as_it_is(plan: &Plan) -> Vec<Line> {
-    let mut lines = side_by_side(plan, &plan.steps);
+fn as_it_is(plan: &Plan, steps: &[Step]) -> Vec<Line> {
+    let mut lines = side_by_side(plan, steps);
     mark(plan, &mut lines);
     let admits =
         |line: &Line| plan.steps.iter().any(|s| line.steps.first() == Some(&s.id) && is_admission(s));

@@ -55,8 +55,10 @@ fn does(plan: &Plan, step: &Step) -> String {
                 (before, after) => format!(" {before} -> {after}"),
             };
             let how = if upgrade.until.is_some() { " by its first start" } else { "" };
-            format!("upgrade database{schema}{how} on one of {may}{by_hand}")
+            let stays = if upgrade.stays() { "; it stays in service" } else { "" };
+            format!("upgrade database{schema}{how} on one of {may}{by_hand}{stays}")
         }
+        Action::CloseGrant(_) if step.ends_stay => "drop the login of the first start".to_owned(),
         Action::CloseGrant(_) => "shut the holder out".to_owned(),
         Action::OpenDoor(_) => "reopen the door".to_owned(),
         Action::RestoreDatabase(a) => format!("restore {} beside, prove it, swap names", a.set),
@@ -139,6 +141,9 @@ pub(super) fn serial(plan: &Plan) -> Vec<String> {
             "one member after another, each proven before the next"
         };
         lines.push(format!("{how}: {why}"));
+    }
+    if plan.steps.iter().any(|step| step.ends_stay) {
+        lines.push("the first start serves until the others do; then its service takes its place".to_owned());
     }
     let grant =
         |id: &StepId| plan.steps.iter().find(|step| step.id == *id).and_then(|step| step.grant.as_ref());

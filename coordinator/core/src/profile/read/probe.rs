@@ -34,7 +34,8 @@ impl Context {
         }
         let (settle, interval) = self.pace(with);
         let stop_wait = self.text_or(with, "stop_wait", "1min", Place::PLAIN);
-        Some(UntilTemplate { probes, settle, interval, stop_wait, log: self.text_or(with, "log", "", place) })
+        let log = self.text_or(with, "log", "", place);
+        Some(UntilTemplate { probes, settle, interval, stop_wait, log, stays: Template::literal("false") })
     }
 
     /// How long probes must hold, and how often they are tried.

@@ -7,7 +7,7 @@ use crate::{
     profile::{
         model::{Members, On, Stage, StepTemplate, Wait, With},
         place::{Place, RuntimeUse},
-        proof::{ProbeTemplate, ProofTemplate},
+        proof::{ProbeTemplate, ProofTemplate, UntilTemplate},
         template::Template,
     },
     step::{ActionKind, Phase},
@@ -195,6 +195,10 @@ fn with(table: &Section<'_>, kind: Option<ActionKind>, place: Place, context: &C
     let until = context.until(&needs, place);
     let with = if kind == Some(ActionKind::UpgradeDatabase) {
         let resumes = context.text_or(&needs, "resumes", "false", Place::PLAIN.of_database());
+        let until = until.map(|until| UntilTemplate {
+            stays: context.text_or(&needs, "stays", "false", Place::PLAIN),
+            ..until
+        });
         command.map(|command| With::Upgrade { command, resumes, until })
     } else {
         command.map(|command| With::Run { command, until })

@@ -52,7 +52,7 @@ pub(super) fn amend(state: &mut State, at: &At<'_>, plan: &Plan) -> Result<Rollo
     let count = plan.every_step().count();
     rollout.steps.retain(|id, _| usize::try_from(id.0).is_ok_and(|number| number <= count));
     for step in plan.undo.iter().chain(&plan.restore) {
-        let spared = rollout.is_spared(step);
+        let spared = rollout.is_spared(step) || step.ends_stay;
         let record = rollout
             .steps
             .entry(step.id)

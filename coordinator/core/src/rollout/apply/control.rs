@@ -98,9 +98,10 @@ pub(in crate::rollout) fn may_retry(rollout: &Rollout, id: StepId) -> Result<(),
     if safe { Ok(()) } else { Err(Rejection::RestoreNeeded) }
 }
 
-/// A failed step is taken again; an upgrade with another grant, a proof with another backup.
+/// A failed step is taken again; an upgrade with another grant, a proof with another backup, and what a first start has
+/// failed with another start.
 pub(super) fn make_ready(rollout: &mut Rollout, id: StepId) {
-    for step in refused_backup(rollout, id).into_iter().chain([id]) {
+    for step in refused_backup(rollout, id).into_iter().chain(rollout.start_anew(id)).chain([id]) {
         if let Some(record) = rollout.steps.get_mut(&step) {
             record.phase = StepPhase::Pending;
         }

@@ -154,8 +154,8 @@ pub(in crate::rollout) fn may_exclude(
         let Some(StepPhase::Assigned { member: who, .. }) = rollout.phase(step.id) else {
             continue;
         };
-        let admits = step.action.kind() == ActionKind::Admit && about(step) == Some(member);
-        if (who == member && !is_lost(rollout, member)) || (who != member && admits) {
+        let spared = is_spared(step) && about(step) == Some(member);
+        if (who == member && !is_lost(rollout, member)) || (who != member && spared) {
             let text = format!(
                 "step {} ({} {}) is under way, its outcome comes first",
                 step.id,

@@ -143,7 +143,7 @@ pub(super) fn closed(rollout: &mut Rollout, at: &At<'_>, database: &DatabaseName
     }
     let left =
         match rollout.phase(upgrade.id) {
-            Some(StepPhase::Done { .. } | StepPhase::NotNeeded) => return,
+            Some(StepPhase::Done { .. } | StepPhase::NotNeeded) => return rollout.begin_stay(),
             Some(StepPhase::Failed { verdict, .. }) => verdict.unwrap_or(Verdict::Touched),
             Some(StepPhase::Pending | StepPhase::Assigned { .. }) | None => {
                 if never_begun(rollout, &upgrade) { Verdict::Untouched } else { verdict }

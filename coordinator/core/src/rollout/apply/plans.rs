@@ -5,7 +5,7 @@ use crate::{
     cluster::{ClusterSpec, Voters},
     identity::{Actor, Right},
     ids::{Digest, MemberName, PlanHash, RolloutId},
-    plan::Plan,
+    plan::{Plan, Step},
     rollout::{
         clean_up,
         excluded::Excluded,
@@ -94,8 +94,11 @@ pub(super) fn start(state: &mut State, at: &At<'_>, plan: &Plan) -> Result<Rollo
     check_bound(state, plan)?;
     clean_up::check(state, plan).map_err(Rejection::StalePlan)?;
     check_approvals(state, plan, actor)?;
-    let fresh = StepRecord { attempt: crate::ids::Attempt(0), phase: StepPhase::Pending };
-    let steps = plan.every_step().map(|s| (s.id, fresh.clone())).collect();
+    let fresh = |step: &Step| StepRecord {
+        attempt: crate::ids::Attempt(0),
+        phase: if step.ends_stay { StepPhase::NotNeeded } else { StepPhase::Pending },
+    };
+    let steps = plan.every_step().map(|s| (s.id, fresh(s))).collect();
     let id = RolloutId(at.index.0);
     let mut rollout = Rollout {
         id,

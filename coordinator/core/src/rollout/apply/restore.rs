@@ -66,11 +66,12 @@ pub(super) fn begin_steps(rollout: &mut Rollout, ids: &[StepId], begins: bool) {
         if rollout.step(*id).is_some_and(|step| rollout.is_spared(step)) {
             continue;
         }
-        let changed = begins && rollout.step(*id).is_some_and(|step| is_changed(rollout, step));
+        let needless = |step: &Step| is_changed(rollout, step) || rollout.ends_no_stay(step);
+        let spared = begins && rollout.step(*id).is_some_and(needless);
         if let Some(record) = rollout.steps.get_mut(id)
             && (begins || matches!(record.phase, StepPhase::Failed { .. }))
         {
-            record.phase = if changed { StepPhase::NotNeeded } else { StepPhase::Pending };
+            record.phase = if spared { StepPhase::NotNeeded } else { StepPhase::Pending };
         }
     }
 }

@@ -40,6 +40,6 @@ pub enum GrantState {
     Open,
     /// It is being taken away; the holder's attempt is over or lost.
     Closing,
-    /// The holder is proven out.
+    /// The holder is proven out, or its upgrade is done and its first start stays in service.
     Closed,
 }

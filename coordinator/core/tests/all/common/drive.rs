@@ -6,7 +6,7 @@ use lockkeeper_core::{
         ClusterId, ClusterName, Digest, Generation, Incarnation, LogIndex, MemberName, NodeId, PlanHash,
         RequestId,
     },
-    plan::{Action, ActionKind, Observed, Plan, StepValue},
+    plan::{Action, ActionKind, Direction, Observed, Plan, StepValue},
     rollout::{
         Assignment, Command, Envelope, Facts, Hours, LastLook, MemberSight, OutcomeResult, Reply, State,
         amend::as_planned,
@@ -31,6 +31,8 @@ pub struct Group {
     pub leading_since: u64,
     /// What the schema reads when a grant is closed.
     pub left: String,
+    /// Whether closing a grant leaves a first start its login. It does not if it had begun to shut the holder out.
+    pub keeps_login: bool,
     /// How the plan's maintenance window stands.
     pub hours: Option<Hours>,
     /// How the last look before the outage stands.
@@ -60,7 +62,12 @@ pub fn person(name: &str, role: Role) -> Actor {
 impl Group {
     /// A group with these nodes enrolled, able to do everything, and the cluster file `text` in force.
     pub fn new(text: &str) -> Self {
-        let spec = super::cluster(text);
+        Self::with_profile(text, "")
+    }
+
+    /// The same with a profile of the site's.
+    pub fn with_profile(text: &str, profile: &str) -> Self {
+        let spec = super::cluster_with(text, profile);
         let names: Vec<MemberName> = spec.members.keys().chain(spec.witnesses.keys()).cloned().collect();
         let mut group = Self {
             state: State::default(),
@@ -71,6 +78,7 @@ impl Group {
             last_seen: BTreeMap::new(),
             leading_since: 0,
             left: "26".to_owned(),
+            keeps_login: true,
             hours: None,
             last_look: None,
             requests: 0,
@@ -101,7 +109,8 @@ impl Group {
             group
                 .must(None, Command::Announce { member: member.clone(), agent_version, feature: 1, actions });
         }
-        let set = Command::SetCluster { text: text.to_owned(), profile: String::new(), spec: Box::new(spec) };
+        let set =
+            Command::SetCluster { text: text.to_owned(), profile: profile.to_owned(), spec: Box::new(spec) };
         group.must(Some(&admin), set);
         group
     }
@@ -157,10 +166,11 @@ impl Group {
 
     /// The cluster file is reworded, or worded as before, and the rollout's plan amended by it, approved and started.
     pub fn amend(&mut self, (was, is): (&str, &str)) -> Reply {
-        let text = &self.state.config.as_ref().expect("a cluster file is in force").text;
+        let config = self.state.config.as_ref().expect("a cluster file is in force");
+        let (text, profile) = (&config.text, config.profile.clone());
         let text = if text.contains(was) { text.replace(was, is) } else { text.replace(is, was) };
-        let spec = Box::new(super::cluster(&text));
-        let set = Command::SetCluster { text, profile: String::new(), spec };
+        let spec = Box::new(super::cluster_with(&text, &profile));
+        let set = Command::SetCluster { text, profile, spec };
         let set = self.commit(Some(&person("ada", Role::Admin)), set);
         if matches!(set, Reply::Rejected(_)) || self.state.rollout.is_none() {
             return set;
@@ -179,7 +189,7 @@ impl Group {
         parent: Option<&PlanHash>,
     ) -> Plan {
         let config = self.state.config.as_ref().expect("a cluster file is in force");
-        let catalog = lockkeeper_core::profile::ProfileCatalog::built_in();
+        let catalog = super::catalog(&config.profile);
         let input = lockkeeper_core::plan::PlanInput {
             cluster_id: &ClusterId("c-1".into()),
             cluster: &config.spec,
@@ -291,6 +301,22 @@ impl Group {
             (&assignment.step.action, &mut result)
         {
             outputs.insert(StepValue::Judge.of(&a.database), self.left.clone());
+            let runs_on = assignment.inputs.contains_key(&StepValue::StayUnit.of(&a.database));
+            if runs_on && self.keeps_login && assignment.step.grant.is_some() {
+                outputs.insert(StepValue::StayLogin.of(&a.database), "lk_main".to_owned());
+            }
+        }
+        if let (Action::StartService(start), OutcomeResult::Done { outputs, .. }) =
+            (&assignment.step.action, &mut result)
+            && !assignment.step.ends_stay
+            && let Some(rollout) = self.state.rollout.as_ref().filter(|r| r.way() == Direction::Forward)
+        {
+            let told = |value: StepValue, database| assignment.inputs.contains_key(&value.of(database));
+            for (database, _) in rollout.grants.iter().filter(|(_, grant)| grant.member == start.member) {
+                if told(StepValue::StayUnit, database) && told(StepValue::StayLogin, database) {
+                    outputs.insert(StepValue::StayMember.of(database), start.member.to_string());
+                }
+            }
         }
         self.outcome(&assignment.attempt, result);
     }
@@ -319,6 +345,11 @@ pub fn good(assignment: &Assignment) -> OutcomeResult {
     let mut outputs = BTreeMap::new();
     if let Action::CloseGrant(a) = &assignment.step.action {
         outputs.insert(StepValue::Judge.of(&a.database), "26".to_owned());
+    }
+    if let Action::UpgradeDatabase(a) = &assignment.step.action
+        && a.stays()
+    {
+        outputs.insert(StepValue::StayUnit.of(&a.database), "unit".to_owned());
     }
     if let Action::RestoreDatabase(a) = &assignment.step.action {
         outputs.insert(StepValue::Judge.of(&a.database), BEFORE.to_owned());

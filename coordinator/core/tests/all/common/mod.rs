@@ -27,10 +27,24 @@ pub fn cases(usual: u32) -> u32 {
 
 /// Reads a cluster file that must be right.
 pub fn cluster(text: &str) -> ClusterSpec {
-    match read_cluster("cluster.toml", text, &ProfileCatalog::built_in()) {
+    cluster_with(text, "")
+}
+
+/// The same with the text of a profile that it brings along.
+pub fn cluster_with(text: &str, profile: &str) -> ClusterSpec {
+    match read_cluster("cluster.toml", text, &catalog(profile)) {
         Ok((spec, _)) => spec,
         Err(report) => panic!("{report}"),
     }
+}
+
+/// The built-in profiles, and this one unless it is empty.
+pub fn catalog(profile: &str) -> ProfileCatalog {
+    let mut catalog = ProfileCatalog::built_in();
+    if !profile.is_empty() {
+        catalog.add("profile.toml", profile).unwrap_or_else(|report| panic!("{report}"));
+    }
+    catalog
 }
 
 pub fn version(text: &str) -> Version {

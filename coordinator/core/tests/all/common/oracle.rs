@@ -30,6 +30,10 @@ pub struct Oracle {
     excluded: BTreeSet<MemberName>,
     /// Whose application is stopped, by the rollout's or another agent's word or a person's.
     stopped: BTreeSet<MemberName>,
+    /// Whose first start was left its login.
+    stayed: Option<MemberName>,
+    /// Whether that login still gets in.
+    has_login: bool,
 }
 
 impl Oracle {
@@ -77,7 +81,11 @@ impl Oracle {
                     self.stopped.insert(a.member.clone());
                 }
                 if let (Action::CloseGrant(a), OutcomeResult::Done { outputs, .. }) = (&step.action, result) {
-                    self.running.remove(&a.database);
+                    let holder = self.running.remove(&a.database).map(|(holder, _)| holder);
+                    if holder.is_some() && outputs.contains_key(&StepValue::StayLogin.of(&a.database)) {
+                        (self.stayed, self.has_login) = (holder, true);
+                    }
+                    self.has_login &= !step.ends_stay;
                     let left = outputs.get(&StepValue::Judge.of(&a.database)).cloned();
                     self.left.insert(a.database.clone(), left);
                 }
@@ -125,6 +133,8 @@ impl Oracle {
                     "an open grant at the end"
                 );
                 self.nobody_is_forgotten(done);
+                assert!(!self.has_login, "stay_ends: the first start keeps its login");
+                self.stayed = None;
                 if matches!(done.status(), Status::Completed { .. }) {
                     assert!(self.upgrades_done.values().all(|n| *n == 1), "success_is_proven");
                 }
@@ -160,6 +170,7 @@ impl Oracle {
                 .way_steps()
                 .iter()
                 .filter(|s| matches!(&s.action, Action::Prove(p) if p.member == *member))
+                .filter(|s| !s.ends_stay || self.stayed.as_ref() == Some(member))
             {
                 let phase = &done.steps[&step.id].phase;
                 assert!(matches!(phase, StepPhase::Done { .. }), "nobody_forgotten: {member} is {phase:?}");
@@ -234,17 +245,29 @@ impl Oracle {
         let open =
             before_in_plan(list, id).into_iter().find(|earlier| !old.steps[earlier].phase.is_settled());
         assert!(
-            open.is_none() || kind == ActionKind::CloseGrant,
+            open.is_none() || step.grant.is_some() && kind == ActionKind::CloseGrant,
             "order: step {id} ({kind}) began before step {open:?}"
         );
         let is = |old: &Rollout, what: &dyn Fn(&Action) -> bool| -> Vec<StepPhase> {
-            list.iter().filter(|s| what(&s.action)).map(|s| old.steps[&s.id].phase.clone()).collect()
+            let alike = list.iter().filter(|s| s.ends_stay == step.ends_stay);
+            alike.filter(|s| what(&s.action)).map(|s| old.steps[&s.id].phase.clone()).collect()
         };
         let all_done = |old: &Rollout, what: &dyn Fn(&Action) -> bool| {
             is(old, what).iter().all(|p| matches!(p, StepPhase::Done { .. }))
         };
+        if step.ends_stay {
+            let stayed = self.stayed.as_ref().expect("stay_ends: no first start stayed");
+            let other = matches!(&step.target, Target::Member(m) | Target::Balancer(_, m) if m != stayed);
+            assert!(!other, "stay_ends: {kind} {} although {stayed} upgraded", step.target);
+        }
         match &step.action {
+            Action::CloseGrant(_) if step.ends_stay && forward => {
+                let serves = self.stayed.as_ref().filter(|stayed| !self.excluded.contains(*stayed));
+                let back = |a: &Action| matches!(a, Action::Admit(a) if Some(&a.member) == serves);
+                assert!(all_done(old, &back), "stay_ends: the login goes while the first start serves");
+            }
             Action::RestoreDatabase(_) => {
+                assert!(!self.has_login, "stay_ends: a restore while the first start can log in");
                 // Who is left out cannot be asked to stop; that it does not write is proven at the database.
                 let left_out =
                     |a: &Action| matches!(a, Action::StopService(s) if self.excluded.contains(&s.member));

@@ -95,7 +95,11 @@ impl Play {
     }
 
     pub fn with(policy: OnUpgraderLoss) -> (Self, Plan) {
-        let mut group = Group::new(SAMPLE);
+        Self::of(Group::new(SAMPLE), policy)
+    }
+
+    /// The same in another group.
+    pub fn of(mut group: Group, policy: OnUpgraderLoss) -> (Self, Plan) {
         let mut plan = group.plan("26.5.0");
         plan.policy.on_upgrader_loss = policy;
         plan.hash = lockkeeper_core::plan::hash(&plan);

@@ -56,7 +56,7 @@ pub fn rejoin(group: &mut Group, name: &MemberName) {
         }),
     );
     let actions = ActionKind::ALL.into_iter().collect();
-    let agent_version = "0.1.0".to_owned();
-    group.must(None, Command::Announce { member: name.clone(), agent_version, feature: 1, actions });
+    let (agent_version, feature) = ("0.1.0".to_owned(), group.state.floor());
+    group.must(None, Command::Announce { member: name.clone(), agent_version, feature, actions });
     group.up.insert(name.clone());
 }

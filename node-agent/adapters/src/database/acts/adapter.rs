@@ -58,7 +58,10 @@ where
                 minting::precheck(&self.secrets, &self.name, work, self.account_of(work.me.as_str()))
             }
             Step::AdmitHolder => self.admit_precheck(work).await,
-            Step::CloseGrant => self.close_precheck(work).await,
+            Step::CloseGrant => match self.kept_login(work) {
+                Some(login) => self.drop_precheck(work, login).await,
+                None => self.close_precheck(work).await,
+            },
             Step::OpenDoor => self.open_precheck(work).await,
             Step::RestoreDatabase(action) => self.swap_precheck(work, action).await,
         }
@@ -72,7 +75,10 @@ where
             Step::ShutDoor => self.shut_perform(work).await,
             Step::MintCredential => minting::perform(&self.secrets, &self.name, work, E::VERIFIER),
             Step::AdmitHolder => self.admit_perform(work).await,
-            Step::CloseGrant => self.close_perform(work).await,
+            Step::CloseGrant => match self.kept_login(work) {
+                Some(login) => self.drop_perform(work, login).await,
+                None => self.close_perform(work).await,
+            },
             Step::OpenDoor => self.open_perform(work).await,
             Step::RestoreDatabase(action) => self.swap_perform(work, action).await,
         }
@@ -88,7 +94,10 @@ where
                 minting::postcheck(&self.secrets, &self.name, work, self.account_of(work.me.as_str()))
             }
             Step::AdmitHolder => self.admit_postcheck(work).await,
-            Step::CloseGrant => self.close_postcheck(work).await,
+            Step::CloseGrant => match self.kept_login(work) {
+                Some(login) => self.drop_postcheck(work, login).await,
+                None => self.close_postcheck(work).await,
+            },
             Step::OpenDoor => self.open_postcheck(work).await,
             Step::RestoreDatabase(action) => self.swap_postcheck(work, action).await,
         }

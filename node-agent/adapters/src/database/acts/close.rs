@@ -2,7 +2,7 @@
 
 use super::{Acting, Dialect, Found, LoginAdapter, Reach, Reached, Writes, same_timeline};
 use crate::{
-    database::{Answer, DatabaseCode, Refusal, purpose::Purpose},
+    database::{Answer, Refusal, purpose::Purpose},
     door::{
         ledger::{ActStatus, GrantState, LedgerRows},
         sessions::{self, SAMPLES, Sessions, Whom},
@@ -66,10 +66,14 @@ where
     pub(super) async fn close_perform(&self, work: &Work) -> Answer<()> {
         // A dead instance must not keep the holder in; what may be going on there is judged afterwards.
         let (found, silent) = self.find_answering(Purpose::Ledger).await?;
+        let all_answer = silent.is_empty();
         for refusal in silent {
             tracing::warn!(database = %self.name, %refusal, "the grant is closed without this instance");
         }
         let found = Self::with_ledger(found).await?;
+        if all_answer && self.keep_login(work, &found).await? {
+            return Ok(());
+        }
         let Some(login) = self.no_new_session(work, &found).await? else { return Ok(()) };
         // The holder's sessions are judged by their login alone, so nobody needs to know who can write.
         let writers = BTreeSet::new();
@@ -137,9 +141,7 @@ where
     ) -> Answer<Done> {
         let login = self.login_in(rows, work)?;
         let Some(kept) = self.left_of_holder(work, found, rows, &login).await? else {
-            return Err(
-                DatabaseCode::DoorLeaks.refuse(format!("{login} can log in although its grant is closed"))
-            );
+            return self.kept_proof(work, found, &login).await;
         };
         let reading = self.prove_quiet(found, None, 1).await?;
         Ok(evidence::done(format!(

@@ -8,6 +8,7 @@ mod close;
 mod open;
 mod quiet;
 mod shut;
+mod stay;
 mod swap;
 mod writes;
 

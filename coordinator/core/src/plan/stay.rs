@@ -1,0 +1,87 @@
+//! Whether the first start that upgrades the database can stay in service, which saves the outage a stop and a second start.
+//!
+//! It rests on the cluster file and the profile alone, so an amended plan has the same steps.
+
+use super::{Strategy, action::ActionKind, observed::PlanInput};
+use crate::{
+    fault::{Fault, FaultCode},
+    profile::{
+        model::{StepTemplate, With},
+        proof::{ProbeTemplate, ProofTemplate},
+        resolve::Scope,
+    },
+    spec::Engine,
+};
+
+/// The steps of the way forward that apply.
+fn steps<'a>(input: &PlanInput<'a>) -> impl Iterator<Item = &'a StepTemplate> + Clone {
+    let scope = Scope::new(input.profile, input.cluster);
+    input.profile.stages.iter().flat_map(|stage| &stage.steps).filter(move |step| scope.holds(&step.when))
+}
+
+/// The steps behind the upgrade and before the admission.
+fn until_admission<'a>(input: &PlanInput<'a>) -> impl Iterator<Item = &'a StepTemplate> + Clone {
+    let behind = steps(input).skip_while(|step| step.kind != ActionKind::UpgradeDatabase).skip(1);
+    behind.take_while(|step| step.kind != ActionKind::Admit)
+}
+
+/// What keeps it from staying; nothing if it can.
+pub(super) fn obstacle(input: &PlanInput<'_>) -> Option<String> {
+    let cluster = input.cluster;
+    let engines: Vec<Engine> = cluster.databases.values().map(|database| database.engine).collect();
+    if !matches!(engines[..], [Engine::Postgres | Engine::Mariadb]) {
+        return Some("it needs exactly one database, of PostgreSQL or MariaDB".to_owned());
+    }
+    for member in cluster.members.keys() {
+        let mut behind =
+            cluster.balancers.values().filter(|spec| spec.servers.contains_key(member)).peekable();
+        if behind.peek().is_none() || behind.any(|spec| spec.servers.len() < 2) {
+            return Some(format!("no other member would get the users of {member} while its service starts"));
+        }
+    }
+    let scope = Scope::new(input.profile, input.cluster);
+    let asks = |proof: &ProofTemplate| {
+        let mut probes = proof.probes.iter().filter(|probe| scope.holds(&probe.when));
+        probes.any(|probe| matches!(probe.what, ProbeTemplate::Http { .. } | ProbeTemplate::Tcp { .. }))
+    };
+    let mut started = false;
+    for step in until_admission(input) {
+        match step.kind {
+            ActionKind::OpenDoor | ActionKind::SwitchRelease => continue,
+            ActionKind::StartService => started = true,
+            ActionKind::Prove if started => {}
+            kind => return Some(format!("the profile has {kind} between the upgrade and the admission")),
+        }
+        if step.prove.as_ref().is_some_and(|proof| !asks(proof)) {
+            return Some("a proof of the start has neither an http nor a tcp probe".to_owned());
+        }
+    }
+    None
+}
+
+/// Tells people that the profile asks for it in vain.
+pub(super) fn warning(input: &PlanInput<'_>) -> Option<Fault> {
+    let scope = Scope::new(input.profile, input.cluster);
+    let wishes = |step: &StepTemplate| match &step.with {
+        With::Upgrade { until: Some(until), .. } => scope.flag(&until.stays).unwrap_or(false),
+        _ => false,
+    };
+    let wished = input.strategy == Strategy::Offline && !input.adopt && steps(input).any(wishes);
+    let why = wished.then(|| obstacle(input)).flatten()?;
+    let fault = Fault::new(FaultCode::CannotStay, format!("the first start cannot stay in service: {why}"));
+    Some(fault.help("it is stopped and the service is started, which makes the outage longer by one start"))
+}
+
+/// What a member passes so that its service takes the place of the first start.
+pub(super) fn restart(input: &PlanInput<'_>) -> Vec<StepTemplate> {
+    let first = |kind: ActionKind| steps(input).filter(move |step| step.kind == kind).take(1);
+    let up = until_admission(input).filter(|step| match step.kind {
+        ActionKind::StartService => true,
+        // What a person did stays done.
+        ActionKind::Prove => step.by_hand.is_empty(),
+        _ => false,
+    });
+    let all = first(ActionKind::Drain).chain(first(ActionKind::StopService)).chain(up);
+    let all = all.chain(first(ActionKind::Admit));
+    all.map(|step| StepTemplate { undo: String::new(), ..step.clone() }).collect()
+}

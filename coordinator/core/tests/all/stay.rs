@@ -1,0 +1,297 @@
+//! A first start that stays in service: its plan, the law about it, and the nights in which something goes wrong meanwhile.
+
+use crate::common::{
+    SAMPLE, cases, catalog, cluster_with,
+    drive::{Group, LOSS, bad, done, good, person},
+    night::{Night, main},
+    observed,
+    play::{Play, moves, policy},
+    version,
+};
+use lockkeeper_core::{
+    fault::FaultCode,
+    identity::Role,
+    ids::{ClusterId, DatabaseName, Digest, MemberName, RolloutId, StepId, Token},
+    lint::lint,
+    plan::{Action, ActionKind, Glyphs, Plan, PlanInput, PlanReport, Step, Strategy, plan},
+    rollout::{Command, late_stop, strayed},
+    view::{
+        breakglass::{Hands, Known, breakglass},
+        rollout_view,
+    },
+};
+use proptest::prelude::*;
+
+const GUIDE_PROFILE: &str = include_str!("../../../../deploy/sample/profile.toml");
+
+/// The profile of the guide, with a first start that stays.
+fn profile() -> String {
+    let stays = GUIDE_PROFILE.replace("settle = \"2s\" }", "stays = true }");
+    stays.replace("\n[[credential]]", "after = \"26\"\n\n[[credential]]")
+}
+
+fn cluster() -> String {
+    let (cluster, _) = SAMPLE.split_once("[parameters]").unwrap();
+    cluster.replace("\"generic\"", "\"kinto-first-start\"") + "[parameters]\nroot = \"/opt/kinto\"\n"
+}
+
+fn planned(cluster: &str, profile: &str) -> (Plan, PlanReport) {
+    let spec = cluster_with(cluster, profile);
+    let catalog = catalog(profile);
+    let input = PlanInput {
+        cluster_id: &ClusterId("c-1".into()),
+        cluster: &spec,
+        cluster_version: 1,
+        cluster_digest: &Digest::of(b"cluster"),
+        profile: catalog.get(&spec.profile).unwrap(),
+        observed: &observed(&spec, "20.6.1", "23"),
+        strategy: Strategy::Offline,
+        to: &version("26.5.0"),
+        parent: None,
+        adopt: false,
+        timings: None,
+    };
+    let (plan, report) = plan(&input).unwrap_or_else(|report| panic!("{report}"));
+    assert_eq!(lint(&plan).errors(), 0, "{}", lint(&plan));
+    (plan, report)
+}
+
+fn night() -> Night {
+    let mut group = Group::with_profile(&cluster(), &profile());
+    let plan = group.plan("26.5.0");
+    group.approve_and_start(&plan);
+    Night { group }
+}
+
+/// What was done of the steps that end the stay, with its target.
+fn ended_by(night: &Night) -> Vec<String> {
+    let rollout = night.group.state.history.back().unwrap();
+    let steps = rollout.plan.every_step().filter(|step| step.ends_stay && rollout.is_done(step.id));
+    steps.map(|step| format!("{} {}", step.action.kind(), step.target)).collect()
+}
+
+fn exclude(night: &mut Night, member: &MemberName) {
+    let exclude = Command::Exclude { member: member.clone(), reason: "lost".into(), powered_off: false };
+    night.group.must(Some(&person("ada", Role::Admin)), exclude);
+}
+
+#[test]
+fn the_plan_tells_that_it_stays_and_how_that_ends() {
+    let (plan, report) = planned(&cluster(), &profile());
+    assert_eq!(plan.feature(), 5, "older agents would take every step");
+    let (_, usual) = planned(&cluster(), &profile().replace("stays = true", "stays = false"));
+    assert_eq!((&report.owed, report.forecast.outage), (&usual.owed, usual.forecast.outage));
+    assert!(report.forecast.total > usual.forecast.total);
+    insta::assert_snapshot!(report.text(Glyphs::Ascii));
+}
+
+#[test]
+fn where_it_cannot_stay_the_plan_is_the_usual_one_and_says_why() {
+    let run = "[[stage]]\nname = \"convert\"\n[[stage.step]]\ndo = \"run\"\nwith = { command = [\"/bin/convert\"] }\n\
+               prove = [{ command = [\"/bin/converted\"] }]\n\n[[stage]]\nname   = \"up\"";
+    let page = profile().lines().find(|line| line.starts_with("prove ")).unwrap().to_owned();
+    let alone = cluster().replace(", n3 = \"n3\" }", " }");
+    for (cluster, profile, why) in [
+        (cluster(), profile().replace("[[stage]]\nname   = \"up\"", run), "has run between"),
+        (cluster(), profile().replacen(&page, "prove = [{ command = [\"/bin/up\"] }]", 1), "neither an http"),
+        (alone, profile(), "users of n3"),
+    ] {
+        let (plan, report) = planned(&cluster, &profile);
+        let told = report.warnings.iter().find(|warning| warning.code == FaultCode::CannotStay);
+        assert!(told.is_some_and(|warning| warning.message.contains(why)), "{why}: {:?}", report.warnings);
+        let stays = |step: &Step| matches!(&step.action, Action::UpgradeDatabase(upgrade) if upgrade.stays());
+        assert!(!plan.every_step().any(|step| step.ends_stay || stays(step)), "{why}");
+    }
+}
+
+#[test]
+fn the_linter_refuses_a_stay_that_does_not_end_in_order() {
+    let (plan, _) = planned(&cluster(), &profile());
+    let ending = |steps: &[Step]| (0..steps.len()).filter(|at| steps[*at].ends_stay).collect::<Vec<_>>();
+    let refused = |what: &str, change: &dyn Fn(&mut Plan)| {
+        let mut wrong = plan.clone();
+        change(&mut wrong);
+        assert!(lint(&wrong).has(FaultCode::LawStayEnds), "{what}: {}", lint(&wrong));
+    };
+    let free = |step: &mut Step| (step.after, step.after_all) = (Vec::new(), None);
+    assert_eq!((ending(&plan.steps).len(), ending(&plan.restore).len()), (3 * 5 + 1, 1));
+    for at in ending(&plan.steps) {
+        refused(&format!("{at} waits for nothing"), &|plan| free(&mut plan.steps[at]));
+        refused(&format!("{at} is always taken"), &|plan| plan.steps[at].ends_stay = false);
+    }
+    let (drain, close) = (ending(&plan.steps)[0], ending(&plan.restore)[0]);
+    refused("a drain owes nothing", &|plan| plan.steps[drain].owes = None);
+    refused("the restore does not wait for the stops", &|plan| free(&mut plan.restore[close]));
+    refused("the restore does not wait for it", &|plan| free(&mut plan.restore[close + 1]));
+    refused("nothing stays", &|plan| {
+        for step in &mut plan.steps {
+            if let Action::UpgradeDatabase(upgrade) = &mut step.action {
+                upgrade.until = None;
+            }
+        }
+    });
+}
+
+#[test]
+fn the_upgrader_alone_is_restarted_when_all_serve() {
+    let mut night = night();
+    let before = rollout_view(night.rollout());
+    assert_eq!(before.done, 0, "what may never be taken is not counted as done");
+    night.until(ActionKind::OpenDoor);
+    let (holder, ..) = night.grant();
+    assert_eq!(rollout_view(night.rollout()).total, before.total + 6);
+    let (plan, entries) = (night.rollout().plan.clone(), night.group.log.len());
+    let drain = night.until(ActionKind::Drain);
+    let admitted = done(&night.group, &plan, entries).into_iter().filter(|kind| *kind == ActionKind::Admit);
+    assert_eq!((admitted.count(), drain.floor), (3, Some(1)));
+    assert_eq!(night.ends(), "completed");
+    let restart = ["drain front/", "stop-service ", "start-service ", "prove ", "admit front/"];
+    let wanted = restart.map(|step| format!("{step}{holder}"));
+    assert_eq!(ended_by(&night), [&wanted[..], &["close-grant main".to_owned()]].concat());
+}
+
+#[test]
+fn a_first_start_that_was_shut_out_is_not_restarted() {
+    let mut night = night();
+    night.group.keeps_login = false;
+    assert_eq!(night.ends(), "completed");
+    assert_eq!(ended_by(&night), Vec::<String>::new());
+}
+
+/// After a failed proof the host is not told of the first start any more, so it starts the service. After a failed admission users
+/// may be there, so it does that only if it finds the first start dead.
+#[test]
+fn what_it_fails_is_tried_again_behind_another_start() {
+    for (fails, is_told) in [(ActionKind::Prove, false), (ActionKind::Admit, true)] {
+        let mut night = night();
+        let retried = |night: &mut Night| {
+            let failing = night.until(fails);
+            night.group.outcome(&failing.attempt, bad(None));
+            night.group.must(Some(&person("ola", Role::Operator)), Command::Retry { step: failing.step.id });
+            night.group.lead();
+            night.group.assignments().remove(0)
+        };
+        let start = retried(&mut night);
+        assert!(matches!(&start.step.action, Action::StartService(start) if start.member == night.grant().0));
+        assert_eq!(start.inputs.contains_key("stay.main.unit"), is_told, "{fails}");
+        // The service is started this time, and is not started again for the next failure.
+        night.group.outcome(&start.attempt, good(&start));
+        assert_eq!(retried(&mut night).step.action.kind(), fails);
+        assert_eq!(night.ends(), "completed");
+    }
+}
+
+/// A look at the balancer from before the second drain shows the member as let in, long after the first.
+#[test]
+fn only_the_second_drain_keeps_the_upgrader_out() {
+    let mut night = night();
+    night.until(ActionKind::OpenDoor);
+    let second = night.until(ActionKind::Drain);
+    night.group.finish(&second);
+    assert_eq!(strayed(night.rollout(), |step| !step.ends_stay), []);
+    assert_eq!(strayed(night.rollout(), |_| true), [second.step.id]);
+}
+
+#[test]
+fn a_restore_takes_the_login_away_if_it_was_kept() {
+    for (fails, ended) in [(ActionKind::UpgradeDatabase, 0), (ActionKind::Admit, 1)] {
+        let mut night = night();
+        let failing = night.until(fails);
+        night.group.outcome(&failing.attempt, bad(None));
+        night.close();
+        let restore = Command::Restore { reason: "no".into(), accept_loss: Some(LOSS) };
+        night.group.must(Some(&person("ola", Role::Operator)), restore);
+        assert_eq!(night.ends(), "restored");
+        assert_eq!(ended_by(&night), vec!["close-grant main"; ended], "{fails}");
+    }
+}
+
+/// The door waits until its agent has stopped the first start, and that must not wait for a drain behind the door.
+#[test]
+fn an_upgrader_that_is_left_out_is_stopped_and_loses_its_login() {
+    let mut night = night();
+    let close = night.until(ActionKind::CloseGrant);
+    night.group.finish(&close);
+    let holder = night.rollout().grants[&main()].member.clone();
+    exclude(&mut night, &holder);
+    night.group.work(|_| false);
+    assert!(late_stop(&night.group.state, &holder, None, Default::default()).is_some());
+    night.group.must(None, Command::LateStop { member: holder });
+    assert_eq!(night.ends(), "completed");
+    assert_eq!(ended_by(&night), ["close-grant main"]);
+}
+
+#[test]
+fn the_last_member_that_is_left_waits_for_nobody() {
+    let mut night = night();
+    let admit = night.until(ActionKind::Admit);
+    night.group.finish(&admit);
+    let (holder, ..) = night.grant();
+    let members: Vec<MemberName> = night.rollout().plan.bound.members.keys().cloned().collect();
+    for other in members.iter().filter(|member| **member != holder) {
+        exclude(&mut night, other);
+    }
+    assert_eq!(night.until(ActionKind::Drain).floor, None);
+    assert_eq!(night.ends(), "completed");
+}
+
+/// Answers with what it was asked for.
+struct Echo;
+
+impl Hands for Echo {
+    fn act(&self, _: &Plan, action: &Action, _: Option<&str>) -> Vec<String> {
+        vec![action.kind().to_string()]
+    }
+
+    fn holder_out(&self, _: &Plan, _: &DatabaseName, _: Token) -> Vec<String> {
+        vec!["holder out".to_owned()]
+    }
+
+    fn stop_unit(&self, _: RolloutId, _: StepId) -> Vec<String> {
+        vec!["stop unit".to_owned()]
+    }
+
+    fn restore(&self, _: &Plan, _: &DatabaseName, _: &str) -> Vec<String> {
+        vec!["restore".to_owned()]
+    }
+}
+
+#[test]
+fn whoever_goes_on_by_hand_is_told_to_end_the_stay() {
+    let mut night = night();
+    night.until(ActionKind::Drain);
+    let lines = |night: &Night| {
+        let known = Known { committed: &night.group.state, last: &night.group.state };
+        let sheet = breakglass(known, &Echo).rollout.unwrap();
+        let forward: Vec<String> = sheet.forward.into_iter().flat_map(|step| step.lines).collect();
+        (forward.join(", "), sheet.backups.into_iter().flat_map(|set| set.lines).collect::<Vec<_>>())
+    };
+    assert!(!lines(&night).0.contains("stop unit"));
+    night.until(ActionKind::OpenDoor);
+    night.until(ActionKind::Drain);
+    let (forward, restore) = lines(&night);
+    assert_eq!(forward, "drain, stop unit, stop-service, stop unit, start-service, prove, admit, holder out");
+    let commands: Vec<&String> = restore.iter().filter(|line| !line.starts_with('#')).collect();
+    assert_eq!(commands, ["stop unit", "holder out", "restore"]);
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig { cases: cases(64), max_shrink_iters: 2_000, ..ProptestConfig::default() })]
+
+    /// Schedules are short, so they begin anywhere from the grant to the last step.
+    #[test]
+    fn every_schedule_ends_the_stay(
+        settled in 13..38_usize, keeps_login in prop::bool::weighted(0.9), schedule in moves(), policy in policy()
+    ) {
+        let (mut play, _) = Play::of(Group::with_profile(&cluster(), &profile()), policy);
+        play.group.keeps_login = keeps_login;
+        play.group.work(|group| group.state.rollout.as_ref().is_none_or(|r| rollout_view(r).done as usize >= settled));
+        for step in &schedule {
+            play.make(step);
+            play.judge();
+        }
+        let end = play.settle();
+        play.judge();
+        prop_assert!(["completed", "aborted", "restored"].contains(&end), "{}", end);
+    }
+}
