@@ -84,6 +84,11 @@ impl Shape {
             profile =
                 PROFILE.replace("\"generic\"", "\"stairs\"").replace("ladder   = { any = true,", &ladder);
         }
+        if self.story == Story::Stay {
+            text = text.replace("\"generic\"", "\"staying\"");
+            let stays = "until = [{ tcp = \"127.0.0.1:8888\" }], stays = true, resumes = ";
+            profile = PROFILE.replace("\"generic\"", "\"staying\"").replace("resumes = ", stays);
+        }
         if let Story::Product(product) = self.story {
             (text, profile) = (product.cluster(&text), product.profile());
         }

@@ -62,11 +62,13 @@ pub enum Path {
     PageWaited,
     PageMissed,
     KeptOut,
+    StayEnded,
+    StayedInVain,
 }
 
 impl Path {
     /// Every path.
-    pub const ALL: [Path; 48] = [
+    pub const ALL: [Path; 50] = [
         Path::FaultInGrant,
         Path::FaultOnHolder,
         Path::LeaderChangedInGrant,
@@ -115,6 +117,8 @@ impl Path {
         Path::PageWaited,
         Path::PageMissed,
         Path::KeptOut,
+        Path::StayEnded,
+        Path::StayedInVain,
     ];
 
     /// The words in tables.
@@ -168,6 +172,8 @@ impl Path {
             Path::PageWaited => "slow status page waited for",
             Path::PageMissed => "status page given up at its limit",
             Path::KeptOut => "started by hand, and kept out",
+            Path::StayEnded => "a first start kept its login, and lost it later",
+            Path::StayedInVain => "a first start ran on, and was shut out at once",
         }
     }
 }
@@ -258,6 +264,8 @@ impl Evidence<'_> {
             Path::PageWaited => self.fact(|fact| *fact == Fact::Page { in_time: true }),
             Path::PageMissed => self.fact(|fact| *fact == Fact::Page { in_time: false }),
             Path::KeptOut => self.kept_out(),
+            Path::StayEnded => self.fact(|fact| *fact == Fact::StayEnded),
+            Path::StayedInVain => self.fact(|f| *f == Fact::Stayed) && !self.fact(|f| *f == Fact::StayEnded),
         }
     }
 

@@ -81,11 +81,13 @@ pub enum Planted {
     LeftOutRuns,
     /// The adapter takes a backup set for proven that it has not read.
     ProofUnread,
+    /// The adapter leaves a first start its login and does not say so.
+    StayUntold,
 }
 
 impl Planted {
     /// Every bug.
-    pub const ALL: [Planted; 35] = [
+    pub const ALL: [Planted; 36] = [
         Planted::LostIsOut,
         Planted::CloseLeavesSessions,
         Planted::CloseResetsSchema,
@@ -121,6 +123,7 @@ impl Planted {
         Planted::SettingUnread,
         Planted::LeftOutRuns,
         Planted::ProofUnread,
+        Planted::StayUntold,
     ];
 
     /// The word on the command line.
@@ -161,6 +164,7 @@ impl Planted {
             Planted::SettingUnread => "setting-unread",
             Planted::LeftOutRuns => "left-out-runs",
             Planted::ProofUnread => "proof-unread",
+            Planted::StayUntold => "stay-untold",
         }
     }
 
@@ -185,6 +189,7 @@ impl Planted {
             Planted::RestoreMixes | Planted::TakeTouched => Story::Restore,
             Planted::LeftOutRuns => Story::LeftOut,
             Planted::ProofUnread => Story::Product(Product::Alfresco),
+            Planted::StayUntold => Story::Stay,
             _ => Story::Upgrade,
         }
     }
@@ -232,6 +237,7 @@ impl Planted {
             Planted::SettingUnread => Name::ReplicationOff,
             Planted::LeftOutRuns => Name::VersionMatch,
             Planted::ProofUnread => Name::BackupBefore,
+            Planted::StayUntold => Name::OwedSettled,
         }
     }
 }

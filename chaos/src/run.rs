@@ -182,6 +182,10 @@ impl Run {
         while !self.bed.world.lock().late.is_empty() {
             self.step()?;
         }
+        // A rollout may end while a machine is still off, which has its time to agree once it is on again.
+        while !self.bed.all_up() && self.bed.now.ms() <= until {
+            self.step()?;
+        }
         let until = self.bed.now.ms() + liveness::AGREE_WITHIN_MS;
         while !(liveness::agree(&self.bed) && self.bed.all_up()) {
             self.step()?;

@@ -27,11 +27,13 @@ pub enum Story {
     Product(Product),
     /// An upgrade in which a member is lost for so long that people go on without it.
     LeftOut,
+    /// An upgrade by a first start that stays in service.
+    Stay,
 }
 
 impl Story {
     /// Every story, in the order of their seeds.
-    pub const ALL: [Story; 10] = [
+    pub const ALL: [Story; 11] = [
         Story::Upgrade,
         Story::Restart,
         Story::Ladder,
@@ -42,6 +44,7 @@ impl Story {
         Story::Product(Product::Profisee),
         Story::Product(Product::PrysmChc),
         Story::LeftOut,
+        Story::Stay,
     ];
 
     /// The story of a seed.
@@ -64,7 +67,8 @@ impl Story {
             | Story::Twin
             | Story::Restore
             | Story::Product(_)
-            | Story::LeftOut => NEW.0,
+            | Story::LeftOut
+            | Story::Stay => NEW.0,
         }
     }
 
@@ -77,7 +81,8 @@ impl Story {
             | Story::Twin
             | Story::Restore
             | Story::Product(_)
-            | Story::LeftOut => self.target(),
+            | Story::LeftOut
+            | Story::Stay => self.target(),
         }
     }
 
@@ -90,7 +95,8 @@ impl Story {
             | Story::Twin
             | Story::Restore
             | Story::Product(_)
-            | Story::LeftOut => Strategy::Offline,
+            | Story::LeftOut
+            | Story::Stay => Strategy::Offline,
         }
     }
 }

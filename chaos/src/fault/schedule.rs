@@ -130,6 +130,7 @@ impl Schedule {
                 faults.extend(of_the_matrix(seed));
                 faults.push(Fault { trigger: Trigger::ByHand, kind: Kind::Kill(Victim::ByHand), lasts: 0 });
             }
+            Story::Stay => faults.extend(in_the_stay(seed, lost)),
             Story::LeftOut => {
                 // Where several are lost, too few are left to go on.
                 faults.truncate(1);
@@ -144,7 +145,9 @@ impl Schedule {
             latency_max: *pick(&mut random, &[2, 5, 5, 20, 60]),
             snapshot_entries: *pick(&mut random, &[20, 40, 80, 10_000]),
             // Whoever only looks when all is well again leaves nobody out, and has no new backup taken.
-            eager: random.random_bool(0.6) || story == Story::LeftOut || spoils(&faults),
+            eager: random.random_bool(0.6)
+                || matches!(story, Story::LeftOut | Story::Stay)
+                || spoils(&faults),
             out_before: random.random_bool(0.15).then(|| random.random_range(0..3)),
             hasty: random.random_bool(0.2),
             faults,
@@ -219,6 +222,15 @@ fn at_own_step(seed: u64, own: &[ActionKind], lost: u64) -> Fault {
     let kinds =
         [Kind::Kill(who), Kind::Power(who), Kind::Partition(who), Kind::Stop(who), Kind::Suspend(who)];
     Fault { trigger, kind: *pick(&mut random, &kinds), lasts: lasts(&mut random, lost) }
+}
+
+/// Somebody is lost while the grant is closed or the first start takes over, and again while it serves or is replaced.
+fn in_the_stay(seed: u64, lost: u64) -> [Fault; 2] {
+    let mut random = StdRng::seed_from_u64(seed ^ 0x57a9);
+    let acts = [ActionKind::CloseGrant, ActionKind::OpenDoor, ActionKind::StartService, ActionKind::Prove];
+    let first = if seed % LATE_EVERY == LATE_AT { late(seed) } else { at_own_step(seed, &acts, lost) };
+    let trigger = Trigger::On(ActionKind::Admit, random.random_range(0..5_000));
+    [first, Fault { trigger, kind: hard(&mut random), lasts: lasts(&mut random, lost) }]
 }
 
 /// What `docs/matrix.md` says of every product and chance brings too rarely, in turn.

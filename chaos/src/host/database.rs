@@ -40,7 +40,7 @@ pub(super) fn claim(world: &mut World, by: &EffectId, state: LedgerState) -> Res
 impl FakeHost {
     /// Sends a statement to the ledger, and waits for its answer. One that is held up on its way is carried out later, and
     /// its sender learns nothing: it is killed, or its connection is lost.
-    async fn send(
+    pub(super) async fn send(
         &self,
         by: &EffectId,
         change: impl FnOnce(&mut World) -> Result<bool, Failure> + Send + 'static,
@@ -249,7 +249,8 @@ impl FakeHost {
         })
     }
 
-    pub(super) async fn close_grant(&self, by: &EffectId) -> Acted {
+    /// `stays`: the holder keeps its login, if it still has it.
+    pub(super) async fn close_grant(&self, stays: bool, by: &EffectId) -> Acted {
         self.reach(Thing::Database).await?;
         self.wait(self.chance(5..60)).await;
         let effect = by.clone();
@@ -263,6 +264,10 @@ impl FakeHost {
                 world.note(None, Some(by), Fact::Ledger { token, state: LedgerState::Closed });
             }
             let was = world.database.admitted.take();
+            if world.database.kept.is_some() || (stays && was.is_some()) {
+                world.database.kept = world.database.kept.take().or(was.clone());
+                return Ok(was.is_some());
+            }
             if !plant::is(Planted::CloseLeavesSessions) {
                 world.kick(|login| matches!(login, Login::Grant { .. }));
             }
@@ -287,7 +292,10 @@ impl FakeHost {
 
     fn holder_inside(&self) -> bool {
         let holder = |login: &Login| matches!(login, Login::Grant { .. });
-        !plant::is(Planted::CloseLeavesSessions) && self.world().database.writers().any(holder)
+        let world = self.world();
+        !plant::is(Planted::CloseLeavesSessions)
+            && world.database.kept.is_none()
+            && world.database.writers().any(holder)
     }
 
     pub(super) async fn prove_closed(
@@ -303,11 +311,15 @@ impl FakeHost {
             return Ok(Postcheck::Refuted(failure("SIM37", "the grant is not closed")));
         }
         let holder = |login: &Login| matches!(login, Login::Grant { .. });
-        if !plant::is(Planted::CloseLeavesSessions) && world.database.writers().any(holder) {
+        let kept = world.database.kept.is_some();
+        if !plant::is(Planted::CloseLeavesSessions) && !kept && world.database.writers().any(holder) {
             return Ok(Postcheck::NotYet("the holder has a session".into()));
         }
         let mut done = Done { evidence: "the holder is out".into(), ..Done::default() };
         done.outputs.insert(StepValue::Judge.of(&step.database), world.database.schema.to_string());
+        if kept && !plant::is(Planted::StayUntold) {
+            done.outputs.insert(StepValue::StayLogin.of(&step.database), format!("lk-{}", work.token));
+        }
         Ok(Postcheck::Proven(done))
     }
 
@@ -330,11 +342,12 @@ impl FakeHost {
         self.send(by, move |world| {
             claim(world, &effect, LedgerState::Closed)?;
             // Said again, it is no second opening: what was written since the first one counts.
-            if !std::mem::replace(&mut world.database.open, true) {
+            let was_shut = !std::mem::replace(&mut world.database.open, true);
+            if was_shut {
                 world.database.opened = Some(world.database.rows);
             }
             world.note(None, Some(&effect), Fact::DoorOpened);
-            Ok(true)
+            Ok(was_shut)
         })
         .await?;
         self.wait(self.chance(1..20)).await;

@@ -89,7 +89,7 @@ impl FakeHost {
         }
     }
 
-    fn service(&self) -> Service {
+    pub(super) fn service(&self) -> Service {
         self.site(|site| site.service.clone(), Service::None)
     }
 
@@ -134,6 +134,9 @@ impl FakeHost {
     }
 
     pub(super) fn look_started(&self, step: &ServiceAction, work: &Work) -> Precheck {
+        if self.world().first_start(&self.me).is_some() {
+            return self.look_at_first_start(work, given_back(work, RUNNING));
+        }
         match self.service() {
             Service::Serving { version, session: Some(_) } if version == step.version.as_str() => {
                 Precheck::AlreadyDone(given_back(work, RUNNING))
@@ -153,6 +156,7 @@ impl FakeHost {
         self.wait(self.chance(1..60)).await;
         let takes = self.chance(100..500);
         self.land(by, |world, site| {
+            world.end_first_start(site);
             let until = world.now + takes;
             let Some(s) = world.sites.get_mut(site) else { return false };
             s.enabled = true;

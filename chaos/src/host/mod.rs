@@ -9,6 +9,7 @@ mod database;
 mod member;
 mod restore;
 mod setting;
+mod stay;
 mod twin;
 mod upgrade;
 
@@ -172,10 +173,11 @@ impl FakeHost {
             Action::ShutDoor(_) => self.shut_door(&by).await,
             Action::MintCredential(_) => self.mint(&by).await,
             Action::AdmitHolder(step) => self.admit_holder(step, work, &by).await,
-            Action::CloseGrant(_) => self.close_grant(&by).await,
+            Action::CloseGrant(step) if stay::is_kept(step, work) => self.drop_kept_login(&by).await,
+            Action::CloseGrant(step) => self.close_grant(stay::runs_on(step, work), &by).await,
             Action::OpenDoor(_) => self.open_door(&by).await,
             Action::RestoreDatabase(step) => self.restore(step, &by).await,
-            Action::UpgradeDatabase(_) => self.upgrade(&by, started).await,
+            Action::UpgradeDatabase(step) => self.upgrade(step, &by, started).await,
         }
     }
 
@@ -204,10 +206,11 @@ impl FakeHost {
             Action::ShutDoor(_) => self.prove_shut().await,
             Action::MintCredential(step) => Ok(self.prove_minted(step, work)),
             Action::AdmitHolder(_) => self.prove_admitted_holder(work).await,
+            Action::CloseGrant(step) if stay::is_kept(step, work) => self.prove_login_dropped().await,
             Action::CloseGrant(step) => self.prove_closed(step, work).await,
             Action::OpenDoor(_) => self.prove_open(work).await,
             Action::RestoreDatabase(step) => self.prove_restored(step, work).await,
-            Action::UpgradeDatabase(step) => self.prove_upgraded(step).await,
+            Action::UpgradeDatabase(step) => self.prove_upgraded(step, work).await,
         }
     }
 

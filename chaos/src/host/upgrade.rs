@@ -6,7 +6,10 @@ use crate::{
     world::{EffectId, Thing, UnitEnd},
 };
 use lockkeeper_agent::host::{Failure, Postcheck, Precheck, Unit, Work};
-use lockkeeper_core::plan::action::{JudgeSchema, UpgradeDatabase};
+use lockkeeper_core::plan::{
+    StepValue,
+    action::{JudgeSchema, UpgradeDatabase},
+};
 
 fn name(by: &EffectId) -> String {
     format!("lk-{}-{}-{}", by.rollout, by.step, by.attempt)
@@ -39,11 +42,21 @@ impl FakeHost {
         Ok(Precheck::Ready { captured: String::new() })
     }
 
-    pub(super) async fn upgrade(&self, by: &EffectId, started: &(dyn Fn(Unit) + Send + Sync)) -> Acted {
+    pub(super) async fn upgrade(
+        &self,
+        step: &UpgradeDatabase,
+        by: &EffectId,
+        started: &(dyn Fn(Unit) + Send + Sync),
+    ) -> Acted {
         self.reach(Thing::Database).await?;
         self.wait(self.chance(1..60)).await;
         let name = name(by);
-        self.land(by, |world, site| world.start_unit(&name, site, by));
+        self.land(by, |world, site| {
+            world.end_first_start(site);
+            let entered = world.start_unit(&name, site, by);
+            world.units.entry(name.clone()).and_modify(|unit| unit.stays = step.stays());
+            entered
+        });
         started(unit(name.clone()));
         self.unit_ended(&name).await
     }
@@ -72,11 +85,19 @@ impl FakeHost {
         }
     }
 
-    pub(super) async fn prove_upgraded(&self, step: &UpgradeDatabase) -> Result<Postcheck, Failure> {
+    pub(super) async fn prove_upgraded(
+        &self,
+        step: &UpgradeDatabase,
+        work: &Work,
+    ) -> Result<Postcheck, Failure> {
         self.reach(Thing::Database).await?;
         let schema = self.world().database.schema.to_string();
         if schema == step.schema.after {
-            Ok(Postcheck::Proven(proven(format!("schema {} -> {schema}", step.schema.before))))
+            let mut done = proven(format!("schema {} -> {schema}", step.schema.before));
+            if self.world().first_start(&self.me) == Some(work.token) {
+                done.outputs.insert(StepValue::StayUnit.of(&step.database), name(&self.effect(work)));
+            }
+            Ok(Postcheck::Proven(done))
         } else {
             Ok(Postcheck::Refuted(failure("SIM43", format!("schema {schema}"))))
         }

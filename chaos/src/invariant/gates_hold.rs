@@ -13,7 +13,11 @@ use crate::{
     people::Wish,
     world::{EffectId, Fact, NEW},
 };
-use lockkeeper_core::{ids::LogIndex, plan::ActionKind};
+use lockkeeper_core::{
+    ids::{LogIndex, StepId},
+    plan::ActionKind,
+};
+use std::collections::BTreeSet;
 
 #[derive(Debug, thiserror::Error)]
 enum Broken {
@@ -33,6 +37,8 @@ pub struct GatesHold {
     accepted: Vec<u64>,
     halted: Option<LogIndex>,
     attempts: Attempts,
+    /// Steps that were done once.
+    done: BTreeSet<StepId>,
     /// Whether users were served by the new release.
     served: bool,
     /// Rows in the database at the last look.
@@ -55,6 +61,7 @@ impl GatesHold {
     fn hear(&mut self, line: &history::Line<'_>) -> Result<(), Broken> {
         match line.told {
             Told::Halted => drop(self.halted.get_or_insert(line.moment.index)),
+            Told::Done(step) => drop(self.done.insert(step)),
             Told::Decided(decision) => {
                 self.halted = None;
                 let asked = self.wishes.iter().position(|wish| is_asked(*wish, decision));
@@ -70,8 +77,11 @@ impl GatesHold {
     }
 
     fn check_begun(&self, by: &EffectId) -> Result<(), Broken> {
+        // Shutting a holder out, and taking out again who was let in too early, wait for nobody.
+        let shuts = by.kind == ActionKind::CloseGrant
+            || (by.kind == ActionKind::Drain && self.done.contains(&by.step));
         match self.halted {
-            Some(halted) if by.kind != ActionKind::CloseGrant && self.attempts.handed(by) > Some(halted) => {
+            Some(halted) if !shuts && self.attempts.handed(by) > Some(halted) => {
                 Err(Broken::Passed { by: by.clone(), halted })
             }
             Some(_) | None => Ok(()),

@@ -21,6 +21,8 @@ enum Broken {
     Release { member: MemberName, found: String, outcome: Outcome },
     #[error("the holder's login is still there")]
     LoginLeft,
+    #[error("the first start still runs on {0}")]
+    FirstStartLeft(MemberName),
 }
 
 /// Everything that a rollout may turn and must give back.
@@ -112,11 +114,14 @@ impl Invariant for OwedSettled {
         let Some(version) = case.version_at_end() else { return Ok(()) };
         before.without(&self.left_out).compare(&Dump::of(case.world))?;
         settings_are_back(case, &self.left_out)?;
-        if case.world.database.admitted.is_some() {
+        if case.world.database.admitted.is_some() || case.world.database.kept.is_some() {
             return Err(Broken::LoginLeft.into());
         }
         let members = case.world.sites.iter().filter(|(_, site)| site.service != Service::None);
         for (member, site) in members.filter(|(member, _)| !self.left_out.has(member)) {
+            if site.first_start.is_some() {
+                return Err(Broken::FirstStartLeft(member.clone()).into());
+            }
             if site.link != version {
                 let (found, outcome) = (site.link.clone(), case.over.cloned().unwrap_or(Outcome::Completed));
                 return Err(Broken::Release { member: member.clone(), found, outcome }.into());

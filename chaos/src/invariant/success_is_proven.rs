@@ -70,8 +70,9 @@ impl SuccessIsProven {
             Action::OpenDoor(_) => database.open,
             Action::AdmitHolder(_) => database.admitted.is_some(),
             Action::CloseGrant(_) => {
-                database.admitted.is_none()
-                    && !database.writers().any(|login| matches!(login, Login::Grant { .. }))
+                let inside = database.writers().any(|login| matches!(login, Login::Grant { .. }));
+                let may_stay = database.kept.is_some() && !step.ends_stay;
+                database.admitted.is_none() && (may_stay || (database.kept.is_none() && !inside))
             }
             Action::UpgradeDatabase(_) | Action::JudgeSchema(_) => database.schema == NEW.1,
             Action::RestoreDatabase(_) => database.restored.is_some() && database.schema == OLD.1,
@@ -124,7 +125,8 @@ impl SuccessIsProven {
                 let judged = |step: &Step| {
                     step.action.kind() == ActionKind::UpgradeDatabase && self.holds(step, world)
                 };
-                let mut asked = plan.steps.iter().filter(|step| !self.is_spared(step));
+                // That no first start is left in the end is `owed_settled`'s.
+                let mut asked = plan.steps.iter().filter(|step| !self.is_spared(step) && !step.ends_stay);
                 let open = asked.find(|step| !self.done.contains(&step.id) && !judged(step));
                 if let Some(step) = open {
                     return Err(Broken::Rollout(step.id));

@@ -94,6 +94,10 @@ pub enum Fact {
     UpgradeRefused { token: Token },
     /// It ended in the database.
     UpgradeEnded { token: Token, well: bool, schema: u32 },
+    /// Its run stays in service.
+    Stayed,
+    /// The login that such a run had kept is gone.
+    StayEnded,
     /// A machine lost its power or came on again.
     Power { on: bool },
     /// A machine was frozen or thawed.

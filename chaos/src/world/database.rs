@@ -100,6 +100,8 @@ pub struct Database {
     pub open: bool,
     /// The minted login that may come in.
     pub admitted: Option<(MemberName, Token, String)>,
+    /// The same, left to a first start when its grant was closed.
+    pub kept: Option<(MemberName, Token, String)>,
     /// The grant ledger's row.
     pub ledger: Option<(Token, LedgerState)>,
     /// The grant that was closed last; it never opens again.
@@ -132,6 +134,7 @@ impl Database {
             replication: "on".into(),
             open: true,
             admitted: None,
+            kept: None,
             ledger: None,
             closed: None,
             mark: None,
@@ -159,9 +162,11 @@ impl Database {
     pub fn lets_in(&self, login: &Login) -> bool {
         match login {
             Login::App(_) | Login::Stranger => self.open,
-            Login::Grant { holder, token, verifier } => {
-                self.admitted.as_ref().is_some_and(|(h, t, v)| h == holder && t == token && v == verifier)
-            }
+            Login::Grant { holder, token, verifier } => self
+                .admitted
+                .iter()
+                .chain(&self.kept)
+                .any(|(h, t, v)| h == holder && t == token && v == verifier),
         }
     }
 

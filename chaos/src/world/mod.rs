@@ -13,6 +13,7 @@ pub mod luck;
 pub mod setting;
 pub mod shared;
 pub mod site;
+pub mod stay;
 pub mod twin;
 pub mod unit;
 

@@ -50,6 +50,8 @@ pub struct Site {
     pub link: String,
     /// The application.
     pub service: Service,
+    /// The minted login of the application, for as long as that is a first start.
+    pub first_start: Option<Login>,
     /// Whether the application starts with the machine.
     pub enabled: bool,
     /// What the last start of the application found out about it, by probes: none since it was started.
@@ -78,6 +80,7 @@ impl Site {
             staged: BTreeSet::new(),
             link: String::new(),
             service: Service::None,
+            first_start: None,
             enabled: false,
             proved: None,
             settings: BTreeMap::new(),
@@ -124,6 +127,7 @@ impl World {
         let Some(site) = self.sites.get_mut(member) else { return };
         site.powered = false;
         site.frozen = false;
+        site.first_start = None;
         let session = match &site.service {
             Service::Serving { session, .. } | Service::Stopping { session, .. } => *session,
             Service::None | Service::Stopped | Service::Starting { .. } => None,
@@ -261,7 +265,7 @@ impl World {
     pub fn set_service(&mut self, member: &MemberName, service: Service) {
         if let Some(site) = self.sites.get_mut(member) {
             if !matches!(service, Service::Serving { .. }) {
-                site.proved = None;
+                (site.proved, site.first_start) = (None, None);
             }
             site.service = service;
         }

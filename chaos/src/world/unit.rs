@@ -50,6 +50,8 @@ pub struct Unit {
     /// Writes to go.
     left: u32,
     every: u64,
+    /// Whether it goes on serving when it has upgraded the database.
+    pub stays: bool,
     /// How it ended.
     pub end: Option<UnitEnd>,
 }
@@ -70,7 +72,8 @@ impl World {
         let every = self.random.random_range(50..400);
         let left = self.random.random_range(4..12);
         let next = self.now + every;
-        let mut unit = Unit { site: site.clone(), by: by.clone(), session, next, left, every, end: None };
+        let mut unit =
+            Unit { site: site.clone(), by: by.clone(), session, next, left, every, stays: false, end: None };
         match session {
             Some(_) if works => {
                 self.note(Some(site), Some(by), Fact::UpgradeBegan { token: by.token, holder: site.clone() });
@@ -154,7 +157,7 @@ impl World {
         }
         unit.left = unit.left.saturating_sub(1);
         unit.next = now + unit.every;
-        let last = unit.left == 0;
+        let (last, stays) = (unit.left == 0, unit.stays);
         self.note(Some(&site), Some(&by), Fact::UpgradeWrote { token: by.token });
         if last {
             self.database.schema = NEW.1;
@@ -163,8 +166,10 @@ impl World {
         }
         if last {
             self.end_unit(name, UnitEnd::Well);
-            if let Some(session) = session {
-                self.log_out(session);
+            match session {
+                Some(session) if stays => self.stay(&site, session),
+                Some(session) => self.log_out(session),
+                None => {}
             }
         }
     }
