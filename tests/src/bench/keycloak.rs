@@ -6,28 +6,50 @@ use crate::{
     keycloak::{CONTROL, DATABASE, Keycloak, NEW, bring_up},
 };
 use anyhow::{Context as _, Result};
-use std::time::{Duration, Instant};
+use std::{
+    collections::BTreeMap,
+    time::{Duration, Instant},
+};
 
 const PAIRS: usize = 3;
 const WITHIN: Duration = Duration::from_secs(1800);
 
+/// The parts of the outage, each with the action that ends it.
+const PARTS: [(&str, &str); 9] = [
+    ("drain and stop", "stop-service"),
+    ("prove that nobody writes", "prove-no-writers"),
+    ("back up", "backup"),
+    ("restore the backup to test it", "prove-backup"),
+    ("shut the door, let the upgrader in", "admit-holder"),
+    ("first start with its migration", "upgrade-database"),
+    ("reopen the door, switch", "switch-release"),
+    ("prove and settle", "prove"),
+    ("admit", "admit"),
+];
+
 /// Both by turns, each on a new cluster.
 pub fn figures() -> Result<Vec<Figure>> {
     let (mut by_script, mut by_us) = (Samples::default(), Samples::default());
+    let mut parts: BTreeMap<&str, Samples> = BTreeMap::new();
     for _ in 0..PAIRS {
         by_script.push(script()?);
-        by_us.push(rollout()?);
+        let ends = rollout()?;
+        by_us.push(ends.last().copied().unwrap_or_default());
+        let begins = [Duration::ZERO].into_iter().chain(ends.iter().copied());
+        for ((name, _), (begin, end)) in PARTS.iter().zip(begins.zip(&ends)) {
+            parts.entry(name).or_default().push(end.saturating_sub(begin));
+        }
     }
     let figure = |name: &str, samples: &Samples| {
         let note = format!("median of {PAIRS}; worst {:.1?}", samples.worst());
         Figure::of(name, samples.median().as_secs_f64(), "s").note(note)
     };
     let ratio = by_us.median().as_secs_f64() / by_script.median().as_secs_f64();
-    Ok(vec![
-        figure("Keycloak's outage by a script", &by_script),
-        figure("Keycloak's outage", &by_us),
-        Figure::of("Keycloak's outage over the script's", ratio, "x").within(1.05),
-    ])
+    let mut figures =
+        vec![figure("Keycloak's outage by a script", &by_script), figure("Keycloak's outage", &by_us)];
+    figures.extend(PARTS.iter().filter_map(|(name, _)| Some(figure(&format!("  {name}"), parts.get(name)?))));
+    figures.push(Figure::of("Keycloak's outage over the script's", ratio, "x").within(1.05));
+    Ok(figures)
 }
 
 /// All out, all stopped, a dump, the first start of the new release until it is ready, in.
@@ -49,20 +71,24 @@ fn script() -> Result<Duration> {
     Ok(took)
 }
 
-/// From the begin of the first drain to the end of the first admission, as the log has it.
-fn rollout() -> Result<Duration> {
+/// When each of [`PARTS`] ended, from the begin of the first drain, as the log has it.
+fn rollout() -> Result<Vec<Duration>> {
     let bed = Keycloak::start()?;
     let mut site = Site::beside(&bed)?;
     site.operator(&bed, &["apply", &site.planned(&bed)?, "--yes", "--follow"])?;
     let history = site.json(&bed, 0, &["history", "--json"])?;
     let steps = history["rollouts"][0]["steps"].as_array().context("steps")?;
-    let first = |action: &str, key: &str| {
-        let times =
-            steps.iter().filter(|step| step["action"] == action).filter_map(|step| step[key].as_u64());
-        times.min().with_context(|| format!("{action} in {history:#}"))
+    let times = |action: &'static str, key: &'static str| {
+        steps.iter().filter(move |step| step["action"] == action).filter_map(move |step| step[key].as_u64())
     };
-    let took = Duration::from_millis(first("admit", "ended")? - first("drain", "began")?);
+    let (out, back) = (times("drain", "began").min(), times("admit", "ended").min());
+    let (out, back) = out.zip(back).with_context(|| format!("an outage in {history:#}"))?;
+    let ended = |(_, action): &(&str, &'static str)| {
+        let last = times(action, "ended").filter(|ended| *ended <= back).max();
+        Ok(Duration::from_millis(last.with_context(|| format!("{action} in {history:#}"))? - out))
+    };
+    let ends = PARTS.iter().map(ended).collect::<Result<_>>()?;
     site.stop_agents()?;
     bed.passed();
-    Ok(took)
+    Ok(ends)
 }
