@@ -74,14 +74,14 @@ pub(super) fn warning(input: &PlanInput<'_>) -> Option<Fault> {
 
 /// What a member passes so that its service takes the place of the first start.
 pub(super) fn restart(input: &PlanInput<'_>) -> Vec<StepTemplate> {
-    let first = |kind: ActionKind| steps(input).filter(move |step| step.kind == kind).take(1);
+    let of = |kind: ActionKind| steps(input).filter(move |step| step.kind == kind);
     let up = until_admission(input).filter(|step| match step.kind {
         ActionKind::StartService => true,
         // What a person did stays done.
         ActionKind::Prove => step.by_hand.is_empty(),
         _ => false,
     });
-    let all = first(ActionKind::Drain).chain(first(ActionKind::StopService)).chain(up);
-    let all = all.chain(first(ActionKind::Admit));
+    let all = of(ActionKind::Drain).chain(of(ActionKind::StopService)).chain(up);
+    let all = all.chain(of(ActionKind::Admit));
     all.map(|step| StepTemplate { undo: String::new(), ..step.clone() }).collect()
 }

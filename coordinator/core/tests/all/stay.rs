@@ -14,6 +14,7 @@ use lockkeeper_core::{
     ids::{ClusterId, DatabaseName, Digest, MemberName, RolloutId, StepId, Token},
     lint::lint,
     plan::{Action, ActionKind, Glyphs, Plan, PlanInput, PlanReport, Step, Strategy, plan},
+    record::{self, Ending, FaultKind},
     rollout::{Command, late_stop, strayed},
     view::{
         breakglass::{Hands, Known, breakglass},
@@ -83,6 +84,24 @@ fn the_plan_tells_that_it_stays_and_how_that_ends() {
     assert_eq!((&report.owed, report.forecast.outage), (&usual.owed, usual.forecast.outage));
     assert!(report.forecast.total > usual.forecast.total);
     insta::assert_snapshot!(report.text(Glyphs::Ascii));
+}
+
+#[test]
+fn members_that_are_stopped_by_different_steps_are_restarted_each_by_its_own() {
+    let stop =
+        |members: &str| format!("[[stage.step]]\ndo = \"stop-service\"\nmembers = \"site {members} a\"\n");
+    let apart = profile().replace("[[stage.step]]\ndo   = \"stop-service\"\n", &(stop("=") + &stop("!=")));
+    assert_ne!(apart, profile());
+    let (plan, _) = planned(&cluster(), &apart);
+    let stops =
+        plan.steps.iter().filter(|step| step.ends_stay && step.action.kind() == ActionKind::StopService);
+    assert_eq!(stops.count(), 3);
+}
+
+#[test]
+fn such_a_plan_can_be_simulated() {
+    let outcome = record::Night::outcome(&planned(&cluster(), &profile()).0, FaultKind::ALL[0], 1).unwrap();
+    assert_eq!(outcome.ending, Ending::Completed);
 }
 
 #[test]
