@@ -90,7 +90,14 @@ fn a_copy_under_another_hypervisor_id_sends_nothing_at_all() -> Result<()> {
     let (started, said) = boots(&bed, "copy")?;
     ensure!(!started && said.contains("refused[LK7412]"), "a copy that nobody wants: {said}");
     ensure!(said.contains("lockkeeper isolate n2 --reason"), "how it may run is not told: {said}");
+    let table = || {
+        bed.host("copy")
+            .run(SOON, &["nft", "-a", "-s", "list", "table", "inet", "lockkeeper_isolation"])?
+            .ok()
+    };
+    let before = table()?;
     bed.must("copy", &["isolate", "n2", "--reason", "a rehearsal"])?;
+    ensure!(table()? == before, "rules that were whole have other handles, and their counter began anew");
     let (started, said) = boots(&bed, "copy")?;
     ensure!(started && said.contains("warning[LK7413]"), "an isolated copy that somebody wants: {said}");
     bed.host("copy").run(SOON, &["ip", "address", "add", "10.78.0.40/24", "dev", "eth0"])?.ok()?;

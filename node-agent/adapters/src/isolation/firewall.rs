@@ -24,6 +24,10 @@ pub const CHECKED: &str = "nft would take them";
 
 /// Puts it in force: checked, in one transaction, read back, and established connections cut.
 pub async fn raise(isolation: &Isolation, scratch: &Path) -> Result<(), Failure> {
+    // A new table has a new counter, and a proof that is under way would fail by that.
+    if matches!(standing(isolation).await, Ok(Standing::Whole(_))) {
+        return cut(isolation).await;
+    }
     let file = scratch.join("isolation.nft");
     let path = file.display().to_string();
     std::fs::write(&file, isolation.script()).map_err(|e| HostCode::Files.failure(format!("{path}: {e}")))?;
