@@ -22,12 +22,7 @@ proptest! {
     #[test]
     fn every_schedule_keeps_the_laws_and_ends(schedule in moves(), policy in policy()) {
         let (mut play, _) = Play::with(policy);
-        for step in &schedule {
-            play.make(step);
-            play.judge();
-        }
-        let end = play.settle();
-        play.judge();
+        let end = play.play_out(&schedule);
         prop_assert!(["completed", "aborted", "restored"].contains(&end), "{}", end);
     }
 }

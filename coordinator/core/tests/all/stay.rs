@@ -305,12 +305,7 @@ proptest! {
         let (mut play, _) = Play::of(Group::with_profile(&cluster(), &profile()), policy);
         play.group.keeps_login = keeps_login;
         play.group.work(|group| group.state.rollout.as_ref().is_none_or(|r| rollout_view(r).done as usize >= settled));
-        for step in &schedule {
-            play.make(step);
-            play.judge();
-        }
-        let end = play.settle();
-        play.judge();
+        let end = play.play_out(&schedule);
         prop_assert!(["completed", "aborted", "restored"].contains(&end), "{}", end);
     }
 }

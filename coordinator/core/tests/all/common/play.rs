@@ -219,6 +219,17 @@ impl Play {
         }
     }
 
+    /// Makes these moves, each of them judged, and lets the rollout end; answers how.
+    pub fn play_out(&mut self, schedule: &[Move]) -> &'static str {
+        for step in schedule {
+            self.make(step);
+            self.judge();
+        }
+        let end = self.settle();
+        self.judge();
+        end
+    }
+
     /// Faults stop, everybody is up, people resume and retry: the rollout must end or need a restore.
     pub fn settle(&mut self) -> &'static str {
         let operator = person("ola", Role::Operator);

@@ -75,16 +75,21 @@ where
             return Ok(());
         }
         let Some(login) = self.no_new_session(work, &found).await? else { return Ok(()) };
+        let ended = self.end_holder_sessions(&found, &login).await?;
+        found.session().none_prepared(&self.spec.name).await?;
+        self.settle(work, &found, &login, ended).await
+    }
+
+    /// Ends every session of a login that is kept out; answers how many there were.
+    pub(super) async fn end_holder_sessions(&self, found: &Found<Self>, login: &str) -> Answer<usize> {
         // The holder's sessions are judged by their login alone, so nobody needs to know who can write.
         let writers = BTreeSet::new();
-        let judge = self.judge(found.login(), &writers, Some(&login));
-        let session = found.session();
-        let ended = sessions::end(session, &self.spec.name, &judge, Whom::Holder, SAMPLES).await?;
+        let judge = self.judge(found.login(), &writers, Some(login));
+        let ended = sessions::end(found.session(), &self.spec.name, &judge, Whom::Holder, SAMPLES).await?;
         for seen in &ended {
             tracing::info!(database = %self.name, session = %seen, "ended as the grant was closed");
         }
-        session.none_prepared(&self.spec.name).await?;
-        self.settle(work, &found, &login, ended.len()).await
+        Ok(ended.len())
     }
 
     pub(super) async fn close_postcheck(&self, work: &Work) -> Answer<Postcheck> {

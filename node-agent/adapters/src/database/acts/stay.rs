@@ -6,13 +6,12 @@ use crate::{
     database::{Answer, DatabaseCode, purpose::Purpose},
     door::{
         ledger::{GrantState, LedgerRows},
-        sessions::{self, SAMPLES, Sessions, Whom},
+        sessions::{self, Sessions},
     },
     evidence,
 };
 use lockkeeper_agent::host::{Done, Postcheck, Precheck, Work};
 use lockkeeper_core::plan::StepValue;
-use std::collections::BTreeSet;
 
 impl<E: Dialect> LoginAdapter<E>
 where
@@ -88,12 +87,10 @@ where
         let grant = self.as_grant(work, act.rows(), login)?;
         self.keep_holder_out(&grant, &act, login).await?;
         act.finish(work, "close-grant", &format!("{login} may not log in any more")).await?;
-        let nobody = BTreeSet::new();
-        let judge = self.judge(found.login(), &nobody, Some(login));
-        let ended = sessions::end(found.session(), &self.spec.name, &judge, Whom::Holder, SAMPLES).await?;
+        let ended = self.end_holder_sessions(&found, login).await?;
         let act = self.begin(&found).await?;
         let left = self.drop_holder(&grant, &act, login).await?;
-        act.finish(work, "stay-ended", &format!("{login} {left}, {} sessions ended", ended.len())).await
+        act.finish(work, "stay-ended", &format!("{login} {left}, {ended} sessions ended")).await
     }
 
     pub(super) async fn drop_postcheck(&self, work: &Work, login: &str) -> Answer<Postcheck> {
