@@ -146,7 +146,7 @@ pub fn lint(plan: &Plan) -> Report {
         for law in laws {
             law(&case, &mut faults);
         }
-        // No other law sees the steps that it is about, so it holds for every kind of plan.
+        // No other law sees the order of the steps that it is about, so it holds for every kind of plan.
         stay_ends::law(&case, &mut faults);
     }
     Report::new(faults, String::new())

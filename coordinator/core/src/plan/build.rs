@@ -145,7 +145,7 @@ impl<'a> Build<'a> {
             interval: scope.duration(&until.interval)?,
             stop_wait: scope.duration(&until.stop_wait)?,
             log: scope.text(&until.log)?,
-            stays: scope.flag(&until.stays)? && stay::obstacle(self.input).is_none(),
+            stays: scope.flag(&until.stays)?,
         }))
     }
 
@@ -328,7 +328,8 @@ impl<'a> Build<'a> {
             credential,
             schema: SchemaJudge { query, before, after },
             resumes: scope.flag(resumes)?,
-            until,
+            until: until
+                .map(|until| Until { stays: until.stays && stay::obstacle(self.input).is_none(), ..until }),
             by_hand: scope.list(&step.by_hand)?,
         })
     }
