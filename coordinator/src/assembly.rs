@@ -12,6 +12,7 @@ use crate::{
     incumbents::Incumbents,
     last_look::LastLooks,
     leader::Leader,
+    links::Links,
     local_group::LocalGroup,
     machine::StateMachine,
     pki::{Keys, enrol::enrol_service, renew::renew_service},
@@ -125,12 +126,13 @@ impl Coordinator {
             guests: guests.clone(),
         };
         tasks.spawn(scoped(parts.scope.as_ref(), presence.run()));
+        let links = Arc::new(Links::new(parts.dialer.clone()));
         if !parts.instance.is_silent() {
             let greeting = Greeting {
                 me: parts.me.clone(),
                 instance: parts.instance.clone(),
                 group: group.clone(),
-                dialer: parts.dialer.clone(),
+                links: links.clone(),
                 clock: parts.clock.clone(),
                 alarm: alarm.clone(),
             };
@@ -146,6 +148,7 @@ impl Coordinator {
             facts,
             clock: parts.clock,
             dialer: parts.dialer,
+            links,
             observer: parts.observer,
             local: parts.local,
             keys: parts.keys,

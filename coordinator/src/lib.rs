@@ -14,6 +14,7 @@ pub mod incumbents;
 pub mod last_look;
 pub mod leader;
 pub mod limits;
+pub mod links;
 pub mod local_group;
 pub mod machine;
 pub mod metrics;

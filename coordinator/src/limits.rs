@@ -23,6 +23,9 @@ pub const REPEAT_AFTER: Millis = Millis(2_000);
 /// How often an agent gives a sign of life. `lost_after` is 10 s by default, so nine may be lost in a row.
 pub const BEAT_EVERY: Millis = Millis(1_000);
 
+/// How long the answer to a greeting is waited for: just short of two beats, so that the one after the next has a new connection.
+pub const GREETING_WITHIN: Millis = Millis(1_900);
+
 /// A leader whose clock is this far from the voters' median decides nothing by it: enough for beats that wait in a queue,
 /// and nobody writes a window to the second.
 pub const CLOCK_OFF: Millis = Millis(2_000);

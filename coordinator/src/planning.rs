@@ -36,7 +36,7 @@ use lockkeeper_core::{
 };
 use lockkeeper_proto::{
     client::group::GroupClient,
-    transport::{ExpectedPeer, TransportError, is_silence},
+    transport::{TransportError, is_silence},
 };
 use std::collections::BTreeMap;
 use tonic::Status;
@@ -297,10 +297,9 @@ async fn observe(
     if *member == api.me {
         return Ok(api.observer.observe(query).await);
     }
-    let channel = api.dialer.patient_channel(address, ExpectedPeer::Member(member.clone()));
-    let client = GroupClient::new(channel, limits::MESSAGE_MAX);
+    let look = |channel| async { GroupClient::new(channel, limits::MESSAGE_MAX).observe(query).await };
     let begun = api.clock.boot();
-    match client.observe(query).await {
+    match api.links.ask(member, address, look).await {
         Ok((facts, _)) => Ok(facts),
         Err(status) => {
             let now = api.clock.boot();

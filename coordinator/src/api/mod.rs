@@ -27,8 +27,8 @@ pub use renewal::LocalRenewal;
 pub use rights::LocalRights;
 
 use crate::{
-    console::Guests, flight::Flight, incumbents::Incumbents, local_group::LocalGroup, machine::SharedTrail,
-    pki::Keys, raft::RaftHandle, sight::Sightings, turn::Turn,
+    console::Guests, flight::Flight, incumbents::Incumbents, links::Links, local_group::LocalGroup,
+    machine::SharedTrail, pki::Keys, raft::RaftHandle, sight::Sightings, turn::Turn,
 };
 use lockkeeper_core::{ids::MemberName, rollout::Facts};
 use lockkeeper_proto::{
@@ -59,6 +59,8 @@ pub struct Api {
     pub clock: Arc<dyn Clock>,
     /// Ways to other agents.
     pub dialer: Arc<dyn Dialer>,
+    /// Connections to them that stand.
+    pub links: Arc<Links>,
     /// Looks at this host.
     pub observer: Arc<dyn Observer>,
     /// Who is who on the local socket.

@@ -2,7 +2,7 @@
 //!
 //! Three voters are whole. Every other member has a certificate and a port of its own and answers looks, and stands in the state
 //! that the commands read. It is no member of the Raft group: a thousand whole agents do not fit on one machine. All hosts answer
-//! at once, so the time is that of Lockkeeper alone.
+//! at once, so the time is that of Lockkeeper alone. The agent that is asked greets all of them each second, as every agent does.
 
 use super::{
     Figure, Samples,
@@ -12,7 +12,8 @@ use super::{
 use anyhow::{Result, bail, ensure};
 use lockkeeper_coordinator::{
     api::{Api, group_service, operator_service},
-    limits::MESSAGE_MAX,
+    greeting::Greeting,
+    limits::{BEAT_EVERY, MESSAGE_MAX},
     local_group::LocalGroup,
 };
 use lockkeeper_core::{
@@ -23,14 +24,18 @@ use lockkeeper_core::{
 };
 use lockkeeper_proto::{
     client::operator::{OperatorClient, ViewKind},
-    port::Group as _,
+    port::{Group as _, Instance},
     transport::{Dialer as _, ExpectedPeer, ListenLimits, TlsDialer, listen, peer_server},
 };
-use std::{sync::Arc, time::Instant};
+use std::{
+    sync::Arc,
+    time::{Duration, Instant},
+};
 use tokio::{net::TcpListener, sync::watch, task::JoinSet};
 
 const TIMES: usize = 5;
 const BUDGET_MS: f64 = 1000.0;
+const GREETED_WITHIN: Duration = Duration::from_secs(60);
 
 /// The three commands in a group of so many members.
 pub async fn figures(members: u64) -> Result<Vec<Figure>> {
@@ -69,9 +74,23 @@ pub async fn figures(members: u64) -> Result<Vec<Figure>> {
     let accepted = bind(1).await?;
     let dialer = TlsDialer::new(trio.tls(&name(2)?)?);
     let channel = dialer.patient_channel(&accepted.address.to_string(), ExpectedPeer::Member(name(1)?));
-    let service = operator_service(Api { group, ..leader.clone() });
+    let service = operator_service(Api { group: group.clone(), ..leader.clone() });
     served.spawn(peer_server().add_service(service).serve_with_incoming(accepted.peers));
-    let figures = timed(&OperatorClient::new(channel, MESSAGE_MAX), members).await?;
+    let client = OperatorClient::new(channel, MESSAGE_MAX);
+    let begun = Instant::now();
+    client.check().await?;
+    let mut figures =
+        vec![Figure::ms(format!("check with {members} members, none greeted yet"), begun.elapsed())];
+    let Api { me, links, clock, .. } = leader.clone();
+    let instance = Instance::new(None, "bench");
+    let greeting = Greeting { me, instance, group, links, clock, alarm: Arc::default() };
+    let greeting = tokio::spawn(greeting.run());
+    while (leader.links.count() as u64) < members - 1 {
+        ensure!(begun.elapsed() < GREETED_WITHIN, "only {} answer greetings", leader.links.count());
+        leader.clock.sleep(BEAT_EVERY).await;
+    }
+    figures.extend(timed(&client, members).await?);
+    greeting.abort();
     trio.stop().await?;
     Ok(figures)
 }
