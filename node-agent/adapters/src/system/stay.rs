@@ -130,7 +130,7 @@ impl SystemHost {
     }
 }
 
-fn remove(path: &Path) -> Result<(), Failure> {
+pub(super) fn remove(path: &Path) -> Result<(), Failure> {
     match std::fs::remove_file(path) {
         Err(error) if error.kind() != ErrorKind::NotFound => {
             Err(HostCode::Files.failure(format!("removing {}: {error}", path.display())))

@@ -50,12 +50,8 @@ impl SystemHost {
 
     /// Removes the credential's file, if there is one.
     pub(super) fn forget_credential(&self, work: &Work) {
-        let path = self.credential_file(work);
-        match std::fs::remove_file(&path) {
-            Err(error) if error.kind() != std::io::ErrorKind::NotFound => {
-                tracing::warn!(%error, path = %path.display(), "the credential's file could not be removed");
-            }
-            Ok(()) | Err(_) => {}
+        if let Err(failure) = super::stay::remove(&self.credential_file(work)) {
+            tracing::warn!(error = failure.text, "the credential's file could not be removed");
         }
     }
 
