@@ -30,6 +30,7 @@ mod mariadb {
     mod half;
     mod ledger;
     mod left;
+    mod programs;
     mod replication;
     mod restore;
     mod schemas;

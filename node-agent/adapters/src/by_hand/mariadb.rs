@@ -2,7 +2,7 @@
 
 use super::shell::word;
 use crate::{
-    database::mariadb::{FILES, Lockout, sql},
+    database::mariadb::{FILES, LOADING, Lockout, sql},
     door::{captured::CapturedLogins, login::login_name},
 };
 use lockkeeper_core::{
@@ -157,7 +157,7 @@ pub fn restore(spec: &DatabaseSpec, set: &str) -> Vec<String> {
         ),
         format!(
             "select concat('drop view `', table_name, '`;') from information_schema.views where table_schema = {literal} \
-             union all select concat('drop ', routine_type, ' `', routine_name, '`;') from information_schema.routines \
+             union all select concat('set sql_mode = oracle; drop ', routine_type, ' `', routine_name, '`;') from information_schema.routines \
              where routine_schema = {literal} and routine_type <> 'PACKAGE BODY' \
              union all select concat('drop event `', event_name, '`;') from information_schema.events where event_schema = {literal}"
         ),
@@ -173,8 +173,9 @@ pub fn restore(spec: &DatabaseSpec, set: &str) -> Vec<String> {
     let made_like = format!("alter database {} character set 'CHARSET' collate 'COLLATION'", sql::name(live));
     lines.push(ask(spec, "", &made_like));
     lines.push(format!(
-        "cat {} | {client} -D {}",
+        "cat {} | {client} {} -D {}",
         FILES.map(|file| word(&format!("{set}/{file}"))).join(" "),
+        LOADING.map(word).join(" "),
         word(live)
     ));
     lines.push(

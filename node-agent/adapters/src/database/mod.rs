@@ -194,6 +194,8 @@ pub struct ProgramRun {
     pub argv: Vec<String>,
     /// Additional environment; never a secret, only paths of files that hold one.
     pub env: BTreeMap<String, String>,
+    /// The file that it reads as its standard input.
+    pub input: Option<PathBuf>,
     /// Ended and failed after this long.
     pub timeout: Duration,
 }

@@ -23,6 +23,16 @@ pub async fn run(job: &Job) -> Result<RunResult, Failure> {
 
 /// [`run`] for a command that reads `input`.
 pub async fn told(job: &Job, input: &str) -> Result<RunResult, Failure> {
+    with_stdin(job, (!input.is_empty()).then(Stdio::piped), input).await
+}
+
+/// [`run`] for a command that reads a file.
+pub async fn fed(job: &Job, file: std::fs::File) -> Result<RunResult, Failure> {
+    with_stdin(job, Some(file.into()), "").await
+}
+
+/// `input` is written if `stdin` is a pipe.
+async fn with_stdin(job: &Job, stdin: Option<Stdio>, input: &str) -> Result<RunResult, Failure> {
     let what = || job.argv.first().map(String::as_str).unwrap_or_default().to_owned();
     let not_started = |e: std::io::Error| HostCode::CommandNotStarted.failure(format!("{}: {e}", what()));
     let began_ms = clock::wall_ms();
@@ -31,8 +41,8 @@ pub async fn told(job: &Job, input: &str) -> Result<RunResult, Failure> {
     let mark = ("LOCKKEEPER_LOOK".to_owned(), uuid::Uuid::now_v7().to_string());
     command.env(&mark.0, &mark.1).stdout(Stdio::piped()).stderr(Stdio::piped());
     lead_group(&mut command);
-    if !input.is_empty() {
-        command.stdin(Stdio::piped());
+    if let Some(stdin) = stdin {
+        command.stdin(stdin);
     }
     let mut child = command.spawn().map_err(not_started)?;
     let pid = child.id().unwrap_or_default();

@@ -18,6 +18,7 @@ use lockkeeper_core::{
 use secrecy::SecretString;
 use std::{
     collections::BTreeMap,
+    fs::File,
     path::{Path, PathBuf},
     sync::{Arc, Mutex, PoisonError},
 };
@@ -59,7 +60,12 @@ impl Programs for HostPrograms {
     async fn run(&self, run: ProgramRun) -> Result<ProgramEnd, String> {
         let timeout = Millis(u64::try_from(run.timeout.as_millis()).unwrap_or(u64::MAX));
         let job = Job { env: run.env, ..Job::look(run.argv, timeout) };
-        let result = direct::run(&job).await.map_err(|failure| failure.to_string())?;
+        let open = |path: PathBuf| File::open(&path).map_err(|error| format!("{}: {error}", path.display()));
+        let result = match run.input.map(open).transpose()? {
+            Some(file) => direct::fed(&job, file).await,
+            None => direct::run(&job).await,
+        };
+        let result = result.map_err(|failure| failure.to_string())?;
         let status = match result.end {
             End::Exited(code) => Some(code),
             End::Signalled(_)

@@ -35,7 +35,7 @@ impl Programs for Direct {
         let output = tokio::process::Command::new(program)
             .args(arguments)
             .envs(&run.env)
-            .stdin(Stdio::null())
+            .stdin(run.input.map_or_else(Stdio::null, |file| std::fs::File::open(file).unwrap().into()))
             .kill_on_drop(true)
             .output();
         let output = tokio::time::timeout(run.timeout, output).await.map_err(|e| e.to_string())?;

@@ -1,7 +1,9 @@
 //! Backup sets of MariaDB: a dump.
 
 use super::{
-    Found, MariaDb, privileges,
+    Found, MariaDb,
+    dump::FILES,
+    privileges,
     restore::{drop_database, made_with},
     sql,
 };
@@ -77,7 +79,7 @@ impl Copies for MariaDb {
             }
         }
         self.sweep_scratch(&found.server.session, group).await?;
-        self.restore_as(found, set, scratch, group).await?;
+        self.restore_as(found, set, &FILES, scratch, group).await?;
         let compared = self.compare(found, scratch).await;
         drop_database(&found.server.session, scratch).await?;
         let (compared, content) = compared?;

@@ -4,6 +4,7 @@
 
 use super::{
     Maria,
+    programs::without_database,
     session::Session,
     sql,
     tables::{self, exact_defaults},
@@ -31,6 +32,9 @@ const DEFAULTS: &str = "
 /// has the present one.
 const OLD_FORMAT: &str = " /* mariadb-5.3 */";
 
+/// The error for what a session that only reads may not do.
+const READ_ONLY: u32 = 1792;
+
 #[async_trait]
 impl Catalog for Maria {
     /// Reads what the session's database is made of.
@@ -38,7 +42,13 @@ impl Catalog for Maria {
         let mut lines = Vec::new();
         for [kind, name] in session.texts::<2>(OBJECTS).await? {
             let show = format!("show create {kind} {}", sql::name(&name));
-            let mut row = session.rows(&show).await?.into_iter().next().unwrap_or_default();
+            let rows = match session.try_rows(&show).await? {
+                Ok(rows) => rows,
+                // A view that counts by a sequence is opened for writing, although nothing is written.
+                Err(READ_ONLY) => session.rows(&format!("set statement tx_read_only = 0 for {show}")).await?,
+                Err(_) => session.rows(&show).await?,
+            };
+            let mut row = rows.into_iter().next().unwrap_or_default();
             if kind == "trigger" {
                 // When it was made; a copy is younger.
                 row.pop();
@@ -58,7 +68,7 @@ impl Catalog for Maria {
     /// table find what went wrong by accident, and the set's BLAKE3 is against everything else.
     async fn rows(session: &Session) -> Answer<Rows> {
         let tables = "select table_name from information_schema.tables where table_schema = database() \
-                      and table_type <> 'VIEW' order by 1";
+                      and table_type <> 'VIEW' order by 1, binary table_name";
         let mut all = Vec::new();
         for table in session.column(tables).await? {
             let quoted = sql::name(&table);
@@ -76,7 +86,7 @@ impl Catalog for Maria {
     }
 
     fn meaning(line: String) -> String {
-        line.split('\n').map(without_old_format).collect::<Vec<_>>().join("\n")
+        without_database(&line).split('\n').map(without_old_format).collect::<Vec<_>>().join("\n")
     }
 
     async fn values(session: &Session) -> Answer<Option<Rows>> {

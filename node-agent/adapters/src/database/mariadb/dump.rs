@@ -4,6 +4,8 @@
 
 use super::{
     Found, MariaDb,
+    capable::place,
+    programs::for_any_database,
     session::Session,
     sql,
     tables::{self, Table, exact_defaults, keeps_history},
@@ -33,6 +35,17 @@ pub const FILES: [&str; 3] = ["tables.sql", "programs.sql", "views.sql"];
 const PROGRAMS: [&str; 5] =
     ["--no-data", "--no-create-info", "--routines", "--triggers", "--skip-lock-tables"];
 
+/// Arguments with which the client makes everything as it was. Without them it takes comments and carriage returns out of routines,
+/// and the server refuses tables and rows that it took while its checks were off.
+pub const LOADING: [&str; 3] = [
+    "--binary-mode",
+    "--comments",
+    "--init-command=set session innodb_strict_mode = 0, check_constraint_checks = 0",
+];
+
+/// Ends a program's options: a table's name may begin with a hyphen.
+const NAMES: &str = "--";
+
 /// What is said of a view whose tables, columns or definer are gone.
 const BROKEN_VIEW: [&str; 2] = ["1356", "1449"];
 
@@ -41,17 +54,20 @@ const BROKEN_VIEW: [&str; 2] = ["1356", "1449"];
 pub(super) enum Content {
     /// Everything.
     Whole,
+    /// Everything while users write: all rows as of one moment, and therefore only six digits of a FLOAT.
+    #[cfg_attr(windows, expect(dead_code, reason = "no trials there"))]
+    InUse,
     /// Everything but rows and events.
     Structure,
 }
 
-/// The file of options; removed when the program has ended.
-struct Options(PathBuf);
+/// A file for one run of a program; removed when that has ended.
+struct Temporary(PathBuf);
 
-impl Drop for Options {
+impl Drop for Temporary {
     fn drop(&mut self) {
         if let Err(error) = durable::remove_file_if_there(&self.0) {
-            tracing::warn!(file = %self.0.display(), %error, "a file with a password could not be removed");
+            tracing::warn!(file = %self.0.display(), %error, "a file that may hold a password could not be removed");
         }
     }
 }
@@ -88,20 +104,19 @@ impl MariaDb {
             rows.push("--dump-history");
         }
         let mut acting = PROGRAMS.to_vec();
-        if whole {
-            acting.push("--events");
-        } else {
-            rows.push("--no-data");
+        match content {
+            Content::Whole | Content::InUse => acting.push("--events"),
+            Content::Structure => rows.push("--no-data"),
         }
         let without = views.iter().map(|view| format!("--ignore-table={name}.{view}"));
         let later = rounded.iter().map(|table| format!("--ignore-table-data={name}.{}", table.name));
         let without: Vec<String> = without.chain(later).chain([into(&tables)]).collect();
-        let arguments = rows.iter().copied().chain(without.iter().map(String::as_str)).chain([name]);
+        let arguments = rows.iter().copied().chain(without.iter().map(String::as_str)).chain([NAMES, name]);
         self.program("mariadb-dump", &arguments.collect::<Vec<_>>(), found).await?;
         for table in rounded {
             let part = directory.join("rows.part");
             let (result, every) = (into(&part), format!("--where={}", table.condition(name)));
-            let only = ["--no-create-info", "--skip-comments", &result, &every, name, &table.name];
+            let only = ["--no-create-info", "--skip-comments", &result, &every, NAMES, name, &table.name];
             self.program("mariadb-dump", &[&rows[..], &only].concat(), found).await?;
             append(&part, &tables).await?;
         }
@@ -115,13 +130,14 @@ impl MariaDb {
             durable::write_private(&part, exact.as_bytes()).map_err(|error| unwritten(&part, &error))?;
             append(&part, &tables).await?;
         }
-        self.program("mariadb-dump", &[&acting[..], &[&into(&programs), name]].concat(), found).await?;
+        self.program("mariadb-dump", &[&acting[..], &[&into(&programs), NAMES, name]].concat(), found)
+            .await?;
         if views.is_empty() {
             // Without names the program would dump every table.
             return durable::write_private(&looks, b"").map_err(|error| unwritten(&looks, &error));
         }
         let looks = into(&looks);
-        let mut arguments = vec!["--no-data", "--skip-triggers", "--skip-lock-tables", &looks, name];
+        let mut arguments = vec!["--no-data", "--skip-triggers", "--skip-lock-tables", &looks, NAMES, name];
         arguments.extend(views.iter().map(String::as_str));
         self.program("mariadb-dump", &arguments, found).await
     }
@@ -138,6 +154,7 @@ impl MariaDb {
             "--skip-lock-tables",
             "--force",
             &file,
+            NAMES,
             name,
         ];
         match self.program("mariadb-dump", &kinds, found).await {
@@ -159,14 +176,13 @@ impl MariaDb {
         files: &[&str],
         name: &str,
     ) -> Answer<()> {
-        for file in files.iter().map(|file| directory.join(file)) {
-            // Without the first, an error inside the file goes unnoticed.
-            let arguments = [
-                "--abort-source-on-error".to_owned(),
-                format!("--database={name}"),
-                format!("--execute=source {}", file.display()),
-            ];
-            let loaded = self.program("mariadb", &arguments.each_ref().map(String::as_str), found).await;
+        for file in files {
+            let is_elsewhere = *file == FILES[1] && name != self.spec.name;
+            let file = directory.join(file);
+            let changed = is_elsewhere.then(|| self.programs_for(&file, name)).transpose()?;
+            let file = changed.as_ref().map_or(&file, |changed| &changed.0);
+            let database = format!("--database={name}");
+            let loaded = self.fed("mariadb", &[&LOADING[..], &[&database]].concat(), found, Some(file)).await;
             if let Err(refusal) = loaded {
                 return Err(with_limit(&found.server.session, refusal).await);
             }
@@ -174,7 +190,32 @@ impl MariaDb {
         Ok(())
     }
 
+    /// The programs of a dump for the copy `name`; the dump itself stays as it is.
+    fn programs_for(&self, dumped: &Path, name: &str) -> Answer<Temporary> {
+        let text = std::fs::read(dumped).map_err(|error| place("read", dumped, &error))?;
+        self.keep(&format!("programs-{name}.sql"), &for_any_database(&text))
+            .map_err(|error| place("copy", dumped, &error))
+    }
+
+    fn keep(&self, name: &str, content: &[u8]) -> io::Result<Temporary> {
+        let directory = self.means.data.join("run");
+        let file = Temporary(directory.join(name));
+        durable::make_private_dir(&directory)?;
+        durable::write_private(&file.0, content)?;
+        Ok(file)
+    }
+
     async fn program(&self, program: &str, arguments: &[&str], found: &Found) -> Answer<()> {
+        self.fed(program, arguments, found, None).await
+    }
+
+    async fn fed(
+        &self,
+        program: &str,
+        arguments: &[&str],
+        found: &Found,
+        input: Option<&Path>,
+    ) -> Answer<()> {
         let options = self.options(found)?;
         let mut argv = vec![self.means.bin.join(program).to_string_lossy().into_owned()];
         // This one must come first; files of the host's own are not read then.
@@ -184,7 +225,7 @@ impl MariaDb {
         let end = self
             .means
             .programs
-            .run(ProgramRun { argv, env, timeout: PROGRAM_LIMIT })
+            .run(ProgramRun { argv, env, input: input.map(Path::to_owned), timeout: PROGRAM_LIMIT })
             .await
             .map_err(|why| DatabaseCode::Program.refuse(format!("{program} cannot be started: {why}")))?;
         match end.status {
@@ -192,13 +233,14 @@ impl MariaDb {
             status => {
                 let status =
                     status.map_or("was ended by a signal or its limit".to_owned(), |n| format!("exit {n}"));
+                let reading = input.map(|file| format!(" < {}", file.display())).unwrap_or_default();
                 Err(DatabaseCode::Program
-                    .refuse(format!("{program}: {status}: {}", without_rows(&end.stderr))))
+                    .refuse(format!("{program}{reading}: {status}: {}", without_rows(&end.stderr))))
             }
         }
     }
 
-    fn options(&self, found: &Found) -> Answer<Options> {
+    fn options(&self, found: &Found) -> Answer<Temporary> {
         let (instance, login) = (&found.server.instance, &found.login);
         let quoted = |text: &str| format!("\"{}\"", text.replace('\\', "\\\\"));
         let tls = match &instance.tls {
@@ -215,12 +257,8 @@ impl MariaDb {
             quoted(&login.user),
             quoted(login.password.expose_secret())
         );
-        let directory = self.means.data.join("run");
-        let file = Options(directory.join(format!("mariadb-{}.cnf", self.name)));
-        durable::make_private_dir(&directory)
-            .and_then(|()| durable::write_private(&file.0, text.as_bytes()))
-            .map_err(|error| DatabaseCode::Secret.refuse(format!("cannot keep a password file: {error}")))?;
-        Ok(file)
+        self.keep(&format!("mariadb-{}.cnf", self.name), text.as_bytes())
+            .map_err(|error| DatabaseCode::Secret.refuse(format!("cannot keep a password file: {error}")))
     }
 }
 

@@ -13,6 +13,7 @@ mod ledger;
 mod logins;
 mod principals;
 mod privileges;
+mod programs;
 mod references;
 mod restore;
 mod session;
@@ -23,7 +24,7 @@ mod swap;
 mod tables;
 mod writes;
 
-pub(crate) use dump::FILES;
+pub(crate) use dump::{FILES, LOADING};
 pub(crate) use principals::Lockout;
 
 use super::{

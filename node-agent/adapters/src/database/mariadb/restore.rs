@@ -1,6 +1,6 @@
 //! Restoring a set beside the live database: a new database of a new name, never over one that is there.
 
-use super::{Found, MariaDb, dump::FILES, session::Session, sql};
+use super::{Found, MariaDb, session::Session, sql};
 use crate::{
     backup::set::BackupSet,
     database::{Answer, DatabaseCode},
@@ -36,11 +36,12 @@ pub(super) fn made_as(make: &BTreeMap<String, String>) -> String {
 }
 
 impl MariaDb {
-    /// Makes the database `name`, which must not be there, and fills it; when that fails it is dropped again.
+    /// Makes the database `name`, which must not be there, and loads these files of a set; when that fails it is dropped again.
     pub(super) async fn restore_as(
         &self,
         found: &Found,
         set: &BackupSet,
+        files: &[&str],
         name: &str,
         group: &ClusterId,
     ) -> Answer<()> {
@@ -56,7 +57,7 @@ impl MariaDb {
                 sql::literal(&self.scratch_mark(group))
             ))
             .await?;
-        let filled = self.load(found, &set.directory, &FILES, name).await;
+        let filled = self.load(found, &set.directory, files, name).await;
         if filled.is_err() {
             drop_database(session, name).await?;
         }

@@ -25,6 +25,7 @@ use crate::{
 };
 use async_trait::async_trait;
 use lockkeeper_agent::host::Work;
+use lockkeeper_core::ids::ClusterId;
 
 /// Tables of a database, and sequences, which are tables too.
 const TABLES: &str = "
@@ -37,6 +38,11 @@ const PROGRAMS: &str = "
     union all select lower(routine_type), routine_name from information_schema.routines
               where routine_schema = {database} and routine_type <> 'PACKAGE BODY'
     union all select 'event', event_name from information_schema.events where event_schema = {database}";
+
+/// Where a set was restored beside, as far as foreign keys still refer to it: one whose table is missing has nothing to follow.
+const LEFT_BEHIND: &str = "
+    select distinct referenced_table_schema from information_schema.key_column_usage
+    where table_schema = {database} and referenced_table_schema regexp '^lk_restore_'";
 
 /// What stands between the name of a failed database and the number of its grant.
 const FAILED: &str = "__failed_";
@@ -59,6 +65,11 @@ impl Swaps for MariaDb {
             self.exchange(work, &found, set, &proof, &failed).await?;
         }
         lead_back(&found.server.session, &failed, live).await?;
+        for beside in
+            found.server.session.column(&LEFT_BEHIND.replace("{database}", &sql::literal(live))).await?
+        {
+            lead_back(&found.server.session, &beside, live).await?;
+        }
         // Only tables changed places: what the database gives to new ones may still be what the migration made of it.
         let like = format!("alter database {} {}", sql::name(live), made_like(set));
         found.server.session.run(&like).await?;
@@ -101,17 +112,7 @@ impl MariaDb {
             let place = format!("{}.{}", sql::name(live), sql::name(&name));
             session.run(&format!("create sequence if not exists {place}")).await?;
         }
-        self.restore_as(found, set, &beside, &work.cluster).await?;
-        match self.content(found, &beside, &proof.content).await {
-            Ok(content) if content == proof.content => {}
-            other => {
-                drop_database(session, &beside).await?;
-                return Err(DatabaseCode::BackupDiffers.refuse(format!(
-                    "restored as {beside}, set {} gives content {}; it was proven to hold {}",
-                    set.manifest.set, other?, proof.content
-                )));
-            }
-        }
+        self.restore_beside(found, set, proof, &beside, &work.cluster).await?;
         let kept = set.directory.with_file_name(format!("{}.{failed}", set.manifest.set));
         durable::make_private_dir(&kept).map_err(|error| {
             DatabaseCode::BackupPlace.refuse(format!("cannot make {}: {error}", kept.display()))
@@ -148,6 +149,34 @@ impl MariaDb {
         drop_database(session, &beside).await?;
         act.finish(work, "move-tables", &format!("{} tables, the failed ones to {failed}", moves.len())).await
     }
+
+    /// Restores a set as `beside`, and compares that with what was proven.
+    async fn restore_beside(
+        &self,
+        found: &Found,
+        set: &BackupSet,
+        proof: &Proof,
+        beside: &str,
+        group: &ClusterId,
+    ) -> Answer<()> {
+        self.restore_as(found, set, &FILES[..2], beside, group).await?;
+        // A view may name its own database, and then needs what the upgrade has broken there. The live database is compared in any
+        // case when everything is back, and the failed tables are kept.
+        if let Err(refusal) = self.load(found, &set.directory, &FILES[2..], beside).await {
+            tracing::warn!(%refusal, "the set's views cannot be made beside; it is compared when it is in place");
+            return Ok(());
+        }
+        match self.content(found, beside, &proof.content).await {
+            Ok(content) if content == proof.content => Ok(()),
+            other => {
+                drop_database(&found.server.session, beside).await?;
+                Err(DatabaseCode::BackupDiffers.refuse(format!(
+                    "restored as {beside}, set {} gives content {}; it was proven to hold {}",
+                    set.manifest.set, other?, proof.content
+                )))
+            }
+        }
+    }
 }
 
 async fn tables(session: &Session, database: &str) -> Answer<Vec<String>> {
@@ -157,7 +186,15 @@ async fn tables(session: &Session, database: &str) -> Answer<Vec<String>> {
 /// Drops what cannot move, of a database whose door is shut and which has a dump of it.
 async fn drop_programs(session: &Session, database: &str) -> Answer<()> {
     for [kind, name] in session.texts::<2>(&PROGRAMS.replace("{database}", &sql::literal(database))).await? {
-        session.run(&format!("drop {kind} if exists {}.{}", sql::name(database), sql::name(&name))).await?;
+        let drop = format!("drop {kind} if exists {}.{}", sql::name(database), sql::name(&name));
+        if kind == "package" {
+            // Before MariaDB 11.4 only this mode knows the word.
+            session.run("set @mode = @@sql_mode, sql_mode = 'ORACLE'").await?;
+            session.run(&drop).await?;
+            session.run("set sql_mode = @mode").await?;
+        } else {
+            session.run(&drop).await?;
+        }
     }
     Ok(())
 }

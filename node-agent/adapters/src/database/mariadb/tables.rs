@@ -10,6 +10,7 @@ const COLUMNS: &str = "
            coalesce(c.generation_expression, ''), coalesce(c.column_default, '')
     from information_schema.tables t
     join information_schema.columns c on c.table_schema = t.table_schema and c.table_name = t.table_name
+        and binary c.table_name = t.table_name
     where t.table_type <> 'VIEW' and t.table_schema = ";
 
 /// What the server says of the column that tells since when a row was current.

@@ -27,7 +27,7 @@ const CHANGES: &str = "
             where trigger_schema = {database}
         union all select 'event', event_name, last_altered, null from information_schema.events
             where event_schema = {database}
-    ) everything order by 1";
+    ) everything order by 1, binary name";
 
 /// Equal texts: nothing was written in between.
 pub async fn counter(session: &Session, database: &str) -> Answer<String> {
@@ -55,4 +55,15 @@ const MEMORY: &str = "
 /// Equal texts: the server forgot no time in between. Empty: it may forget one at any time.
 pub async fn memory(session: &Session) -> Answer<String> {
     session.value(MEMORY).await
+}
+
+/// Whether the server knows that a table was last written before `moment`; only InnoDB notes every write.
+#[cfg(unix)]
+pub async fn is_older(session: &Session, database: &str, table: &str, moment: &str) -> Answer<bool> {
+    let [database, table, moment] = [database, table, moment].map(sql::literal);
+    let older = format!(
+        "select count(*) from information_schema.tables where table_schema = {database} and binary table_name = {table}
+           and engine = 'InnoDB' and table_type <> 'SEQUENCE' and greatest(create_time, coalesce(update_time, create_time)) < {moment}"
+    );
+    Ok(session.value(&older).await? == "1")
 }

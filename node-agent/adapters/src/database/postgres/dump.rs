@@ -191,7 +191,7 @@ impl Postgres {
             env.insert("PGHOSTADDR".to_owned(), throttle.address.ip().to_string());
             env.insert("PGPORT".to_owned(), throttle.address.port().to_string());
         }
-        self.ran(program, ProgramRun { argv, env, timeout: PROGRAM_LIMIT }).await.map(drop)
+        self.ran(program, ProgramRun { argv, env, input: None, timeout: PROGRAM_LIMIT }).await.map(drop)
     }
 
     /// What a program printed that ended well. `program` is what people are told of it.

@@ -98,7 +98,7 @@ impl Postgres {
         };
         let argv: Vec<String> =
             command.iter().cloned().chain(arguments.iter().map(|&a| a.to_owned())).collect();
-        self.ran(&argv.join(" "), ProgramRun { argv, env: BTreeMap::new(), timeout }).await
+        self.ran(&argv.join(" "), ProgramRun { argv, env: BTreeMap::new(), input: None, timeout }).await
     }
 
     /// By day, without a change: whether a point could be saved and opened now.
