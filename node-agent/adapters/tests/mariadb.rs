@@ -40,4 +40,5 @@ mod mariadb {
     mod stay;
     mod strangers;
     mod tls;
+    mod trial;
 }

@@ -1,4 +1,4 @@
-//! A whole rollout on a real MariaDB server, with an upgrader that freezes, is taken over and thaws.
+//! A whole rollout on a real MariaDB server, with an upgrader that freezes, is taken over and thaws; and its trial.
 
 use crate::night::PATIENCE;
 use anyhow::{Context as _, Result, ensure};
@@ -70,5 +70,33 @@ fn a_frozen_upgrader_writes_nothing_more_into_mariadb() -> Result<()> {
     println!("{all} writes of the application, {wrong} met a schema that was not theirs");
     ensure!(wrong == 0 && all > 0);
     ensure!(site.sql("select count(distinct member) from appdb.visit where app = 2")? == "3", "all are back");
+    Ok(())
+}
+
+#[test]
+fn an_upgrade_of_mariadb_is_tried_on_a_copy_while_the_application_writes() -> Result<()> {
+    let site = MariaSite::start()?;
+    // The tool does not stand still.
+    fs::create_dir(site.path().join("first"))?;
+    let server = "show databases; select user, host from mysql.global_priv order by 1, 2; select * from appdb.schema_version; \
+                  select column_name from information_schema.columns where table_name = 'visit' order by 1";
+    let before = site.sql(server)?;
+    let tried = site.group.must(&["trial", "--to", "2.0"])?.stdout;
+    println!("{tried}");
+    ensure!(tried.contains("succeeded") && tried.contains("schema 1 -> 2"), "{tried}");
+    ensure!(site.sql(server)? == before && site.tries()?.is_empty(), "the trial left something");
+    let planned = plan(&site.group, &["--to", "2.0"])?;
+    ensure!(planned.contains("the copy was upgraded"), "{planned}");
+
+    // What only this database has stops the tool by day, and keeps the night from beginning.
+    site.sql("alter table appdb.schema_version add constraint below_two check (version < 2)")?;
+    let failed = site.group.run(&["trial", "--to", "2.0"])?;
+    println!("{}", failed.stdout);
+    ensure!(failed.code == 3 && failed.stdout.contains("FAILED"), "{}{}", failed.stdout, failed.stderr);
+    let refused =
+        site.group.run(&["apply", &site.path().join("night.plan").display().to_string(), "--yes"])?;
+    ensure!(refused.code != 0 && refused.stderr.contains("LK2069"), "{}{}", refused.stdout, refused.stderr);
+    let (wrong, all) = site.mismatched()?;
+    ensure!(wrong == 0 && all > 0 && site.sql(server)? == before, "production noticed");
     Ok(())
 }

@@ -212,8 +212,8 @@ pub fn order(plan: &Plan, member: &MemberName) -> Result<TrialOrder, Report> {
     for upgrade in &upgrades {
         let database = &upgrade.database;
         let engine = plan.targets.databases.get(database).map(|spec| spec.engine);
-        if engine != Some(Engine::Postgres) {
-            let text = format!("{database} is no PostgreSQL database");
+        if !matches!(engine, Some(Engine::Postgres | Engine::Mariadb)) {
+            let text = format!("{database} is a database of neither PostgreSQL nor MariaDB");
             return Err(refused("this upgrade cannot be tried on a copy", text, REHEARSE));
         }
         if !upgrade.by_hand.is_empty() {

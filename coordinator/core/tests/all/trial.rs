@@ -110,8 +110,10 @@ fn what_is_tried_is_what_the_plan_does_to_its_databases() {
 
     let mut other = plan.clone();
     other.targets.databases.get_mut(&main()).unwrap().engine = Engine::Mariadb;
+    assert!(trial::order(&other, &member("n2")).is_ok());
+    other.targets.databases.get_mut(&main()).unwrap().engine = Engine::Sqlserver;
     let refused = trial::order(&other, &member("n2")).unwrap_err().text();
-    assert!(refused.contains("LK2070") && refused.contains("main is no PostgreSQL"), "{refused}");
+    assert!(refused.contains("LK2070") && refused.contains("main is a database of neither"), "{refused}");
 }
 
 #[test]

@@ -2,7 +2,7 @@
 
 use super::{Answer, DatabaseCode};
 use secrecy::SecretString;
-use std::path::PathBuf;
+use std::{collections::BTreeMap, path::PathBuf};
 
 /// One server that may be or become the primary.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -42,6 +42,20 @@ pub struct Login {
     pub user: String,
     /// Password.
     pub password: SecretString,
+}
+
+impl Login {
+    /// What is filled into an upgrade tool's templates.
+    pub fn values(&self, instance: &Instance, database: &str) -> BTreeMap<String, SecretString> {
+        let value = |text: &str| SecretString::from(text.to_owned());
+        BTreeMap::from([
+            ("credential.user".to_owned(), value(&self.user)),
+            ("credential.password".to_owned(), self.password.clone()),
+            ("credential.host".to_owned(), value(&instance.host)),
+            ("credential.port".to_owned(), value(&instance.port.to_string())),
+            ("credential.database".to_owned(), value(database)),
+        ])
+    }
 }
 
 #[cfg(test)]

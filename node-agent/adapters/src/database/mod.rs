@@ -15,10 +15,15 @@ mod minting;
 pub mod postgres;
 mod purpose;
 #[cfg(unix)]
+mod relay;
+#[cfg(unix)]
 pub mod sqlite;
 pub mod sqlserver;
+mod throttle;
+mod trial;
 
 pub use crate::refusal::{Answer, DatabaseCode, Refusal};
+pub use trial::{Arrivals, Copied, Copier, TrialCopy};
 
 use crate::{
     backup::set::BackupSet,
@@ -35,13 +40,10 @@ use lockkeeper_core::{
     plan::{
         Action, StepValue,
         action::{DatabaseAction, SchemaJudge},
-        trial::TrialPart,
     },
 };
 use secrecy::SecretString;
 use std::{collections::BTreeMap, path::PathBuf, sync::Arc, time::Duration};
-#[cfg(unix)]
-pub use tokio::net::UnixListener as Arrivals;
 
 /// One database, seen from one agent. All calls may be repeated; every call ends within its own limits.
 #[async_trait]
@@ -115,60 +117,6 @@ pub trait DatabaseAdapter: Send + Sync {
         let value = self.query_value(&probe.query).await?;
         Ok((judge(probe, &value, ended_well), value))
     }
-}
-
-/// An engine on which an upgrade can be tried while users work.
-#[async_trait]
-pub trait Copier: Send + Sync {
-    /// Copies the live database as a night would: backed up, restored beside, compared. `begins` is told each part. None while
-    /// another host tries an upgrade of the same database. `rate`: at so many megabytes a second.
-    async fn copy(
-        &self,
-        rate: Option<u32>,
-        begins: &(dyn Fn(TrialPart) + Send + Sync),
-    ) -> Answer<Option<Box<dyn TrialCopy>>>;
-
-    /// Comes back with their number when more than `most` sessions of others are at work on the server, and not for a moment only.
-    async fn loaded(&self, most: u32) -> Answer<u32>;
-
-    /// Removes what trials of this database left, also one that was broken off a moment ago.
-    async fn clean(&self) -> Answer<()>;
-}
-
-/// Sessions that come to a copy. There are none on Windows, where no tool can be kept from production.
-#[cfg(windows)]
-#[derive(Debug)]
-pub enum Arrivals {}
-
-#[cfg(windows)]
-impl Arrivals {
-    /// Refuses.
-    pub fn bind(_at: PathBuf) -> std::io::Result<Self> {
-        Err(std::io::ErrorKind::Unsupported.into())
-    }
-}
-
-/// A copy of a live database. What removes it is [`Copier::clean`].
-#[async_trait]
-pub trait TrialCopy: Send + Sync {
-    /// Size of the live database.
-    fn bytes(&self) -> u64;
-
-    /// What is filled into the upgrade tool's templates, as [`DatabaseAdapter::holder_values`] tells it: the live database's name
-    /// and address.
-    fn values(&self) -> BTreeMap<String, SecretString>;
-
-    /// Where the database's servers listen, as host and port.
-    fn servers(&self) -> Vec<(String, u16)>;
-
-    /// Takes sessions that ask for the live database to the copy, for as long as it is waited for.
-    async fn relay(&self, listener: Arrivals);
-
-    /// Why a session of the tool was not taken there, if one was not.
-    fn refused(&self) -> Option<String>;
-
-    /// The one value a query of the operator answers in the copy.
-    async fn value(&self, sql: &str) -> Answer<String>;
 }
 
 /// What the boot guard asks of a database.

@@ -11,6 +11,9 @@ pub const STATEMENT_LIMIT: Duration = Duration::from_secs(20);
 pub const VALUE_LIMIT: Duration = Duration::from_secs(30);
 /// Limit of a backup, a restore, or a reading of whole tables. The step's own deadline is shorter.
 pub const LONG_LIMIT: Duration = Duration::from_secs(48 * 3600);
+/// A session that waits, for a dump or for its answer, says this often that it lives: firewalls forget idle connections,
+/// most of them after minutes.
+pub const KEEP_ALIVE: Duration = Duration::from_secs(60);
 
 /// What a session is for; it may do no more.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

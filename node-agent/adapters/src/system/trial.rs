@@ -11,7 +11,7 @@ use crate::{
     HostCode,
     backup::space,
     clock,
-    database::{Arrivals, TrialCopy},
+    database::{Arrivals, Copied, TrialCopy},
     door::judge::{Judgement, judge, same},
     exec::{
         End, Job,
@@ -278,10 +278,14 @@ impl Tries {
             let failure = Failure::from(refusal);
             if dumped == Some(&WayBack::Copy) { open(failure) } else { (TrialVerdict::Failed, failure) }
         })?;
-        let Some(copy) = copy else {
-            ours.store(false, Ordering::Relaxed);
-            let why = format!("another host tries an upgrade of {database} at this moment");
-            return Err(open(HostCode::NotApart.failure(why)));
+        let copy = match copy {
+            Copied::Ready(copy) => copy,
+            Copied::Elsewhere => {
+                ours.store(false, Ordering::Relaxed);
+                let why = format!("another host tries an upgrade of {database} at this moment");
+                return Err(open(HostCode::NotApart.failure(why)));
+            }
+            Copied::NotApart(why) => return Err(open(HostCode::NotApart.failure(why))),
         };
         if let Some(trial) = self.known().get_mut(database) {
             trial.bytes = copy.bytes();

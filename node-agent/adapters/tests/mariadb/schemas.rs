@@ -1,9 +1,9 @@
-//! A schema goes all the way: saved, proven, broken by an upgrade, and restored; the server's own dump reads the same before and
+//! A schema goes all the way: copied for a trial, saved, proven, broken by an upgrade, and restored; the server's own dump reads the same before and
 //! after. `LOCKKEEPER_SCHEMAS=DIR cargo test --test mariadb real_applications` does it with every `.sql` file of a directory.
 
 use super::bed::*;
 use crate::judge::{Judge, all_come_back, applications, schemas};
-use lockkeeper_adapters::database::DatabaseAdapter;
+use lockkeeper_adapters::database::{Copied, DatabaseAdapter};
 use secrecy::ExposeSecret;
 use std::{
     fs::{self, File},
@@ -63,6 +63,13 @@ async fn comes_back(file: PathBuf) -> Result<String, String> {
     for (act, seen) in executor.capabilities().await {
         seen.map_err(|failure| format!("check, {act}: {failure}"))?;
     }
+    let copier = executor.copier().unwrap();
+    let copied = copier.copy(None, &|_| {}).await.map_err(|refusal| format!("trial: {refusal}"))?;
+    if let Copied::NotApart(why) = &copied {
+        println!("no trial of {}: {why}", file.display());
+    }
+    drop(copied);
+    copier.clean().await.unwrap();
     let mut rollout = Rollout::new("c-1").granted("n2", token(20));
     for (what, index) in [(Do::Quiet, 11), (Do::Backup, 12), (Do::Prove, 13), (Do::Shut, 14)] {
         rollout.try_step(&executor, "n1", what, token(index)).await?;

@@ -4,7 +4,10 @@ use super::{
     bed::*,
     copied::{CONTENT, databases, frame},
 };
-use lockkeeper_adapters::{backup::set::BackupSet, database::DatabaseAdapter};
+use lockkeeper_adapters::{
+    backup::set::BackupSet,
+    database::{Copied, DatabaseAdapter},
+};
 use lockkeeper_core::cluster::WayBack;
 use std::{
     fs,
@@ -217,7 +220,7 @@ async fn a_trial_comes_back_from_a_point_and_finds_a_program_that_opens_another_
     drop(standby);
 
     let copier = member.copier().unwrap();
-    let copy = copier.copy(Some(50), &|_| {}).await.unwrap().unwrap();
+    let Copied::Ready(copy) = copier.copy(Some(50), &|_| {}).await.unwrap() else { panic!("no copy") };
     assert_eq!(copy.value("select count(*) from record").await.unwrap(), "501");
     drop(copy);
     copier.clean().await.unwrap();

@@ -162,14 +162,7 @@ where
         };
         let login = Login { user: self.login_of(work.token, work.me.as_str())?, password };
         let instance = self.instance_for(&login).await?;
-        let value = |text: String| SecretString::from(text);
-        Ok(BTreeMap::from([
-            ("credential.user".to_owned(), value(login.user)),
-            ("credential.password".to_owned(), login.password),
-            ("credential.host".to_owned(), value(instance.host)),
-            ("credential.port".to_owned(), value(instance.port.to_string())),
-            ("credential.database".to_owned(), value(self.spec.name.clone())),
-        ]))
+        Ok(login.values(&instance, &self.spec.name))
     }
 
     async fn query_value(&self, sql: &str) -> Result<String, Failure> {

@@ -8,7 +8,7 @@ use super::{
 };
 use crate::{
     database::{
-        Answer, DatabaseCode,
+        Answer, Copier, DatabaseCode,
         acts::{LoginAdapter, Reach, Shows},
         foreign::{self, Around, NAMES, Row, Table},
         instance::{Instance, Login},
@@ -43,6 +43,10 @@ pub trait Tables: Ledger {
 impl<E: Engine> Shows for LoginAdapter<E> {
     async fn instance_for(&self, _login: &Login) -> Answer<Instance> {
         self.instance()
+    }
+
+    fn copier(&self) -> Option<&dyn Copier> {
+        E::copier(self)
     }
 
     async fn locks(&self) -> Answer<ForeignLocks> {

@@ -18,7 +18,7 @@ pub use content::Catalog;
 pub use foreign::Tables;
 
 use super::{
-    Answer, DatabaseCode, Refusal,
+    Answer, Copier, DatabaseCode, Refusal,
     acts::{Dialect, LoginAdapter, Reach, Reached},
     instance::{Instance, Login},
 };
@@ -49,6 +49,11 @@ pub trait Engine: Activity + Catalog + Tables + Dialect {
     const WORDS: Words;
     /// Databases that are the server's or ours: whoever may write there could open the door.
     const RESERVED: &'static [&'static str];
+
+    /// Who copies the live database for a trial, where that can be done.
+    fn copier(_adapter: &LoginAdapter<Self>) -> Option<&dyn Copier> {
+        None
+    }
 
     /// Refuses what the cluster file says of the database, if the engine needs more.
     fn accepts(_spec: &DatabaseSpec) -> Answer<()> {

@@ -40,8 +40,8 @@ const LEFT: &str = "
 const TABLES: &str = "
     select greatest(
         (select count(*) from information_schema.tables
-         where table_type = 'BASE TABLE' and table_schema not like 'lk\\_check\\_%'),
-        (select count(*) from information_schema.innodb_sys_tables where name not like 'lk\\_check\\_%')),
+         where table_type = 'BASE TABLE' and table_schema not regexp '^lk_(check|trial)_'),
+        (select count(*) from information_schema.innodb_sys_tables where name not regexp '^lk_(check|trial)_')),
         @@table_definition_cache";
 
 #[async_trait]

@@ -7,6 +7,8 @@
 mod backup;
 mod capable;
 mod catalog;
+#[cfg(unix)]
+mod copy;
 mod dump;
 mod foreign;
 mod ledger;
@@ -15,6 +17,8 @@ mod principals;
 mod privileges;
 mod programs;
 mod references;
+#[cfg(unix)]
+mod relay;
 mod restore;
 mod session;
 pub(crate) mod sql;
@@ -63,4 +67,9 @@ impl Engine for Maria {
     const WORDS: Words = Words { engine: "MariaDB", a_login: "an account", off: "locked", on: "unlocked" };
     const RESERVED: &'static [&'static str] =
         &["mysql", "sys", "information_schema", "performance_schema", LEDGER];
+
+    #[cfg(unix)]
+    fn copier(adapter: &MariaDb) -> Option<&dyn super::Copier> {
+        Some(adapter)
+    }
 }

@@ -63,10 +63,20 @@ impl MariaDb {
         durable::make_private_dir(directory).map_err(|error| place("make", directory, &error))?;
         self.dump_content(found, directory, &self.spec.name, Content::Structure).await?;
         self.load(found, directory, &FILES, copy).await?;
+        self.same_structure(found, copy, by_day).await
+    }
+
+    /// Compares what the live database and a copy are made of, each line as `meaning` has it.
+    pub(super) async fn same_structure(
+        &self,
+        found: &Found,
+        copy: &str,
+        meaning: impl Fn(String) -> Option<String>,
+    ) -> Answer<String> {
         let live = self.inside(found, &self.spec.name, Purpose::Inspect).await?;
         let beside = self.inside(found, copy, Purpose::Inspect).await?;
         let (there, here) = futures::try_join!(Maria::description(&live), Maria::description(&beside))?;
-        let (there, here) = (there.filter_map(by_day), here.filter_map(by_day));
+        let (there, here) = (there.filter_map(&meaning), here.filter_map(&meaning));
         match there.differences(&here).as_slice() {
             [] => Ok(format!("{} objects came back as they are", there.lines())),
             differences => Err(DatabaseCode::BackupDiffers.refuse(differences.join("; "))),
@@ -76,7 +86,7 @@ impl MariaDb {
 
 /// A line of a description without what changes while the application works. Events are left out of the copy, where the server
 /// would run them, and without rows not every column tells its exact default.
-fn by_day(line: String) -> Option<String> {
+pub(super) fn by_day(line: String) -> Option<String> {
     if line.starts_with("event ") || line.starts_with(EXACT_DEFAULT) {
         return None;
     }

@@ -7,31 +7,33 @@ use super::{
     Found, Postgres,
     dump::What,
     ledger::Server,
-    relay::{self, Refused, Route},
+    relay::pass,
     restore::{DUMP, Source, drop_database, settle},
     rights::readable,
     session::{Instance, Login, Purpose, Session, servers_limits},
     settings::Settings,
     shared, sql,
     structure::unkept,
-    throttle::Rate,
 };
 use crate::{
     backup::durable,
     database::{
-        Answer, Copier, DatabaseCode, TrialCopy,
+        Answer, Copied, Copier, DatabaseCode, TrialCopy,
         acts::{Admits, Reach},
+        relay::{self, Refused, Route},
+        throttle::Rate,
+        trial::{loaded, random},
     },
     door::{scram, sessions::PROGRAM},
     exec::spool::{read_json, write_json},
 };
 use async_trait::async_trait;
 use lockkeeper_core::{cluster::WayBack, plan::trial::TrialPart};
-use rand::RngCore;
 use secrecy::SecretString;
 use std::{
     collections::{BTreeMap, BTreeSet},
     path::PathBuf,
+    sync::Arc,
     time::Duration,
 };
 use tokio::{net::UnixListener, time::Instant};
@@ -105,10 +107,6 @@ const ACTIVE: &str = "
     select count(*)::text from pg_stat_activity where state = 'active' and backend_type = 'client backend'
       and application_name <> $1 and usename !~ '^lk_trial_' and pid <> pg_backend_pid()";
 
-/// So often in a row a server has to be found loaded, and the time between two looks.
-const LOADED_LOOKS: u32 = 3;
-const LOOK_EVERY: Duration = Duration::from_secs(1);
-
 /// Beside a trial's dump: the restore point that it saved, for whoever cleans up.
 const POINT: &str = "point.json";
 
@@ -137,14 +135,7 @@ impl TrialCopy for Copy {
     }
 
     fn values(&self) -> BTreeMap<String, SecretString> {
-        let value = |text: &str| SecretString::from(text.to_owned());
-        BTreeMap::from([
-            ("credential.user".to_owned(), value(&self.login.user)),
-            ("credential.password".to_owned(), self.login.password.clone()),
-            ("credential.host".to_owned(), value(&self.instance.host)),
-            ("credential.port".to_owned(), value(&self.instance.port.to_string())),
-            ("credential.database".to_owned(), value(&self.live)),
-        ])
+        self.login.values(&self.instance, &self.live)
     }
 
     fn servers(&self) -> Vec<(String, u16)> {
@@ -159,7 +150,8 @@ impl TrialCopy for Copy {
             login: self.login.user.clone(),
             refused: self.refused.clone(),
         };
-        relay::serve(listener, way).await;
+        let way = Arc::new(way);
+        relay::serve(listener, |tool| pass(tool, way.clone())).await;
     }
 
     fn refused(&self) -> Option<String> {
@@ -179,28 +171,23 @@ fn vanished(name: &str) -> crate::database::Refusal {
 
 #[async_trait]
 impl Copier for Postgres {
-    async fn copy(
-        &self,
-        rate: Option<u32>,
-        begins: &(dyn Fn(TrialPart) + Send + Sync),
-    ) -> Answer<Option<Box<dyn TrialCopy>>> {
+    async fn copy(&self, rate: Option<u32>, begins: &(dyn Fn(TrialPart) + Send + Sync)) -> Answer<Copied> {
         let found = self.find_for(Purpose::Restore).await?;
-        let Some(server) = self.alone(&found, Duration::ZERO).await? else { return Ok(None) };
+        let Some(server) = self.alone(&found, Duration::ZERO).await? else { return Ok(Copied::Elsewhere) };
         self.sweep_trials(&server).await?;
         self.forget_dump().await?;
         self.dump_room(&found).await?;
         self.server_room(&found).await?;
-        let mut random = [0_u8; 6];
-        rand::rng().fill_bytes(&mut random);
-        let name = format!("lk_trial_{}", hex(&random));
+        let id = random(6);
+        let name = format!("lk_trial_{id}");
         let mut slowed = Self::new(self.name.clone(), self.spec.clone(), self.means.clone());
         slowed.engine.rate = rate.map(Rate::megabytes);
         let copied = slowed.copy_live(&found, &server, &name, begins).await;
         let forgotten = self.forget_dump().await;
         let bytes = copied?;
         forgotten?;
-        let login = self.hand_over(&found, &server, &name, &hex(&random)).await?;
-        Ok(Some(Box::new(Copy {
+        let login = self.hand_over(&found, &server, &name, &id).await?;
+        Ok(Copied::Ready(Box::new(Copy {
             name,
             live: self.spec.name.clone(),
             admin: found.login.clone(),
@@ -215,15 +202,7 @@ impl Copier for Postgres {
 
     async fn loaded(&self, most: u32) -> Answer<u32> {
         let found = self.find_for(Purpose::Inspect).await?;
-        let mut in_a_row = 0;
-        loop {
-            let active = found.primary.session.value(ACTIVE, &[&PROGRAM]).await?.parse().unwrap_or(0);
-            in_a_row = if active > most { in_a_row + 1 } else { 0 };
-            if in_a_row == LOADED_LOOKS {
-                return Ok(active);
-            }
-            tokio::time::sleep(LOOK_EVERY).await;
-        }
+        loaded(most, || found.primary.session.value(ACTIVE, &[&PROGRAM])).await
     }
 
     async fn clean(&self) -> Answer<()> {
@@ -335,12 +314,10 @@ impl Postgres {
     }
 
     /// Gives the copy to an owner of its own, and makes the login that acts as it.
-    async fn hand_over(&self, found: &Found, server: &Session, name: &str, random: &str) -> Answer<Login> {
+    async fn hand_over(&self, found: &Found, server: &Session, name: &str, id: &str) -> Answer<Login> {
         let owner = self.owner(server).await?;
-        let ours = format!("lk_trial_owner_{random}");
-        let mut secret = [0_u8; 32];
-        rand::rng().fill_bytes(&mut secret);
-        let login = Login { user: format!("lk_trial_{random}"), password: SecretString::from(hex(&secret)) };
+        let ours = format!("lk_trial_owner_{id}");
+        let login = Login { user: format!("lk_trial_{id}"), password: SecretString::from(random(32)) };
         let path = self.usual_path(found).await?;
         let admin = &found.login.user;
         let settings =
@@ -398,8 +375,4 @@ impl Postgres {
         }
         Ok(login)
     }
-}
-
-fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }

@@ -3,7 +3,8 @@
 //! Each row's text is hashed twice with 64 bits and summed: equal sums of equal counts mean equal rows, but for a
 //! chance of one in 2^100. It is no protection against somebody who wants a collision; the set's BLAKE3 is.
 
-use super::{session::Session, sql, throttle::Rate};
+use super::{session::Session, sql};
+use crate::database::throttle::Rate;
 use crate::{
     backup::compare::Rows,
     database::{Answer, DatabaseCode},
@@ -67,7 +68,7 @@ pub async fn read(session: &Session) -> Answer<Digests> {
 
 /// The same as of the moment that another session exported, if one is given, and no faster than a rate.
 pub(super) async fn read_at(session: &Session, moment: Option<&str>, rate: Option<Rate>) -> Answer<Digests> {
-    let slowly = rate.map(|rate| format!(" where {}", rate.condition("lk_row.*"))).unwrap_or_default();
+    let slowly = rate.map(|rate| format!(" where {}", slowed(rate, "lk_row.*"))).unwrap_or_default();
     session.run("begin isolation level repeatable read read only").await?;
     if let Some(moment) = moment {
         session.run(&format!("set transaction snapshot {}", sql::literal(moment))).await?;
@@ -119,4 +120,17 @@ pub(super) async fn read_at(session: &Session, moment: Option<&str>, rate: Optio
     first.push(objects.clone());
     compared.push(objects);
     Ok(Digests { first: Rows::new(first), compared: Rows::new(compared) })
+}
+
+/// How long a reading sleeps at once, in milliseconds.
+const NAP_MS: u64 = 5;
+
+/// A condition that every `row` meets, at this rate. A statement has no memory, so dice say when it sleeps: the larger a row,
+/// the likelier. Dice also keep the server from reading the table by several processes.
+fn slowed(Rate(rate): Rate, row: &str) -> String {
+    let (size, between) = (format!("pg_column_size({row})"), rate * NAP_MS / 1000);
+    format!(
+        "case when random() * {between} < {size} \
+             then pg_sleep(greatest({size}, {between})::float8 / {rate})::text is not null else true end"
+    )
 }

@@ -4,9 +4,9 @@
 
 use super::{
     Postgres,
-    session::{Instance, KEEP_ALIVE, Login, Session, servers_limits},
-    throttle::Throttle,
+    session::{Instance, Login, Session, servers_limits},
 };
+use crate::database::{purpose::KEEP_ALIVE, throttle::Throttle};
 use crate::{
     backup::durable,
     database::{Answer, DatabaseCode, ProgramRun},

@@ -6,8 +6,8 @@ use super::{
     marked::Catalog,
     restore::{Source, settle},
     session::{Purpose, Session},
-    throttle::Rate,
 };
+use crate::database::throttle::Rate;
 use crate::{
     backup::compare::{self, Description},
     database::{Answer, DatabaseCode},

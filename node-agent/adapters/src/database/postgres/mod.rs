@@ -41,7 +41,6 @@ mod strangers;
 mod structure;
 mod swap;
 pub(crate) mod taken;
-mod throttle;
 mod tls;
 mod trial;
 mod unfit;
@@ -62,7 +61,7 @@ pub struct Pg {
     /// How long `check` may try the structure.
     structure_limit: Duration,
     /// How fast rows are dumped, restored and compared; none: as fast as the server can.
-    rate: Option<throttle::Rate>,
+    rate: Option<super::throttle::Rate>,
 }
 
 impl Default for Pg {

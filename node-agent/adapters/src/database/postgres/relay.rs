@@ -4,19 +4,13 @@
 //! The tool talks without encryption, on its own host; from here on the connection is what the cluster file says.
 
 use super::session::Instance;
-use crate::{database::authority::roots, http::client};
+use crate::database::relay::{BEGIN_WITHIN, Refused, Route, Stream, UNENCRYPTED, encrypt};
 use bytes::{Buf, BufMut, BytesMut};
-use rustls_pki_types::ServerName;
-use std::{
-    io,
-    sync::{Arc, Mutex, PoisonError},
-    time::Duration,
-};
+use std::{io, sync::Arc};
 use tokio::{
     io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, copy_bidirectional},
-    net::{TcpStream, UnixListener, UnixStream},
+    net::{TcpStream, UnixStream},
 };
-use tokio_rustls::TlsConnector;
 
 /// Requests that come before a session, by the number in the place of the protocol's version.
 const CANCEL: u32 = 80_877_102;
@@ -28,66 +22,8 @@ const BEGIN_MAX: u32 = 10_000;
 /// The longest message before a log-in that is looked at, in bytes.
 const MESSAGE_MAX: u32 = 64 * 1024;
 
-/// For the tool to say what it wants, and for the server to be reached.
-const BEGIN_WITHIN: Duration = Duration::from_secs(30);
-
-/// From where to where.
-#[derive(Debug, Clone)]
-pub struct Route {
-    /// The server.
-    pub instance: Instance,
-    /// The database that the tool names.
-    pub live: String,
-    /// The one that it gets.
-    pub copy: String,
-    /// Who may come.
-    pub login: String,
-    /// Why a session was not let through, if one was not: then a tool that fails tells nothing.
-    pub refused: Refused,
-}
-
-/// See [`Route::refused`].
-#[derive(Debug, Clone, Default)]
-pub struct Refused(Arc<Mutex<Option<String>>>);
-
-impl Refused {
-    fn note(&self, why: &str) {
-        // One text, whole after every statement.
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).get_or_insert_with(|| why.to_owned());
-    }
-
-    /// The first reason.
-    pub fn why(&self) -> Option<String> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).clone()
-    }
-}
-
-/// Serves for as long as it is waited for.
-pub async fn serve(listener: UnixListener, way: Route) {
-    let way = Arc::new(way);
-    let mut sessions = tokio::task::JoinSet::new();
-    loop {
-        tokio::select! {
-            arrived = listener.accept() => match arrived {
-                Ok((stream, _)) => {
-                    let way = way.clone();
-                    sessions.spawn(async move {
-                        if let Err(error) = pass(stream, &way).await {
-                            tracing::debug!(%error, "a session of a trial ended");
-                        }
-                    });
-                }
-                Err(error) => {
-                    tracing::warn!(%error, "a session of a trial could not be taken");
-                    tokio::time::sleep(Duration::from_millis(100)).await;
-                }
-            },
-            Some(_ended) = sessions.join_next() => {}
-        }
-    }
-}
-
-async fn pass(mut tool: UnixStream, way: &Route) -> io::Result<()> {
+/// One session, to its end.
+pub(super) async fn pass(mut tool: UnixStream, way: Arc<Route>) -> io::Result<()> {
     let begun = tokio::time::timeout(BEGIN_WITHIN, begin(&mut tool, &way.refused)).await??;
     let wanted = match begun {
         Begin::Cancel(request) => {
@@ -96,7 +32,7 @@ async fn pass(mut tool: UnixStream, way: &Route) -> io::Result<()> {
         }
         Begin::Session(wanted) => wanted,
     };
-    let request = match redirected(&wanted, way) {
+    let request = match redirected(&wanted, &way) {
         Ok(request) => request,
         Err(why) => {
             way.refused.note(&why);
@@ -122,7 +58,7 @@ async fn begin(tool: &mut (impl AsyncRead + AsyncWrite + Unpin), refused: &Refus
     loop {
         let length = match tool.read_u32().await {
             Err(error) if asked => {
-                refused.note("it insists on an encrypted connection, which a trial does not have");
+                refused.note(UNENCRYPTED);
                 return Err(error);
             }
             length => length?,
@@ -165,18 +101,9 @@ fn redirected(begin: &[u8], way: &Route) -> Result<BytesMut, String> {
             _ => kept.extend([name, value]),
         }
     }
-    let told = |text: Option<&[u8]>| String::from_utf8_lossy(text.unwrap_or_default()).into_owned();
-    if user != Some(way.login.as_bytes()) {
-        return Err(format!("it comes as {:?}, and not with the login that it was given", told(user)));
-    }
+    way.is_login(user.unwrap_or_default())?;
     // Without a name the server takes the login's.
-    if database.or(user) != Some(way.live.as_bytes()) {
-        return Err(format!(
-            "it asks for the database {:?}, and only {:?} was copied",
-            told(database),
-            way.live
-        ));
-    }
+    way.is_live(database.or(user).unwrap_or_default())?;
     kept.extend([b"database".as_slice(), way.copy.as_bytes()]);
     let mut request = BytesMut::new();
     request.put_u32(0);
@@ -251,9 +178,6 @@ fn unbound(kind: u8, body: &[u8]) -> Vec<u8> {
     left
 }
 
-trait Stream: AsyncRead + AsyncWrite + Unpin + Send {}
-impl<T: AsyncRead + AsyncWrite + Unpin + Send> Stream for T {}
-
 async fn connect(instance: &Instance) -> io::Result<Box<dyn Stream>> {
     if instance.host.starts_with('/') {
         let socket = format!("{}/.s.PGSQL.{}", instance.host, instance.port);
@@ -267,10 +191,7 @@ async fn connect(instance: &Instance) -> io::Result<Box<dyn Stream>> {
     if server.read_u8().await? != b'S' {
         return Err(io::Error::other("the server does not encrypt"));
     }
-    let roots = roots(authority).map_err(|refusal| io::Error::other(refusal.to_string()))?;
-    let connector = TlsConnector::from(Arc::new(client(roots).map_err(io::Error::other)?));
-    let name = ServerName::try_from(instance.host.clone()).map_err(io::Error::other)?;
-    Ok(Box::new(connector.connect(name, server).await?))
+    encrypt(server, instance, authority).await
 }
 
 #[cfg(test)]

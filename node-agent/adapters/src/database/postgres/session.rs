@@ -5,7 +5,10 @@ pub use crate::database::{
     purpose::Purpose,
 };
 use crate::{
-    database::{Answer, DatabaseCode, Refusal, purpose::CONNECT_LIMIT},
+    database::{
+        Answer, DatabaseCode, Refusal,
+        purpose::{CONNECT_LIMIT, KEEP_ALIVE},
+    },
     door::sessions::PROGRAM,
 };
 use secrecy::ExposeSecret;
@@ -26,9 +29,6 @@ use tokio_postgres::{
 const IDLE_ACT_LIMIT: Duration = Duration::from_secs(8);
 /// How much longer than the server's own limit an answer may take to arrive.
 const ANSWER_SLACK: Duration = Duration::from_secs(5);
-/// A session that waits, for a dump or for its answer, says this often that it lives: firewalls forget idle connections,
-/// most of them after minutes.
-pub(super) const KEEP_ALIVE: Duration = Duration::from_secs(60);
 /// The oldest PostgreSQL that has all that is asked of it.
 const OLDEST: u32 = 13;
 /// Limits of the server on whole sessions and transactions, and since which version there are such. A backup lasts as long

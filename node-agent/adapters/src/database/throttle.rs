@@ -1,8 +1,7 @@
-//! Holding a trial to a rate, so that users of the same server do not notice it. PostgreSQL has no such setting: its programs get
-//! their rows through a slow port of ours, and a statement that reads a table sleeps now and then.
+//! Holding a trial to a rate, so that users of the same server do not notice it. No server has such a setting: its programs get
+//! their rows through a slow port of ours.
 
-use super::session::Instance;
-use crate::database::{Answer, DatabaseCode};
+use super::{Answer, DatabaseCode, instance::Instance};
 use std::{
     io,
     net::{Ipv4Addr, SocketAddr},
@@ -21,31 +20,18 @@ const CHUNK: usize = 16 * 1024;
 /// Time that a pause makes up for afterwards: timers are coarser than a chunk takes.
 const BURST: Duration = Duration::from_millis(10);
 
-/// How long a reading sleeps at once, in milliseconds.
-const NAP_MS: u64 = 5;
-
 /// Bytes a second.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Rate(u64);
+pub struct Rate(pub u64);
 
 impl Rate {
-    pub(super) fn megabytes(megabytes: u32) -> Self {
+    pub fn megabytes(megabytes: u32) -> Self {
         Self(u64::from(megabytes.max(1)) * 1_000_000)
     }
 
     /// For each of two that read at the same time.
-    pub(super) const fn halved(self) -> Self {
+    pub const fn halved(self) -> Self {
         Self(self.0 / 2)
-    }
-
-    /// A condition that every `row` meets, at this rate. A statement has no memory, so dice say when it sleeps: the larger a row,
-    /// the likelier. Dice also keep the server from reading the table by several processes.
-    pub(super) fn condition(self, row: &str) -> String {
-        let (size, rate, between) = (format!("pg_column_size({row})"), self.0, self.0 * NAP_MS / 1000);
-        format!(
-            "case when random() * {between} < {size} \
-             then pg_sleep(greatest({size}, {between})::float8 / {rate})::text is not null else true end"
-        )
     }
 
     fn time_for(self, bytes: usize) -> Duration {
@@ -54,8 +40,8 @@ impl Rate {
 }
 
 /// A port on this host that leads to a server, for as long as it is kept. What is encrypted passes as it is.
-pub(super) struct Throttle {
-    pub(super) address: SocketAddr,
+pub struct Throttle {
+    pub address: SocketAddr,
     task: JoinHandle<()>,
 }
 
@@ -66,7 +52,7 @@ impl Drop for Throttle {
 }
 
 impl Throttle {
-    pub(super) async fn before(instance: &Instance, rate: Rate) -> Answer<Self> {
+    pub async fn before(instance: &Instance, rate: Rate) -> Answer<Self> {
         let refused = |error| DatabaseCode::Program.refuse(format!("no port to hold it to a rate: {error}"));
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.map_err(refused)?;
         let address = listener.local_addr().map_err(refused)?;
@@ -90,7 +76,7 @@ async fn session(mut client: TcpStream, server: (String, u16), rate: Rate) -> io
     #[cfg(unix)]
     {
         rustix::net::sockopt::set_socket_keepalive(&server, true)?;
-        rustix::net::sockopt::set_tcp_keepidle(&server, super::session::KEEP_ALIVE)?;
+        rustix::net::sockopt::set_tcp_keepidle(&server, super::purpose::KEEP_ALIVE)?;
     }
     let ((from_client, to_client), (from_server, to_server)) = (client.split(), server.split());
     tokio::try_join!(pass(from_client, to_server, rate), pass(from_server, to_client, rate)).map(drop)

@@ -1,0 +1,170 @@
+//! As much of MariaDB's protocol as a relay has to read.
+
+use std::io;
+use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
+
+/// The longest body; one that is so long goes on in the next packet.
+const FULL: usize = 0xff_ffff;
+
+/// What both sides say that they can do.
+const WITH_DATABASE: u32 = 1 << 3;
+const COMPRESSED: u32 = 1 << 5;
+const PROTOCOL_41: u32 = 1 << 9;
+const ENCRYPTED: u32 = 1 << 11;
+const COUNTED_PROOF: u32 = 1 << 15;
+
+/// The fixed part of a client's first packet, in bytes. It begins with what the client can do.
+const FIXED: usize = 32;
+
+/// One packet.
+#[derive(Debug)]
+pub struct Packet {
+    /// Its place in one exchange.
+    pub number: u8,
+    /// What it says.
+    pub body: Vec<u8>,
+}
+
+impl Packet {
+    /// The next one.
+    pub async fn read(from: &mut (impl AsyncRead + Unpin)) -> io::Result<Self> {
+        let [low, middle, high, number] = from.read_u32_le().await?.to_le_bytes();
+        let mut body = vec![0; usize::from(high) << 16 | usize::from(middle) << 8 | usize::from(low)];
+        from.read_exact(&mut body).await?;
+        Ok(Self { number, body })
+    }
+
+    /// Sends it at once.
+    pub async fn write(&self, to: &mut (impl AsyncWrite + Unpin)) -> io::Result<()> {
+        let [low, middle, high, ..] = self.body.len().to_le_bytes();
+        to.write_all(&[&[low, middle, high, self.number][..], &self.body].concat()).await?;
+        to.flush().await
+    }
+
+    /// Whether the next one belongs to it.
+    pub fn is_full(&self) -> bool {
+        self.body.len() == FULL
+    }
+
+    /// Whether it ends a log-in well.
+    pub fn is_ok(&self) -> bool {
+        self.body.first() == Some(&0)
+    }
+
+    /// Number and text, if it is an error.
+    pub fn error(&self) -> Option<(u16, String)> {
+        let (code, rest) = self.body.strip_prefix(&[0xff])?.split_first_chunk()?;
+        // Five letters for the kind of error stand before the text.
+        let text = rest.strip_prefix(b"#").and_then(|rest| rest.get(5..)).unwrap_or(rest);
+        Some((u16::from_le_bytes(*code), String::from_utf8_lossy(text).into_owned()))
+    }
+
+    /// The answer to this log-in, as the server would refuse it.
+    pub fn refusal(&self, why: &str) -> Self {
+        let text = format!("#28000a trial of Lockkeeper refuses this session: {why}");
+        let body = [&[0xff][..], &1045_u16.to_le_bytes(), text.as_bytes()].concat();
+        Self { number: self.number.wrapping_add(1), body }
+    }
+
+    /// Takes encryption and compression out of a server's greeting; whether it offered the first.
+    pub fn hide_encryption(&mut self) -> bool {
+        // Behind the version's text: its end, the session's number, eight bytes of the challenge and an empty one.
+        let at = self
+            .body
+            .iter()
+            .position(|byte| *byte == 0)
+            .filter(|_| self.error().is_none())
+            .map(|end| end + 14);
+        let Some([low, high]) = at.and_then(|at| self.body.get_mut(at..)?.first_chunk_mut()) else {
+            return false;
+        };
+        let offered = u32::from_le_bytes([*low, *high, 0, 0]);
+        [*low, *high, _, _] = (offered & !(ENCRYPTED | COMPRESSED)).to_le_bytes();
+        offered & ENCRYPTED != 0
+    }
+}
+
+/// A client's first packet.
+#[derive(Debug, PartialEq, Eq)]
+pub struct Hello {
+    can: u32,
+    fixed: Vec<u8>,
+    /// Who it is.
+    pub user: Vec<u8>,
+    /// With its length.
+    proof: Vec<u8>,
+    /// Where it wants to work.
+    pub database: Option<Vec<u8>>,
+    rest: Vec<u8>,
+}
+
+impl Hello {
+    /// None for a wish for encryption, and for what no client of the last twenty years sends.
+    pub fn read(body: &[u8]) -> Option<Self> {
+        let (fixed, rest) = body.split_at_checked(FIXED)?;
+        let (can, fixed) = fixed.split_first_chunk()?;
+        let can = u32::from_le_bytes(*can);
+        if can & (PROTOCOL_41 | COUNTED_PROOF | ENCRYPTED) != PROTOCOL_41 | COUNTED_PROOF {
+            return None;
+        }
+        let (user, rest) = text(rest)?;
+        // Lengths from 251 on are written in another way, and no proof of a password is so long.
+        let length = *rest.first().filter(|length| **length < 251)?;
+        let (proof, rest) = rest.split_at_checked(1 + usize::from(length))?;
+        let (database, rest) = match can & WITH_DATABASE {
+            0 => (None, rest),
+            _ => text(rest).map(|(name, rest)| (Some(name), rest))?,
+        };
+        Some(Self {
+            can: can & !COMPRESSED,
+            fixed: fixed.to_vec(),
+            user,
+            proof: proof.to_vec(),
+            database,
+            rest: rest.to_vec(),
+        })
+    }
+
+    /// Makes it one that is sent encrypted, and answers the wish for that.
+    pub fn encrypted(&mut self) -> Vec<u8> {
+        self.can |= ENCRYPTED;
+        [&self.can.to_le_bytes()[..], &self.fixed].concat()
+    }
+
+    /// As it is sent.
+    pub fn bytes(&self) -> Vec<u8> {
+        let database = self.database.as_ref().map(|name| [name, &[0][..]].concat()).unwrap_or_default();
+        [&self.can.to_le_bytes()[..], &self.fixed, &self.user, &[0], &self.proof, &database, &self.rest]
+            .concat()
+    }
+}
+
+/// A text up to its zero, and what follows.
+fn text(bytes: &[u8]) -> Option<(Vec<u8>, &[u8])> {
+    let (text, rest) = bytes.split_at_checked(bytes.iter().position(|byte| *byte == 0)?)?;
+    Some((text.to_vec(), rest.get(1..)?))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use proptest::prelude::*;
+
+    proptest! {
+        #[test]
+        fn a_hello_is_passed_on_as_it_came_or_not_at_all(can: u32, rest in prop::collection::vec(0_u8..6, 0..80)) {
+            let can = (can | PROTOCOL_41 | COUNTED_PROOF) & !(ENCRYPTED | COMPRESSED);
+            let body = [&can.to_le_bytes()[..], &rest].concat();
+            if let Some(hello) = Hello::read(&body) {
+                prop_assert_eq!(hello.bytes(), body);
+            }
+        }
+
+        #[test]
+        fn whatever_a_server_greets_with_keeps_its_length(body: Vec<u8>) {
+            let mut packet = Packet { number: 0, body: body.clone() };
+            packet.hide_encryption();
+            prop_assert!(!packet.hide_encryption() && packet.body.len() == body.len());
+        }
+    }
+}

@@ -1,0 +1,96 @@
+//! What a trial needs of an engine: a copy of the live database, made while users work, and a login for it.
+
+use super::Answer;
+use async_trait::async_trait;
+use lockkeeper_core::plan::trial::TrialPart;
+use secrecy::SecretString;
+use std::collections::BTreeMap;
+#[cfg(unix)]
+pub use tokio::net::UnixListener as Arrivals;
+
+/// An engine on which an upgrade can be tried while users work.
+#[async_trait]
+pub trait Copier: Send + Sync {
+    /// Copies the live database as a night would: backed up, restored beside, compared. `begins` is told each part.
+    /// `rate`: at so many megabytes a second.
+    async fn copy(&self, rate: Option<u32>, begins: &(dyn Fn(TrialPart) + Send + Sync)) -> Answer<Copied>;
+
+    /// Comes back with their number when more than `most` sessions of others are at work on the server, and not for a moment only.
+    async fn loaded(&self, most: u32) -> Answer<u32>;
+
+    /// Removes what trials of this database left, also one that was broken off a moment ago.
+    async fn clean(&self) -> Answer<()>;
+}
+
+/// What came of [`Copier::copy`], where nothing failed.
+pub enum Copied {
+    /// The tool can begin.
+    Ready(Box<dyn TrialCopy>),
+    /// Another host tries an upgrade of the same database.
+    Elsewhere,
+    /// Why work on a copy could be noticed in production.
+    NotApart(String),
+}
+
+/// Sessions that come to a copy. There are none on Windows, where no tool can be kept from production.
+#[cfg(windows)]
+#[derive(Debug)]
+pub enum Arrivals {}
+
+#[cfg(windows)]
+impl Arrivals {
+    /// Refuses.
+    pub fn bind(_at: std::path::PathBuf) -> std::io::Result<Self> {
+        Err(std::io::ErrorKind::Unsupported.into())
+    }
+}
+
+/// A copy of a live database. What removes it is [`Copier::clean`].
+#[async_trait]
+pub trait TrialCopy: Send + Sync {
+    /// Size of the live database.
+    fn bytes(&self) -> u64;
+
+    /// What is filled into the upgrade tool's templates, as [`super::DatabaseAdapter::holder_values`] tells it.
+    fn values(&self) -> BTreeMap<String, SecretString>;
+
+    /// Where the database's servers listen, as host and port.
+    fn servers(&self) -> Vec<(String, u16)>;
+
+    /// Takes sessions that ask for the live database to the copy, for as long as it is waited for.
+    async fn relay(&self, listener: Arrivals);
+
+    /// Why a session of the tool was not taken there, if one was not.
+    fn refused(&self) -> Option<String>;
+
+    /// The one value a query of the operator answers in the copy.
+    async fn value(&self, sql: &str) -> Answer<String>;
+}
+
+/// So often in a row a server has to be found loaded, and the time between two looks.
+#[cfg(unix)]
+const LOADED: (u32, std::time::Duration) = (3, std::time::Duration::from_secs(1));
+
+/// [`Copier::loaded`] by a question for the number of sessions at work.
+#[cfg(unix)]
+pub(super) async fn loaded<F: Future<Output = Answer<String>>>(
+    most: u32,
+    ask: impl Fn() -> F,
+) -> Answer<u32> {
+    let (looks, between) = LOADED;
+    let mut in_a_row = 0;
+    loop {
+        let active = ask().await?.parse().unwrap_or(0);
+        in_a_row = if active > most { in_a_row + 1 } else { 0 };
+        if in_a_row == looks {
+            return Ok(active);
+        }
+        tokio::time::sleep(between).await;
+    }
+}
+
+/// So many random bytes, in hexadecimal.
+#[cfg(unix)]
+pub(super) fn random(bytes: usize) -> String {
+    (0..bytes).map(|_| format!("{:02x}", rand::random::<u8>())).collect()
+}
