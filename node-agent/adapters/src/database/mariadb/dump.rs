@@ -36,11 +36,12 @@ const PROGRAMS: [&str; 5] =
     ["--no-data", "--no-create-info", "--routines", "--triggers", "--skip-lock-tables"];
 
 /// Arguments with which the client makes everything as it was. Without them it takes comments and carriage returns out of routines,
-/// and the server refuses tables and rows that it took while its checks were off.
+/// and the server refuses tables and rows that it took while its checks were off; what it gives to new sessions may also lose
+/// the last rows, or end a long statement.
 pub const LOADING: [&str; 3] = [
     "--binary-mode",
     "--comments",
-    "--init-command=set session innodb_strict_mode = 0, check_constraint_checks = 0",
+    "--init-command=set session autocommit = 1, max_statement_time = 0, innodb_strict_mode = 0, check_constraint_checks = 0",
 ];
 
 /// Ends a program's options: a table's name may begin with a hyphen.

@@ -76,7 +76,7 @@ impl Protocol for Maria {
 fn settings(purpose: Purpose) -> Vec<String> {
     // The server's own idle limit may be shorter than a dump, while which the session waits.
     let mut settings = vec![format!(
-        "set session time_zone = '+00:00', lock_wait_timeout = 10, innodb_lock_wait_timeout = 10, \
+        "set session autocommit = 1, sql_safe_updates = 0, time_zone = '+00:00', lock_wait_timeout = 10, innodb_lock_wait_timeout = 10, \
          wait_timeout = {}, max_statement_time = {}",
         LONG_LIMIT.as_secs(),
         purpose.limit().as_secs()
