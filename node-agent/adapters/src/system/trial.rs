@@ -328,7 +328,10 @@ impl Tries {
             full = filled(place) => return Err(HostCode::NotApart.failure(format!("the tool wrote too much: {full}"))),
         };
         let ended = result.judge_all(&what(&step.command), &step.command);
-        let value = copy.value(&step.schema.query).await?;
+        let value = copy.value(&step.schema.query).await.map_err(|refusal| match copy.refused() {
+            Some(why) => HostCode::NotApart.failure(why),
+            None => Failure::from(refusal),
+        })?;
         let ended_well = ended.is_ok();
         let before = if step.schema.before.is_empty() { "unknown" } else { &step.schema.before };
         let seen = format!("schema {before} -> {}", value.trim());

@@ -66,7 +66,7 @@ async fn comes_back(file: PathBuf) -> Result<String, String> {
     let copier = executor.copier().unwrap();
     let copied = copier.copy(None, &|_| {}).await.map_err(|refusal| format!("trial: {refusal}"))?;
     if let Copied::NotApart(why) = &copied {
-        println!("no trial of {}: {why}", file.display());
+        return Err(format!("trial: {why}"));
     }
     drop(copied);
     copier.clean().await.unwrap();

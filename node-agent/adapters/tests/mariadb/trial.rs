@@ -144,6 +144,12 @@ async fn what_cannot_be_kept_apart_is_not_tried() {
     let tables = "select count(*) from information_schema.tables where table_schema = 'appdb'";
     assert_eq!(tool(&*copy, &["appdb", "-e", tables]).await.unwrap(), "0");
     assert!(copy.refused().unwrap().contains("by its name"));
+    for query in [tables, "select count(*) from appdb.record"] {
+        assert!(
+            copy.value(query).await.unwrap_err().text.contains("schema.query names a database"),
+            "{query}"
+        );
+    }
 
     let _at_work = Session::open(&bed, "app");
     assert_eq!(adapter.copier().unwrap().loaded(0).await.unwrap(), 1);

@@ -8,7 +8,7 @@ use super::{
     capable::place,
     dump::{Content, FILES},
     programs::acting_as,
-    relay::pass,
+    relay::{asks_of, pass},
     restore::{drop_database, made_as, made_with},
     session::Session,
     sql,
@@ -79,7 +79,6 @@ const FILES_AT: &str = "select @@hostname, @@datadir, @@log_bin";
 /// See the module. Database and login have the same name.
 struct Copy {
     route: Arc<Route>,
-    admin: Login,
     login: Login,
     bytes: u64,
     /// Keeps others from trying the same.
@@ -109,12 +108,21 @@ impl TrialCopy for Copy {
         self.route.refused.why()
     }
 
+    /// With the trial's login: a query that names the live database would else answer of that.
     async fn value(&self, sql: &str) -> Answer<String> {
-        let Route { instance, copy, .. } = self.route.as_ref();
+        let Route { instance, live, copy, refused, .. } = self.route.as_ref();
         let vanished =
             || DatabaseCode::Statement.refuse(format!("{copy} vanished while an upgrade was tried on it"));
-        let session = Maria::open(instance, Some(copy), &self.admin, Purpose::Value).await?;
-        session.ok_or_else(vanished)?.value(sql).await
+        let session = Maria::open(instance, Some(copy), &self.login, Purpose::Value).await?;
+        let answer = session.ok_or_else(vanished)?.value(sql).await;
+        if asks_of(sql.as_bytes(), live)
+            || answer.as_ref().is_err_and(|denied| denied.code == DatabaseCode::Admin)
+        {
+            let why = "schema.query names a database, so it tells nothing of the copy";
+            refused.note(why);
+            return Err(DatabaseCode::Statement.refuse(why));
+        }
+        answer
     }
 }
 
@@ -144,7 +152,7 @@ impl Copier for MariaDb {
             login: login.user.clone(),
             refused: Refused::default(),
         });
-        Ok(Copied::Ready(Box::new(Copy { route, admin: found.login.clone(), login, bytes, _alone: found })))
+        Ok(Copied::Ready(Box::new(Copy { route, login, bytes, _alone: found })))
     }
 
     async fn loaded(&self, most: u32) -> Answer<u32> {

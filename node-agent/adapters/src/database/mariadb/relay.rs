@@ -149,7 +149,7 @@ fn uses(statement: &[u8], database: &str) -> bool {
 }
 
 /// The server's catalog has no rows of what is denied, and says no error: the tool would take its database for empty.
-fn asks_of(statement: &[u8], database: &str) -> bool {
+pub(super) fn asks_of(statement: &[u8], database: &str) -> bool {
     let holds =
         |word: &str| statement.windows(word.len()).any(|part| part.eq_ignore_ascii_case(word.as_bytes()));
     holds("information_schema") && holds(&sql::literal(database))
