@@ -39,7 +39,10 @@ fn an_excluded_member_is_stopped_when_its_agent_hears_of_it() -> Result<()> {
         Ok(why.as_array().is_some_and(|all| all.iter().any(|w| w["code"] == code)).then_some(()))
     };
     apply(&site.group)?;
-    wait_for("the member to be missed", PATIENCE, || waits_for("member-lost"))?;
+    // Whether it still got a step depends on how long the last look waited for it.
+    wait_for("the member to be missed", PATIENCE, || {
+        Ok(waits_for("member-lost")?.or(waits_for("member-away")?))
+    })?;
     println!("{}", site.group.must(&["exclude", name, "--reason", "its switch is gone"])?.stderr);
     wait_for("the database to be upgraded", PATIENCE, || waits_for("may-run"))?;
     ensure!(service()? == "running\n", "nobody could stop it so far");
