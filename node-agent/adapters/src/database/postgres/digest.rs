@@ -4,10 +4,9 @@
 //! chance of one in 2^100. It is no protection against somebody who wants a collision; the set's BLAKE3 is.
 
 use super::{session::Session, sql};
-use crate::database::throttle::Rate;
 use crate::{
     backup::compare::Rows,
-    database::{Answer, DatabaseCode},
+    database::{Answer, DatabaseCode, throttle::Rate},
 };
 
 /// Tables with rows of the application: also partitions and unlogged ones, but not those of extensions. A child of another
@@ -131,6 +130,6 @@ fn slowed(Rate(rate): Rate, row: &str) -> String {
     let (size, between) = (format!("pg_column_size({row})"), rate * NAP_MS / 1000);
     format!(
         "case when random() * {between} < {size} \
-             then pg_sleep(greatest({size}, {between})::float8 / {rate})::text is not null else true end"
+         then pg_sleep(greatest({size}, {between})::float8 / {rate})::text is not null else true end"
     )
 }

@@ -6,10 +6,9 @@ use super::{
     Postgres,
     session::{Instance, Login, Session, servers_limits},
 };
-use crate::database::{purpose::KEEP_ALIVE, throttle::Throttle};
 use crate::{
     backup::durable,
-    database::{Answer, DatabaseCode, ProgramRun},
+    database::{Answer, DatabaseCode, ProgramRun, purpose::KEEP_ALIVE, throttle::Throttle},
     door::sessions::PROGRAM,
 };
 use secrecy::ExposeSecret;

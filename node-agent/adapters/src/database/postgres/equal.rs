@@ -7,10 +7,9 @@ use super::{
     restore::{Source, settle},
     session::{Purpose, Session},
 };
-use crate::database::throttle::Rate;
 use crate::{
     backup::compare::{self, Description},
-    database::{Answer, DatabaseCode},
+    database::{Answer, DatabaseCode, throttle::Rate},
 };
 
 /// Subscriptions of the database: no copy gets one.
