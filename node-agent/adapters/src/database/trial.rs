@@ -94,3 +94,11 @@ pub(super) async fn loaded<F: Future<Output = Answer<String>>>(
 pub(super) fn random(bytes: usize) -> String {
     (0..bytes).map(|_| format!("{:02x}", rand::random::<u8>())).collect()
 }
+
+#[cfg(unix)]
+impl<E: super::acts::Dialect> super::acts::LoginAdapter<E> {
+    /// Where a trial's dump is kept for as long as it is needed; no backup set has such a name.
+    pub(super) fn trial_directory(&self) -> Answer<std::path::PathBuf> {
+        Ok(self.backups()?.join(format!(".trial-{}", self.name)))
+    }
+}

@@ -32,11 +32,7 @@ use crate::{
 use async_trait::async_trait;
 use lockkeeper_core::{cluster::DatabaseSpec, plan::trial::TrialPart};
 use secrecy::SecretString;
-use std::{
-    collections::BTreeMap,
-    path::{Path, PathBuf},
-    sync::Arc,
-};
+use std::{collections::BTreeMap, path::Path, sync::Arc};
 use tokio::net::UnixListener;
 
 /// Seconds for which a session of ours that was broken off may hold the lock of a trial.
@@ -186,7 +182,7 @@ impl MariaDb {
                 "MariaDB's programs cannot be held to a rate over TLS; try it without --rate".to_owned(),
             ));
         }
-        let ties = found.server.session.column(&in_database(TIES, &self.spec.name)).await?;
+        let ties = found.server.session.column(&sql::about(TIES, &self.spec.name)).await?;
         Ok(ties
             .first()
             .map(|tie| format!("a copy would reach into production: {tie}; rehearse it on isolated clones")))
@@ -203,7 +199,7 @@ impl MariaDb {
             session.run(&format!("drop user if exists {}", sql::account(&name))).await?;
             // The server goes on with a statement whose client is gone.
             let at_work = "select id from information_schema.processlist where {database} in (user, db)";
-            for id in session.column(&in_database(at_work, &name)).await? {
+            for id in session.column(&sql::about(at_work, &name)).await? {
                 let _perhaps_gone = session.try_rows(&format!("kill connection {id}")).await?;
             }
             drop_database(session, &name).await?;
@@ -211,13 +207,8 @@ impl MariaDb {
         self.forget_dump()
     }
 
-    /// Where the dump is kept for as long as it is needed; no backup set has such a name.
-    fn dump_directory(&self) -> Answer<PathBuf> {
-        Ok(self.backups()?.join(format!(".trial-{}", self.name)))
-    }
-
     fn forget_dump(&self) -> Answer<()> {
-        let directory = self.dump_directory()?;
+        let directory = self.trial_directory()?;
         durable::remove_dir_if_there(&directory).map_err(|error| place("remove", &directory, &error))
     }
 
@@ -239,7 +230,7 @@ impl MariaDb {
             (instance.host, instance.port) = (slow.ip().to_string(), slow.port());
         }
         let (session, live, copy) = (&found.server.session, self.spec.name.as_str(), login.user.as_str());
-        let directory = self.dump_directory()?;
+        let directory = self.trial_directory()?;
         durable::make_private_dir(&directory).map_err(|error| place("make", &directory, &error))?;
         let (began, memory) = (session.value("select now()").await?, writes::memory(session).await?);
         begins(TrialPart::Backup);
@@ -295,21 +286,21 @@ impl MariaDb {
     /// Cuts what still leads from the copy to the live database, and lets its login in; or tells why that would not be safe.
     async fn hand_over(&self, session: &Session, copy: &str) -> Answer<Option<String>> {
         let live = self.spec.name.as_str();
-        let others = in_database(OTHERS, copy).replace("{account}", &sql::literal(&format!("{copy}@%")));
+        let others = sql::about(OTHERS, copy).replace("{account}", &sql::literal(&format!("{copy}@%")));
         if let Some(other) = session.column(&others).await?.first() {
             return Ok(Some(format!(
                 "{other} would act as another account in the copy, and could reach production"
             )));
         }
         let events = "select event_name from information_schema.events where event_schema = {database}";
-        for event in session.column(&in_database(events, copy)).await? {
+        for event in session.column(&sql::about(events, copy)).await? {
             let (account, event) = (sql::account(copy), sql::name(&event));
             session
                 .run(&format!("alter definer = {account} event {}.{event} disable", sql::name(copy)))
                 .await?;
         }
         let [from, to] = [live, copy].map(|database| format!("val({}.", sql::name(database)));
-        let counted = in_database(COUNTED, copy).replace("{sequence}", &sql::literal(&from));
+        let counted = sql::about(COUNTED, copy).replace("{sequence}", &sql::literal(&from));
         for [table, column, default] in session.texts::<3>(&counted).await? {
             let (table, column, default) =
                 (sql::name(&table), sql::name(&column), default.replace(&from, &to));
@@ -327,10 +318,6 @@ impl MariaDb {
         }
         session.run(&Maria::on(copy)).await.map(|()| None)
     }
-}
-
-fn in_database(query: &str, database: &str) -> String {
-    query.replace("{database}", &sql::literal(database))
 }
 
 /// Refuses where the server runs on this host and has no room for the copy. Of another host's disk it tells nothing.

@@ -5,7 +5,12 @@
 //!
 //! An account that has something else on the server is not kept out of all of it: see [`Lockout`].
 
-use super::{privileges, session::Session, sql::literal, swap::is_kept_of};
+use super::{
+    privileges,
+    session::Session,
+    sql::{self, literal},
+    swap::is_kept_of,
+};
 use crate::database::{Answer, DatabaseCode, advisory::logins::Account};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -189,7 +194,7 @@ async fn judged(session: &Session, database: &str) -> Answer<Vec<(Account, bool)
     // The server opens every table for the answer, and waits for whoever changes one. While the door is shut nobody needs it.
     let mut acting = Vec::new();
     if accounts.iter().any(|(login, host, locked)| apart(&(login.clone(), host.clone()), *locked)) {
-        acting = session.column(&ACTING.replace("{database}", &literal(database))).await?;
+        acting = session.column(&sql::about(ACTING, database)).await?;
     }
     // A role stands there without a host, and in some places without the sign before it.
     let acts = |(user, host): &Key| {
@@ -234,7 +239,7 @@ pub async fn role_opens(session: &Session, database: &str, role: &str) -> Answer
 }
 
 fn others(database: &str) -> String {
-    OTHERS.replace("{database}", &literal(database)).replace("{kept}", &is_kept_of(database))
+    sql::about(OTHERS, database).replace("{kept}", &is_kept_of(database))
 }
 
 /// Privileges on databases and on what is in them, and those who may stand for another account. Each with whether it is about

@@ -10,7 +10,7 @@ const REFERRING: &str = "
 
 /// Lets the keys of others refer to the tables of `live` again, which refer to those of `failed` now.
 pub async fn lead_back(session: &Session, failed: &str, live: &str) -> Answer<()> {
-    let referring = REFERRING.replace("{database}", &sql::literal(failed));
+    let referring = sql::about(REFERRING, failed);
     let tables = session.texts::<2>(&referring).await?;
     if tables.is_empty() {
         return Ok(());

@@ -15,6 +15,11 @@ pub fn literal(text: &str) -> String {
     format!("'{}'", text.replace('\\', "\\\\").replace('\'', "''"))
 }
 
+/// A query with the name of a database, as a literal, wherever it says `{database}`.
+pub fn about(query: &str, database: &str) -> String {
+    query.replace("{database}", &literal(database))
+}
+
 /// An account as statements take it, from `login@host`. A host holds no `@`, a login may.
 pub fn account(text: &str) -> String {
     let (login, host) = text.rsplit_once('@').unwrap_or((text, "%"));

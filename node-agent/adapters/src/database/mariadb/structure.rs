@@ -48,7 +48,7 @@ impl MariaDb {
 
     async fn copied(&self, found: &Found, copy: &str, directory: &Path) -> Answer<String> {
         let session = &found.server.session;
-        let orphans = session.column(&ORPHANS.replace("{database}", &sql::literal(&self.spec.name))).await?;
+        let orphans = session.column(&sql::about(ORPHANS, &self.spec.name)).await?;
         if !orphans.is_empty() {
             return Err(DatabaseCode::Unsupported.refuse(format!(
                 "no dump can bring these views back, as the accounts that they act as were dropped: {}. Drop the views, or give each \

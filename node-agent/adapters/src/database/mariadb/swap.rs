@@ -65,9 +65,7 @@ impl Swaps for MariaDb {
             self.exchange(work, &found, set, &proof, &failed).await?;
         }
         lead_back(&found.server.session, &failed, live).await?;
-        for beside in
-            found.server.session.column(&LEFT_BEHIND.replace("{database}", &sql::literal(live))).await?
-        {
+        for beside in found.server.session.column(&sql::about(LEFT_BEHIND, live)).await? {
             lead_back(&found.server.session, &beside, live).await?;
         }
         // Only tables changed places: what the database gives to new ones may still be what the migration made of it.
@@ -185,7 +183,7 @@ async fn tables(session: &Session, database: &str) -> Answer<Vec<String>> {
 
 /// Drops what cannot move, of a database whose door is shut and which has a dump of it.
 async fn drop_programs(session: &Session, database: &str) -> Answer<()> {
-    for [kind, name] in session.texts::<2>(&PROGRAMS.replace("{database}", &sql::literal(database))).await? {
+    for [kind, name] in session.texts::<2>(&sql::about(PROGRAMS, database)).await? {
         let drop = format!("drop {kind} if exists {}.{}", sql::name(database), sql::name(&name));
         if kind == "package" {
             // Before MariaDB 11.4 only this mode knows the word.

@@ -31,7 +31,7 @@ const CHANGES: &str = "
 
 /// Equal texts: nothing was written in between.
 pub async fn counter(session: &Session, database: &str) -> Answer<String> {
-    let query = CHANGES.replace("{database}", &sql::literal(database));
+    let query = sql::about(CHANGES, database);
     for _reading in 0..READINGS {
         let rows = session.texts::<2>(&query).await?;
         if rows.iter().all(|[_line, over]| over != "0") {

@@ -32,7 +32,6 @@ use lockkeeper_core::{cluster::WayBack, plan::trial::TrialPart};
 use secrecy::SecretString;
 use std::{
     collections::{BTreeMap, BTreeSet},
-    path::PathBuf,
     sync::Arc,
     time::Duration,
 };
@@ -244,14 +243,9 @@ impl Postgres {
         self.drop_point_roles(server).await
     }
 
-    /// Where the dump is kept for as long as it is needed; no backup set has such a name.
-    fn dump_directory(&self) -> Answer<PathBuf> {
-        Ok(self.backups()?.join(format!(".trial-{}", self.name)))
-    }
-
     /// Removes the dump, and the restore point that it was made from.
     async fn forget_dump(&self) -> Answer<()> {
-        let directory = self.dump_directory()?;
+        let directory = self.trial_directory()?;
         if let (WayBack::Program(_), Ok(Some(point))) =
             (&self.spec.way_back, read_json(&directory.join(POINT)))
         {
@@ -275,7 +269,7 @@ impl Postgres {
         readable(&live).await?;
         let size = live.value("select pg_database_size(current_database())::text", &[]).await?;
         let bytes = size.parse().unwrap_or(0);
-        let directory = self.dump_directory()?;
+        let directory = self.trial_directory()?;
         durable::make_private_dir(&directory).map_err(|error| unkept(&directory, &error))?;
         let (dump, mark) = (directory.join(DUMP), self.trial_mark());
         begins(TrialPart::Backup);
