@@ -46,7 +46,12 @@ def main() -> None:
     with sync_playwright() as play:
         program = shutil.which("chromium") or sys.exit("chromium is missing")
         browser = play.chromium.launch(executable_path=program, args=QUIET)
-        told = follow(browser, night)
+        try:
+            told = follow(browser, night)
+        except AssertionError:
+            # A state alone does not say why it is so.
+            print(browser.contexts[-1].pages[0].locator("body").inner_text(), file=sys.stderr)
+            raise
         browser.close()
     # Whoever did not look is told.
     deadline = time.monotonic() + PATIENCE / 1000

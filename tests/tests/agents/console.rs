@@ -107,6 +107,8 @@ fn reword(site: &KillSite, mail: &str, chat: &str) -> Result<()> {
     let (cluster, ours) = (site.path().join("cluster.toml"), site.path().join("ours.toml"));
     let text = named(&fs::read_to_string(&cluster)?, "profile = \"generic\"", "profile = \"ours\"")?;
     let text = named(&text, "four_eyes  = false\napprovals  = 0", "four_eyes  = true\napprovals  = 1")?;
+    // The killed leader has steps to do, and is started again only after people's clicks.
+    let text = named(&text, "lost_after = \"10s\"", "lost_after = \"5min\"")?;
     let notify = format!(
         "[[notify]]\non = [\"done\"]\nmail = [\"ada@example.com\"]\nfrom = \"lk@example.com\"\nserver = \"{mail}\"\n\
          [[notify]]\non = [\"done\"]\nwebhook = \"http://{chat}/\"\nformat = \"slack\"\n"
