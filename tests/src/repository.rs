@@ -46,6 +46,8 @@ const SOLR_SETTINGS: [&str; 2] = [
 ];
 /// The cluster file that operators get to start from.
 const SAMPLE: &str = include_str!("../../deploy/sample/alfresco.toml");
+/// A file of the store: no node gets to the end of its start while it is there.
+const STARTING: &str = "starting";
 /// The database as somebody saved it by hand.
 const SAVED: &str = "saved";
 
@@ -66,7 +68,8 @@ impl Repository {
                 for folder in ["shared/classes/alfresco/extension", "webapps", "logs"] {
                     fs::create_dir_all(installation.join("tomcat").join(folder))?;
                 }
-                let settings = properties((release, ALFRESCO.name), store, ALFRESCO.login);
+                let settings = properties((release, ALFRESCO.name), store, ALFRESCO.login)
+                    + &format!("standin.starts_while={}\n", store.join(STARTING).display());
                 fs::write(installation.join(SETTINGS), settings)?;
                 for core in SOLR_SETTINGS.map(|core| installation.join(core)) {
                     fs::create_dir_all(core.parent().context("it is in a directory")?)?;
@@ -89,6 +92,16 @@ impl Repository {
             fs::write(&file, fs::read_to_string(&file)? + "standin.solr_is_early=1\n")?;
         }
         Ok(())
+    }
+
+    /// From here on no start ends before [`Self::let_starts_end`].
+    pub fn hold_starts(&self) -> Result<()> {
+        Ok(fs::write(self.nodes.store().join(STARTING), "")?)
+    }
+
+    /// Whoever is starting comes up.
+    pub fn let_starts_end(&self) -> Result<()> {
+        Ok(fs::remove_file(self.nodes.store().join(STARTING))?)
     }
 
     /// How often the new release was tried on a repository of its own and stopped again, by what it did itself.

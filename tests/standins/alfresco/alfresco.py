@@ -282,6 +282,9 @@ class Node(node.Node):
             self.describe(cursor)
             self.patches(cursor)
             self.check_content(cursor)
+            # The product takes minutes to start; here that lasts for as long as a file is there.
+            while os.path.exists(self.settings.get("standin.starts_while", "")) and not self.stopping.wait(0.1):
+                pass
             if "standin.solr_is_early" in self.settings:
                 self.log("Solr tracked a repository that was not up yet; it tries again", "ERROR")
             if self.settings.get("alfresco.cluster.enabled", "true") == "true":

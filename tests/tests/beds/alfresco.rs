@@ -74,8 +74,6 @@ fn the_last_is_started_too_early(bed: &Repository, site: &Site) -> Result<String
         Ok(last.and_then(|step| step["target"].as_str()).map(str::to_owned))
     })?;
     let host = bed.nodes.members.iter().find(|host| host.name() == last).context("a member")?;
-    // Already here: its turn may come while the guard answers.
-    bed.keep_apart(&last)?;
     let ran = behind_the_guard(host, &["/opt/alfresco/alfrescoctl", "start"])?;
     ensure!(
         ran.code == 3 && ran.stderr.contains("refused[LK7415]"),
@@ -84,6 +82,8 @@ fn the_last_is_started_too_early(bed: &Repository, site: &Site) -> Result<String
         ran.stderr
     );
     println!("{last}: {}", ran.stderr);
+    bed.keep_apart(&last)?;
+    bed.let_starts_end()?;
     Ok(last)
 }
 
@@ -136,6 +136,7 @@ fn alfresco_is_aborted_broken_restored_and_upgraded() -> Result<()> {
     // A superuser no door keeps out; that one was there is for a person to know.
     bed.nodes.visit_beside_the_upgrade("alfresco")?;
     site.told(&bed.nodes, WITHIN, &["LK5211", "visitor", "judged finished", "lockkeeper takeover main"])?;
+    bed.hold_starts()?;
     site.operator(&bed.nodes, &["takeover", "main", "--reason", "it was Uwe, who only read"])?;
     let last = the_last_is_started_too_early(&bed, &site)?;
     the_last_is_kept_apart(&bed, &site, &last)?;
