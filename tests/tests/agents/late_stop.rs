@@ -4,7 +4,7 @@
 use crate::night::PATIENCE;
 use anyhow::{Context as _, Result, ensure};
 use lockkeeper_tests::{
-    bed::process::wait_for,
+    bed::{process::wait_for, tools::script},
     kills::{
         night::{apply, carry_out, finish, plan, status},
         site::{KillSite, NAMES},
@@ -13,6 +13,14 @@ use lockkeeper_tests::{
 use rustix::process::{Signal, kill_process};
 use serde_json::Value;
 use std::fs;
+
+/// The service, whose stop waits for as long as its member's `hold` is there, and then fails.
+const HELD: &str = r#"#!/bin/sh
+[ "$3" = stop ] && [ -e "$1/hold-$2" ] || exec "$1/service.real" "$@"
+: >"$1/asked"
+while [ -e "$1/hold-$2" ]; do sleep 0.1; done
+exit 1
+"#;
 
 /// What the group knows of the excluded member.
 fn exclusion(site: &KillSite, name: &str) -> Result<Value> {
@@ -31,18 +39,21 @@ fn an_excluded_member_is_stopped_when_its_agent_hears_of_it() -> Result<()> {
     let at = NAMES.iter().rposition(|name| leader != *name).context("two members follow")?;
     let name = NAMES[at];
     let agent = site.group.agents[at].pid()?;
-    // The agent hears nothing more; the application does not need it.
-    kill_process(agent, Signal::STOP)?;
+    let (holds, asked) = (site.path().join(format!("hold-{name}")), site.path().join("asked"));
+    fs::rename(site.path().join("service.sh"), site.path().join("service.real"))?;
+    script(&site.path().join("service.sh"), HELD)?;
+    fs::write(&holds, "")?;
     let service = || fs::read_to_string(site.path().join("state").join(name));
     let waits_for = |code: &str| -> Result<Option<()>> {
         let why = status(&site)?["rollout"]["why"].clone();
         Ok(why.as_array().is_some_and(|all| all.iter().any(|w| w["code"] == code)).then_some(()))
     };
     apply(&site.group)?;
-    // Whether it still got a step depends on how long the last look waited for it.
-    wait_for("the member to be missed", PATIENCE, || {
-        Ok(waits_for("member-lost")?.or(waits_for("member-away")?))
-    })?;
+    wait_for("its stop to begin", PATIENCE, || Ok(asked.exists().then_some(())))?;
+    // The agent hears nothing more; the application does not need it.
+    kill_process(agent, Signal::STOP)?;
+    fs::remove_file(holds)?;
+    wait_for("the member to be missed", PATIENCE, || waits_for("member-lost"))?;
     println!("{}", site.group.must(&["exclude", name, "--reason", "its switch is gone"])?.stderr);
     wait_for("the database to be upgraded", PATIENCE, || waits_for("may-run"))?;
     ensure!(service()? == "running\n", "nobody could stop it so far");
