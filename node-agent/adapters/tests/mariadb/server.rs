@@ -116,7 +116,14 @@ impl Server {
 }
 
 impl Drop for Server {
+    #[expect(
+        clippy::print_stderr,
+        reason = "its log goes with its directory, and a client only sees a reset"
+    )]
     fn drop(&mut self) {
+        if let Some(status) = self.process.try_wait().unwrap().filter(|status| !status.success()) {
+            eprintln!("the server ended by itself ({status}):\n{}", self.log());
+        }
         // Nothing in it is wanted afterwards; a frozen one ends by this as well.
         self.process.kill().unwrap();
         self.process.wait().unwrap();
