@@ -5,7 +5,6 @@ use super::{
     command::Command,
     next::Facts,
     rejection::Rejection,
-    renewal,
     rules::{Sight, Survey, Wait, failed, worker},
     state::{Rollout, StepPhase},
 };
@@ -24,57 +23,64 @@ pub(super) enum Outlook {
     Waits(Wait),
 }
 
+/// Why a step is looked at.
+#[derive(Clone, Copy, PartialEq)]
+enum Turn {
+    /// It is not settled.
+    Open,
+    /// A drain whose member somebody else let in. It goes first if it can go now, and else waits like any other step.
+    Again,
+}
+
 /// Every unsettled step of the present direction, in the plan's order, with its outlook.
 pub(super) fn outlook<'a>(rollout: &'a Rollout, facts: &Facts) -> Vec<(&'a Step, Outlook)> {
-    let shutting = rollout.plan.steps.iter().filter(|s| is_shutting(rollout, s));
-    let way = renewal::under_way(rollout).chain(rollout.way_steps());
     let look = (Survey::of(rollout), Sight::of(rollout, facts));
+    let strayed = facts.strayed.iter().filter_map(|id| rollout.step(*id));
+    let again = strayed.filter(|step| may_go_again(rollout, &look.0, step)).map(|step| (step, Turn::Again));
+    let shutting = rollout.plan.steps.iter().filter(|step| is_shutting(rollout, step));
+    let steps = shutting.chain(rollout.renewal_steps()).chain(rollout.way_steps());
+    let is_open = |step: &&Step| rollout.phase(step.id).is_some_and(|phase| !phase.is_settled());
     let mut seen = BTreeSet::new();
     let mut result = Vec::new();
-    let strayed = facts.strayed.iter().filter_map(|id| rollout.step(*id)).filter(|s| stays_out(rollout, s));
-    for step in strayed {
-        // Whether its serial run is free `apply` decides.
-        if (rollout.is_done(step.id)
-            || matches!(look.0.check(step), Ok(()) | Err(Rejection::SerialBusy { .. })))
-            && let Ok(command) = worker::choose(rollout, facts, step)
-            && !matches!(rollout.phase(step.id), Some(StepPhase::Assigned { .. }))
-        {
-            seen.insert(step.id);
-            result.push((step, Outlook::Ready(command)));
-        }
-    }
-    for step in shutting.chain(way) {
-        let Some(record) = rollout.record(step.id) else { continue };
-        if record.phase.is_settled() || !seen.insert(step.id) {
+    for (step, turn) in again.chain(steps.filter(is_open).map(|step| (step, Turn::Open))) {
+        if seen.contains(&step.id) {
             continue;
         }
-        result.push((step, one(rollout, facts, &look, step, &record.phase)));
+        let held = if turn == Turn::Open { held(rollout, facts, &look, step) } else { None };
+        let outlook = held.unwrap_or_else(|| {
+            worker::choose(rollout, facts, step).map_or_else(Outlook::Waits, Outlook::Ready)
+        });
+        if turn == Turn::Open || matches!(outlook, Outlook::Ready(_)) {
+            seen.insert(step.id);
+            result.push((step, outlook));
+        }
     }
     result
 }
 
-fn one(
+/// Whether a drain may be handed out once more. Whether its serial run is free `apply` decides.
+fn may_go_again(rollout: &Rollout, survey: &Survey<'_>, step: &Step) -> bool {
+    stays_out(rollout, step)
+        && !matches!(rollout.phase(step.id), Some(StepPhase::Assigned { .. }))
+        && (rollout.is_done(step.id)
+            || matches!(survey.check(step), Ok(()) | Err(Rejection::SerialBusy { .. })))
+}
+
+/// What is said of a step that cannot be handed out; none if it only needs somebody to do it.
+fn held(
     rollout: &Rollout,
     facts: &Facts,
     (survey, sight): &(Survey<'_>, Sight<'_>),
     step: &Step,
-    phase: &StepPhase,
-) -> Outlook {
-    match phase {
-        StepPhase::Assigned { .. } => return Outlook::UnderWay,
-        StepPhase::Failed { code, text, .. } => {
-            return Outlook::Waits(failed::wait(rollout, step, code, text));
-        }
-        StepPhase::Pending | StepPhase::Done { .. } | StepPhase::NotNeeded => {}
-    }
-    if !is_shutting(rollout, step) {
-        if !rollout.goes_on() {
-            return Outlook::Stopped;
-        }
-        let refused = survey.refuses(step).map(|refusal| refusal.wait(facts));
-        if let Some(wait) = refused.or_else(|| sight.holds(step)) {
-            return Outlook::Waits(wait);
+) -> Option<Outlook> {
+    match rollout.phase(step.id)? {
+        StepPhase::Assigned { .. } => Some(Outlook::UnderWay),
+        StepPhase::Failed { code, text, .. } => Some(Outlook::Waits(failed::wait(rollout, step, code, text))),
+        _ if is_shutting(rollout, step) => None,
+        _ if !rollout.goes_on() => Some(Outlook::Stopped),
+        StepPhase::Pending | StepPhase::Done { .. } | StepPhase::NotNeeded => {
+            let refused = survey.refuses(step).map(|refusal| refusal.wait(facts));
+            refused.or_else(|| sight.holds(step)).map(Outlook::Waits)
         }
     }
-    worker::choose(rollout, facts, step).map_or_else(Outlook::Waits, Outlook::Ready)
 }

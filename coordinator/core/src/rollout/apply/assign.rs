@@ -7,7 +7,6 @@ use crate::{
     rollout::{
         marks::Mark,
         rejection::Rejection,
-        renewal,
         rules::Survey,
         state::{GrantState, OwedState, Rollout, State, StepPhase, StepRecord},
     },
@@ -118,8 +117,7 @@ fn check_phase(rollout: &Rollout, step: &Step) -> Result<(), Rejection> {
 }
 
 fn check_direction(rollout: &Rollout, step: &Step) -> Result<(), Rejection> {
-    let belongs =
-        || rollout.way_of(step.id) == rollout.way() || renewal::grant_before(rollout, step).is_some();
+    let belongs = || rollout.way_of(step.id) == rollout.way() || rollout.grant_before(step).is_some();
     if rollout.goes_on() && belongs() {
         Ok(())
     } else {
@@ -135,7 +133,7 @@ fn check_who(rollout: &Rollout, step: &Step, member: &MemberName) -> Result<(), 
         return wrong("it is excluded");
     }
     let executor = || step.target.shared().and_then(|t| rollout.executors.get(&t));
-    if renewal::grant_before(rollout, step).is_some_and(|grant| grant.member == *member) {
+    if rollout.grant_before(step).is_some_and(|grant| grant.member == *member) {
         return wrong("it held the grant whose work is taken back");
     }
     match &step.who {

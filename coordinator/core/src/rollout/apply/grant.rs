@@ -10,7 +10,6 @@ use crate::{
     rollout::{
         command::Verdict,
         rejection::Rejection,
-        renewal,
         rules::Survey,
         state::{Grant, GrantState, Rollout, State, StepPhase},
         word::Word,
@@ -166,7 +165,7 @@ pub(super) fn renewed(
     outputs: &BTreeMap<String, String>,
 ) -> Result<(), String> {
     let Action::RestoreDatabase(DatabaseAction { database, .. }) = &step.action else { return Ok(()) };
-    if renewal::grant_before(rollout, step).is_none() {
+    if rollout.grant_before(step).is_none() {
         return Ok(());
     }
     let schema = upgrade_step(rollout, database).and_then(|upgrade| match &upgrade.action {

@@ -17,7 +17,6 @@ use crate::{
         command::{HaltCause, Verdict},
         limits,
         rejection::Rejection,
-        renewal,
         state::{Grant, GrantState, Rollout, State, StepPhase},
     },
 };
@@ -155,7 +154,7 @@ pub(in crate::rollout) fn may_restore_first(
     if !matches!(&upgrade.action, Action::UpgradeDatabase(action) if !action.schema.before.is_empty()) {
         return Err(no(database, "nothing could tell that it is untouched again"));
     }
-    if renewal::may_have_written(rollout) {
+    if rollout.may_have_written() {
         return Err(no(database, "members were started since its set was taken"));
     }
     Ok(())

@@ -4,6 +4,7 @@
 //! proposed that is refused; what only the leader sees is asked by `next` alone. A new reason is a file here and its line in
 //! [`BY_LOG`] or [`BY_SIGHT`]. What waits otherwise (for an agent, for a retry, as a whole) `why` asks by name.
 
+mod executor;
 mod facts;
 pub(super) mod failed;
 mod floor;
@@ -20,6 +21,7 @@ pub(super) mod stopped;
 mod twin;
 pub(super) mod under_way;
 mod upgrade;
+mod upgrader;
 pub mod window;
 pub(super) mod worker;
 

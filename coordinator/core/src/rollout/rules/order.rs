@@ -8,7 +8,6 @@ use crate::{
         apply::grant_first_step,
         next::Facts,
         rejection::Rejection,
-        renewal,
         state::{Rollout, StepPhase},
         word::Word,
     },
@@ -57,12 +56,12 @@ impl Frontier {
     /// An open step that this one waits for.
     fn open_before(&self, rollout: &Rollout, step: &Step) -> Option<StepId> {
         let way = rollout.way_of(step.id);
-        let between_grants = renewal::grant_before(rollout, step).is_some();
+        let between_grants = rollout.grant_before(step).is_some();
         let before = if between_grants {
             self.renewal_waits_for(rollout, step)
         } else {
             // What belongs to a grant also waits for the set that goes before it.
-            let renewed = || step.grant.as_ref().and_then(|database| renewal::open(rollout, database));
+            let renewed = || step.grant.as_ref().and_then(|database| rollout.open_renewal_step(database));
             self.waits_for(rollout, way, step).or_else(renewed)
         };
         let any = step.after_any.first().filter(|_| !step.after_any.iter().any(|id| rollout.is_settled(*id)));
@@ -75,7 +74,7 @@ impl Frontier {
         let Target::Database(database) = &step.target else { return None };
         let before = grant_first_step(rollout, database)
             .and_then(|first| self.waits_for(rollout, Direction::Forward, first));
-        before.or_else(|| renewal::open(rollout, database).filter(|open| *open < step.id))
+        before.or_else(|| rollout.open_renewal_step(database).filter(|open| *open < step.id))
     }
 
     /// An open step that this one comes after, however far before. The nearest alone do not tell: a recovery begins done

@@ -3,11 +3,7 @@
 use crate::{
     ids::MemberName,
     plan::Step,
-    rollout::{
-        apply::may_exclude,
-        excluded::worked,
-        state::{GrantState, Rollout},
-    },
+    rollout::{apply::may_exclude, excluded::worked, state::Rollout},
 };
 
 /// A remedy with what else a person may do.
@@ -25,11 +21,4 @@ pub(super) fn without(rollout: &Rollout, member: &MemberName) -> Option<String> 
 pub(super) fn without_balancer(step: &Step) -> Option<String> {
     let balancer = worked(step)?;
     Some(format!("lockkeeper exclude --balancer {balancer} --reason R, if it is gone for good"))
-}
-
-/// Whether a restore would be taken: the point of no return is passed and every holder is proven out.
-pub(super) fn may_restore(rollout: &Rollout) -> bool {
-    rollout.no_return().is_some()
-        && !rollout.plan.restore.is_empty()
-        && rollout.grants.values().all(|grant| grant.state == GrantState::Closed)
 }

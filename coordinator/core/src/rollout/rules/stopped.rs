@@ -33,7 +33,7 @@ pub(in crate::rollout) fn wait(rollout: &Rollout) -> Option<(LogTime, Wait)> {
 fn halted(rollout: &Rollout, cause: &HaltCause) -> Wait {
     let (code, text) = (cause.code(), cause.to_string());
     if let HaltCause::UpgraderLost { database, .. } = cause
-        && let Some(wait) = upgrade::wait(rollout, database, code, &text)
+        && let Some(wait) = upgrade::after_grant(rollout, database, code, &text)
     {
         return wait;
     }

@@ -2,7 +2,7 @@
 //!
 //! Asks the same questions as `apply`, so that what is advised is accepted.
 
-use super::{Wait, remedy, under_way};
+use super::{Wait, under_way};
 use crate::{
     ids::DatabaseName,
     plan::{ActionKind, Step},
@@ -14,8 +14,36 @@ use crate::{
     },
 };
 
+/// The same as [`after_grant`], for an upgrade's step that failed: then something can always be done.
+pub(super) fn failed(
+    rollout: &Rollout,
+    step: &Step,
+    database: &DatabaseName,
+    code: &str,
+    text: &str,
+) -> Wait {
+    let retry = format!("lockkeeper retry {}", step.id);
+    let lost = rollout.grants.get(database).is_some_and(|grant| grant.lost);
+    // Nobody gets another grant before this one is closed.
+    let close = failed_close(rollout, database)
+        .map(|close| format!("mend the cause, then lockkeeper retry {}", close.id));
+    match after_grant(rollout, database, code, text) {
+        Some(wait) if !lost && may_take_over(rollout, database) == Ok(Takeover::Further) => {
+            let remedy = format!("mend the cause, then {retry} (or: {})", wait.remedy);
+            Wait { remedy, ..wait }
+        }
+        Some(wait) => wait,
+        None => Wait::for_person(code, text, close.unwrap_or(retry)),
+    }
+}
+
 /// `code` and `text` are what people are told first of it. None when something else is to be done first.
-pub(super) fn wait(rollout: &Rollout, database: &DatabaseName, code: &str, text: &str) -> Option<Wait> {
+pub(super) fn after_grant(
+    rollout: &Rollout,
+    database: &DatabaseName,
+    code: &str,
+    text: &str,
+) -> Option<Wait> {
     let grant = rollout.grants.get(database)?;
     let by_itself = |more: String| Some(Wait::for_rollout(code, format!("{text}; {more}")));
     let by_person = |more: String, remedy| Some(Wait::for_person(code, format!("{text}; {more}"), remedy));
@@ -60,7 +88,7 @@ pub(super) fn wait(rollout: &Rollout, database: &DatabaseName, code: &str, text:
             let back = format!("lockkeeper restore --reason R (back to {})", rollout.plan.from);
             let on = format!("lockkeeper takeover {database} --restore-first --reason R");
             // A tool that failed by itself would most likely fail again on the same data.
-            let remedy = match (may_restore_first(rollout, database), remedy::may_restore(rollout)) {
+            let remedy = match (may_restore_first(rollout, database), rollout.may_restore()) {
                 (Ok(()), true) if !grant.lost => format!("{back}, or: {on}"),
                 (Ok(()), true) => format!("{on}, or: {back}"),
                 (Ok(()), false) => on,
@@ -80,7 +108,7 @@ fn close<'a>(rollout: &'a Rollout, database: &DatabaseName) -> Option<(&'a Step,
 }
 
 /// The same, if it failed.
-pub(super) fn failed_close<'a>(rollout: &'a Rollout, database: &DatabaseName) -> Option<&'a Step> {
+fn failed_close<'a>(rollout: &'a Rollout, database: &DatabaseName) -> Option<&'a Step> {
     let (close, phase) = close(rollout, database)?;
     matches!(phase, StepPhase::Failed { .. }).then_some(close)
 }

@@ -6,6 +6,7 @@ mod grant;
 mod opening;
 mod owed;
 pub mod pairs;
+mod renewal;
 mod rollout;
 mod status;
 mod step;

@@ -1,7 +1,7 @@
 //! Which way a rollout goes, and which of its steps belong to which way: forward, back before the point of no return, or
 //! back after it; and who keeps what the last one needs.
 
-use super::{Rollout, StepPhase};
+use super::{GrantState, Rollout, StepPhase};
 use crate::{
     ids::{Attempt, DatabaseName, MemberName, StepId},
     plan::{Action, ActionKind, Direction, Step},
@@ -34,6 +34,13 @@ impl Rollout {
     /// The steps of the way it goes now.
     pub fn way_steps(&self) -> &[Step] {
         self.plan.way(self.way())
+    }
+
+    /// Whether a restore would be taken: the point of no return is passed and every holder is proven out.
+    pub(in crate::rollout) fn may_restore(&self) -> bool {
+        self.no_return().is_some()
+            && !self.plan.restore.is_empty()
+            && self.grants.values().all(|grant| grant.state == GrantState::Closed)
     }
 
     /// Who took the backup set of a database: it lies on that host, unless the executors share their directory of backups.

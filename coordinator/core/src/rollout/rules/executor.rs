@@ -1,69 +1,35 @@
-//! Choosing an agent: the upgrader of a database, and the executor of a shared target. A score is a type.
+//! Nobody who may work a shared target is heard of; and else who works it.
 
-use super::{apply::upgrade_step, next::Facts, state::Rollout};
+use super::worker::Nobody;
 use crate::{
     ids::{DatabaseName, MemberName},
     plan::{Action, SharedTarget, Step},
+    rollout::{apply::upgrade_step, command::Command, next::Facts, state::Rollout, word::Word},
 };
-use std::cmp::Reverse;
 
-/// What speaks for a member as upgrader, the most important first. The greatest is chosen.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub struct UpgraderScore {
-    /// Somebody else can work the database's door meanwhile. Without that no grant is given.
-    pub door_worked: bool,
-    /// It was not lost with the grant before this one.
-    pub not_lost: bool,
-    /// Users get to it again. Who was taken out by hand before stays out, and the first one back shall end the outage.
-    pub comes_back: bool,
-    /// It does not keep the database's backup set: one accident shall not cost the upgrade and the way back.
-    pub not_keeper: bool,
-    /// It works the database's door; changing that costs a hand-over.
-    pub not_executor: bool,
-    /// Losing the leader and losing the upgrader should be two accidents, not one.
-    pub not_leader: bool,
-    /// The plan's order.
-    pub order: Reverse<usize>,
-}
-
-/// The member that should upgrade `database`; none if no candidate is heard of.
-pub fn upgrader(rollout: &Rollout, facts: &Facts, database: &DatabaseName) -> Option<MemberName> {
-    let candidates = rollout.plan.policy.upgraders.get(database)?;
-    let door = SharedTarget::Database(database.clone());
-    let executor = rollout.executors.get(&door);
-    let lost = rollout.grants.get(database).filter(|grant| grant.lost).map(|grant| &grant.member);
-    candidates
-        .iter()
-        .enumerate()
-        .filter(|(_, m)| facts.is_alive(m, rollout) && !rollout.excluded.has(m))
-        .filter(|(_, m)| rollout.successors.get(database).is_none_or(|named| named == *m))
-        .max_by_key(|(at, m)| UpgraderScore {
-            door_worked: self::executor(rollout, facts, &door, |other| other != *m).is_some(),
-            not_lost: lost != Some(*m),
-            comes_back: comes_back(rollout, m),
-            not_keeper: rollout.keeper(database) != Some(*m),
-            not_executor: executor != Some(*m),
-            not_leader: facts.me != **m,
-            order: Reverse(*at),
-        })
-        .map(|(_, m)| m.clone())
-}
-
-/// Whether a member is behind no balancer, or gets users of one again.
-fn comes_back(rollout: &Rollout, member: &MemberName) -> bool {
-    let drained = rollout
-        .plan
-        .steps
-        .iter()
-        .filter(|step| matches!(&step.action, Action::Drain(server) if server.member == *member));
-    let mut owed = drained.filter_map(|step| rollout.owed.get(step.owes.as_ref()?)).peekable();
-    owed.peek().is_none() || owed.any(|owed| !owed.was_out())
+/// Hands a step to the executor of its target, or first the target to who should do the step. That is not `never`.
+pub(super) fn assign(
+    rollout: &Rollout,
+    facts: &Facts,
+    step: &Step,
+    never: Option<&MemberName>,
+) -> Result<Command, Nobody> {
+    let Some(target) = step.target.shared() else {
+        return Err((Word::BadPlan, format!("step {} has no shared target", step.id)));
+    };
+    match for_step(rollout, facts, step, &target, never) {
+        Some(member) if rollout.executors.get(&target) == Some(&member) => {
+            Ok(Command::Assign { rollout: rollout.id, step: step.id, member })
+        }
+        Some(member) => Ok(Command::SetExecutor { rollout: rollout.id, target, member }),
+        None => Err((Word::NoExecutor, format!("no executor of {target} is heard of"))),
+    }
 }
 
 /// The agent that should do a step at a shared target. A backup set is read by who keeps it; another may try while that one is not
 /// heard of, as the directory may be shared. For all else the present executor stays as long as it is heard of and has what the
 /// step needs.
-pub fn worker(
+fn for_step(
     rollout: &Rollout,
     facts: &Facts,
     step: &Step,
@@ -87,7 +53,7 @@ pub fn worker(
     // Who alone is left to upgrade does this as well: its election hands the door on.
     let alone =
         || candidates.iter().filter(named).find(|m| by_member && may(m) && facts.is_alive(m, rollout));
-    found.or_else(|| executor(rollout, facts, target, may)).or_else(|| alone().cloned())
+    found.or_else(|| candidate(rollout, facts, target, may)).or_else(|| alone().cloned())
 }
 
 /// Whether a step at a database works with what lies on members. A command that only looks is asked of what is changed for all of
@@ -102,7 +68,7 @@ fn needs_files(step: &Step) -> bool {
 
 /// The agent that should work a shared target: the first candidate that is heard of, that `may`, and that is not the only one
 /// who could upgrade the database.
-pub fn executor(
+pub(super) fn candidate(
     rollout: &Rollout,
     facts: &Facts,
     target: &SharedTarget,

@@ -1,0 +1,105 @@
+//! Nobody who may upgrade a database is heard of; and else who is elected. A score is a type.
+
+use super::{executor, worker::Nobody};
+use crate::{
+    ids::{DatabaseName, MemberName},
+    plan::{Action, SharedTarget, Step},
+    rollout::{apply::grant_first_step, command::Command, next::Facts, state::Rollout, word::Word},
+};
+use std::cmp::Reverse;
+
+/// Elects who upgrades the database, and hands its door to somebody else first.
+pub(super) fn elect(
+    rollout: &Rollout,
+    facts: &Facts,
+    step: &Step,
+    database: &DatabaseName,
+) -> Result<Command, Nobody> {
+    // Only the grant's first step asks for an election; the others wait for it by their order.
+    if grant_first_step(rollout, database).map(|s| s.id) != Some(step.id) {
+        return Err((Word::NoGrant, format!("no grant is open for {database}")));
+    }
+    let Some((member, other)) = best(rollout, facts, database) else {
+        let text = match rollout.successors.get(database) {
+            Some(named) => format!(
+                "{named}, which the take-over of {database} named, is not heard of; `lockkeeper takeover` may name another"
+            ),
+            None => format!("no member that may upgrade {database} is heard of"),
+        };
+        return Err((Word::NoUpgrader, text));
+    };
+    let target = SharedTarget::Database(database.clone());
+    if rollout.executors.get(&target) != Some(&member) {
+        return Ok(Command::Elect { rollout: rollout.id, database: database.clone(), member });
+    }
+    match other {
+        Some(other) => Ok(Command::SetExecutor { rollout: rollout.id, target, member: other }),
+        None => {
+            let text = format!("{member} would have to work the door and hold the grant of {database}");
+            Err((Word::NoExecutor, text))
+        }
+    }
+}
+
+/// What speaks for a member as upgrader, the most important first. The greatest is chosen.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+struct UpgraderScore {
+    /// Somebody else can work the database's door meanwhile. Without that no grant is given.
+    door_worked: bool,
+    /// It was not lost with the grant before this one.
+    not_lost: bool,
+    /// Users get to it again. Who was taken out by hand before stays out, and the first one back shall end the outage.
+    comes_back: bool,
+    /// It does not keep the database's backup set: one accident shall not cost the upgrade and the way back.
+    not_keeper: bool,
+    /// It works the database's door; changing that costs a hand-over.
+    not_executor: bool,
+    /// Losing the leader and losing the upgrader should be two accidents, not one.
+    not_leader: bool,
+    /// The plan's order.
+    order: Reverse<usize>,
+}
+
+/// The member that should upgrade `database`, and who could work its door meanwhile; none if no candidate is heard of.
+fn best(
+    rollout: &Rollout,
+    facts: &Facts,
+    database: &DatabaseName,
+) -> Option<(MemberName, Option<MemberName>)> {
+    let candidates = rollout.plan.policy.upgraders.get(database)?;
+    let door = SharedTarget::Database(database.clone());
+    let at_door = rollout.executors.get(&door);
+    let lost = rollout.grants.get(database).filter(|grant| grant.lost).map(|grant| &grant.member);
+    candidates
+        .iter()
+        .enumerate()
+        .filter(|(_, m)| facts.is_alive(m, rollout) && !rollout.excluded.has(m))
+        .filter(|(_, m)| rollout.successors.get(database).is_none_or(|named| named == *m))
+        .map(|(at, m)| {
+            let comes_back = comes_back(rollout, m);
+            let other = executor::candidate(rollout, facts, &door, |other| other != m);
+            let score = UpgraderScore {
+                door_worked: other.is_some(),
+                not_lost: lost != Some(m),
+                comes_back,
+                not_keeper: rollout.keeper(database) != Some(m),
+                not_executor: at_door != Some(m),
+                not_leader: facts.me != *m,
+                order: Reverse(at),
+            };
+            (score, m, other)
+        })
+        .max()
+        .map(|(_, m, other)| (m.clone(), other))
+}
+
+/// Whether a member is behind no balancer, or gets users of one again.
+fn comes_back(rollout: &Rollout, member: &MemberName) -> bool {
+    let drained = rollout
+        .plan
+        .steps
+        .iter()
+        .filter(|step| matches!(&step.action, Action::Drain(server) if server.member == *member));
+    let mut owed = drained.filter_map(|step| rollout.owed.get(step.owes.as_ref()?)).peekable();
+    owed.peek().is_none() || owed.any(|owed| !owed.was_out())
+}
