@@ -90,7 +90,6 @@ pub(super) async fn loaded<F: Future<Output = Answer<String>>>(
 }
 
 /// So many random bytes, in hexadecimal.
-#[cfg(unix)]
 pub(super) fn random(bytes: usize) -> String {
     (0..bytes).map(|_| format!("{:02x}", rand::random::<u8>())).collect()
 }

@@ -12,11 +12,11 @@ use crate::{
     database::{
         Answer, DatabaseCode, Refusal,
         acts::{Admits, Reach},
+        trial::random,
     },
     door::{login::login_name, scram},
 };
 use lockkeeper_core::ids::{Generation, LogIndex, Token};
-use rand::RngCore;
 use secrecy::SecretString;
 use std::{
     collections::BTreeSet,
@@ -62,15 +62,10 @@ impl Postgres {
     /// Makes a login like that of an upgrade, enters every instance with it from here, and drops it.
     pub(super) async fn try_login(&self) -> Answer<String> {
         let found = self.find().await?;
-        let mut random = [0_u8; 4];
-        rand::rng().fill_bytes(&mut random);
         // No grant has such a token, and `pg_hba.conf` may tell logins by how their names begin.
-        let token = Token { generation: Generation(0), index: LogIndex(u32::from_be_bytes(random).into()) };
+        let token = Token { generation: Generation(0), index: LogIndex(rand::random::<u32>().into()) };
         let user = login_name(&self.name, token)?;
-        let mut secret = [0_u8; 32];
-        rand::rng().fill_bytes(&mut secret);
-        let password = secret.iter().map(|byte| format!("{byte:02x}")).collect::<String>();
-        let login = Login { user, password: SecretString::from(password) };
+        let login = Login { user, password: SecretString::from(random(32)) };
         let session = &found.primary.session;
         sweep(session, &self.spec.name).await?;
         let tried = match self.make(session, &found, &login).await {
