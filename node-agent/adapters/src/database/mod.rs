@@ -21,6 +21,7 @@ pub mod sqlite;
 pub mod sqlserver;
 mod throttle;
 mod trial;
+mod workspace;
 
 pub use crate::refusal::{Answer, DatabaseCode, Refusal};
 pub use trial::{Arrivals, Copied, Copier, TrialCopy};

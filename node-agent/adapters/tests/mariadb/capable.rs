@@ -74,3 +74,13 @@ async fn what_a_crashed_check_left_is_removed_when_it_is_old_and_ours() {
     bed.adapter("n1").capabilities().await;
     wait_for("the old one to go", || bed.databases("lk\\\\_check") == "lk_check_theirs,lk_check_young");
 }
+
+/// People ask while the leader takes its last look, and all come to the same agent.
+#[tokio::test(flavor = "multi_thread")]
+async fn checks_at_once_leave_each_other_alone() {
+    let bed = Bed::new();
+    let adapter = bed.adapter("n1");
+    let all = futures::future::join_all((0..3).map(|_| adapter.capabilities())).await;
+    let refused: Vec<_> = all.iter().flatten().filter(|(_, seen)| seen.is_err()).collect();
+    assert!(refused.is_empty(), "{refused:#?}");
+}

@@ -186,3 +186,13 @@ async fn a_structure_that_cannot_be_restored_is_found_by_day() {
     );
     assert_eq!(bed.everything(), before);
 }
+
+/// People ask while the leader takes its last look, and all come to the same agent.
+#[tokio::test(flavor = "multi_thread")]
+async fn checks_at_once_leave_each_other_alone() {
+    let bed = Bed::new();
+    let adapter = bed.adapter("n1");
+    let all = futures::future::join_all((0..3).map(|_| adapter.capabilities())).await;
+    let refused: Vec<_> = all.iter().flatten().filter(|(_, seen)| seen.is_err()).collect();
+    assert!(refused.is_empty(), "{refused:#?}");
+}

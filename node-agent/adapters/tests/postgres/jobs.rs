@@ -80,5 +80,7 @@ async fn more_jobs_than_the_server_has_sessions_for_are_found_by_day() {
     bed.spec.jobs = Some(30);
     let refused = refused(&bed).await;
     assert!(refused.contains("too many clients"), "{refused}");
-    assert_eq!(fs::read_dir(bed.home().join("n1/run")).unwrap().count(), 0, "and nothing stays");
+    let left = fs::read_dir(bed.home().join("n1/run/work")).unwrap().map(|entry| entry.unwrap().path());
+    let left: Vec<_> = left.filter(|path| path.extension().is_none_or(|kind| kind != "lock")).collect();
+    assert!(left.is_empty(), "{left:?} stay");
 }

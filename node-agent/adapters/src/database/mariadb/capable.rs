@@ -10,10 +10,11 @@ use super::{
     sql,
 };
 use crate::{
-    backup::{durable, space},
+    backup::space,
     database::{
         Answer, DatabaseCode, Refusal,
         acts::{Checks, Reach},
+        workspace::Workspace,
     },
     door::{captured::CapturedLogins, native, principals::no_superusers},
 };
@@ -119,16 +120,14 @@ impl MariaDb {
         }
         let from = format!("{PREFIX}{}", uuid::Uuid::now_v7().simple());
         let to = format!("{from}_r");
-        let directory = self.means.data.join("run").join(format!("check-{}", self.name));
-        let done = self.through(found, &from, &to, &directory).await;
+        let done = self.through(found, &from, &to).await;
         for name in [&from, &to] {
             drop_database(session, name).await?;
         }
-        durable::remove_dir_if_there(&directory).map_err(|error| place("remove", &directory, &error))?;
         done
     }
 
-    async fn through(&self, found: &Found, from: &str, to: &str, directory: &Path) -> Answer<String> {
+    async fn through(&self, found: &Found, from: &str, to: &str) -> Answer<String> {
         let session = &found.server.session;
         let now = session.value("select unix_timestamp()").await?;
         for name in [from, to] {
@@ -141,7 +140,8 @@ impl MariaDb {
             .await?;
         let rows: Vec<String> = (0..ROWS).map(|n| format!("({n}, md5({n}), {n} / 7)")).collect();
         session.run(&format!("insert into {} values {}", table(from), rows.join(", "))).await?;
-        durable::make_private_dir(directory).map_err(|error| place("make", directory, &error))?;
+        let workspace = Workspace::below(&self.means.data)?;
+        let directory = workspace.path();
         self.dump(found, directory, from).await?;
         self.load(found, directory, &FILES, to).await?;
         let sums = format!("checksum table {}, {} extended", table(from), table(to));

@@ -18,7 +18,7 @@ use super::{
 use crate::{
     backup::{durable, space},
     database::{
-        Answer, Copied, Copier, DatabaseCode, Means, TrialCopy,
+        Answer, Copied, Copier, DatabaseCode, TrialCopy,
         acts::Reach,
         advisory::{logins::Logins, session::Protocol},
         instance::Login,
@@ -219,9 +219,6 @@ impl MariaDb {
         rate: Option<u32>,
         begins: &(dyn Fn(TrialPart) + Send + Sync),
     ) -> Answer<()> {
-        // With a file of options of its own, which a `check` at the same time does not remove.
-        let means = Means { data: self.means.data.join("run/trial"), ..self.means.clone() };
-        let ours = Self::new(self.name.clone(), self.spec.clone(), means);
         let mut found = self.find_for(Purpose::Restore).await?;
         let mut throttle = None;
         if let Some(rate) = rate {
@@ -234,7 +231,7 @@ impl MariaDb {
         durable::make_private_dir(&directory).map_err(|error| place("make", &directory, &error))?;
         let (began, memory) = (session.value("select now()").await?, writes::memory(session).await?);
         begins(TrialPart::Backup);
-        ours.dump_content(&found, &directory, live, Content::InUse).await?;
+        self.dump_content(&found, &directory, live, Content::InUse).await?;
         begins(TrialPart::ProveBackup);
         let made = made_as(&made_with(session, live).await?);
         session
@@ -249,7 +246,7 @@ impl MariaDb {
             durable::write_private(&file, &acting_as(&text, copy))
                 .map_err(|error| place("write", &file, &error))?;
         }
-        ours.load(&found, &directory, &FILES, copy).await?;
+        self.load(&found, &directory, &FILES, copy).await?;
         let alike =
             |line| Some(String::from_utf8_lossy(&acting_as(by_day(line)?.as_bytes(), copy)).into_owned());
         self.same_structure(&found, copy, alike).await?;

@@ -12,7 +12,7 @@ use super::{
 };
 use crate::{
     backup::durable,
-    database::{Answer, DatabaseCode, ProgramRun, Refusal, blocking},
+    database::{Answer, DatabaseCode, ProgramRun, Refusal, blocking, workspace::Workspace},
 };
 use secrecy::ExposeSecret;
 use std::{
@@ -60,17 +60,6 @@ pub(super) enum Content {
     InUse,
     /// Everything but rows and events.
     Structure,
-}
-
-/// A file for one run of a program; removed when that has ended.
-struct Temporary(PathBuf);
-
-impl Drop for Temporary {
-    fn drop(&mut self) {
-        if let Err(error) = durable::remove_file_if_there(&self.0) {
-            tracing::warn!(file = %self.0.display(), %error, "a file that may hold a password could not be removed");
-        }
-    }
 }
 
 impl MariaDb {
@@ -177,11 +166,11 @@ impl MariaDb {
         files: &[&str],
         name: &str,
     ) -> Answer<()> {
+        let workspace = Workspace::below(&self.means.data)?;
         for file in files {
             let is_elsewhere = *file == FILES[1] && name != self.spec.name;
             let file = directory.join(file);
-            let changed = is_elsewhere.then(|| self.programs_for(&file, name)).transpose()?;
-            let file = changed.as_ref().map_or(&file, |changed| &changed.0);
+            let file = &if is_elsewhere { programs_for_a_copy(&file, &workspace)? } else { file };
             let database = format!("--database={name}");
             let loaded = self.fed("mariadb", &[&LOADING[..], &[&database]].concat(), found, Some(file)).await;
             if let Err(refusal) = loaded {
@@ -189,21 +178,6 @@ impl MariaDb {
             }
         }
         Ok(())
-    }
-
-    /// The programs of a dump for the copy `name`; the dump itself stays as it is.
-    fn programs_for(&self, dumped: &Path, name: &str) -> Answer<Temporary> {
-        let text = std::fs::read(dumped).map_err(|error| place("read", dumped, &error))?;
-        self.keep(&format!("programs-{name}.sql"), &for_any_database(&text))
-            .map_err(|error| place("copy", dumped, &error))
-    }
-
-    fn keep(&self, name: &str, content: &[u8]) -> io::Result<Temporary> {
-        let directory = self.means.data.join("run");
-        let file = Temporary(directory.join(name));
-        durable::make_private_dir(&directory)?;
-        durable::write_private(&file.0, content)?;
-        Ok(file)
     }
 
     async fn program(&self, program: &str, arguments: &[&str], found: &Found) -> Answer<()> {
@@ -217,10 +191,10 @@ impl MariaDb {
         found: &Found,
         input: Option<&Path>,
     ) -> Answer<()> {
-        let options = self.options(found)?;
+        let (_workspace, options) = Workspace::with_password(&self.means.data, &options(found))?;
         let mut argv = vec![self.means.bin.join(program).to_string_lossy().into_owned()];
         // This one must come first; files of the host's own are not read then.
-        argv.push(format!("--defaults-file={}", options.0.display()));
+        argv.push(format!("--defaults-file={}", options.display()));
         argv.extend(arguments.iter().map(|&argument| argument.to_owned()));
         let env = BTreeMap::from([("LC_ALL".to_owned(), "C".to_owned())]);
         let end = self
@@ -240,27 +214,32 @@ impl MariaDb {
             }
         }
     }
+}
 
-    fn options(&self, found: &Found) -> Answer<Temporary> {
-        let (instance, login) = (&found.server.instance, &found.login);
-        let quoted = |text: &str| format!("\"{}\"", text.replace('\\', "\\\\"));
-        let tls = match &instance.tls {
-            Some(authority) => {
-                format!("ssl-ca={}\nssl-verify-server-cert\n", quoted(&authority.to_string_lossy()))
-            }
-            None => "skip-ssl\n".to_owned(),
-        };
-        let text = format!(
-            "[client]\nprotocol=tcp\nhost={}\nport={}\nuser={}\npassword={}\n{tls}default-character-set=utf8mb4\n\
-             max-allowed-packet=1G\n",
-            quoted(&instance.host),
-            instance.port,
-            quoted(&login.user),
-            quoted(login.password.expose_secret())
-        );
-        self.keep(&format!("mariadb-{}.cnf", self.name), text.as_bytes())
-            .map_err(|error| DatabaseCode::Secret.refuse(format!("cannot keep a password file: {error}")))
-    }
+/// Where and as whom the programs connect.
+fn options(found: &Found) -> String {
+    let (instance, login) = (&found.server.instance, &found.login);
+    let quoted = |text: &str| format!("\"{}\"", text.replace('\\', "\\\\"));
+    let tls = match &instance.tls {
+        Some(authority) => {
+            format!("ssl-ca={}\nssl-verify-server-cert\n", quoted(&authority.to_string_lossy()))
+        }
+        None => "skip-ssl\n".to_owned(),
+    };
+    format!(
+        "[client]\nprotocol=tcp\nhost={}\nport={}\nuser={}\npassword={}\n{tls}default-character-set=utf8mb4\n\
+         max-allowed-packet=1G\n",
+        quoted(&instance.host),
+        instance.port,
+        quoted(&login.user),
+        quoted(login.password.expose_secret())
+    )
+}
+
+/// The programs of a dump for a database of another name; the dump itself stays as it is.
+fn programs_for_a_copy(dumped: &Path, workspace: &Workspace) -> Answer<PathBuf> {
+    let text = std::fs::read(dumped).map_err(|error| place("read", dumped, &error))?;
+    workspace.write(FILES[1], &for_any_database(&text))
 }
 
 /// The program's words without the statement that failed, which it says before them: that may hold somebody's rows.

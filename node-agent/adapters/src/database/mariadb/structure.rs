@@ -2,20 +2,17 @@
 
 use super::{
     Found, Maria, MariaDb,
-    capable::{PREFIX, place},
+    capable::PREFIX,
     dump::{Content, FILES},
     restore::{drop_database, made_as, made_with},
     sql,
     tables::EXACT_DEFAULT,
 };
-use crate::{
-    backup::durable,
-    database::{
-        Answer, DatabaseCode,
-        advisory::{Catalog, session::Purpose},
-    },
+use crate::database::{
+    Answer, DatabaseCode,
+    advisory::{Catalog, session::Purpose},
+    workspace::Workspace,
 };
-use std::path::Path;
 
 /// Views that act as an account which was dropped. Nobody can use them, and the server describes them in words that it does not take
 /// back; so the error of a restore would name a column instead.
@@ -33,11 +30,9 @@ impl MariaDb {
             return Ok("another agent is trying it".to_owned());
         }
         let copy = format!("{PREFIX}{}", uuid::Uuid::now_v7().simple());
-        let directory = self.means.data.join("run").join(format!("structure-{}", self.name));
-        let done = self.copied(found, &copy, &directory).await;
+        let done = self.copied(found, &copy).await;
         drop_database(session, &copy).await?;
         session.run(&format!("do release_lock({})", self.trial())).await?;
-        durable::remove_dir_if_there(&directory).map_err(|error| place("remove", &directory, &error))?;
         done
     }
 
@@ -46,7 +41,7 @@ impl MariaDb {
         sql::literal(&format!("lockkeeper check {}", self.name))
     }
 
-    async fn copied(&self, found: &Found, copy: &str, directory: &Path) -> Answer<String> {
+    async fn copied(&self, found: &Found, copy: &str) -> Answer<String> {
         let session = &found.server.session;
         let orphans = session.column(&sql::about(ORPHANS, &self.spec.name)).await?;
         if !orphans.is_empty() {
@@ -60,7 +55,8 @@ impl MariaDb {
         let made = made_as(&made_with(session, &self.spec.name).await?);
         let comment = sql::literal(&format!("lockkeeper check {now}"));
         session.run(&format!("create database {} {made} comment {comment}", sql::name(copy))).await?;
-        durable::make_private_dir(directory).map_err(|error| place("make", directory, &error))?;
+        let workspace = Workspace::below(&self.means.data)?;
+        let directory = workspace.path();
         self.dump_content(found, directory, &self.spec.name, Content::Structure).await?;
         self.load(found, directory, &FILES, copy).await?;
         self.same_structure(found, copy, by_day).await

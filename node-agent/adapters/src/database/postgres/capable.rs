@@ -12,8 +12,8 @@ use super::{
     slots, sql,
 };
 use crate::{
-    backup::{durable, space},
-    database::{Answer, DatabaseCode, acts::Checks},
+    backup::space,
+    database::{Answer, DatabaseCode, acts::Checks, workspace::Workspace},
 };
 use async_trait::async_trait;
 use lockkeeper_core::cluster::WayBack;
@@ -100,20 +100,11 @@ impl Postgres {
     async fn programs(&self, found: &Found) -> Answer<String> {
         let (instance, login) = (&found.primary.instance, &found.login);
         let live = self.target(instance, login, Purpose::Inspect).await?;
-        let directory = self.means.data.join("run");
-        let place = |error| DatabaseCode::BackupPlace.refuse(format!("{}: {error}", directory.display()));
-        durable::make_private_dir(&directory).map_err(place)?;
-        let dump = directory.join(format!("programs-{}.dump", self.name));
-        let list = dump.with_extension("list");
-        let worked = async {
-            self.dump(login, &dump, &live, What::Nothing).await?;
-            self.list(login, &dump, &list, &live).await
-        };
-        let worked = worked.await;
-        for file in [&dump, &list] {
-            durable::remove_file_if_there(file).map_err(place)?;
-        }
-        worked.map(|()| format!("pg_dump and pg_restore understand PostgreSQL {}", live.version))
+        let workspace = Workspace::below(&self.means.data)?;
+        let [dump, list] = ["nothing.dump", "nothing.list"].map(|name| workspace.path().join(name));
+        self.dump(login, &dump, &live, What::Nothing).await?;
+        self.list(login, &dump, &list, &live).await?;
+        Ok(format!("pg_dump and pg_restore understand PostgreSQL {}", live.version))
     }
 
     /// What is in the live database, without its rows, goes the way that its backup will go. What cannot be restored is
@@ -132,7 +123,6 @@ impl Postgres {
             Ok(tried) => tried,
             Err(_elapsed) => {
                 drop_database(&server, &name).await?;
-                self.forget_structure(&name)?;
                 Ok(Tried::Open(format!(
                     "not restored to the end, as it takes longer than {} s: restore a dump by hand once",
                     self.engine.structure_limit.as_secs()
@@ -180,14 +170,12 @@ impl Postgres {
         let server = Server::open(&found.primary.instance, &found.login, Purpose::Restore).await?;
         let from = format!("{PREFIX}{}", uuid::Uuid::now_v7().simple());
         let to = format!("{from}_r");
-        let file = self.means.data.join("run").join(format!("check-{}.dump", self.name));
+        let workspace = Workspace::below(&self.means.data)?;
+        let file = workspace.path().join("table.dump");
         let done = self.through(&server.session, found, &from, &to, &file).await;
         for name in [&from, &to] {
             drop_database(&server.session, name).await?;
         }
-        durable::remove_if_there(&file).map_err(|error| {
-            DatabaseCode::BackupPlace.refuse(format!("cannot remove {}: {error}", file.display()))
-        })?;
         done
     }
 

@@ -8,15 +8,13 @@ use super::{
 };
 use crate::{
     backup::durable,
-    database::{Answer, DatabaseCode, ProgramRun, purpose::KEEP_ALIVE, throttle::Throttle},
+    database::{
+        Answer, DatabaseCode, ProgramRun, purpose::KEEP_ALIVE, throttle::Throttle, workspace::Workspace,
+    },
     door::sessions::PROGRAM,
 };
 use secrecy::ExposeSecret;
-use std::{
-    collections::BTreeMap,
-    path::{Path, PathBuf},
-    time::Duration,
-};
+use std::{collections::BTreeMap, path::Path, time::Duration};
 
 /// Limit of a dump or a restore: two days are more than any window. The step's own deadline is shorter, and dropping
 /// the future ends the program.
@@ -47,17 +45,6 @@ pub(super) enum What<'a> {
     Structure,
     /// No object at all: only that the program understands this server and gets in.
     Nothing,
-}
-
-/// The password's file; removed when the program has ended.
-struct PasswordFile(PathBuf);
-
-impl Drop for PasswordFile {
-    fn drop(&mut self) {
-        if let Err(error) = durable::remove_file_if_there(&self.0) {
-            tracing::warn!(file = %self.0.display(), %error, "a password file could not be removed");
-        }
-    }
 }
 
 /// The database `name` as an option; whoever waits there says that it lives, as [`KEEP_ALIVE`] tells.
@@ -160,7 +147,7 @@ impl Postgres {
         login: &Login,
         options: String,
     ) -> Answer<()> {
-        let password = self.password_file(login)?;
+        let (_workspace, password) = Workspace::with_password(&self.means.data, &password_line(login))?;
         let mut argv = vec![self.means.bin.join(program).to_string_lossy().into_owned()];
         argv.extend(arguments.iter().map(|&argument| argument.to_owned()));
         argv.push(file.to_string_lossy().into_owned());
@@ -169,7 +156,7 @@ impl Postgres {
             ("PGPORT".to_owned(), instance.port.to_string()),
             ("PGUSER".to_owned(), login.user.clone()),
             ("PGOPTIONS".to_owned(), options),
-            ("PGPASSFILE".to_owned(), password.0.to_string_lossy().into_owned()),
+            ("PGPASSFILE".to_owned(), password.to_string_lossy().into_owned()),
             ("PGAPPNAME".to_owned(), PROGRAM.to_owned()),
             ("PGCONNECT_TIMEOUT".to_owned(), "5".to_owned()),
             (
@@ -211,17 +198,12 @@ impl Postgres {
             }
         }
     }
+}
 
-    fn password_file(&self, login: &Login) -> Answer<PasswordFile> {
-        let escaped = |text: &str| text.replace('\\', "\\\\").replace(':', "\\:");
-        let line = format!("*:*:*:{}:{}\n", escaped(&login.user), escaped(login.password.expose_secret()));
-        let directory = self.means.data.join("run");
-        let file = PasswordFile(directory.join(format!("pgpass-{}", self.name)));
-        durable::make_private_dir(&directory)
-            .and_then(|()| durable::write_private(&file.0, line.as_bytes()))
-            .map_err(|error| DatabaseCode::Secret.refuse(format!("cannot keep a password file: {error}")))?;
-        Ok(file)
-    }
+/// What a password file says of a login.
+fn password_line(login: &Login) -> String {
+    let escaped = |text: &str| text.replace('\\', "\\\\").replace(':', "\\:");
+    format!("*:*:*:{}:{}\n", escaped(&login.user), escaped(login.password.expose_secret()))
 }
 
 /// What a session of a program begins with: while one builds an index, the others wait.

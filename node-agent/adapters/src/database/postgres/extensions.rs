@@ -5,10 +5,7 @@ use super::{
     Postgres,
     session::{Login, Session},
 };
-use crate::{
-    backup::durable,
-    database::{Answer, DatabaseCode},
-};
+use crate::database::{Answer, DatabaseCode, workspace::Workspace};
 use std::{
     collections::BTreeMap,
     fs,
@@ -149,13 +146,14 @@ fn filtered(list: &str, left_out: &[LeftOut]) -> String {
 }
 
 impl Postgres {
-    /// A list of what to restore from `dump` when something is left out; it is removed by whoever asked for it.
+    /// A list of what to restore from `dump` when something is left out.
     pub(super) async fn shortened(
         &self,
         login: &Login,
         dump: &Path,
         copy: &Session,
         left_out: &[LeftOut],
+        workspace: &Workspace,
     ) -> Answer<Option<PathBuf>> {
         if left_out.is_empty() {
             return Ok(None);
@@ -163,13 +161,10 @@ impl Postgres {
         let kept = |error: std::io::Error| {
             DatabaseCode::BackupPlace.refuse(format!("cannot keep the list of a dump: {error}"))
         };
-        let directory = self.means.data.join("run");
-        durable::make_private_dir(&directory).map_err(kept)?;
-        let path = directory.join(format!("restore-{}.list", self.name));
+        let path = workspace.path().join("whole.list");
         self.list(login, dump, &path, copy).await?;
         let list = fs::read_to_string(&path).map_err(kept)?;
-        durable::write_private(&path, filtered(&list, left_out).as_bytes()).map_err(kept)?;
-        Ok(Some(path))
+        workspace.write("shortened.list", filtered(&list, left_out).as_bytes()).map(Some)
     }
 }
 

@@ -11,8 +11,8 @@ use super::{
     trial::lasts,
 };
 use crate::{
-    backup::{durable, set::BackupSet},
-    database::{Answer, DatabaseCode, acts::Reach, blocking},
+    backup::set::BackupSet,
+    database::{Answer, DatabaseCode, acts::Reach, blocking, workspace::Workspace},
 };
 use lockkeeper_agent::host::Failure;
 use lockkeeper_core::ids::ClusterId;
@@ -241,14 +241,9 @@ impl Postgres {
             copy.run(source.made("drop")).await?;
         }
         extensions::owned(&copy, source.make, &left_out).await?;
-        let list = self.shortened(login, source.dump, &copy, &left_out).await?;
-        let loaded = self.load_in_parts(login, source, &copy, list.as_deref()).await;
-        if let Some(list) = list {
-            durable::remove_file_if_there(&list).map_err(|error| {
-                DatabaseCode::BackupPlace.refuse(format!("cannot remove {}: {error}", list.display()))
-            })?;
-        }
-        loaded?;
+        let workspace = Workspace::below(&self.means.data)?;
+        let list = self.shortened(login, source.dump, &copy, &left_out, &workspace).await?;
+        self.load_in_parts(login, source, &copy, list.as_deref()).await?;
         drop(copy);
         source.give_settings(session, new_name).await?;
         Ok(left_out)

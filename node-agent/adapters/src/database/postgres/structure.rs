@@ -9,11 +9,8 @@ use super::{
     restore::{Source, drop_database, settle},
     session::{Purpose, Session},
 };
-use crate::{
-    backup::durable,
-    database::{Answer, DatabaseCode, Refusal},
-};
-use std::path::{Path, PathBuf};
+use crate::database::{Answer, DatabaseCode, Refusal, workspace::Workspace};
+use std::path::Path;
 
 pub(super) fn unkept(path: &Path, error: &std::io::Error) -> Refusal {
     DatabaseCode::BackupPlace.refuse(format!("cannot keep {}: {error}", path.display()))
@@ -40,33 +37,8 @@ impl Postgres {
         name: &str,
         mark: &str,
     ) -> Answer<Copied> {
-        let file = self.structure_file(name);
-        let directory = self.means.data.join("run");
-        durable::make_private_dir(&directory).map_err(|error| unkept(&directory, &error))?;
-        let copied = self.copy_by(found, server, live, name, mark, &file).await;
-        self.forget_structure(name)?;
-        copied
-    }
-
-    fn structure_file(&self, name: &str) -> PathBuf {
-        self.means.data.join("run").join(format!("{name}.dump"))
-    }
-
-    /// Removes the dump of a copy; that it is not there is as good.
-    pub(super) fn forget_structure(&self, name: &str) -> Answer<()> {
-        let file = self.structure_file(name);
-        durable::remove_if_there(&file).map_err(|error| unkept(&file, &error))
-    }
-
-    async fn copy_by(
-        &self,
-        found: &Found,
-        server: &Session,
-        live: &Session,
-        name: &str,
-        mark: &str,
-        file: &Path,
-    ) -> Answer<Copied> {
+        let workspace = Workspace::below(&self.means.data)?;
+        let file = &workspace.path().join("structure.dump");
         let (instance, login) = (&found.primary.instance, &found.login);
         self.dump(login, file, live, What::Structure).await?;
         let (make, properties) = self.noted(found, live).await?;
