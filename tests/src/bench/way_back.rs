@@ -45,14 +45,12 @@ pub fn figures(gigabytes: u64, kinds: &[String]) -> Result<Vec<Figure>> {
         }
         fs::write(etc, cluster_file().replace("backups   = \"/var/lib/lockkeeper/backups\"", &chosen))?;
         site.command(&bed, 0, &["cluster", "apply", "/etc/lockkeeper/cluster.toml"])?;
-        if kind != "copy" {
-            let begun = Instant::now();
-            let trial = site.argv(OLA, &["trial", "--to", bed.target(), "--json"]);
-            let ran = bed.hosts()[0].run(WITHIN, &trial)?;
-            ensure!(ran.code == 3, "the trial ended with {}: {}{}", ran.code, ran.stdout, ran.stderr);
-            ensure!(ran.stdout.contains("\"upgrade-database\""), "it made no copy: {}", ran.stdout);
-            figures.push(Figure::of(format!("{kind}: a trial"), begun.elapsed().as_secs_f64(), "s"));
-        }
+        let begun = Instant::now();
+        let trial = site.argv(OLA, &["trial", "--to", bed.target(), "--json"]);
+        let ran = bed.hosts()[0].run(WITHIN, &trial)?;
+        ensure!(ran.code == 3, "the trial ended with {}: {}{}", ran.code, ran.stdout, ran.stderr);
+        ensure!(ran.stdout.contains("\"upgrade-database\""), "it made no copy: {}", ran.stdout);
+        figures.push(Figure::of(format!("{kind}: a trial"), begun.elapsed().as_secs_f64(), "s"));
         // What the trial found is there on purpose.
         let plan = site.planned(&bed)?;
         site.operator(&bed, &["apply", &plan, "--yes", "--anyway"])?;
