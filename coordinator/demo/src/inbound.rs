@@ -32,8 +32,9 @@ const HEAD_LIMIT: Duration = Duration::from_secs(120);
 /// `Connection: close`. Closing at once would cut requests that are already on their way, or late on a busy machine.
 const LINGER: Duration = Duration::from_millis(600);
 
-/// From the wish to end to the last connection's end. Aimed at: 2 s for the whole process.
-const END_LIMIT: Duration = Duration::from_millis(1_600);
+/// From the wish to end to the last connection's end. Longer than the demo's client waits for an answer, so that no request is
+/// cut that somebody still waits for, however busy the machine is.
+const END_LIMIT: Duration = Duration::from_secs(12);
 
 /// A whole answer.
 pub type Reply = Response<Full<Bytes>>;
