@@ -20,6 +20,9 @@ use std::collections::{BTreeMap, BTreeSet};
 /// For how long a trial tells of the night to come: the data have grown by a few days' work then.
 pub const FRESH: Millis = Millis::from_secs(7 * 24 * 3_600);
 
+/// Bytes that a server is taken to copy in a millisecond, 200 MB/s. No trial can time that: a database in use is not copied.
+const COPIED_IN_A_MILLISECOND: u64 = 200_000;
+
 /// What a host is told of a trial.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
@@ -293,25 +296,41 @@ pub fn against(plan: &Plan, trials: &Trials, now: LogTime, asked: bool) -> Vec<F
 
 /// Gives a plan the times that its databases took in their trials, and answers what people are told of those. Limits stay.
 pub(super) fn put_on(plan: &mut Plan, trials: &Trials) -> Vec<String> {
-    let counting = counting(plan, trials, plan.observed);
-    for (database, trial) in &counting {
+    let mut lines = Vec::new();
+    for (database, trial) in counting(plan, trials, plan.observed) {
+        let way_back = plan.targets.databases.get(database).map(|spec| spec.way_back.clone());
         // Else the night makes its backup in another way than the trial, or at another speed.
-        let dumped = plan.targets.databases.get(*database).is_some_and(|spec| spec.way_back.is_dump());
-        let alike = dumped && trial.way_back.is_dump() && trial.rate.is_none();
+        let alike = way_back == Some(WayBack::Dump) && trial.way_back.is_dump() && trial.rate.is_none();
         for (part, took) in
             trial.took.iter().filter(|(part, _)| alike || **part == TrialPart::UpgradeDatabase)
         {
-            let stands = |step: &&mut Step| {
-                step.action.kind() == part.stands_for()
-                    && step.target == Target::Database((*database).clone())
-            };
             // Two hops of one database were tried one after the other.
-            let steps: Vec<&mut Step> = plan.steps.iter_mut().filter(stands).collect();
+            let steps = steps_for(plan, database, *part);
             let each = took.0.div_ceil(u64::try_from(steps.len()).unwrap_or(1).max(1));
             steps.into_iter().for_each(|step| step.estimate = Millis(each));
         }
+        let untimed = match way_back {
+            _ if alike => "",
+            Some(WayBack::Copy) => {
+                for step in steps_for(plan, database, TrialPart::Backup) {
+                    step.estimate = step.estimate.max(Millis(trial.bytes / COPIED_IN_A_MILLISECOND));
+                }
+                "; the night's backup is not timed, but estimated at 200 MB/s"
+            }
+            _ => "; the night's backup is not timed",
+        };
+        lines.push(told(database, trial) + untimed);
     }
-    counting.into_iter().map(|(database, trial)| told(database, trial)).collect()
+    lines
+}
+
+/// The steps of the night that a part of a trial stands for.
+fn steps_for<'p>(plan: &'p mut Plan, database: &DatabaseName, part: TrialPart) -> Vec<&'p mut Step> {
+    let target = Target::Database(database.clone());
+    plan.steps
+        .iter_mut()
+        .filter(|step| step.action.kind() == part.stands_for() && step.target == target)
+        .collect()
 }
 
 /// One trial as a line for people.

@@ -156,3 +156,20 @@ fn a_trial_that_went_slowly_or_by_a_program_forecasts_the_upgrade_alone() {
         assert_eq!(untried.iter().map(|fault| fault.code.as_str()).collect::<Vec<_>>(), ["LK2071"]);
     }
 }
+
+#[test]
+fn a_backup_that_no_trial_timed_is_called_so_and_a_copy_grows_with_the_database() {
+    let succeeded = tried(TrialVerdict::Succeeded, Millis(0));
+    let told = |trial| planned(known(trial)).1.tried.concat();
+    assert!(!told(succeeded.clone()).contains("not timed"));
+    assert!(told(Trial { rate: Some(5), ..succeeded.clone() }).ends_with("the night's backup is not timed"));
+
+    let mut spec = cluster(SAMPLE);
+    spec.databases.get_mut(&main()).unwrap().way_back = WayBack::Copy;
+    let trials = known(Trial { way_back: WayBack::Copy, ..succeeded });
+    let seen = Observed { trials, ..observed(&spec, "20.6.1", BEFORE) };
+    let (plan, report) = plan(&spec, &seen, "26.5.0").unwrap_or_else(|report| panic!("{report}"));
+    let backup = plan.steps.iter().find(|step| step.action.kind() == ActionKind::Backup).unwrap();
+    assert_eq!(backup.estimate, Millis(206_150), "41.23 GB");
+    assert!(report.tried.concat().ends_with("estimated at 200 MB/s"), "{:?}", report.tried);
+}

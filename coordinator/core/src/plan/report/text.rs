@@ -133,7 +133,7 @@ fn rule(ruler: Ruler, report: &PlanReport, glyphs: Glyphs) -> String {
         Ruler::OutageEnds => {
             let from = match &report.earlier {
                 _ if !report.times.is_empty() => "as rehearsed".to_owned(),
-                _ if !report.tried.is_empty() => "the database as tried, the rest estimates".to_owned(),
+                _ if !report.tried.is_empty() => "what the trial timed, the rest estimates".to_owned(),
                 Some(earlier) => format!("by what {earlier} took, never rehearsed"),
                 None => "estimates, never rehearsed".to_owned(),
             };
