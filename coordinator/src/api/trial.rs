@@ -78,8 +78,9 @@ impl Api {
             Err(why) => return Ok(Err(why)),
         };
         let [most_active, rate] = [request.most_active, request.rate].map(|n| (n > 0).then_some(n));
+        let room = (request.room > 0).then_some(request.room);
         let order = match trial::order(&plan, &member) {
-            Ok(order) => TrialOrder { most_active, rate, ..order },
+            Ok(order) => TrialOrder { most_active, rate, room, ..order },
             Err(report) => return Ok(Err(report.text())),
         };
         let in_the_way = match self.stops(state, &plan, true).await {

@@ -25,6 +25,8 @@ pub enum HostCode {
     NotGone,
     /// A command could not be kept apart from production.
     NotApart,
+    /// A trial would take more room than there is.
+    TrialRoom,
     /// The spool directory could not be read or written.
     Spool,
     /// A stored file of this host does not read back.
@@ -110,6 +112,7 @@ impl HostCode {
         HostCode::UnitKilled,
         HostCode::NotGone,
         HostCode::NotApart,
+        HostCode::TrialRoom,
         HostCode::Spool,
         HostCode::SpoolDamaged,
         HostCode::ServiceState,
@@ -159,6 +162,7 @@ impl HostCode {
             HostCode::UnitKilled => "LK5006",
             HostCode::NotGone => "LK5007",
             HostCode::NotApart => "LK5012",
+            HostCode::TrialRoom => "LK5013",
             HostCode::Spool => "LK5008",
             HostCode::SpoolDamaged => "LK5009",
             HostCode::ServiceState => "LK5101",

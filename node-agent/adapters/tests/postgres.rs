@@ -25,6 +25,7 @@ mod postgres {
     mod crash;
     mod cycle;
     mod damage;
+    mod disks;
     mod drill;
     mod failover;
     mod fence;

@@ -46,7 +46,10 @@ pub fn figures(gigabytes: u64, kinds: &[String]) -> Result<Vec<Figure>> {
         fs::write(etc, cluster_file().replace("backups   = \"/var/lib/lockkeeper/backups\"", &chosen))?;
         site.command(&bed, 0, &["cluster", "apply", "/etc/lockkeeper/cluster.toml"])?;
         let begun = Instant::now();
-        let trial = site.argv(OLA, &["trial", "--to", bed.target(), "--json"]);
+        let free = ["df", "--output=avail", "--block-size=1", "/var/lib/postgresql"];
+        let free = bed.postgres.host.run(WITHIN, &free)?.ok()?;
+        let room = free.split_whitespace().last().context("the server's free room")?;
+        let trial = site.argv(OLA, &["trial", "--to", bed.target(), "--room", room, "--json"]);
         let ran = bed.hosts()[0].run(WITHIN, &trial)?;
         ensure!(ran.code == 3, "the trial ended with {}: {}{}", ran.code, ran.stdout, ran.stderr);
         ensure!(ran.stdout.contains("\"upgrade-database\""), "it made no copy: {}", ran.stdout);

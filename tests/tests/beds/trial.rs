@@ -47,6 +47,12 @@ fn an_upgrade_is_tried_on_a_copy_and_nobody_notices() -> Result<()> {
         ran.stdout
     );
 
+    // Of the server's disk only a person knows.
+    let ran = site.as_person(&bed, 0, OLA, &[&words[..], &["--room", "1MB"]].concat())?;
+    println!("{}{}", ran.stderr, ran.stdout);
+    ensure!(ran.code == 2 && ran.stdout.contains("LK5013"), "{}{}", ran.stdout, ran.stderr);
+    ensure!(ran.stdout.contains("not begun") && ran.stdout.contains("1 MB of --room"), "{}", ran.stdout);
+
     // What this very data does to the migration is known before the night.
     bed.postgres.break_migration(25)?;
     let broken = bed.postgres.ask("postgres", SERVER)?;
@@ -80,8 +86,9 @@ fn an_upgrade_is_tried_on_a_copy_and_nobody_notices() -> Result<()> {
 }
 
 /// Begins a trial on the second member and waits until its copy is upgraded.
-fn begun(bed: &Bed, site: &Site, name: &str) -> Result<Daemon> {
-    let daemon = bed.members[0].host.daemon(name, &site.argv(OLA, &["trial", "--to", NEW, "--on", "n2"]))?;
+fn begun(bed: &Bed, site: &Site, name: &str, more: &[&str]) -> Result<Daemon> {
+    let words = [&["trial", "--to", NEW, "--on", "n2"], more].concat();
+    let daemon = bed.members[0].host.daemon(name, &site.argv(OLA, &words))?;
     wait_for("the copy to be upgraded", LOOK_WITHIN, || {
         let known = &site.json(bed, 0, &["trial", "--json"])?["trials"]["main"];
         Ok((known["part"] == "upgrade-database" && known["end"].is_null()).then_some(()))
@@ -89,7 +96,7 @@ fn begun(bed: &Bed, site: &Site, name: &str) -> Result<Daemon> {
     Ok(daemon)
 }
 
-/// Ctrl-C, and an agent that dies in the middle: the copy goes, and the next trial begins. Two at once would be in each other's way.
+/// Ctrl-C, too little room, and an agent that dies in the middle: the copy goes, and the next trial begins. Two at once would be in each other's way.
 #[test]
 fn a_trial_that_is_broken_off_leaves_nothing() -> Result<()> {
     let bed = Bed::start(Options::default())?;
@@ -103,7 +110,7 @@ fn a_trial_that_is_broken_off_leaves_nothing() -> Result<()> {
         })
     };
     bed.postgres.hold_migration()?;
-    let first = begun(&bed, &site, "first")?;
+    let first = begun(&bed, &site, "first", &[])?;
     let other = site.as_person(&bed, 0, OLA, &["trial", "--to", NEW, "--on", "n1"])?;
     ensure!(other.code == 2 && other.stdout.contains("another host"), "{}{}", other.stdout, other.stderr);
     first.signal("INT")?;
@@ -112,7 +119,15 @@ fn a_trial_that_is_broken_off_leaves_nothing() -> Result<()> {
     let told = site.json(&bed, 0, &["trial", "--json"])?;
     ensure!(told["trials"]["main"]["end"]["verdict"] == "open", "{told:#}");
 
-    let _second = begun(&bed, &site, "second")?;
+    // Users write so much to the server's log that the room is gone.
+    let full = begun(&bed, &site, "full", &["--room", "100MB"])?;
+    bed.postgres.ask("postgres", "select pg_logical_emit_message(true, 'users', repeat('x', 100000000))")?;
+    full.wait(LOOK_WITHIN)?;
+    let end = &site.json(&bed, 0, &["trial", "--json"])?["trials"]["main"]["end"];
+    ensure!(end["verdict"] == "open" && end["told"].to_string().contains("100 MB of --room"), "{end:#}");
+    as_before()?;
+
+    let _second = begun(&bed, &site, "second", &[])?;
     site.kill_agent(1)?;
     site.start_agent(&bed, 1)?;
     as_before()?;

@@ -24,6 +24,10 @@ pub struct Args {
     /// Let the server read and write no more than this many megabytes a second for the copy.
     #[arg(long, value_name = "MB", requires = "to", value_parser = clap::value_parser!(u32).range(1..))]
     rate: Option<u32>,
+    /// Room that is free on the database's server, its standbys and its archive, such as 80GB
+    /// (default: 2GB). Disks of the host that tries are watched by themselves.
+    #[arg(long, value_name = "SIZE", requires = "to", value_parser = room)]
+    room: Option<u64>,
     /// Print what came of it as JSON.
     #[arg(long)]
     json: bool,
@@ -37,6 +41,7 @@ dropped. What `lockkeeper check` finds in the way is named too. The next plan ta
 from the trial.
 
 Changes: nothing that stays. Meanwhile the server reads the whole database twice and holds a copy of it.
+  The trial is broken off before that takes more than --room, or fills a disk of the host that tries.
 Ctrl-C: breaks the trial off and removes the copy.
 Exit codes: 0 the copies were upgraded, and nothing is in the way; 1 error; 2 it tells nothing of the
   night, as it was broken off or cannot be done here; 3 the rollout would fail or be stopped.
@@ -48,6 +53,12 @@ const LOOK_EVERY: Duration = Duration::from_secs(1);
 /// How long a host may be silent before its trial is left to itself.
 const SILENT_MAX: u32 = 60;
 
+/// Less than a megabyte is a number whose unit was forgotten.
+fn room(text: &str) -> Result<u64, &'static str> {
+    let bytes = parse_size::parse_size(text).ok().filter(|bytes| *bytes >= 1_000_000);
+    bytes.ok_or("allowed is a size with its unit, such as 500MB, 80GB or 1.5TB")
+}
+
 pub async fn run(scene: &Scene, args: Args) -> Result<Exit, CliError> {
     let session = scene.session()?;
     let wish = OperatorTrialRequest {
@@ -56,6 +67,7 @@ pub async fn run(scene: &Scene, args: Args) -> Result<Exit, CliError> {
         end: false,
         most_active: args.stop_if_load.unwrap_or_default(),
         rate: args.rate.unwrap_or_default(),
+        room: args.room.unwrap_or_default(),
     };
     if args.to.is_some() && !args.json {
         out::say("looking at everything that the upgrade needs");

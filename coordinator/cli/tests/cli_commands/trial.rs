@@ -42,6 +42,10 @@ async fn a_trial_is_told_part_by_part_and_ends_with_what_it_tells() {
 
     bed.run(&["trial", "--stop-if-load", "40"]).await.ends(64);
     bed.run(&["trial", "--to", "2.0", "--rate", "0"]).await.ends(64);
+    for no_size in ["80", "0GB", "much", "1,5TB"] {
+        let refused = bed.run(&["trial", "--to", "2.0", "--room", no_size]).await.ends(64);
+        assert!(refused.err.contains("such as 500MB"), "{}", refused.err);
+    }
     agent.set(|s| s.trials = vec![known("upgrade-database", Some("failed"), "")]);
     let last = bed.run(&["trial", "--json"]).await.ends(0);
     assert_eq!(last.json()["trials"]["main"]["end"]["verdict"], "failed");

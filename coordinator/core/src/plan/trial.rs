@@ -50,6 +50,9 @@ pub struct TrialOrder {
     /// Megabytes a second that the server reads and writes for the copy; none: as many as it can.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rate: Option<u32>,
+    /// Bytes that copy and log may take of disks that the host cannot see; none: what a small database needs.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub room: Option<u64>,
 }
 
 /// Which upgrade was tried.
@@ -239,6 +242,7 @@ pub fn order(plan: &Plan, member: &MemberName) -> Result<TrialOrder, Report> {
         upgrades,
         most_active: None,
         rate: None,
+        room: None,
     })
 }
 

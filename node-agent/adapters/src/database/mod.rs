@@ -6,6 +6,7 @@
 mod acts;
 mod advisory;
 mod authority;
+mod disks;
 mod foreign;
 mod instance;
 mod kept;
@@ -24,6 +25,7 @@ mod trial;
 mod workspace;
 
 pub use crate::refusal::{Answer, DatabaseCode, Refusal};
+pub use disks::Disks;
 pub use trial::{Arrivals, Copied, Copier, TrialCopy};
 
 use crate::{

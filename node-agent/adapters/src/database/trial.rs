@@ -1,6 +1,6 @@
 //! What a trial needs of an engine: a copy of the live database, made while users work, and a login for it.
 
-use super::Answer;
+use super::{Answer, Disks};
 use async_trait::async_trait;
 use lockkeeper_core::plan::trial::TrialPart;
 use secrecy::SecretString;
@@ -14,6 +14,9 @@ pub trait Copier: Send + Sync {
     /// Copies the live database as a night would: backed up, restored beside, compared. `begins` is told each part.
     /// `rate`: at so many megabytes a second.
     async fn copy(&self, rate: Option<u32>, begins: &(dyn Fn(TrialPart) + Send + Sync)) -> Answer<Copied>;
+
+    /// Where a copy would take room. Whoever makes one watches these meanwhile.
+    async fn disks(&self) -> Answer<Disks>;
 
     /// Comes back with their number when more than `most` sessions of others are at work on the server, and not for a moment only.
     async fn loaded(&self, most: u32) -> Answer<u32>;

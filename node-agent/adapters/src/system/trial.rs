@@ -8,10 +8,8 @@ use super::{
     upgrade::{add_login, credential_name, tool_job},
 };
 use crate::{
-    HostCode,
-    backup::space,
-    clock,
-    database::{Arrivals, Copied, TrialCopy},
+    HostCode, clock,
+    database::{Arrivals, Copied, Copier, Refusal, TrialCopy},
     door::judge::{Judgement, judge, same},
     exec::{
         End, Job,
@@ -37,12 +35,8 @@ use std::{
         Arc, Mutex, PoisonError,
         atomic::{AtomicBool, Ordering},
     },
-    time::Duration,
 };
 use tokio::sync::watch;
-
-/// How often the room is looked at where the agent keeps its log: a fast disk takes a gigabyte in a second.
-const ROOM_EVERY: Duration = Duration::from_millis(250);
 
 /// What is told of a trial whose copy a person gave up.
 const GIVEN_UP: &str = "broken off on request";
@@ -239,14 +233,14 @@ impl Tries {
     }
 
     async fn one(&self, order: &TrialOrder, database: &DatabaseName, ours: &AtomicBool) -> Came {
-        match self.upgraded(order, database, ours).await {
+        match self.watched(order, database, ours).await {
             Ok(told) => (TrialVerdict::Succeeded, told),
             Err((verdict, failure)) => (verdict, failure.to_string()),
         }
     }
 
-    /// Copies a database and upgrades the copy.
-    async fn upgraded(
+    /// Tries one database for as long as there is room.
+    async fn watched(
         &self,
         order: &TrialOrder,
         database: &DatabaseName,
@@ -260,6 +254,26 @@ impl Tries {
                 HostCode::NotApart.failure(format!("{database} cannot be copied while it is used")),
             ));
         };
+        let mut disks = copier.disks().await.map_err(|refusal| uncopied(order, database, refusal))?;
+        if let Some(why) = disks.too_small(order.room) {
+            return Err(open(HostCode::TrialRoom.failure(format!("not begun: {why}"))));
+        }
+        // What the tool writes lies beside the agent's log.
+        disks.seen.push(self.place.clone());
+        tokio::select! {
+            upgraded = self.upgraded(order, database, copier, ours) => upgraded,
+            why = disks.running_out(order.room) => Err(open(HostCode::TrialRoom.failure(format!("broken off: {why}")))),
+        }
+    }
+
+    /// Copies a database and upgrades the copy.
+    async fn upgraded(
+        &self,
+        order: &TrialOrder,
+        database: &DatabaseName,
+        copier: &dyn Copier,
+        ours: &AtomicBool,
+    ) -> Result<String, (TrialVerdict, Failure)> {
         let part = Mutex::new((TrialPart::Backup, clock::boot()));
         let begins = |next: TrialPart| {
             let mut part = part.lock().unwrap_or_else(PoisonError::into_inner);
@@ -272,12 +286,8 @@ impl Tries {
             }
             *part = (next, now);
         };
-        let copy = copier.copy(order.rate, &begins).await.map_err(|refusal| {
-            // Where the night makes its backup in another way, a dump that fails tells nothing of it.
-            let dumped = order.targets.databases.get(database).map(|spec| &spec.way_back);
-            let failure = Failure::from(refusal);
-            if dumped == Some(&WayBack::Copy) { open(failure) } else { (TrialVerdict::Failed, failure) }
-        })?;
+        let copy =
+            copier.copy(order.rate, &begins).await.map_err(|refusal| uncopied(order, database, refusal))?;
         let copy = match copy {
             Copied::Ready(copy) => copy,
             Copied::Elsewhere => {
@@ -325,7 +335,6 @@ impl Tries {
         let result = tokio::select! {
             result = apart.run(&self.program, place, &job) => result?,
             () = copy.relay(arrivals) => return Err(HostCode::NotApart.failure("the copy's relay ended")),
-            full = filled(place) => return Err(HostCode::NotApart.failure(format!("the tool wrote too much: {full}"))),
         };
         let ended = result.judge_all(&what(&step.command), &step.command);
         let value = copy.value(&step.schema.query).await.map_err(|refusal| match copy.refused() {
@@ -374,18 +383,11 @@ const fn open(failure: Failure) -> (TrialVerdict, Failure) {
     (TrialVerdict::Open, failure)
 }
 
-/// Comes back when what the tool writes leaves hardly any room for the agent itself.
-async fn filled(place: &Path) -> String {
-    let free = || space::room(place).map(|(free, _)| free);
-    // Where little was free, half of that stays.
-    let kept = free().map_or(0, |free| space::ROOM_KEPT.min(free / 2));
-    loop {
-        match free() {
-            Ok(free) if free >= kept => tokio::time::sleep(ROOM_EVERY).await,
-            Ok(free) => return format!("{} MB are left at {}", free / 1_000_000, place.display()),
-            Err(refusal) => return refusal.text,
-        }
-    }
+/// What it tells that no copy could be made. Where the night makes its backup in another way, a dump that fails tells nothing.
+fn uncopied(order: &TrialOrder, database: &DatabaseName, refusal: Refusal) -> (TrialVerdict, Failure) {
+    let way_back = order.targets.databases.get(database).map(|spec| &spec.way_back);
+    let failure = Failure::from(refusal);
+    if way_back == Some(&WayBack::Copy) { open(failure) } else { (TrialVerdict::Failed, failure) }
 }
 
 /// The tool as at night, but for a login of the copy. It ends with its agent.

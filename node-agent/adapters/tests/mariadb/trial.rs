@@ -200,3 +200,50 @@ async fn the_way_to_the_server_is_encrypted_as_the_cluster_file_says() {
     }
     assert_eq!(copy.refused(), None);
 }
+
+#[tokio::test]
+async fn a_server_with_a_replica_gives_no_more_than_the_room_that_was_named() {
+    let bed = Bed::with(&["--log-bin=log", "--server-id=1"]);
+    bed.server.sql(
+        "appdb",
+        "create table bulk (id int primary key, body text); insert into bulk select seq, repeat(md5(seq), 31) from seq_1_to_20000;
+         analyze table bulk",
+    );
+    let adapter = bed.adapter("n1");
+    let copier = adapter.copier().unwrap();
+    let disks = copier.disks().await.unwrap();
+    assert_eq!(disks.too_small(Some(1_000_000)), None, "the server is this host's");
+    assert_eq!(disks.seen[0], std::path::Path::new(&bed.server.sql("", "select @@datadir")));
+
+    let mut reader = tokio::process::Command::new("mariadb-binlog");
+    reader.args([
+        "--no-defaults",
+        "--read-from-remote-server",
+        "--stop-never",
+        "--database=none",
+        "--host=127.0.0.1",
+    ]);
+    reader.args(["--user=lockkeeper", &format!("--port={}", bed.server.port), "log.000001"]);
+    let _reader = reader
+        .env("MYSQL_PWD", "lockkeeper-secret")
+        .stdout(std::process::Stdio::null())
+        .kill_on_drop(true)
+        .spawn()
+        .unwrap();
+    let reading = "select count(*) from information_schema.processlist where command = 'Binlog Dump'";
+    wait_for("the log is read", || bed.server.sql("", reading) == "1");
+    let disks = copier.disks().await.unwrap();
+    assert!(disks.too_small(Some(10_000_000)).unwrap().ends_with("on the server's replicas"));
+    // Neither the copy nor its log takes that much alone.
+    let tried = async {
+        let _copy = copied(&adapter, None).await.unwrap();
+        tokio::time::sleep(std::time::Duration::from_secs(120)).await;
+    };
+    let why = tokio::select! {
+        () = tried => panic!("it went on"),
+        why = disks.running_out(Some(40_000_000)) => why,
+    };
+    assert!(why.ends_with("more than the 40 MB of --room on the server's replicas"), "{why}");
+    copier.clean().await.unwrap();
+    assert_eq!(bed.databases("lk\\_trial"), "");
+}

@@ -6,6 +6,7 @@
 use super::{
     Found, Maria, MariaDb,
     capable::place,
+    disks::server_room,
     dump::{Content, FILES},
     programs::acting_as,
     relay::{asks_of, pass},
@@ -18,7 +19,7 @@ use super::{
 use crate::{
     backup::{durable, space},
     database::{
-        Answer, Copied, Copier, DatabaseCode, TrialCopy,
+        Answer, Copied, Copier, DatabaseCode, Disks, TrialCopy,
         acts::Reach,
         advisory::{logins::Logins, session::Protocol},
         instance::Login,
@@ -32,7 +33,7 @@ use crate::{
 use async_trait::async_trait;
 use lockkeeper_core::{cluster::DatabaseSpec, plan::trial::TrialPart};
 use secrecy::SecretString;
-use std::{collections::BTreeMap, path::Path, sync::Arc};
+use std::{collections::BTreeMap, sync::Arc};
 use tokio::net::UnixListener;
 
 /// Seconds for which a session of ours that was broken off may hold the lock of a trial.
@@ -68,9 +69,6 @@ const COUNTED: &str = "
 const ACTIVE: &str = "
     select count(*) from information_schema.processlist where command in ('Query', 'Execute')
       and user not in (substring_index(current_user(), '@', 1), 'system user') and user not regexp '^lk_trial_'";
-
-/// Where the server keeps its files, and whether it writes every row once more into its log.
-const FILES_AT: &str = "select @@hostname, @@datadir, @@log_bin";
 
 /// See the module. Database and login have the same name.
 struct Copy {
@@ -149,6 +147,10 @@ impl Copier for MariaDb {
             refused: Refused::default(),
         });
         Ok(Copied::Ready(Box::new(Copy { route, login, bytes, _alone: found })))
+    }
+
+    async fn disks(&self) -> Answer<Disks> {
+        self.trial_disks(self.find_for(Purpose::Inspect).await?).await
     }
 
     async fn loaded(&self, most: u32) -> Answer<u32> {
@@ -314,16 +316,5 @@ impl MariaDb {
             return Ok(Some(format!("every account has privileges on {live}, so the tool could reach it")));
         }
         session.run(&Maria::on(copy)).await.map(|()| None)
-    }
-}
-
-/// Refuses where the server runs on this host and has no room for the copy. Of another host's disk it tells nothing.
-async fn server_room(session: &Session, bytes: u64) -> Answer<()> {
-    let here = rustix::system::uname();
-    match session.texts::<3>(FILES_AT).await?.as_slice() {
-        [[host, data, logs]] if host.as_bytes() == here.nodename().to_bytes() && Path::new(data).is_dir() => {
-            space::enough(Path::new(data), bytes.saturating_mul(if logs == "0" { 1 } else { 2 }))
-        }
-        _ => Ok(()),
     }
 }

@@ -9,6 +9,8 @@ mod capable;
 mod catalog;
 #[cfg(unix)]
 mod copy;
+#[cfg(unix)]
+mod disks;
 mod dump;
 mod foreign;
 mod ledger;

@@ -18,7 +18,7 @@ use super::{
 use crate::{
     backup::durable,
     database::{
-        Answer, Copied, Copier, DatabaseCode, TrialCopy,
+        Answer, Copied, Copier, DatabaseCode, Disks, TrialCopy,
         acts::{Admits, Reach},
         relay::{self, Refused, Route},
         throttle::Rate,
@@ -197,6 +197,10 @@ impl Copier for Postgres {
             refused: Refused::default(),
             _alone: server,
         })))
+    }
+
+    async fn disks(&self) -> Answer<Disks> {
+        self.trial_disks(self.find_for(Purpose::Inspect).await?).await
     }
 
     async fn loaded(&self, most: u32) -> Answer<u32> {

@@ -13,6 +13,8 @@ mod connect;
 #[cfg(unix)]
 mod copy;
 mod digest;
+#[cfg(unix)]
+mod disks;
 mod dump;
 mod equal;
 mod extensions;

@@ -6,7 +6,10 @@ use crate::{
     backup::space,
     database::{Answer, DatabaseCode},
 };
-use std::{fs, path::Path};
+use std::{
+    fs,
+    path::{Path, PathBuf},
+};
 
 /// Size of the database, its tablespace and where that lies, and what tells whether the server runs here. Names of
 /// directories are for superusers and `pg_read_all_settings`.
@@ -23,9 +26,32 @@ const SIZE_ALONE: &str = "
 /// How far the two clocks of a server's start may be apart, in seconds: the file is written a little earlier.
 const START_SLACK: u64 = 60;
 
+/// Where a database lies.
+pub(super) struct Storage {
+    pub bytes: u64,
+    tablespace: String,
+    /// The directories of its tablespace and of the server's data, if they are this host's.
+    pub here: Option<(PathBuf, PathBuf)>,
+}
+
 impl Postgres {
     /// How much room a copy needs on the server, and whether it is there as far as this host can see.
     pub(super) async fn server_room(&self, found: &Found) -> Answer<String> {
+        let Storage { bytes, tablespace, here } = self.storage(found).await?;
+        let megabytes = bytes.div_ceil(1_000_000);
+        let needed = format!(
+            "{} needs {megabytes} MB in tablespace {tablespace} for the restored copy, and up to as much for its log",
+            found.primary.instance
+        );
+        let Some((copy, _)) = here else {
+            return Ok(format!("{needed}; it cannot tell how much is free: look there"));
+        };
+        // The server reuses the log's files, unless something holds them back; so that part is only told.
+        space::enough(&copy, bytes)?;
+        Ok(format!("{needed}; {} has room for the copy", copy.display()))
+    }
+
+    pub(super) async fn storage(&self, found: &Found) -> Answer<Storage> {
         let target = self.target(&found.primary.instance, &found.login, Purpose::Inspect).await?;
         let rows = match target.rows(SIZE, &[]).await {
             Err(refusal) if refusal.code == DatabaseCode::Admin => target.rows(SIZE_ALONE, &[]).await?,
@@ -38,18 +64,13 @@ impl Postgres {
         let bytes: u64 = size.parse().map_err(|_| {
             DatabaseCode::QueryShape.refuse(format!("a database's size that is no number: {size}"))
         })?;
-        let megabytes = bytes.div_ceil(1_000_000);
-        let needed = format!(
-            "{} needs {megabytes} MB in tablespace {tablespace} for the restored copy, and up to as much for its log",
-            found.primary.instance
-        );
-        let Some(data) = data.filter(|data| runs_here(Path::new(data), started.as_deref())) else {
-            return Ok(format!("{needed}; it cannot tell how much is free: look there"));
-        };
-        let copy = location.filter(|place| !place.is_empty()).unwrap_or(data);
-        // The server reuses the log's files, unless something holds them back; so that part is only told.
-        space::enough(Path::new(&copy), bytes)?;
-        Ok(format!("{needed}; {copy} has room for the copy"))
+        let data = data.map(PathBuf::from).filter(|data| runs_here(data, started.as_deref()));
+        let location = location.filter(|place| !place.is_empty()).map(PathBuf::from);
+        Ok(Storage {
+            bytes,
+            tablespace,
+            here: data.map(|data| (location.unwrap_or_else(|| data.clone()), data)),
+        })
     }
 }
 

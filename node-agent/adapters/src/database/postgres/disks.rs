@@ -1,0 +1,50 @@
+//! Where a trial takes room on a PostgreSQL server, and how much. No question here needs more rights than a restore does.
+
+use super::{Found, Postgres, room::Storage};
+use crate::database::{
+    Answer, Disks,
+    disks::{Gauge, Usage, numbers},
+};
+use async_trait::async_trait;
+
+/// Who may keep the log: an archive, standbys, slots; and how much of it the server keeps by itself.
+const KEEPERS: &str = "
+    select (current_setting('archive_mode') <> 'off')::int::text,
+           ((select count(*) from pg_replication_slots where slot_type = 'physical')
+            + (select count(*) from pg_stat_replication r
+               where not exists (select from pg_replication_slots s where s.active_pid = r.pid)))::text,
+           (select count(*) from pg_replication_slots)::text,
+           (pg_size_bytes(current_setting('max_wal_size')) + pg_size_bytes(current_setting('wal_keep_size')))::text";
+
+/// See [`Usage`]. A trial by another administrator is out of sight.
+const USAGE: &str = "
+    select coalesce(sum(pg_database_size(oid)), 0)::text, (pg_current_wal_insert_lsn() - '0/0')::text
+    from pg_database where datname ~ '^lk_trial_' and has_database_privilege(oid, 'connect')";
+
+async fn ask<const N: usize>(found: &Found, question: &str) -> Answer<[u64; N]> {
+    numbers(found.primary.session.rows(question, &[]).await?.into_iter().flatten().flatten())
+}
+
+#[async_trait]
+impl Gauge for Found {
+    async fn usage(&self) -> Answer<Usage> {
+        ask(self, USAGE).await.map(|[copies, log]| Usage { copies, log })
+    }
+}
+
+impl Postgres {
+    /// Where a trial takes room. `found` is kept to ask how much.
+    pub(super) async fn trial_disks(&self, found: Found) -> Answer<Disks> {
+        let Storage { bytes, here, .. } = self.storage(&found).await?;
+        let [archived, standbys, slots, recycled] = ask(&found, KEEPERS).await?;
+        let (mut seen, mut unseen) = (vec![self.backups()?], Vec::new());
+        match here {
+            Some((copy, data)) => seen.extend([copy, data.join("pg_wal"), data]),
+            None => unseen.push(found.primary.instance.to_string()),
+        }
+        let further = [(standbys, "the server's standbys"), (archived, "the server's archive")];
+        unseen.extend(further.iter().filter(|(count, _)| *count > 0).map(|(_, what)| (*what).to_owned()));
+        let log_max = (archived + standbys + slots == 0).then_some(recycled);
+        Ok(Disks { seen, unseen, bytes, log_max, gauge: Box::new(found) })
+    }
+}

@@ -1,0 +1,86 @@
+//! A trial ends before the server's disk is full, and knows which disks it cannot see.
+
+use super::bed::*;
+use lockkeeper_adapters::database::{DatabaseAdapter as _, postgres::Postgres};
+use std::{path::PathBuf, process::Command};
+
+/// 100 MB, which the server does not compress.
+const BULK: &str = "
+    set role appowner; create table bulk (body text); alter table bulk alter body set storage plain;
+    insert into bulk select repeat(md5(n::text), 31) from generate_series(1, 100000) n";
+
+/// The server's log on a disk of its own, with 80 MB free.
+struct SmallDisk(PathBuf);
+
+impl SmallDisk {
+    fn under_the_log_of(server: &Server) -> Self {
+        server.sql("postgres", "checkpoint");
+        server.stop();
+        let disk = Self(server.data().join("pg_wal"));
+        let mount = r#"mv "$1" "$1.old" && mkdir "$1" && mount -t tmpfs -o "size=$(($(du -sm "$1.old" | cut -f1) + 80))m" log "$1" &&
+                       cp -a "$1.old/." "$1""#;
+        assert!(Command::new("sh").args(["-c", mount, "sh"]).arg(&disk.0).status().unwrap().success());
+        server.restart();
+        disk
+    }
+}
+
+impl Drop for SmallDisk {
+    fn drop(&mut self) {
+        let _never_mounted = Command::new("umount").arg("--lazy").arg(&self.0).status();
+    }
+}
+
+/// Why a copy was broken off. Nothing of it is left.
+async fn broken_off(bed: &Bed, adapter: &Postgres, room: Option<u64>) -> String {
+    let copier = adapter.copier().unwrap();
+    let disks = copier.disks().await.unwrap();
+    let why = tokio::select! {
+        copied = copier.copy(Some(20), &|_| {}) => panic!("it went on to its end: {:?}", copied.err()),
+        why = disks.running_out(room) => why,
+    };
+    copier.clean().await.unwrap();
+    assert_eq!(bed.server.sql("postgres", "select datname from pg_database where datname ~ '^lk_trial'"), "");
+    why
+}
+
+#[tokio::test]
+async fn a_trial_ends_before_the_log_finds_no_room() {
+    let bed = Bed::new();
+    // Files that wait to be used again would be room as well.
+    bed.server.sql("postgres", "alter system set wal_recycle = off");
+    bed.server.restart();
+    bed.server.sql("appdb", BULK);
+    let _disk = SmallDisk::under_the_log_of(&bed.server);
+    let why = broken_off(&bed, &bed.adapter("n1"), None).await;
+    assert!(why.contains("were left at") && why.ends_with("pg_wal"), "{why}");
+    bed.server.sql("appdb", "insert into record (body) values ('users go on')");
+    let log = std::fs::read_to_string(bed.server.sockets().join("log")).unwrap();
+    assert!(!log.contains("No space left"), "{log}");
+}
+
+#[tokio::test]
+async fn a_server_that_is_not_seen_gives_no_more_than_the_room_that_was_named() {
+    let bed = Bed::new();
+    let adapter = bed.adapter("n1");
+    let too_small = async |room| adapter.copier().unwrap().disks().await.unwrap().too_small(Some(room));
+    assert_eq!(too_small(1_000_000).await, None, "the server is this host's");
+    bed.server.sql("postgres", "select pg_create_physical_replication_slot('standby')");
+    assert!(too_small(1_000_000).await.unwrap().ends_with("on the server's standbys"));
+    bed.server.sql("postgres", "select pg_drop_replication_slot('standby')");
+    bed.server.sql("postgres", "alter system set archive_mode = on");
+    bed.server.restart();
+    assert!(too_small(1_000_000).await.unwrap().ends_with("on the server's archive"));
+
+    // As on a managed server, which does not say where its files are.
+    bed.server.sql("appdb", BULK);
+    bed.server.sql(
+        "postgres",
+        "alter role lockkeeper nosuperuser createrole createdb; grant appowner, pg_read_all_stats, pg_signal_backend to lockkeeper",
+    );
+    let named = format!("on 127.0.0.1:{} and the server's archive", bed.server.port);
+    assert!(too_small(200_000_000).await.unwrap().ends_with(&named), "it needs room for the log as well");
+    assert_eq!(too_small(300_000_000).await, None);
+    let why = broken_off(&bed, &adapter, Some(30_000_000)).await;
+    assert!(why.ends_with(&format!("more than the 30 MB of --room {named}")), "{why}");
+}
