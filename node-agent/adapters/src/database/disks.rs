@@ -16,8 +16,8 @@ const ROOM_UNASKED: u64 = 2_000_000_000;
 /// How often a disk of this host is looked at: a fast one takes a gigabyte in a second.
 const LOOK_EVERY: Duration = Duration::from_millis(250);
 
-/// How often a server is asked, unless that would keep it busy for more than a tenth of the time.
-const ASK_EVERY: Duration = Duration::from_secs(1);
+/// Least and most time between two questions to a server. Within that they keep it busy for a tenth of the time.
+const ASK_AFTER: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(5));
 
 /// So many questions in a row may fail, as one does when a copy is dropped under it.
 const UNANSWERED_MAX: u32 = 3;
@@ -56,6 +56,8 @@ pub struct Disks {
     pub(super) bytes: u64,
     /// How much of its log the server keeps at most; none where an archive or a reader may keep it all.
     pub(super) log_max: Option<u64>,
+    /// What was there before the trial, if the server said it. That is no part of the room that was named as free.
+    pub(super) before: Option<Usage>,
     pub(super) gauge: Box<dyn Gauge>,
 }
 
@@ -104,13 +106,12 @@ impl Disks {
     }
 
     async fn outgrown(&self, room: Option<u64>) -> String {
-        let (mut first, mut unanswered) = (None, 0);
+        let (mut first, mut unanswered) = (self.before, 0);
         loop {
             let asked = Instant::now();
             match self.gauge.usage().await {
                 Ok(now) => {
                     unanswered = 0;
-                    // What was there before is not part of the room that was named as free.
                     let first = *first.get_or_insert(now);
                     let taken = self.taken(Usage {
                         copies: now.copies.saturating_sub(first.copies),
@@ -129,7 +130,7 @@ impl Disks {
                     return format!("the server no longer says how much room is taken: {refusal}");
                 }
             }
-            sleep(ASK_EVERY.max(asked.elapsed() * 9)).await;
+            sleep((asked.elapsed() * 9).clamp(ASK_AFTER.0, ASK_AFTER.1)).await;
         }
     }
 }
@@ -162,7 +163,14 @@ mod tests {
 
     fn disks(log_max: Option<u64>, answers: &[Option<(u64, u64)>]) -> Disks {
         let gauge = Box::new(Answers(Mutex::new(answers.to_vec())));
-        Disks { seen: Vec::new(), unseen: vec!["db1:5432".into()], bytes: 10 * GB, log_max, gauge }
+        Disks {
+            seen: Vec::new(),
+            unseen: vec!["db1:5432".into()],
+            bytes: 10 * GB,
+            log_max,
+            before: None,
+            gauge,
+        }
     }
 
     /// Why a trial with 15 GB ends within an hour.
@@ -188,6 +196,11 @@ mod tests {
     async fn only_what_was_added_and_is_kept_counts() {
         let grown = [Some((30, 500)), Some((35, 505)), Some((40, 510))];
         assert!(ended(disks(None, &grown)).await.unwrap().contains("took 20.0 GB, more than the 15.0 GB"));
+        let before = Some(Usage { copies: 30 * GB, log: 500 * GB });
+        assert!(
+            ended(Disks { before, ..disks(None, &grown[2..]) }).await.is_some(),
+            "its first answer is late"
+        );
         assert_eq!(ended(disks(Some(GB), &grown)).await, None);
         assert_eq!(ended(Disks { unseen: Vec::new(), ..disks(None, &grown) }).await, None);
     }

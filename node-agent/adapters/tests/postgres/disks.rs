@@ -2,7 +2,7 @@
 
 use super::bed::*;
 use lockkeeper_adapters::database::{DatabaseAdapter as _, postgres::Postgres};
-use std::{path::PathBuf, process::Command};
+use std::{path::PathBuf, process::Command, time::Duration};
 
 /// 100 MB, which the server does not compress.
 const BULK: &str = "
@@ -35,8 +35,13 @@ impl Drop for SmallDisk {
 async fn broken_off(bed: &Bed, adapter: &Postgres, room: Option<u64>) -> String {
     let copier = adapter.copier().unwrap();
     let disks = copier.disks().await.unwrap();
+    let tried = async {
+        let _copy = copier.copy(Some(20), &|_| {}).await.unwrap();
+        // As while a tool works on it.
+        tokio::time::sleep(Duration::from_secs(120)).await;
+    };
     let why = tokio::select! {
-        copied = copier.copy(Some(20), &|_| {}) => panic!("it went on to its end: {:?}", copied.err()),
+        () = tried => panic!("it went on"),
         why = disks.running_out(room) => why,
     };
     copier.clean().await.unwrap();

@@ -75,6 +75,7 @@ impl MariaDb {
         }
         seen.push(self.backups()?);
         let bytes = self.size(&found).await?;
-        Ok(Disks { seen, unseen, bytes, log_max: (!logs).then_some(0), gauge: Box::new(found) })
+        let before = found.usage().await.ok();
+        Ok(Disks { seen, unseen, bytes, log_max: (!logs).then_some(0), before, gauge: Box::new(found) })
     }
 }

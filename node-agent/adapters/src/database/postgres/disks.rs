@@ -45,6 +45,7 @@ impl Postgres {
         let further = [(standbys, "the server's standbys"), (archived, "the server's archive")];
         unseen.extend(further.iter().filter(|(count, _)| *count > 0).map(|(_, what)| (*what).to_owned()));
         let log_max = (archived + standbys + slots == 0).then_some(recycled);
-        Ok(Disks { seen, unseen, bytes, log_max, gauge: Box::new(found) })
+        let before = found.usage().await.ok();
+        Ok(Disks { seen, unseen, bytes, log_max, before, gauge: Box::new(found) })
     }
 }
