@@ -71,7 +71,17 @@ class Node:
 
     def begin(self):
         """From here on SIGTERM ends it in its own time."""
-        signal.signal(signal.SIGTERM, lambda *_: self.stopping.set())
+        # Not by a handler: Python runs that in the main thread, which sleeps on if the signal went to another one.
+        signals, wakeup = os.pipe()
+        os.set_blocking(wakeup, False)
+        signal.set_wakeup_fd(wakeup)
+        signal.signal(signal.SIGTERM, lambda *_: None)
+
+        def stop_on_signal():
+            os.read(signals, 1)
+            self.stopping.set()
+
+        threading.Thread(target=stop_on_signal, daemon=True).start()
         self.event("start")
 
     def live(self, work, every=0.4):
