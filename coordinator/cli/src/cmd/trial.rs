@@ -41,8 +41,8 @@ dropped. What `lockkeeper check` finds in the way is named too. The next plan ta
 from the trial.
 
 Changes: nothing that stays. Meanwhile the server reads the whole database twice and holds a copy of it.
-  The trial is broken off before it fills a disk of its host, and once it has taken more than
-  --room: name less than is free.
+  The trial is broken off before it fills a disk of its host, and once it has taken nine
+  tenths of --room.
 Ctrl-C: breaks the trial off and removes the copy.
 Exit codes: 0 the copies were upgraded, and nothing is in the way; 1 error; 2 it tells nothing of the
   night, as it was broken off or cannot be done here; 3 the rollout would fail or be stopped.

@@ -23,7 +23,7 @@ const ASK_AFTER: (Duration, Duration) = (Duration::from_secs(1), Duration::from_
 const UNANSWERED_MAX: u32 = 3;
 
 /// What a server tells of the room that trials take, in bytes.
-#[derive(Debug, Clone, Copy, Default)]
+#[derive(Debug, Clone, Copy)]
 pub(super) struct Usage {
     /// Size of their copies.
     pub copies: u64,
@@ -65,7 +65,7 @@ impl Disks {
     /// Why a trial must not begin with so much `room` on the disks that are not seen.
     pub fn too_small(&self, room: Option<u64>) -> Option<String> {
         let needed = self.taken(Usage { copies: self.bytes, log: self.bytes });
-        (!self.unseen.is_empty() && needed > room.unwrap_or(ROOM_UNASKED))
+        (!self.unseen.is_empty() && needed > usable(room))
             .then(|| format!("the copy and its log need about {}, {}", size(needed), self.more_than(room)))
     }
 
@@ -84,7 +84,7 @@ impl Disks {
     fn more_than(&self, room: Option<u64>) -> String {
         let unseen = self.unseen.join(" and ");
         match room {
-            Some(room) => format!("more than the {} of --room on {unseen}", size(room)),
+            Some(room) => format!("more than nine tenths of the {} of --room on {unseen}", size(room)),
             None => format!(
                 "and the free room of {unseen} cannot be seen from here: look there, and name it with --room"
             ),
@@ -117,7 +117,7 @@ impl Disks {
                         copies: now.copies.saturating_sub(first.copies),
                         log: now.log.saturating_sub(first.log),
                     });
-                    if taken > room.unwrap_or(ROOM_UNASKED) {
+                    if taken > usable(room) {
                         return format!(
                             "the copy and its log took {}, {}",
                             size(taken),
@@ -133,6 +133,11 @@ impl Disks {
             sleep((asked.elapsed() * 9).clamp(ASK_AFTER.0, ASK_AFTER.1)).await;
         }
     }
+}
+
+/// What a trial may take of the named room. The rest is for what is written until the next question, and for what is not counted.
+fn usable(room: Option<u64>) -> u64 {
+    room.map_or(ROOM_UNASKED, |room| room - room / 10)
 }
 
 /// What has to stay free of a disk: the server goes on writing until its copy is dropped. Where little was free, half of that.
@@ -186,8 +191,9 @@ mod tests {
             unasked.contains("about 20.0 GB") && unasked.contains("of db1:5432 cannot be seen"),
             "{unasked}"
         );
-        assert!(archived.too_small(Some(15 * GB)).unwrap().contains("more than the 15.0 GB of --room"));
+        assert!(archived.too_small(Some(15 * GB)).unwrap().contains("nine tenths of the 15.0 GB of --room"));
         assert_eq!(recycled.too_small(Some(15 * GB)), None);
+        assert!(recycled.too_small(Some(12 * GB)).is_some(), "11 GB would leave less than a tenth");
         assert_eq!(Disks { bytes: GB, ..archived }.too_small(None), None);
         assert_eq!(Disks { unseen: Vec::new(), ..recycled }.too_small(None), None);
     }
@@ -195,7 +201,8 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn only_what_was_added_and_is_kept_counts() {
         let grown = [Some((30, 500)), Some((35, 505)), Some((40, 510))];
-        assert!(ended(disks(None, &grown)).await.unwrap().contains("took 20.0 GB, more than the 15.0 GB"));
+        assert!(ended(disks(None, &grown)).await.unwrap().contains("took 20.0 GB, more than nine tenths"));
+        assert!(ended(disks(None, &[Some((0, 0)), Some((7, 7))])).await.is_some(), "before all is taken");
         let before = Some(Usage { copies: 30 * GB, log: 500 * GB });
         assert!(
             ended(Disks { before, ..disks(None, &grown[2..]) }).await.is_some(),

@@ -86,6 +86,12 @@ async fn a_server_that_is_not_seen_gives_no_more_than_the_room_that_was_named() 
     let named = format!("on 127.0.0.1:{} and the server's archive", bed.server.port);
     assert!(too_small(200_000_000).await.unwrap().ends_with(&named), "it needs room for the log as well");
     assert_eq!(too_small(300_000_000).await, None);
+    // The night never asks who keeps the log, so a site that hides it is still tried.
+    let in_each = |sql| ["postgres", "appdb"].map(|database| bed.server.sql(database, sql));
+    in_each("revoke select on pg_stat_replication from public");
+    assert!(too_small(200_000_000).await.unwrap().ends_with("and whatever keeps the server's log"));
+    assert_eq!(too_small(300_000_000).await, None);
+    in_each("grant select on pg_stat_replication to public");
     let why = broken_off(&bed, &adapter, Some(30_000_000)).await;
-    assert!(why.ends_with(&format!("more than the 30 MB of --room {named}")), "{why}");
+    assert!(why.ends_with(&format!("nine tenths of the 30 MB of --room {named}")), "{why}");
 }

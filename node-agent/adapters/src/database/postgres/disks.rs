@@ -25,6 +25,16 @@ async fn ask<const N: usize>(found: &Found, question: &str) -> Answer<[u64; N]> 
     numbers(found.primary.session.rows(question, &[]).await?.into_iter().flatten().flatten())
 }
 
+/// Who else gets the log, for people, and how much of it is kept at most. A server that does not say may keep all of it anywhere.
+async fn keepers(found: &Found) -> (Vec<&'static str>, Option<u64>) {
+    let Ok([archived, standbys, slots, recycled]) = ask(found, KEEPERS).await else {
+        return (vec!["whatever keeps the server's log"], None);
+    };
+    let further = [(standbys, "the server's standbys"), (archived, "the server's archive")];
+    let keepers = further.into_iter().filter_map(|(count, what)| (count > 0).then_some(what));
+    (keepers.collect(), (archived + standbys + slots == 0).then_some(recycled))
+}
+
 #[async_trait]
 impl Gauge for Found {
     async fn usage(&self) -> Answer<Usage> {
@@ -36,15 +46,13 @@ impl Postgres {
     /// Where a trial takes room. `found` is kept to ask how much.
     pub(super) async fn trial_disks(&self, found: Found) -> Answer<Disks> {
         let Storage { bytes, here, .. } = self.storage(&found).await?;
-        let [archived, standbys, slots, recycled] = ask(&found, KEEPERS).await?;
         let (mut seen, mut unseen) = (vec![self.backups()?], Vec::new());
         match here {
             Some((copy, data)) => seen.extend([copy, data.join("pg_wal"), data]),
             None => unseen.push(found.primary.instance.to_string()),
         }
-        let further = [(standbys, "the server's standbys"), (archived, "the server's archive")];
-        unseen.extend(further.iter().filter(|(count, _)| *count > 0).map(|(_, what)| (*what).to_owned()));
-        let log_max = (archived + standbys + slots == 0).then_some(recycled);
+        let (keepers, log_max) = keepers(&found).await;
+        unseen.extend(keepers.into_iter().map(str::to_owned));
         let before = found.usage().await.ok();
         Ok(Disks { seen, unseen, bytes, log_max, before, gauge: Box::new(found) })
     }
