@@ -3,6 +3,7 @@
 
 use super::{Bed, postgres::COORDINATOR};
 use anyhow::{Result, ensure};
+use regex::bytes::Regex;
 use std::{
     collections::{BTreeMap, BTreeSet},
     fs,
@@ -16,7 +17,7 @@ use std::{
 };
 
 /// A grant's secret lives as long as its grant, an argument as long as its process: some hundred milliseconds at least.
-const LOOK_EVERY: Duration = Duration::from_millis(20);
+const LOOK_EVERY: Duration = Duration::from_millis(50);
 
 /// Where secrets of grants are kept, below a host's own `/var/lib`.
 const GRANTS: &str = "lib/lockkeeper/grants";
@@ -68,13 +69,16 @@ impl Canaries {
         ensure!(seen.secrets.len() > 1, "no secret of a grant was seen: nothing was looked for");
         ensure!(seen.processes > 0, "no process of the members was seen");
         ensure!(seen.arguments.is_empty(), "secrets in arguments: {:?}", seen.arguments);
+        let searches = seen.secrets.iter().map(|secret| Ok((secret, Regex::new(&regex::escape(secret))?)));
+        let searches = searches.collect::<Result<Vec<_>>>()?;
         let mut files = 0;
         let mut told = BTreeMap::new();
         every_file(bed.path(), &mut |path| {
             let Ok(bytes) = fs::read(path) else { return };
             files += 1;
-            let holds = |secret: &&String| bytes.windows(secret.len()).any(|part| part == secret.as_bytes());
-            let count = seen.secrets.iter().filter(|secret| !may_hold(path, secret)).filter(holds).count();
+            let told_here =
+                |(secret, search): &&(&String, Regex)| !may_hold(path, secret) && search.is_match(&bytes);
+            let count = searches.iter().filter(told_here).count();
             if count > 0 {
                 told.insert(path.to_path_buf(), count);
             }

@@ -108,12 +108,14 @@ impl Host {
         self.init
     }
 
-    /// A command inside the host, with a small fixed environment.
+    /// A command inside the host, with a small fixed environment and a session of its own, as a login has. The kernel shares
+    /// processors out by session: in that of the tests, beside busy daemons with one each, a command got a thirtieth of one.
     pub fn command(&self, program: &str) -> Command {
-        let mut command = Command::new("nsenter");
+        // By its whole path it is spawned; else this process would be copied first, to search with the new PATH.
+        let mut command = Command::new("/usr/bin/nsenter");
         command
             .args(["--target", &self.init.to_string(), "--net", "--mount", "--pid", "--uts", "--ipc", "--"])
-            .arg(program)
+            .args(["setsid", "--wait", program])
             .env_clear()
             .env("PATH", "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin")
             .env("HOME", "/root")
@@ -136,8 +138,8 @@ impl Host {
         let _ = fs::remove_file(&pidfile);
         // The shell writes its own number, as the host counts, and becomes the program.
         let child = self
-            .command("setsid")
-            .args(["--wait", "sh", "-c", "echo $$ >\"$0\" && exec \"$@\""])
+            .command("sh")
+            .args(["-c", "echo $$ >\"$0\" && exec \"$@\""])
             .arg(&pidfile)
             .args(argv)
             .stdin(Stdio::null())

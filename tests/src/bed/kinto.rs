@@ -19,7 +19,7 @@ pub const PORT: u16 = 8888;
 /// Kinto starts in 1.5 to 2 s on an idle machine; three at once beside a compiler take longer.
 const READY_WITHIN: Duration = Duration::from_secs(180);
 /// A migration takes 2 to 3.5 s plus what the trigger adds.
-const MIGRATE_WITHIN: Duration = Duration::from_secs(120);
+pub const MIGRATE_WITHIN: Duration = Duration::from_secs(300);
 /// One question, or one act of the control script.
 const ASK_WITHIN: Duration = Duration::from_secs(120);
 

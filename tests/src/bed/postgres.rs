@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::{Context, Result};
+use regex::bytes::Regex;
 
 use super::host::{Daemon, Host};
 use super::process::{self, wait_for};
@@ -253,8 +254,8 @@ impl Postgres {
 
     /// How often that step was begun. Reads the log only: a look must not be a session of its own while the door is shut.
     pub fn steps_begun(&self, version: u32) -> Result<usize> {
-        let mark = format!("VALUES ('storage_schema_version', '{version}')");
-        Ok(String::from_utf8_lossy(&fs::read(self.csvlog())?).matches(&mark).count())
+        let mark = Regex::new(&format!(r"VALUES \('storage_schema_version', '{version}'\)"))?;
+        Ok(mark.find_iter(&fs::read(self.csvlog())?).count())
     }
 }
 

@@ -8,8 +8,11 @@ use anyhow::{Context, Result, bail};
 /// The first pause between two looks at a condition; each is half as long again as the one before.
 const FIRST_PAUSE: Duration = Duration::from_millis(20);
 
-/// The longest pause: short against every action here, long against a look, which often is a process of its own.
-const LONGEST_PAUSE: Duration = Duration::from_millis(400);
+/// The usual pause: short against every action here, long against a look, which often is a process of its own.
+const USUAL_PAUSE: Duration = Duration::from_millis(400);
+
+/// A wait that has lasted pauses for a tenth of that time, up to this: looks take the processor from what they wait for.
+const LONGEST_PAUSE: Duration = Duration::from_secs(1);
 
 /// What a program that ran to its end left behind.
 #[derive(Debug)]
@@ -70,8 +73,8 @@ pub fn wait_for<T>(what: &str, within: Duration, mut probe: impl FnMut() -> Resu
                 Ok(_) => bail!("waited {within:?} for {what}"),
             }
         }
-        pause(between);
-        between = (between * 3 / 2).min(LONGEST_PAUSE);
+        pause(between.max(begin.elapsed() / 10).min(LONGEST_PAUSE));
+        between = (between * 3 / 2).min(USUAL_PAUSE);
     }
 }
 

@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
 use lockkeeper_tests::bed::haproxy::Admin;
+use lockkeeper_tests::bed::kinto::MIGRATE_WITHIN;
 use lockkeeper_tests::bed::postgres::{APP, COORDINATOR, DATABASE};
 use lockkeeper_tests::bed::{Bed, DB, NEW, NEW_SCHEMA, OLD_SCHEMA, Options, process};
 
@@ -117,7 +118,7 @@ fn the_wiki_page_at_night_is_judged_bad() -> Result<()> {
         let first = scope.spawn(|| bed.members[0].migrate_as(NEW, APP));
         let second = scope.spawn(|| bed.members[1].migrate_as(NEW, APP));
         // Neither ends before the other has begun, however busy the machine is.
-        let both = process::wait_for("two migrations", DUMP_WITHIN, || {
+        let both = process::wait_for("two migrations", MIGRATE_WITHIN, || {
             Ok((bed.postgres.steps_begun(OLD_SCHEMA + 1)? > 1).then_some(()))
         });
         let released = bed.postgres.release_migration();
