@@ -16,7 +16,7 @@ use std::{
 };
 
 fn main() -> Result<ExitCode> {
-    let path = std::env::args().nth(1).context("usage: kills FILE")?;
+    let path = std::env::args().nth(1).filter(|word| !word.starts_with('-')).context("usage: kills FILE")?;
     let mut done = read(&fs::read_to_string(&path).unwrap_or_default()).with_context(|| path.clone())?;
     let all = places()?;
     let left: Vec<Place> = all.iter().copied().filter(|place| !done.contains_key(place)).collect();

@@ -84,7 +84,7 @@ pub async fn play(site: &mut KillSite, place: Option<Place>) -> Result<Ended> {
 
 /// Until the rollout to `to` is completed; agents that died are started again, as a supervisor does, and people do what
 /// `status --why` tells them. An agent that does not know the log up to `since` yet may tell of what was before.
-pub async fn end(site: &mut KillSite, to: &str, since: u64) -> Result<(Value, Vec<String>)> {
+pub async fn end(site: &mut KillSite, to: &str, mut since: u64) -> Result<(Value, Vec<String>)> {
     let begun = Instant::now();
     let mut helped = Vec::new();
     let mut asked = 0;
@@ -115,9 +115,13 @@ pub async fn end(site: &mut KillSite, to: &str, since: u64) -> Result<(Value, Ve
                             helped.push(format!("stop {name} by hand"));
                         }
                     }
+                    together(site).await?;
                     let words: Vec<&str> = help.split_whitespace().skip(1).collect();
                     // Refused when it was overtaken; what is needed then is seen next time.
                     let ran = site.group.run(&words)?;
+                    if ran.code == 0 {
+                        since = applied(&seen)? + 1;
+                    }
                     helped.push(format!("{help} ({}), as {text}", ran.code));
                     ensure!(helped.len() < 20, "people had to help too often: {helped:?}");
                 }
@@ -136,8 +140,11 @@ fn remedy(rollout: &Value) -> Option<(String, String, String)> {
     let begins = |with: &str| {
         all.iter().find_map(|why| Some((text(why, "remedy").strip_prefix(with)?.to_owned(), why)))
     };
-    // Where the kill was the cause, it is mended: the agent is back.
-    let (line, why) = begins("lockkeeper ").or_else(|| begins("mend the cause, then lockkeeper "))?;
+    // Where the kill was the cause, it is mended: the agent is back, if later than the group waited for it.
+    let back = |name| begins(&format!("bring {name}'s agent back, then lockkeeper "));
+    let (line, why) = begins("lockkeeper ")
+        .or_else(|| begins("mend the cause, then lockkeeper "))
+        .or_else(|| NAMES.iter().find_map(back))?;
     // What stands in brackets behind it is another way.
     let line = format!("lockkeeper {}", line.split(" (").next().unwrap_or(&line));
     Some((line, text(why, "text"), text(why, "subject")))
