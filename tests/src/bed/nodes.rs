@@ -28,8 +28,9 @@ const WITHIN: Duration = Duration::from_secs(180);
 const NOTICED_WITHIN: Duration = Duration::from_secs(120);
 /// A node that is in no cluster file, as it calls itself at the database.
 const FORGOTTEN: &str = "forgotten";
-/// Asks until its host's end. Whoever is not served says nothing.
-const USER: &str = "while :; do curl -s -m 2 -o /dev/null \"$0\"; sleep 0.2; done";
+/// Asks until its host's end, each time by a new connection. Whoever is not served says nothing. One curl counts through fragments,
+/// which are not sent: to start one for each request took a tenth of a processor.
+const USER: &str = "exec curl -s -m 2 -o /dev/null --rate 5/s -H 'Connection: close' \"$0#[1-1000000]\"";
 
 /// What is known of a stand-in beforehand.
 #[derive(Debug, Clone, Copy)]
