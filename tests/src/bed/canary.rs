@@ -17,7 +17,7 @@ use std::{
 };
 
 /// A grant's secret lives as long as its grant, an argument as long as its process: some hundred milliseconds at least.
-const LOOK_EVERY: Duration = Duration::from_millis(50);
+const LOOK_EVERY: Duration = Duration::from_millis(20);
 
 /// Where secrets of grants are kept, below a host's own `/var/lib`.
 const GRANTS: &str = "lib/lockkeeper/grants";

@@ -191,7 +191,12 @@ mod tests {
             unasked.contains("about 20.0 GB") && unasked.contains("of db1:5432 cannot be seen"),
             "{unasked}"
         );
-        assert!(archived.too_small(Some(15 * GB)).unwrap().contains("nine tenths of the 15.0 GB of --room"));
+        assert!(
+            archived
+                .too_small(Some(15 * GB))
+                .unwrap()
+                .contains("more than nine tenths of the 15.0 GB of --room")
+        );
         assert_eq!(recycled.too_small(Some(15 * GB)), None);
         assert!(recycled.too_small(Some(12 * GB)).is_some(), "11 GB would leave less than a tenth");
         assert_eq!(Disks { bytes: GB, ..archived }.too_small(None), None);
@@ -201,7 +206,12 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn only_what_was_added_and_is_kept_counts() {
         let grown = [Some((30, 500)), Some((35, 505)), Some((40, 510))];
-        assert!(ended(disks(None, &grown)).await.unwrap().contains("took 20.0 GB, more than nine tenths"));
+        assert!(
+            ended(disks(None, &grown))
+                .await
+                .unwrap()
+                .contains("took 20.0 GB, more than nine tenths of the 15.0 GB")
+        );
         assert!(ended(disks(None, &[Some((0, 0)), Some((7, 7))])).await.is_some(), "before all is taken");
         let before = Some(Usage { copies: 30 * GB, log: 500 * GB });
         assert!(

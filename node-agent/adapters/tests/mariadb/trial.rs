@@ -243,7 +243,7 @@ async fn a_server_with_a_replica_gives_no_more_than_the_room_that_was_named() {
         () = tried => panic!("it went on"),
         why = disks.running_out(Some(40_000_000)) => why,
     };
-    assert!(why.ends_with("nine tenths of the 40 MB of --room on the server's replicas"), "{why}");
+    assert!(why.ends_with("more than nine tenths of the 40 MB of --room on the server's replicas"), "{why}");
     copier.clean().await.unwrap();
     assert_eq!(bed.databases("lk\\_trial"), "");
 }

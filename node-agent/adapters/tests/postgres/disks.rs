@@ -93,5 +93,5 @@ async fn a_server_that_is_not_seen_gives_no_more_than_the_room_that_was_named() 
     assert_eq!(too_small(300_000_000).await, None);
     in_each("grant select on pg_stat_replication to public");
     let why = broken_off(&bed, &adapter, Some(30_000_000)).await;
-    assert!(why.ends_with(&format!("nine tenths of the 30 MB of --room {named}")), "{why}");
+    assert!(why.ends_with(&format!("more than nine tenths of the 30 MB of --room {named}")), "{why}");
 }
