@@ -127,6 +127,12 @@ impl Sightings {
         known.seen.iter().map(|(m, s)| (m.clone(), MemberSight { last_seen: Some(s.at) })).collect()
     }
 
+    /// The same by [`Self::view`], for what a follower tells people.
+    pub fn told_sights(&self, now: BootTime) -> BTreeMap<MemberName, MemberSight> {
+        let last_seen = |seen: Sighting| Some(BootTime(now.0.checked_sub(seen.silent_ms?)?));
+        self.view(now).into_iter().map(|(m, seen)| (m, MemberSight { last_seen: last_seen(seen) })).collect()
+    }
+
     /// Why this node's wall clock is not to be relied on: it is off the voters' median, or too few of them were heard to
     /// tell. None if it is right.
     pub fn clock_fault(&self, me: &MemberName, voters: &[MemberName], now: BootTime) -> Option<String> {

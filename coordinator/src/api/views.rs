@@ -56,12 +56,12 @@ impl Api {
     }
 
     fn facts(&self, state: &State) -> Facts {
-        // A follower knows nothing of silences; it says so by counting from now.
+        // A follower judges no silences; it says so by counting from now. Whom the leader has heard, it is told.
         self.facts.borrow().clone().unwrap_or_else(|| Facts {
             now: self.clock.boot(),
             me: self.me.clone(),
             leading_since: self.clock.boot(),
-            members: std::collections::BTreeMap::new(),
+            members: self.sightings.told_sights(self.clock.boot()),
             assigned: std::collections::BTreeMap::new(),
             bound_differs: None,
             strayed: Vec::new(),

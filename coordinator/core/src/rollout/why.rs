@@ -75,7 +75,7 @@ fn since(rollout: &Rollout) -> LogTime {
 pub fn why(state: &State, facts: &Facts) -> Vec<Why> {
     let Some(rollout) = &state.rollout else { return Vec::new() };
     let whole = |(since, wait)| Why::new(format!("rollout {}", rollout.id), since, wait);
-    let mut all: Vec<Why> = stopped::wait(rollout).map(whole).into_iter().collect();
+    let mut all: Vec<Why> = stopped::wait(rollout, facts).map(whole).into_iter().collect();
     all.extend(owed::waits(rollout));
     all.extend(undelivered(state, rollout.started));
     let steps = outlook(rollout, facts).into_iter().filter_map(|(step, outlook)| {

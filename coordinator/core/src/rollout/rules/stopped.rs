@@ -2,10 +2,12 @@
 
 use super::{Wait, failed, remedy, twin, upgrade};
 use crate::{
+    ids::MemberName,
     plan::ActionKind,
     rollout::{
         apply::failed_steps,
         command::HaltCause,
+        next::Facts,
         state::{Decision, Rollout, Status},
         word::Word,
     },
@@ -13,13 +15,13 @@ use crate::{
 };
 
 /// Why it stands still and since when; none if it does not.
-pub(in crate::rollout) fn wait(rollout: &Rollout) -> Option<(LogTime, Wait)> {
+pub(in crate::rollout) fn wait(rollout: &Rollout, facts: &Facts) -> Option<(LogTime, Wait)> {
     match rollout.status() {
         Status::Paused(Decision { by, reason, since }) => {
             let text = format!("paused by {by}: {reason}");
             Some((since, Wait::for_person(Word::Paused, text, "lockkeeper resume")))
         }
-        Status::Halted { cause, since } => Some((since, halted(rollout, &cause))),
+        Status::Halted { cause, since } => Some((since, halted(rollout, facts, &cause))),
         Status::Running
         | Status::Aborting
         | Status::Restoring
@@ -30,7 +32,7 @@ pub(in crate::rollout) fn wait(rollout: &Rollout) -> Option<(LogTime, Wait)> {
 }
 
 /// As long as a step is failed, only trying that again helps, whatever the first cause was.
-fn halted(rollout: &Rollout, cause: &HaltCause) -> Wait {
+fn halted(rollout: &Rollout, facts: &Facts, cause: &HaltCause) -> Wait {
     let (code, text) = (cause.code(), cause.to_string());
     if let HaltCause::UpgraderLost { database, .. } = cause
         && let Some(wait) = upgrade::after_grant(rollout, database, code, &text)
@@ -42,6 +44,12 @@ fn halted(rollout: &Rollout, cause: &HaltCause) -> Wait {
         && !matches!(cause, HaltCause::TwinGroup { .. })
     {
         return failed::wait(rollout, step, code, &text);
+    }
+    let next = failed.map_or("lockkeeper resume".to_owned(), |step| format!("lockkeeper retry {}", step.id));
+    if let HaltCause::MemberLost { member, .. } | HaltCause::UpgraderLost { member, .. } = cause
+        && is_back(rollout, facts, member)
+    {
+        return Wait::for_person(code, format!("{text}; {member}'s agent is back"), next);
     }
     let (first, without) = match cause {
         HaltCause::StepFailed { .. } => {
@@ -55,9 +63,11 @@ fn halted(rollout: &Rollout, cause: &HaltCause) -> Wait {
         HaltCause::Recovered { .. } => ("let the lost members join anew".to_owned(), None),
         HaltCause::TwinGroup { .. } => return twin::wait(rollout, code, &text),
     };
-    let then = match failed {
-        Some(step) => format!("{first}, then lockkeeper retry {}", step.id),
-        None => format!("{first}, then lockkeeper resume"),
-    };
-    Wait::for_person(code, text, remedy::or(then, without))
+    Wait::for_person(code, text, remedy::or(format!("{first}, then {next}"), without))
+}
+
+/// Whether its agent was heard. That it counts as alive is too little: a new leader lets everybody count so for a while.
+fn is_back(rollout: &Rollout, facts: &Facts, member: &MemberName) -> bool {
+    let seen = facts.members.get(member).and_then(|sight| sight.last_seen);
+    *member == facts.me || seen.is_some_and(|seen| facts.now.since(seen) < rollout.plan.policy.lost_after)
 }
