@@ -21,7 +21,7 @@ use lockkeeper_core::{
     observe::{APPLICATION, FactsQuery, ForeignLocks, HostFacts, first_difference},
     plan::{
         self, Observed, ObservedDatabase, ObservedMember, Plan, PlanInput, PlanReport, Strategy, Timings,
-        trial::newest,
+        trial::TrialHistory,
     },
     profile::{Profile, ProfileCatalog},
     rollout::{
@@ -220,6 +220,11 @@ pub async fn trials(api: &Api, state: &State) -> Looks {
     asked(api, state, |_| Ok(FactsQuery::default())).await
 }
 
+/// The log's trials with those that hosts told.
+pub fn known_trials(state: &State, looks: &Looks) -> TrialHistory {
+    state.trials.clone().with(looks.values().flatten().filter_map(|facts| facts.trials.as_ref()))
+}
+
 /// Somebody whom a balancer of the active rollout answers.
 pub async fn reaches(api: &Api, state: &State, balancer: &BalancerName) -> Option<MemberName> {
     let spec = state.rollout.as_ref()?.plan.targets.balancers.get(balancer)?;
@@ -397,7 +402,7 @@ pub fn made(
 /// What was seen, in the planner's words, and what could not be seen, for people.
 pub fn observed(state: &State, looks: &Looks, at: LogTime) -> (Observed, Vec<String>) {
     let excluded = state.excluded.keys().cloned().collect();
-    let trials = newest(looks.values().flatten().filter_map(|facts| facts.trials.as_ref()));
+    let trials = known_trials(state, looks);
     let (proven, earlier) = (proven(state), earlier(state));
     let mut observed = Observed { at, excluded, proven, earlier, trials, ..Observed::default() };
     let mut notes = Vec::new();

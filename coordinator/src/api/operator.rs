@@ -210,8 +210,8 @@ impl Operator for OperatorApi {
         &self,
         request: Request<OperatorTrialRequest>,
     ) -> Result<Response<OperatorTrialReply>, Status> {
-        self.actor(&request, Right::Operate)?;
-        self.0.trial(request.into_inner()).await.map(Response::new)
+        let actor = self.actor(&request, Right::Operate)?;
+        self.0.trial(&actor, request.into_inner()).await.map(Response::new)
     }
 
     async fn console(

@@ -1,4 +1,4 @@
-//! Trying an upgrade by day: which host tries what, and what people are told of it. The host does it by itself; nothing of it is in the log.
+//! Trying an upgrade by day: which host tries what, and what people are told of it. The host does it by itself, and puts its end into the log.
 
 use super::{
     Api,
@@ -8,11 +8,12 @@ use super::{
 use crate::planning::{self, PlanRequest};
 use lockkeeper_core::{
     fault::Report,
+    identity::Actor,
     ids::MemberName,
     observe::FactsQuery,
     plan::{
         Plan,
-        trial::{self, TrialAsk, TrialOrder, Trials, Tried},
+        trial::{self, TrialAsk, TrialHistory, TrialOrder, Tried},
     },
     rollout::{Rejection, State},
     time::LogTime,
@@ -30,7 +31,11 @@ fn refused(faults: String) -> OperatorTrialReply {
 }
 
 impl Api {
-    pub(super) async fn trial(&self, request: OperatorTrialRequest) -> Result<OperatorTrialReply, Status> {
+    pub(super) async fn trial(
+        &self,
+        actor: &Actor,
+        request: OperatorTrialRequest,
+    ) -> Result<OperatorTrialReply, Status> {
         let view = self.group.read().await.map_err(|e| group_status(&e))?;
         let state = &view.state;
         let named = match request.member.as_str() {
@@ -41,10 +46,14 @@ impl Api {
             },
         };
         let tried = match (request.to.as_str(), named) {
-            ("", None) => Ok(Tried { trials: self.known(state).await, ..Tried::default() }),
+            ("", None) => {
+                let known = self.known(state).await;
+                let earlier = known.earlier(LogTime(self.clock.wall_ms()));
+                Ok(Tried { trials: known.last(), earlier, ..Tried::default() })
+            }
             ("", Some(member)) => self.told(state, member, request.end.then_some(TrialAsk::End)).await,
             (to, named) => match Version::new(to) {
-                Ok(to) => self.try_upgrade(state, &to, named, &request).await?,
+                Ok(to) => self.try_upgrade(state, actor, &to, named, &request).await?,
                 Err(error) => Err(format!("--to: {error}")),
             },
         };
@@ -61,6 +70,7 @@ impl Api {
     async fn try_upgrade(
         &self,
         state: &State,
+        actor: &Actor,
         to: &Version,
         named: Option<MemberName>,
         request: &OperatorTrialRequest,
@@ -80,7 +90,7 @@ impl Api {
         let [most_active, rate] = [request.most_active, request.rate].map(|n| (n > 0).then_some(n));
         let room = (request.room > 0).then_some(request.room);
         let order = match trial::order(&plan, &member) {
-            Ok(order) => TrialOrder { most_active, rate, room, ..order },
+            Ok(order) => TrialOrder { most_active, rate, room, by: actor.name.clone(), ..order },
             Err(report) => return Ok(Err(report.text())),
         };
         let in_the_way = match self.stops(state, &plan, true).await {
@@ -91,8 +101,14 @@ impl Api {
                 .map(|fault| format!("{}: {}; {}", fault.message, fault.found, fault.help))
                 .collect(),
         };
-        let begun = self.told(state, member, Some(TrialAsk::Begin(Box::new(order)))).await;
-        Ok(begun.map(|tried| Tried { in_the_way, ..tried }))
+        let begun = self.told(state, member.clone(), Some(TrialAsk::Begin(Box::new(order.clone())))).await;
+        Ok(begun.and_then(|tried| {
+            if order.is_under_way(&tried.trials) {
+                Ok(Tried { in_the_way, ..tried })
+            } else {
+                Err(format!("{member} is busy with another trial, or removes its copy; see lockkeeper trial, and try again"))
+            }
+        }))
     }
 
     /// Whether trials speak against beginning a plan: one that failed or is under way, and none where the cluster file asks for one.
@@ -108,9 +124,8 @@ impl Api {
         if faults.is_empty() { Ok(()) } else { Err(Report::new(faults, String::new()).text()) }
     }
 
-    async fn known(&self, state: &State) -> Trials {
-        let looks = planning::trials(self, state).await;
-        trial::newest(looks.values().flatten().filter_map(|facts| facts.trials.as_ref()))
+    async fn known(&self, state: &State) -> TrialHistory {
+        planning::known_trials(state, &planning::trials(self, state).await)
     }
 
     /// Who tries: somebody who may upgrade at night, and lives.
@@ -138,8 +153,9 @@ impl Api {
         let begins = matches!(ask, Some(TrialAsk::Begin(_)));
         let query = FactsQuery { trial: ask, ..FactsQuery::default() };
         let facts = planning::ask(self, state, &member, &query).await;
-        let trials = facts.map_err(|why| format!("{member} did not answer: {why}"))?.trials;
-        match trials {
+        let facts = facts.map_err(|why| format!("{member} did not answer: {why}"))?;
+        match facts.trials {
+            None if !facts.late.is_empty() => Err(format!("{member} is busy and did not answer in time")),
             None if begins => Err(format!("the agent of {member} is of an older build, which tries nothing")),
             trials => {
                 Ok(Tried { member: Some(member), trials: trials.unwrap_or_default(), ..Tried::default() })

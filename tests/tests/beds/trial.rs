@@ -8,7 +8,7 @@ use lockkeeper_tests::bed::{
     process::wait_for,
     site::{OLA, Site},
 };
-use std::time::Duration;
+use std::{fs, time::Duration};
 
 const LOOK_WITHIN: Duration = Duration::from_secs(60);
 
@@ -30,7 +30,7 @@ fn files(member: &Member) -> Result<String> {
 #[test]
 fn an_upgrade_is_tried_on_a_copy_and_nobody_notices() -> Result<()> {
     let mut bed = Bed::start(Options { rate: 50, ..Options::default() })?;
-    let site = Site::start(&bed, env!("CARGO_BIN_EXE_otlp-receiver"))?;
+    let mut site = Site::start(&bed, env!("CARGO_BIN_EXE_otlp-receiver"))?;
     let load = bed.start_load(50)?;
     let schema = bed.postgres.schema_version()?;
     let server = bed.postgres.ask("postgres", SERVER)?;
@@ -47,12 +47,6 @@ fn an_upgrade_is_tried_on_a_copy_and_nobody_notices() -> Result<()> {
         ran.stdout
     );
 
-    // Of the server's disk only a person knows.
-    let ran = site.as_person(&bed, 0, OLA, &[&words[..], &["--room", "1MB"]].concat())?;
-    println!("{}{}", ran.stderr, ran.stdout);
-    ensure!(ran.code == 2 && ran.stdout.contains("LK5013"), "{}{}", ran.stdout, ran.stderr);
-    ensure!(ran.stdout.contains("not begun") && ran.stdout.contains("1 MB of --room"), "{}", ran.stdout);
-
     // What this very data does to the migration is known before the night.
     bed.postgres.break_migration(25)?;
     let broken = bed.postgres.ask("postgres", SERVER)?;
@@ -66,6 +60,12 @@ fn an_upgrade_is_tried_on_a_copy_and_nobody_notices() -> Result<()> {
         ran.stderr
     );
     ensure!(bed.postgres.ask("postgres", SERVER)? == broken, "the failed trial left something");
+
+    // Of the server's disk only a person knows.
+    let ran = site.as_person(&bed, 0, OLA, &[&words[..], &["--room", "1MB"]].concat())?;
+    println!("{}{}", ran.stderr, ran.stdout);
+    ensure!(ran.code == 2 && ran.stdout.contains("LK5013"), "{}{}", ran.stdout, ran.stderr);
+    ensure!(ran.stdout.contains("not begun") && ran.stdout.contains("1 MB of --room"), "{}", ran.stdout);
 
     load.wait_acknowledged(50)?;
     load.stop()?;
@@ -81,7 +81,31 @@ fn an_upgrade_is_tried_on_a_copy_and_nobody_notices() -> Result<()> {
         let other = after.lines().find(|line| !before.lines().any(|known| known == *line));
         ensure!(other.is_none() && after == before, "{} has other files: {other:?}", member.name());
     }
+    the_failure_outlives_what_its_host_knows(&bed, &mut site)?;
     bed.passed();
+    Ok(())
+}
+
+/// After a trial that succeeded, one that failed and one that told nothing, all on the second member.
+fn the_failure_outlives_what_its_host_knows(bed: &Bed, site: &mut Site) -> Result<()> {
+    wait_for("three trials in the audit", LOOK_WITHIN, || {
+        let audit = site.operator(bed, &["audit", "show"])?;
+        let told = |verdict: &&str| audit.matches(&format!("on n2 for ola: {verdict}")).count() == 1;
+        ensure!(["succeeded", "failed", "open"].iter().all(told), "{audit}");
+        Ok(Some(()))
+    })?;
+    site.kill_agent(1)?;
+    fs::remove_file(bed.members[1].host.directory().join("lib/lockkeeper/trials.json"))?;
+    site.start_agent(bed, 1)?;
+    let shown = site.operator(bed, &["trial"])?;
+    let earlier = shown.split_once("earlier trials that still count").map(|(_, earlier)| earlier);
+    ensure!(earlier.is_some_and(|earlier| earlier.contains("on n2: FAILED")), "{shown}");
+    let file = "/etc/lockkeeper/night.plan";
+    wait_for("a plan", LOOK_WITHIN, || site.plan(bed, file, &[]).map(Some))?;
+    site.approve(bed, file)?;
+    let ran = site.as_person(bed, 0, OLA, &["apply", file, "--yes"])?;
+    let said = ran.stdout + &ran.stderr;
+    ensure!(ran.code != 0 && said.contains("was tried on a copy on n2 and failed"), "{said}");
     Ok(())
 }
 
@@ -131,6 +155,12 @@ fn a_trial_that_is_broken_off_leaves_nothing() -> Result<()> {
     site.kill_agent(1)?;
     site.start_agent(&bed, 1)?;
     as_before()?;
+    // Not the one before it, which whoever follows this one would take for its result.
+    wait_for("the trial's end", LOOK_WITHIN, || {
+        let end = &site.json(&bed, 0, &["trial", "--on", "n2", "--json"])?["trials"]["main"]["end"];
+        ensure!(end["told"] == "its agent ended", "{end:#}");
+        Ok(Some(()))
+    })?;
     site.stop_agents()?;
     bed.passed();
     Ok(())

@@ -40,7 +40,7 @@ tool reaches nothing but the copy, and what it writes to files is thrown away. T
 dropped. What `lockkeeper check` finds in the way is named too. The next plan takes its forecast
 from the trial.
 
-Changes: nothing that stays. Meanwhile the server reads the whole database twice and holds a copy of it.
+Changes: only the log, which keeps the result. The server reads the whole database twice and holds a copy.
   The trial is broken off before it fills a disk of its host, and once it has taken nine
   tenths of --room.
 Ctrl-C: breaks the trial off and removes the copy.
@@ -106,14 +106,16 @@ async fn followed(session: &Session, mut tried: Tried, quiet: bool) -> Result<(T
             out::say(line);
         }
         told.extend(now);
-        let end = tokio::select! {
+        let interrupted = tokio::select! {
             _ = &mut interrupt, if !broken_off => true,
             () = tokio::time::sleep(LOOK_EVERY) => false,
         };
-        if end {
+        if interrupted {
             out::say("breaking the trial off and removing its copy");
             broken_off = true;
         }
+        // With every look: the host that is to be relieved is the likeliest to miss one.
+        let end = broken_off;
         let look = OperatorTrialRequest { member: member.clone(), end, ..OperatorTrialRequest::default() };
         match ask(session, look).await {
             Ok(Ok(json)) => {
@@ -137,9 +139,10 @@ async fn followed(session: &Session, mut tried: Tried, quiet: bool) -> Result<(T
 
 fn exit(tried: &Tried) -> Exit {
     let came = |verdict| tried.trials.values().flat_map(|trial| &trial.end).any(|end| end.verdict == verdict);
+    let untold = tried.trials.is_empty() || tried.trials.values().any(|trial| trial.end.is_none());
     if came(TrialVerdict::Failed) || !tried.in_the_way.is_empty() {
         Exit::Blocked
-    } else if came(TrialVerdict::Open) || tried.trials.values().any(|trial| trial.end.is_none()) {
+    } else if came(TrialVerdict::Open) || untold {
         Exit::Changes
     } else {
         Exit::Done

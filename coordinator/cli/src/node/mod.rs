@@ -17,6 +17,7 @@ mod run;
 #[cfg(windows)]
 pub mod service;
 mod supervisor;
+mod trials;
 mod trust;
 mod word;
 

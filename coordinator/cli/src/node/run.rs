@@ -4,6 +4,7 @@ use super::{
     Founding, NodeError, found, isolated, memory,
     programs::Programs,
     supervisor::{self, Loops},
+    trials,
     trust::{Trusted, keep, moved, remember_peers, tell_copy, trusted},
 };
 use crate::version::VERSION;
@@ -106,13 +107,15 @@ async fn serve(settings: &Settings, telemetry: &mut Telemetry) -> Result<(), Nod
     let store = open_store(&identity, &data)?;
     let clock: Arc<dyn Clock> = Arc::new(SystemClock);
     let journal = open_journal(&data, clock.wall_ms())?;
-    let host = Arc::new(Timed::new(SystemHost::new(lockkeeper_adapters::Settings {
+    let host = SystemHost::new(lockkeeper_adapters::Settings {
         data_dir: settings.data.clone(),
         member: settings.name.clone(),
         program: std::env::current_exe().map_err(NodeError::Program)?,
         database_programs: std::path::PathBuf::new(),
         isolation: settings.isolation.clone(),
-    })));
+    });
+    let ended_trials = host.ended_trials();
+    let host = Arc::new(Timed::new(host));
     let (report, reports) = watch::channel(HostReport::default());
     let coordinator = Coordinator::start::<Production>(Parts {
         me: settings.name.clone(),
@@ -189,6 +192,12 @@ async fn serve(settings: &Settings, telemetry: &mut Telemetry) -> Result<(), Nod
         messenger: Arc::new(Programs { allowed: settings.allowed.contains(&ActionKind::Run) }),
     };
     helpers.spawn(notices.run());
+    helpers.spawn(trials::tell(
+        settings.name.clone(),
+        coordinator.group.clone(),
+        clock.clone(),
+        ended_trials,
+    ));
     if let Some(founding) = founding(&data) {
         let (identity, raft, group) = (identity.clone(), coordinator.raft.clone(), coordinator.group.clone());
         let advertise = settings.advertise.clone();

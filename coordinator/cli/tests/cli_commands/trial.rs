@@ -40,6 +40,12 @@ async fn a_trial_is_told_part_by_part_and_ends_with_what_it_tells() {
     }
     assert!(agent.asked().iter().all(|call| !call.ends_with("end true")), "{:?}", agent.asked());
 
+    // An agent of an earlier build tells so of a host that was too busy to answer.
+    let nothing =
+        OperatorTrialReply { json: r#"{"member": "n2", "trials": {}}"#.into(), faults: String::new() };
+    agent.set(|s| s.trials = vec![known("backup", None, ""), nothing]);
+    bed.run(&["trial", "--to", "2.0"]).await.ends(2);
+
     bed.run(&["trial", "--stop-if-load", "40"]).await.ends(64);
     bed.run(&["trial", "--to", "2.0", "--rate", "0"]).await.ends(64);
     for no_size in ["80", "0GB", "much", "1,5TB"] {

@@ -1,6 +1,6 @@
 //! What was seen of the cluster before planning, and what a plan is made from.
 
-use super::{Strategy, Timings, action::ActionKind, trial::Trials};
+use super::{Strategy, Timings, action::ActionKind, trial::TrialHistory};
 use crate::{
     ids::{BalancerName, ClusterId, DatabaseName, Digest, Incarnation, MemberName, PlanHash},
     profile::Profile,
@@ -65,9 +65,9 @@ pub struct Observed {
     /// What the last completed upgrades took, one of each strategy, as the log has it.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub earlier: Vec<Timings>,
-    /// What hosts know of trials.
-    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub trials: Trials,
+    /// What the log and the hosts know of trials.
+    #[serde(default, skip_serializing_if = "TrialHistory::is_empty")]
+    pub trials: TrialHistory,
     /// The plan that is amended copies no files ahead, as none of release 0.1.0 does. The steps of both must be the same.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub nothing_ahead: bool,

@@ -132,6 +132,11 @@ fn about(command: &Command) -> String {
             member.to_string()
         }
         Command::ExcludeBalancer { balancer, .. } => format!("balancer {balancer}"),
+        Command::TrialEnded { database, trial } => {
+            let by = if trial.by.is_empty() { String::new() } else { format!(" for {}", trial.by) };
+            let verdict = trial.end.as_ref().map_or("under way", |end| end.verdict.as_str());
+            format!("{database} {} -> {} on {}{by}: {verdict}", trial.way.from, trial.way.to, trial.on)
+        }
         Command::PermitAddress { address, .. } => format!("sessions from {address} may be ended"),
         Command::Restore { accept_loss, .. } => match accept_loss {
             None => String::new(),
@@ -205,6 +210,7 @@ fn why(command: &Command) -> String {
         | Command::Finish { .. }
         | Command::Notified(_)
         | Command::LateStop { .. }
+        | Command::TrialEnded { .. }
         | Command::Trust(_) => String::new(),
     }
 }

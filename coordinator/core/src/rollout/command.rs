@@ -9,7 +9,7 @@ use crate::{
         Attempt, BalancerName, ClusterId, ClusterName, DatabaseName, Digest, Generation, Incarnation,
         LogIndex, MemberName, NodeId, PlanHash, RequestId, RolloutId, StepId, Token,
     },
-    plan::{ActionKind, OwedKey, Plan, SharedTarget},
+    plan::{ActionKind, OwedKey, Plan, SharedTarget, trial::Trial},
     time::LogTime,
 };
 use serde::{Deserialize, Serialize};
@@ -251,6 +251,13 @@ pub enum Command {
         /// Why.
         reason: String,
     },
+    /// An agent tells what came of a trial on its host.
+    TrialEnded {
+        /// Of which database.
+        database: DatabaseName,
+        /// The trial, with its end.
+        trial: Box<Trial>,
+    },
 }
 
 /// See [`Command::Enrol`].
@@ -406,6 +413,7 @@ impl Command {
                 4
             }
             Command::ExcludeBalancer { .. } => 4,
+            Command::TrialEnded { .. } => 6,
             Command::SetCluster { spec, .. }
                 if spec.notify.iter().any(|notify| notify.to.is_for_reading()) =>
             {
@@ -450,6 +458,7 @@ impl Command {
             Command::LateStop { .. } => CommandKind::LateStop,
             Command::PermitAddress { .. } => CommandKind::PermitAddress,
             Command::ExcludeBalancer { .. } => CommandKind::ExcludeBalancer,
+            Command::TrialEnded { .. } => CommandKind::TrialEnded,
         }
     }
 }

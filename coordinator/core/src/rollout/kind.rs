@@ -47,11 +47,12 @@ pub enum CommandKind {
     PermitAddress,
     LateStop,
     ExcludeBalancer,
+    TrialEnded,
 }
 
 impl CommandKind {
     /// Every kind.
-    pub const ALL: [CommandKind; 41] = [
+    pub const ALL: [CommandKind; 42] = [
         CommandKind::Init,
         CommandKind::Enrol,
         CommandKind::TokenCreate,
@@ -93,5 +94,6 @@ impl CommandKind {
         CommandKind::PermitAddress,
         CommandKind::LateStop,
         CommandKind::ExcludeBalancer,
+        CommandKind::TrialEnded,
     ];
 }

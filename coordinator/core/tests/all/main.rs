@@ -44,6 +44,7 @@ mod strayed;
 mod takeover;
 mod timings;
 mod trial;
+mod trial_log;
 mod trust;
 mod twin_group;
 mod unproven;

@@ -6,28 +6,29 @@ use lockkeeper_core::{
     ids::DatabaseName,
     plan::{
         ActionKind, Glyphs, Observed, Plan, PlanReport,
-        trial::{self, FRESH, Trial, TrialEnd, TrialPart, TrialVerdict, TrialWay, Trials},
+        trial::{self, FRESH, Trial, TrialEnd, TrialHistory, TrialPart, TrialVerdict, TrialWay, Trials},
     },
     time::{LogTime, Millis},
 };
 
-fn main() -> DatabaseName {
+pub fn main() -> DatabaseName {
     DatabaseName::new("main").unwrap()
 }
 
-fn planned(trials: Trials) -> (Plan, PlanReport) {
+pub fn planned(trials: Trials) -> (Plan, PlanReport) {
     let spec = cluster(SAMPLE);
-    let observed = Observed { trials, ..observed(&spec, "20.6.1", BEFORE) };
+    let observed = Observed { trials: history(&trials), ..observed(&spec, "20.6.1", BEFORE) };
     plan(&spec, &observed, "26.5.0").unwrap_or_else(|report| panic!("{report}"))
 }
 
 /// A trial of the sample's upgrade that ended `ago` before the plan is made.
-fn tried(verdict: TrialVerdict, ago: Millis) -> Trial {
+pub fn tried(verdict: TrialVerdict, ago: Millis) -> Trial {
     let (plan, _) = planned(Trials::new());
     let end = LogTime(plan.observed.0 - ago.0);
     Trial {
         way: TrialWay::of(&plan),
         on: member("n2"),
+        by: String::new(),
         began: LogTime(end.0 - 372_000),
         part: TrialPart::UpgradeDatabase,
         took: [
@@ -41,6 +42,10 @@ fn tried(verdict: TrialVerdict, ago: Millis) -> Trial {
         rate: None,
         end: Some(TrialEnd { at: end, verdict, told: "so it was".into() }),
     }
+}
+
+fn history(trials: &Trials) -> TrialHistory {
+    TrialHistory::default().with([trials])
 }
 
 fn known(trial: Trial) -> Trials {
@@ -76,7 +81,7 @@ fn a_plan_takes_the_databases_times_from_a_trial_of_the_same_way_in_the_last_day
 fn a_trial_that_failed_or_goes_on_speaks_against_beginning_and_none_only_where_one_is_asked_for() {
     let (plan, _) = planned(Trials::new());
     let against = |trials: &Trials, asked| {
-        let faults = trial::against(&plan, trials, plan.observed, asked);
+        let faults = trial::against(&plan, &history(trials), plan.observed, asked);
         faults
             .iter()
             .map(|fault| format!("{} {}", fault.code.as_str(), fault.found))
@@ -121,8 +126,8 @@ fn of_several_hosts_the_last_trial_counts() {
     let early = tried(TrialVerdict::Failed, Millis(9_000));
     let late = tried(TrialVerdict::Succeeded, Millis(1_000));
     let hosts = [known(late.clone()), known(early)];
-    assert_eq!(trial::newest(&hosts), known(late.clone()));
-    assert_eq!(trial::newest(hosts.iter().rev()), known(late));
+    assert_eq!(TrialHistory::default().with(&hosts).last(), known(late.clone()));
+    assert_eq!(TrialHistory::default().with(hosts.iter().rev()).last(), known(late));
 }
 
 #[test]
@@ -146,13 +151,13 @@ fn a_trial_that_went_slowly_or_by_a_program_forecasts_the_upgrade_alone() {
     let by = |program: &str| WayBack::Program(vec![program.into()]);
     spec.databases.get_mut(&main()).unwrap().way_back = by("/bin/points");
     let tried_by = |way_back| known(Trial { way_back, ..tried(TrialVerdict::Succeeded, Millis(0)) });
-    let trials = tried_by(by("/bin/points"));
+    let trials = history(&tried_by(by("/bin/points")));
     let seen = Observed { trials: trials.clone(), ..observed(&spec, "20.6.1", BEFORE) };
     let (plan, _) = plan(&spec, &seen, "26.5.0").unwrap_or_else(|report| panic!("{report}"));
     assert_eq!(estimates(&plan), wanted);
     assert!(trial::against(&plan, &trials, plan.observed, false).is_empty());
     for others in [Trials::new(), tried_by(WayBack::Dump), tried_by(by("/bin/other"))] {
-        let untried = trial::against(&plan, &others, plan.observed, false);
+        let untried = trial::against(&plan, &history(&others), plan.observed, false);
         assert_eq!(untried.iter().map(|fault| fault.code.as_str()).collect::<Vec<_>>(), ["LK2071"]);
     }
 }
@@ -166,10 +171,22 @@ fn a_backup_that_no_trial_timed_is_called_so_and_a_copy_grows_with_the_database(
 
     let mut spec = cluster(SAMPLE);
     spec.databases.get_mut(&main()).unwrap().way_back = WayBack::Copy;
-    let trials = known(Trial { way_back: WayBack::Copy, ..succeeded });
+    let trials = history(&known(Trial { way_back: WayBack::Copy, ..succeeded }));
     let seen = Observed { trials, ..observed(&spec, "20.6.1", BEFORE) };
     let (plan, report) = plan(&spec, &seen, "26.5.0").unwrap_or_else(|report| panic!("{report}"));
     let backup = plan.steps.iter().find(|step| step.action.kind() == ActionKind::Backup).unwrap();
     assert_eq!(backup.estimate, Millis(206_150), "41.23 GB");
     assert!(report.tried.concat().ends_with("estimated at 200 MB/s"), "{:?}", report.tried);
+}
+
+#[test]
+fn what_a_busy_host_tells_of_another_trial_is_not_taken_for_this_one() {
+    let (plan, _) = planned(Trials::new());
+    let order = trial::order(&plan, &member("n2")).unwrap_or_else(|report| panic!("{report}"));
+    let last = tried(TrialVerdict::Succeeded, Millis(0));
+    let going = Trial { end: None, ..last.clone() };
+    let another = Trial { way: TrialWay { to: version("26.6.0"), ..TrialWay::of(&plan) }, ..going.clone() };
+    assert!(!order.is_under_way(&known(Trial { by: "bea".into(), ..going.clone() })));
+    assert!(!order.is_under_way(&known(Trial { rate: Some(5), ..going.clone() })));
+    assert_eq!([going, last, another].map(|trial| order.is_under_way(&known(trial))), [true, false, false]);
 }

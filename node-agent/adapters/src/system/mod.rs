@@ -42,7 +42,7 @@ use lockkeeper_agent::{
 };
 use lockkeeper_core::{
     ids::MemberName,
-    plan::{Action, StepValue},
+    plan::{Action, StepValue, trial::TrialHistory},
 };
 use std::{
     collections::BTreeMap,
@@ -84,6 +84,11 @@ impl SystemHost {
         let (member, program) = (settings.member.clone(), settings.program.clone());
         let tries = trial::Tries::new(engines.clone(), &settings.data_dir, member, program);
         Self { units, engines, settings, proofs: Mutex::default(), tries }
+    }
+
+    /// The trials that have ended on this host, as they end.
+    pub fn ended_trials(&self) -> tokio::sync::watch::Receiver<TrialHistory> {
+        self.tries.ended()
     }
 
     fn attempt(&self, work: &Work) -> AttemptDir {

@@ -9,7 +9,7 @@ use super::{
 };
 use crate::{
     HostCode, clock,
-    database::{Arrivals, Copied, Copier, Refusal, TrialCopy},
+    database::{Arrivals, Copied, Copier, DatabaseCode, Refusal, TrialCopy},
     door::judge::{Judgement, judge, same},
     exec::{
         End, Job,
@@ -25,7 +25,7 @@ use lockkeeper_core::{
     ids::{DatabaseName, MemberName},
     plan::{
         action::{OnAgentLoss, StageRelease, Until, UpgradeDatabase},
-        trial::{Trial, TrialAsk, TrialEnd, TrialOrder, TrialPart, TrialVerdict, Trials},
+        trial::{Trial, TrialAsk, TrialEnd, TrialHistory, TrialOrder, TrialPart, TrialVerdict, Trials},
     },
     time::LogTime,
 };
@@ -52,6 +52,8 @@ pub(super) struct Tries {
     /// The last one of each database.
     notes: PathBuf,
     known: Mutex<Trials>,
+    /// Those that have ended, for the log: the next one may begin before the group has heard of the last.
+    ended: watch::Sender<TrialHistory>,
     /// Whether the one under way shall go on; none is under way without it.
     goes_on: Mutex<Option<watch::Sender<bool>>>,
 }
@@ -67,6 +69,7 @@ impl Tries {
             tracing::warn!(%error, "earlier trials are forgotten");
             None
         });
+        let known = known.unwrap_or_default();
         let place = data.join("run/trial");
         let tries = Arc::new(Self {
             engines,
@@ -74,9 +77,14 @@ impl Tries {
             program,
             place,
             notes,
-            known: Mutex::new(known.unwrap_or_default()),
+            ended: watch::Sender::new(TrialHistory::default().with([&known])),
+            known: Mutex::new(known),
             goes_on: Mutex::default(),
         });
+        let databases: Vec<DatabaseName> = tries.known().keys().cloned().collect();
+        for database in &databases {
+            tries.end(database, (TrialVerdict::Open, "its agent ended".to_owned()));
+        }
         if let (Ok(Some(order)), Ok(runtime)) =
             (read_json::<TrialOrder>(&tries.order()), tokio::runtime::Handle::try_current())
         {
@@ -86,7 +94,6 @@ impl Tries {
             let left = tries.clone();
             runtime.spawn(async move {
                 for upgrade in &order.upgrades {
-                    left.end(&upgrade.database, (TrialVerdict::Open, "its agent ended".to_owned()));
                     left.clean(&order, &upgrade.database).await;
                 }
                 left.over().await;
@@ -108,10 +115,14 @@ impl Tries {
         self.known.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
+    pub(super) fn ended(&self) -> watch::Receiver<TrialHistory> {
+        self.ended.subscribe()
+    }
+
     /// The last trial of each database, after `ask` was heard.
     pub(super) fn told(self: &Arc<Self>, ask: Option<&TrialAsk>) -> Option<Trials> {
         match ask {
-            Some(TrialAsk::Begin(order)) => self.begin(order),
+            Some(TrialAsk::Begin(order)) => return Some(self.begin(order)),
             Some(TrialAsk::End) => {
                 if let Some(going) = self.goes_on().as_ref() {
                     going.send_replace(false);
@@ -123,19 +134,24 @@ impl Tries {
         (ask.is_some() || !known.is_empty()).then_some(known)
     }
 
-    fn begin(self: &Arc<Self>, order: &TrialOrder) {
+    /// Answers the trials as they are at the begin, so that the new ones are told from the last by having no end.
+    fn begin(self: &Arc<Self>, order: &TrialOrder) -> Trials {
         let mut goes_on = self.goes_on();
         if goes_on.is_some() {
-            return;
+            return self.known().clone();
         }
         let (going, until) = watch::channel(true);
         *goes_on = Some(going);
         drop(goes_on);
+        // The later trial decides, also if this host's clock was set back between the two.
+        let after = self.ended.borrow().iter().map(|(_, trial)| trial.began.0.saturating_add(1)).max();
+        let began = LogTime(clock::wall_ms().max(after.unwrap_or_default()));
         for upgrade in &order.upgrades {
             let trial = Trial {
                 way: order.way.clone(),
                 on: self.member.clone(),
-                began: LogTime(clock::wall_ms()),
+                by: order.by.clone(),
+                began,
                 part: TrialPart::Backup,
                 took: [].into(),
                 bytes: 0,
@@ -150,11 +166,20 @@ impl Tries {
             };
             self.known().insert(upgrade.database.clone(), trial);
         }
+        let begun = self.known().clone();
+        self.store(&begun);
         let (tries, order) = (self.clone(), order.clone());
         tokio::spawn(async move {
             tries.all(&order, until).await;
             tries.over().await;
         });
+        begun
+    }
+
+    fn store(&self, known: &Trials) {
+        if let Err(error) = write_json(&self.notes, known) {
+            tracing::warn!(%error, "the trial will be forgotten with this agent");
+        }
     }
 
     async fn remove_place(&self) -> Result<(), Failure> {
@@ -202,9 +227,8 @@ impl Tries {
         let mut known = self.known();
         if let Some(trial) = known.get_mut(database).filter(|trial| trial.end.is_none()) {
             trial.end = Some(TrialEnd { at: LogTime(clock::wall_ms()), verdict, told });
-        }
-        if let Err(error) = write_json(&self.notes, &*known) {
-            tracing::warn!(%error, "the trial will be forgotten with this agent");
+            self.ended.send_modify(|ended| ended.add(database, trial));
+            self.store(&known);
         }
     }
 
@@ -383,11 +407,16 @@ const fn open(failure: Failure) -> (TrialVerdict, Failure) {
     (TrialVerdict::Open, failure)
 }
 
-/// What it tells that no copy could be made. Where the night makes its backup in another way, a dump that fails tells nothing.
+/// What it tells that no copy could be made. Nothing, if the server was away or the night does not need what failed: a dump where the
+/// server copies, room for one where a program keeps the backup.
 fn uncopied(order: &TrialOrder, database: &DatabaseName, refusal: Refusal) -> (TrialVerdict, Failure) {
     let way_back = order.targets.databases.get(database).map(|spec| &spec.way_back);
-    let failure = Failure::from(refusal);
-    if way_back == Some(&WayBack::Copy) { open(failure) } else { (TrialVerdict::Failed, failure) }
+    match (way_back, refusal.code) {
+        (Some(WayBack::Copy), _)
+        | (Some(WayBack::Program(_)), DatabaseCode::BackupPlace)
+        | (_, DatabaseCode::Unreachable) => open(refusal.into()),
+        _ => (TrialVerdict::Failed, refusal.into()),
+    }
 }
 
 /// The tool as at night, but for a login of the copy. It ends with its agent.

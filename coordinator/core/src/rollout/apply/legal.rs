@@ -61,7 +61,7 @@ pub const fn legality(status: Option<StatusKind>, command: CommandKind) -> Legal
     use StatusKind as S;
     match (command, status) {
         (C::Init | C::Enrol | C::TokenCreate | C::Announce | C::Approve, _) => Possible,
-        (C::Recover | C::GuardOpened | C::Notified | C::Exclude | C::LateStop, _) => Possible,
+        (C::Recover | C::GuardOpened | C::Notified | C::Exclude | C::LateStop | C::TrialEnded, _) => Possible,
         (C::SetCluster | C::Include, None) => Possible,
         // What the file says of the same members may be mended for an amended plan.
         (C::SetCluster, Some(S::Paused | S::Halted)) => Possible,

@@ -26,6 +26,7 @@ use super::{
     limits,
     rejection::Rejection,
     state::{Rollout, State},
+    trials,
 };
 use crate::{
     audit::AuditEntry,
@@ -138,6 +139,7 @@ fn change(state: &mut State, at: &At<'_>, command: &Command) -> Result<Option<Ro
         Command::LateStop { member } => exclude::stopped(state, at, member)?,
         Command::PermitAddress { address, reason } => exclude::permit(state, at, address, reason)?,
         Command::ExcludeBalancer { balancer, reason } => balancer::exclude(state, at, balancer, reason)?,
+        Command::TrialEnded { database, trial } => state.trials = trials::with(state, database, trial)?,
         Command::Regrant { rollout, database } => takeover::regrant(state, at, *rollout, database)?,
     }
     Ok(state.rollout.as_ref().map(|r| r.id))

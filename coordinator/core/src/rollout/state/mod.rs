@@ -30,7 +30,7 @@ use crate::{
         ClusterId, ClusterName, Digest, Generation, Incarnation, LogIndex, MemberName, NodeId, PlanHash,
         RequestId,
     },
-    plan::ActionKind,
+    plan::{ActionKind, trial::TrialHistory},
     time::LogTime,
 };
 use serde::{Deserialize, Serialize};
@@ -81,6 +81,9 @@ pub struct State {
     /// Members that are left out until a person includes them; no plan is about them, and their applications stay off.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub excluded: BTreeMap<MemberName, Exclusion>,
+    /// The last trials that have ended.
+    #[serde(default, skip_serializing_if = "TrialHistory::is_empty")]
+    pub trials: TrialHistory,
 }
 
 /// The group's identity.

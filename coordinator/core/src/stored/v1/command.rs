@@ -173,6 +173,10 @@ enum CommandV1 {
         balancer: String,
         reason: String,
     },
+    TrialEnded {
+        database: String,
+        trial_json: String,
+    },
 }
 
 #[derive(Serialize, Deserialize)]

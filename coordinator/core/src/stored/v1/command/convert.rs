@@ -97,6 +97,10 @@ impl CommandV1 {
             Command::ExcludeBalancer { balancer, reason } => {
                 CommandV1::ExcludeBalancer { balancer: balancer.into(), reason }
             }
+            Command::TrialEnded { database, trial } => {
+                let trial_json = serde_json::to_string(&trial).map_err(|e| malformed("trial", e))?;
+                CommandV1::TrialEnded { database: database.into(), trial_json }
+            }
         })
     }
 
@@ -205,6 +209,10 @@ impl CommandV1 {
             CommandV1::ExcludeBalancer { balancer, reason } => {
                 Command::ExcludeBalancer { balancer: text("balancer", &balancer)?, reason }
             }
+            CommandV1::TrialEnded { database: d, trial_json } => Command::TrialEnded {
+                database: database(&d)?,
+                trial: serde_json::from_slice(trial_json.as_bytes()).map_err(|e| malformed("trial", e))?,
+            },
         })
     }
 }

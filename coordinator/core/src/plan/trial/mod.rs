@@ -2,6 +2,10 @@
 //!
 //! Pure: nothing is tried here. Of a plan only that counts which the upgrade of its databases needs.
 
+mod history;
+
+pub use history::{TRIALS_KEPT, TrialHistory};
+
 use super::{
     Action, ActionKind, Plan, Step, Target, Targets, Who,
     action::{StageRelease, UpgradeDatabase},
@@ -53,6 +57,9 @@ pub struct TrialOrder {
     /// Bytes that copy and log may take of disks that the host cannot see; none: what a small database needs.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub room: Option<u64>,
+    /// The person who asks for it.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub by: String,
 }
 
 /// Which upgrade was tried.
@@ -104,13 +111,16 @@ impl TrialPart {
     }
 }
 
-/// What a host knows of the last trial of one database.
+/// One trial of one database. The log and the audit's digests hold its JSON: a new field must be left out where it has its default.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Trial {
     /// Which upgrade.
     pub way: TrialWay,
     /// Whose host tried it.
     pub on: MemberName,
+    /// See [`TrialOrder::by`].
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub by: String,
     /// When it began, by the host's clock.
     pub began: LogTime,
     /// What is being done, or was when it ended.
@@ -152,20 +162,23 @@ pub struct Tried {
     pub member: Option<MemberName>,
     /// The last trial of each database.
     pub trials: Trials,
+    /// Those before them that still decide about an upgrade.
+    #[serde(default, skip_serializing_if = "TrialHistory::is_empty")]
+    pub earlier: TrialHistory,
     /// What would stop the rollout at this moment, with its remedy; known to whoever began the trial.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub in_the_way: Vec<String>,
 }
 
-/// The last trial of each database, of all that several hosts know.
-pub fn newest<'t>(known: impl IntoIterator<Item = &'t Trials>) -> Trials {
-    let mut newest = Trials::new();
-    for (database, trial) in known.into_iter().flatten() {
-        if newest.get(database).is_none_or(|other| other.began < trial.began) {
-            newest.insert(database.clone(), trial.clone());
-        }
+impl TrialOrder {
+    /// Whether a host that was told to begin this answers that it does. One that is busy answers with the trials that it had.
+    pub fn is_under_way(&self, told: &Trials) -> bool {
+        // An agent of an older build does not keep who asked.
+        let is_mine = |trial: &Trial| trial.by.is_empty() || trial.by == self.by;
+        told.values().any(|trial| {
+            trial.end.is_none() && trial.way == self.way && trial.rate == self.rate && is_mine(trial)
+        })
     }
-    newest
 }
 
 /// What came of a trial.
@@ -178,6 +191,17 @@ pub enum TrialVerdict {
     Failed,
     /// It tells nothing of the night: it was broken off, or could not be done here.
     Open,
+}
+
+impl TrialVerdict {
+    /// The word in JSON and in the audit.
+    pub const fn as_str(self) -> &'static str {
+        match self {
+            TrialVerdict::Succeeded => "succeeded",
+            TrialVerdict::Failed => "failed",
+            TrialVerdict::Open => "open",
+        }
+    }
 }
 
 impl Trial {
@@ -243,68 +267,69 @@ pub fn order(plan: &Plan, member: &MemberName) -> Result<TrialOrder, Report> {
         most_active: None,
         rate: None,
         room: None,
+        by: String::new(),
     })
 }
 
 const REHEARSE: &str = "rehearse it on isolated clones: lockkeeper rehearse --help";
 
 /// The trials of the databases that a plan upgrades, in the plan's order; none unless every one of them counts.
-pub fn counting<'t>(plan: &Plan, trials: &'t Trials, now: LogTime) -> Vec<(&'t DatabaseName, &'t Trial)> {
+fn counting<'t>(plan: &Plan, trials: &'t TrialHistory, now: LogTime) -> Vec<(DatabaseName, &'t Trial)> {
     let way = TrialWay::of(plan);
-    let mut found: Vec<(&DatabaseName, &Trial)> = Vec::new();
+    let mut found: Vec<(DatabaseName, &Trial)> = Vec::new();
     for upgrade in upgrades(plan) {
-        match trials.get_key_value(&upgrade.database).filter(|(_, trial)| trial.counts(&way, now)) {
-            None => return Vec::new(),
-            Some(known) if found.contains(&known) => {}
-            Some(known) => found.push(known),
+        let Some(trial) = trials.deciding(&upgrade.database, &way, now) else { return Vec::new() };
+        if found.iter().all(|(database, _)| *database != upgrade.database) {
+            found.push((upgrade.database.clone(), trial));
         }
     }
     found
 }
 
-/// What speaks against beginning a plan, by what hosts know of trials. `asked`: each upgrade must have been tried.
-pub fn against(plan: &Plan, trials: &Trials, now: LogTime, asked: bool) -> Vec<Fault> {
+/// What speaks against beginning a plan, by the trials that are known. `asked`: each upgrade must have been tried.
+pub fn against(plan: &Plan, trials: &TrialHistory, now: LogTime, asked: bool) -> Vec<Fault> {
     let way = TrialWay::of(plan);
     let upgraded: BTreeSet<&DatabaseName> = upgrades(plan).map(|upgrade| &upgrade.database).collect();
     let again = format!("lockkeeper trial --to {}", plan.to);
     let faults = upgraded.into_iter().filter_map(|database| {
         let subject = database.as_str();
-        // The night does not restore what a program keeps, so only a trial by this very program shows that it can be restored.
-        let way_back = plan.targets.databases.get(database).map(|spec| &spec.way_back);
-        let program = way_back.filter(|way_back| matches!(way_back, WayBack::Program(_)));
-        let tells = |trial: &&Trial| trial.end.is_none() || program.is_none_or(|way| trial.way_back == *way);
-        let (trial, asked) = (trials.get(database).filter(tells), asked || program.is_some());
-        match (trial, trial.and_then(|trial| trial.end.as_ref())) {
-            (Some(trial), None) => Some(Fault::would_stop(
+        if let Some(trial) = trials.under_way(database) {
+            return Some(Fault::would_stop(
                 subject,
                 format!("a trial of its upgrade is under way on {}", trial.on),
                 "wait for its end, or break it off with Ctrl-C where it was begun",
-            )),
-            (Some(trial), Some(end)) if trial.counts(&way, now) => {
-                let found =
-                    format!("this upgrade was tried on a copy on {} and failed: {}", trial.on, end.told);
-                (end.verdict == TrialVerdict::Failed).then(|| {
-                    Fault::would_stop(subject, found, format!("see to that, then try again: {again}"))
-                })
-            }
-            (Some(_) | None, _) if asked => Some(
+            ));
+        }
+        // The night does not restore what a program keeps, so only a trial by this very program shows that it can be restored.
+        let way_back = plan.targets.databases.get(database).map(|spec| &spec.way_back);
+        let program = way_back.filter(|way_back| matches!(way_back, WayBack::Program(_)));
+        let trial = trials.deciding(database, &way, now);
+        let trial = trial.filter(|trial| program.is_none_or(|program| trial.way_back == *program));
+        match trial.and_then(|trial| Some((&trial.on, trial.end.as_ref()?))) {
+            Some((on, end)) => (end.verdict == TrialVerdict::Failed).then(|| {
+                let found = format!("this upgrade was tried on a copy on {on} and failed: {}", end.told);
+                Fault::would_stop(subject, found, format!("see to that, then try again: {again}"))
+            }),
+            None => (asked || program.is_some()).then(|| {
                 Fault::new(FaultCode::NotTried, format!("the upgrade of {database} was not tried on a copy"))
                     .found("no trial of this upgrade in the last 7 days")
-                    .help(format!("{again}; or begin all the same with --anyway")),
-            ),
-            (Some(_) | None, _) => None,
+                    .help(format!("{again}; or begin all the same with --anyway"))
+            }),
         }
     });
     faults.collect()
 }
 
 /// Gives a plan the times that its databases took in their trials, and answers what people are told of those. Limits stay.
-pub(super) fn put_on(plan: &mut Plan, trials: &Trials) -> Vec<String> {
+pub(super) fn put_on(plan: &mut Plan, trials: &TrialHistory) -> Vec<String> {
     let mut lines = Vec::new();
     for (database, trial) in counting(plan, trials, plan.observed) {
+        let database = &database;
         let way_back = plan.targets.databases.get(database).map(|spec| spec.way_back.clone());
         // Else the night makes its backup in another way than the trial, or at another speed.
-        let alike = way_back == Some(WayBack::Dump) && trial.way_back.is_dump() && trial.rate.is_none();
+        let alike = way_back.as_ref().is_some_and(WayBack::is_dump)
+            && trial.way_back.is_dump()
+            && trial.rate.is_none();
         for (part, took) in
             trial.took.iter().filter(|(part, _)| alike || **part == TrialPart::UpgradeDatabase)
         {
