@@ -1,5 +1,6 @@
 //! The Raft shell, the leader loop and the operator API. Knows nothing about databases, balancers or processes.
 
+mod addresses;
 pub mod alarm;
 pub mod api;
 pub mod assembly;

@@ -73,6 +73,12 @@ pub const LOGIN_TURN: Millis = Millis(1_000);
 /// How long the last look before an outage holds.
 pub const LOOK_HOLDS: Millis = Millis::from_secs(600);
 
+/// For how long the last look asks slow hosts again. With one more look that is less than the caller waits.
+pub const LOOK_PATIENCE: Millis = Millis::from_secs(150);
+
+/// Between two such questions, for a host whose connection fails at once.
+pub const LOOK_PAUSE: Millis = Millis::from_secs(1);
+
 /// When what would stop a rollout is looked at again.
 pub const LOOK_AGAIN: Millis = Millis::from_secs(30);
 

@@ -8,7 +8,7 @@ use crate::{
 use lockkeeper_core::{
     fault::{Fault, FaultCode, Report},
     ids::{BalancerName, DatabaseName, MemberName},
-    observe::{APPLICATION, ForeignLock},
+    observe::{APPLICATION, ForeignLock, Late},
     plan::{Action, Observed, Plan, Target},
     rollout::Word,
 };
@@ -47,6 +47,26 @@ pub fn would_stop(findings: &[Finding], plan: &Plan) -> Result<(), Report> {
         })
         .collect();
     if faults.is_empty() { Ok(()) } else { Err(Report::new(faults, String::new())) }
+}
+
+/// What hosts have not looked at in time, of all that a plan touches: it is not known to be in order. A release is not among it,
+/// because its own step reads it again while users are served.
+pub fn unseen(looks: &Looks, plan: &Plan) -> Vec<Finding> {
+    let touched = touched(plan);
+    let late = looks
+        .iter()
+        .flat_map(|(member, look)| look.iter().flat_map(|facts| &facts.late).map(move |late| (member, late)));
+    let needed = late.filter(|(_, late)| late.what != Late::RELEASE).filter_map(|(member, late)| {
+        let subject = if late.subject.is_empty() { member.as_str() } else { &late.subject };
+        touched.contains(subject).then(|| Finding {
+            subject: subject.to_owned(),
+            verdict: FindingVerdict::Blocked,
+            text: format!("not known to be in order: {member} still looks at {late}"),
+            code: String::new(),
+            remedy: format!("run it again; if it stays so, look what keeps {subject} busy"),
+        })
+    });
+    needed.collect()
 }
 
 /// What was observed, without whoever was left out since the plan's rollout began: that matters no more to it.
@@ -151,7 +171,7 @@ mod tests {
         plan::{ActionKind, ObservedDatabase, ObservedMember, check_fresh},
         profile::ProfileCatalog,
         rollout::state::{Config, Group},
-        time::LogTime,
+        time::{LogTime, Millis},
         version::Version,
     };
 
@@ -258,6 +278,20 @@ mod tests {
         assert!(seen(["maint", "drain", "ready"]).is_ok(), "somebody is in front");
         let refused = seen(["maint", "drain", "maint"]).unwrap_err().text();
         assert!(refused.contains("left-out") && refused.contains("let them in"), "{refused}");
+    }
+
+    #[test]
+    fn what_was_not_looked_at_in_time_is_not_taken_to_be_in_order() {
+        let plan = plan();
+        let stops = |subject: &str, what: &str| {
+            let late = Late { subject: subject.into(), what: what.into(), waited: Millis::from_secs(34) };
+            let looks = looks(HostFacts { late: vec![late], ..HostFacts::default() });
+            would_stop(&unseen(&looks, &plan), &plan).err().map(|report| report.text())
+        };
+        let said = stops("main", "the schema").unwrap();
+        assert!(said.contains("LK2069") && said.contains("n1 still looks at the schema of main"), "{said}");
+        assert!(stops("", "its application").is_some());
+        assert_eq!((stops("another", "the schema"), stops("", Late::RELEASE)), (None, None));
     }
 
     /// A person may leave a broken member out while the rollout waits for its window.

@@ -3,6 +3,7 @@
 //! Decides nothing: the planner does, and it is pure.
 
 use crate::{
+    addresses,
     api::Api,
     gate::Gate,
     limits, preflight,
@@ -145,6 +146,7 @@ pub async fn try_out(
             before.proofs.extend(now.proofs);
         }
     }
+    addresses::ask(api, state, &config.spec, &mut looks).await;
     looks
 }
 
@@ -187,7 +189,7 @@ pub async fn examine(api: &Api, state: &State) -> Looks {
     let catalog = config.map(catalog);
     let profile =
         config.zip(catalog.as_ref()).and_then(|(config, catalog)| catalog.get(&config.spec.profile));
-    asked(api, state, |member| {
+    let mut looks = asked(api, state, |member| {
         let mut asked = FactsQuery::default();
         if let Some((config, profile)) = config.zip(profile) {
             asked = if *member == api.me {
@@ -201,7 +203,11 @@ pub async fn examine(api: &Api, state: &State) -> Looks {
         }
         Ok(FactsQuery { locks: true, machine: true, ..asked })
     })
-    .await
+    .await;
+    if let Some(config) = config {
+        addresses::ask(api, state, &config.spec, &mut looks).await;
+    }
+    looks
 }
 
 /// Asks one agent alone.
@@ -273,7 +279,7 @@ async fn asked(api: &Api, state: &State, query: impl Fn(&MemberName) -> Result<F
     asked_of(api, state, |_| true, query).await
 }
 
-async fn asked_of(
+pub(crate) async fn asked_of(
     api: &Api,
     state: &State,
     whom: impl Fn(&MemberName) -> bool,

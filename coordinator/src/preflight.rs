@@ -75,8 +75,16 @@ pub fn findings(state: &State, spec: &ClusterSpec, looks: &Looks, now: LogTime) 
         ),
     }));
     for name in spec.databases.keys() {
-        if let Some(Ok(locks)) = foreign_locks(looks, name) {
-            all.extend(locked(name, locks));
+        // Of a database that nobody reaches that is said already.
+        let reached =
+            looks.values().flatten().any(|facts| facts.databases.get(name).is_some_and(Result::is_ok));
+        match foreign_locks(looks, name) {
+            Some(Ok(locks)) => all.extend(locked(name, locks)),
+            Some(Err(why)) if reached => {
+                let text = format!("its locks and sessions could not be read: {why}");
+                all.push(Finding::new(name.to_string(), Blocked, text));
+            }
+            Some(Err(_)) | None => {}
         }
     }
     for finding in all.iter_mut().filter(|finding| finding.verdict != Good && finding.remedy.is_empty()) {

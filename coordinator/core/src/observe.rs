@@ -72,6 +72,9 @@ pub struct FactsQuery {
     /// What to do about a trial of an upgrade.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub trial: Option<TrialAsk>,
+    /// Addresses of sessions, of which this host is to tell its own.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub addresses: BTreeSet<String>,
 }
 
 /// A vendor's tool that has to work at once, with users out.
@@ -144,6 +147,9 @@ pub struct HostFacts {
     /// The last trial of each database on this host. Agents of an older build try nothing, and say nothing.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub trials: Option<Trials>,
+    /// Those of the asked addresses that this host has. Agents of an older build do not say.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub addresses: Option<BTreeSet<String>>,
     /// What was still looked at when the time was over. Its values are missing, and nothing else is known of them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub late: Vec<Late>,
@@ -167,6 +173,11 @@ pub struct Late {
     pub what: String,
     /// How long it was waited for.
     pub waited: Millis,
+}
+
+impl Late {
+    /// [`Self::what`] of a release's hash.
+    pub const RELEASE: &'static str = "its staged release";
 }
 
 impl fmt::Display for Late {

@@ -103,7 +103,7 @@ impl Api {
         let catalog = planning::catalog(&config);
         let Some(profile) = catalog.get(&config.spec.profile) else { return Ok(()) };
         let looks = if last {
-            planning::try_out(self, state, &config, profile, Some(plan)).await
+            self.try_out_patiently(state, &config, profile, plan).await
         } else {
             planning::look(self, state, &config, profile, Some(&plan.to)).await
         };
@@ -120,13 +120,34 @@ impl Api {
         let mut findings = preflight::findings(state, &config.spec, &looks, now);
         findings.extend(self.who_stays(state, &config.spec, &looks).await);
         findings.extend(obstacles::nobody_in(&looks, plan));
+        findings.extend(obstacles::unseen(&looks, plan));
         obstacles::would_stop(&findings, plan)
+    }
+
+    /// Asks again while hosts are still at something that the plan needs: they go on with it between two looks.
+    async fn try_out_patiently(
+        &self,
+        state: &State,
+        config: &Config,
+        profile: &Profile,
+        plan: &Plan,
+    ) -> Looks {
+        let begun = self.clock.boot();
+        loop {
+            let looks = planning::try_out(self, state, config, profile, Some(plan)).await;
+            if obstacles::unseen(&looks, plan).is_empty()
+                || self.clock.boot().since(begun) >= limits::LOOK_PATIENCE
+            {
+                return looks;
+            }
+            self.clock.sleep(limits::LOOK_PAUSE).await;
+        }
     }
 
     /// Sessions of nobody's that are there again a moment later: a tool that asks now and then stops no rollout.
     async fn who_stays(&self, state: &State, spec: &ClusterSpec, looks: &Looks) -> Vec<Finding> {
         let mut seen = preflight::all_locks(spec, looks);
-        if doctor::strangers(state, spec, &seen).is_empty() {
+        if doctor::strangers(state, spec, looks, &seen).is_empty() {
             return Vec::new();
         }
         self.clock.sleep(limits::STRANGER_STAYS).await;
@@ -136,7 +157,7 @@ impl Api {
                 locks.writers.retain(|writer| again.writers.contains(writer));
             }
         }
-        doctor::strangers(state, spec, &seen)
+        doctor::strangers(state, spec, looks, &seen)
     }
 
     /// The command that puts a cluster file into force, or the file's rendered faults.
@@ -229,7 +250,12 @@ impl Api {
         let (config, profile) = in_force(state)?;
         let looks = planning::try_out(self, state, &config, &profile, None).await;
         let mut findings = preflight::findings(state, &config.spec, &looks, LogTime(self.clock.wall_ms()));
-        findings.extend(doctor::strangers(state, &config.spec, &preflight::all_locks(&config.spec, &looks)));
+        findings.extend(doctor::strangers(
+            state,
+            &config.spec,
+            &looks,
+            &preflight::all_locks(&config.spec, &looks),
+        ));
         let blocked = preflight::count(&findings, FindingVerdict::Blocked);
         let warnings = preflight::count(&findings, FindingVerdict::Warning);
         // Told, but no reason to end otherwise: it stands in no rollout's way, and scripts go on from a `check` without warnings.

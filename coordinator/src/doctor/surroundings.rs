@@ -2,16 +2,17 @@
 
 use super::{Seen, finding};
 use crate::{
+    addresses::Addresses,
     planning::Looks,
     preflight::{Finding, FindingVerdict},
 };
 use lockkeeper_core::{
     cluster::{BalancerKind, BalancerSpec, ClusterSpec},
     ids::{BalancerName, DatabaseName, MemberName},
-    observe::{ForeignLocks, Writer},
+    observe::ForeignLocks,
     rollout::{Exclusion, State, Word},
 };
-use std::{collections::BTreeMap, net::IpAddr};
+use std::collections::BTreeMap;
 
 /// The page of sessions that can write and that nobody declared.
 pub const STRANGER: &str = "LK5202";
@@ -31,9 +32,13 @@ pub(super) fn look(
             unseen.push(format!("balancer {name}: {why}"));
         }
     }
+    let hosts = Addresses::of(seen.state, spec, seen.looks);
     for name in spec.databases.keys() {
         match crate::preflight::foreign_locks(seen.looks, name) {
-            Some(Ok(locks)) => of_nobody(seen.state, spec, name, locks, findings, unseen),
+            Some(Ok(locks)) => match of_nobody(&hosts, name, locks) {
+                Ok(found) => findings.extend(found),
+                Err(why) => unseen.push(format!("database {name}: strangers; {why}")),
+            },
             Some(Err(why)) => unseen.push(format!("database {name}: locks and sessions: {why}")),
             None => unseen
                 .push(format!("database {name}: locks and sessions; no agent that answered looks at it")),
@@ -112,47 +117,37 @@ fn place(socket: &str) -> String {
 pub fn strangers(
     state: &State,
     spec: &ClusterSpec,
+    looks: &Looks,
     seen: &BTreeMap<DatabaseName, ForeignLocks>,
 ) -> Vec<Finding> {
-    let mut findings = Vec::new();
-    for (name, locks) in seen {
-        // That hosts are written as names is for who wants a diagnosis.
-        of_nobody(state, spec, name, locks, &mut findings, &mut Vec::new());
-    }
-    findings
+    let hosts = Addresses::of(state, spec, looks);
+    let found = seen.iter().filter_map(|(name, locks)| {
+        of_nobody(&hosts, name, locks).unwrap_or_else(|why| {
+            let text = format!("whether a stranger uses it is not known: {why}");
+            let remedy = "let those agents answer, with this build of Lockkeeper, and run it again";
+            Some(finding(name.as_str(), FindingVerdict::Warning, "", text, remedy))
+        })
+    });
+    found.collect()
 }
 
-/// Sessions that can write and come from no host of the cluster. Hosts that are written as names cannot be compared.
+/// Sessions that can write and come from no host of the cluster, or why that cannot be told.
 fn of_nobody(
-    state: &State,
-    spec: &ClusterSpec,
+    hosts: &Addresses,
     name: &DatabaseName,
     locks: &ForeignLocks,
-    findings: &mut Vec<Finding>,
-    unseen: &mut Vec<String>,
-) {
-    let members = spec.members.iter().chain(&spec.witnesses).map(|(_, node)| node.address.as_str());
-    let enrolled = state.nodes.values().map(|node| node.address.as_str());
-    let mut known = Vec::new();
-    for address in members.chain(enrolled) {
-        match host(address) {
-            Some(host) => known.push(host),
-            None => {
-                unseen.push(format!(
-                    "database {name}: strangers; {address} is a name, and sessions show addresses"
-                ));
-                return;
-            }
-        }
-    }
-    let foreign = |writer: &&Writer| match writer.address.parse::<IpAddr>() {
-        Ok(address) => !known.contains(&address.to_canonical()),
-        // From the database's own host, which is often a member's or a witness's.
-        Err(_) => false,
-    };
-    let strangers: Vec<String> = locks.writers.iter().filter(foreign).map(ToString::to_string).collect();
+) -> Result<Option<Finding>, String> {
+    let foreign = locks.writers.iter().filter(|writer| hosts.is_foreign(writer));
+    let strangers: Vec<String> = foreign.map(ToString::to_string).collect();
     if strangers.is_empty() {
-        return;
+        return Ok(None);
+    }
+    if !hosts.untold.is_empty() {
+        let names: Vec<&str> = hosts.untold.iter().take(NAMED).map(MemberName::as_str).collect();
+        return Err(format!(
+            "sessions show addresses, and these hosts have not told theirs: {}",
+            names.join(", ")
+        ));
     }
     let more = strangers.len().saturating_sub(NAMED);
     let mut text = format!(
@@ -164,11 +159,5 @@ fn of_nobody(
     }
     let remedy = "stop it where it runs; a tool that may stay: infrastructure = [{ login, host, program }] of the database, then \
                   lockkeeper cluster apply";
-    findings.push(finding(name.as_str(), FindingVerdict::Warning, STRANGER, text, remedy));
-}
-
-/// The host of `host:port`, if it is an address.
-fn host(address: &str) -> Option<IpAddr> {
-    let host = address.rsplit_once(':').map_or(address, |(host, _)| host);
-    host.trim_start_matches('[').trim_end_matches(']').parse::<IpAddr>().ok().map(|ip| ip.to_canonical())
+    Ok(Some(finding(name.as_str(), FindingVerdict::Warning, STRANGER, text, remedy)))
 }

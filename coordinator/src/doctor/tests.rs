@@ -290,3 +290,35 @@ fn machines_that_would_not_be_told_apart_are_named() {
     assert!(found[0].text.starts_with(&format!("{one}, {two} have the same")), "{}", found[0].text);
     assert!(found[1].text.contains(&format!("on {two}:")), "{}", found[1].text);
 }
+
+#[test]
+fn strangers_are_told_from_members_by_the_addresses_that_hosts_have() {
+    let mut state = state();
+    state.nodes.get_mut(&name("n2")).unwrap().address = "app2.example:7440".into();
+    let spec = &state.config.as_ref().unwrap().spec;
+    let (database, _) = spec.databases.first_key_value().unwrap();
+    let found = |address: &str, own: Option<&[&str]>| {
+        let writer = Writer {
+            address: address.into(),
+            login: "app".into(),
+            program: "psql".into(),
+            since: "today".into(),
+        };
+        let seen =
+            [(database.clone(), ForeignLocks { writers: vec![writer], ..ForeignLocks::default() })].into();
+        let own = own.map(|own| own.iter().map(ToString::to_string).collect());
+        let looks = but(&all_well(&state), "n2", |facts| facts.addresses = own);
+        let found = strangers(&state, spec, &looks, &seen);
+        found.iter().map(|finding| format!("{}: {}", finding.code, finding.text)).collect::<String>()
+    };
+    assert!(found("192.0.2.7", Some(&[])).starts_with("LK5202: "));
+    assert_eq!(found("192.0.2.7", Some(&["192.0.2.7"])), "");
+    assert_eq!(found("::ffff:192.0.2.7", Some(&["192.0.2.7"])), "");
+    assert_eq!(found("127.0.0.1", Some(&[])), "");
+    // An agent of an older build does not tell, and the session may be its application's.
+    let unknown = found("192.0.2.7", None);
+    assert!(
+        unknown.starts_with(": whether a stranger uses it") && unknown.ends_with("theirs: n2"),
+        "{unknown}"
+    );
+}

@@ -189,3 +189,22 @@ fn a_machine_that_could_not_be_isolated_is_a_warning() {
     let bad = "check its rules: n3: LK5601: not root".to_owned();
     assert_eq!(said(&looks), [("isolation".into(), FindingVerdict::Warning, bad)]);
 }
+
+#[test]
+fn locks_and_sessions_that_nobody_could_read_are_not_taken_for_none() {
+    let text = include_str!("../../../deploy/sample/cluster.toml");
+    let (spec, _) = read_cluster("cluster.toml", text, &ProfileCatalog::built_in()).unwrap();
+    let (database, _) = spec.databases.first_key_value().unwrap();
+    let schema = lockkeeper_core::observe::DatabaseFacts { identity: "7/1".into(), schema: "23".into() };
+    for facts in [Ok(schema), Err("denied".to_owned())] {
+        let look = HostFacts {
+            databases: [(database.clone(), facts)].into(),
+            locks: [(database.clone(), Err("denied".into()))].into(),
+            ..HostFacts::default()
+        };
+        let looks: Looks = [(MemberName::new("n1").unwrap(), Ok(look))].into();
+        let all = findings(&State::default(), &spec, &looks, LogTime(0));
+        let said: Vec<_> = all.iter().filter(|finding| finding.text.ends_with("denied")).collect();
+        assert!(matches!(said[..], [once] if once.verdict == FindingVerdict::Blocked), "{said:?}");
+    }
+}

@@ -17,8 +17,10 @@ use tonic::{Request, Status, service::interceptor::InterceptedService, transport
 
 /// Limit of every other call but `watch`: the agent itself gives up after 5 s.
 pub const CALL_DEADLINE: Duration = Duration::from_secs(15);
-/// Limit of `plan`, `check`, `approve`, `apply`, `locks` and `doctor`: they look at every member and database.
+/// Limit of `plan`, `check`, `approve`, `locks` and `doctor`: they look at every member and database.
 pub const LOOK_DEADLINE: Duration = Duration::from_secs(120);
+/// Limit of `apply` and `trial`, which ask slow hosts again.
+const LAST_LOOK_DEADLINE: Duration = Duration::from_secs(360);
 
 /// A client of the `Operator` service of one agent.
 #[derive(Debug, Clone)]
@@ -223,7 +225,7 @@ impl OperatorClient {
 
     /// Tries an upgrade on copies, or looks how far that is: the JSON of what is known, or why nothing is tried.
     pub async fn trial(&self, request: OperatorTrialRequest) -> Result<Result<String, String>, Status> {
-        let r = self.0.clone().trial(timed(request, LOOK_DEADLINE)).await?.into_inner();
+        let r = self.0.clone().trial(timed(request, LAST_LOOK_DEADLINE)).await?.into_inner();
         Ok(if r.faults.is_empty() { Ok(r.json) } else { Err(r.faults) })
     }
 
@@ -257,7 +259,7 @@ impl OperatorClient {
 
     /// Starts a plan, or attaches to it; `anyway` also if the last look found something that would stop it.
     pub async fn apply(&self, id: String, plan: String, anyway: bool) -> Result<Answer, Status> {
-        let request = timed(OperatorApplyRequest { request_id: id, plan, anyway }, LOOK_DEADLINE);
+        let request = timed(OperatorApplyRequest { request_id: id, plan, anyway }, LAST_LOOK_DEADLINE);
         answer(&self.0.clone().apply(request).await?.into_inner())
     }
 

@@ -17,7 +17,7 @@ use std::{
 };
 
 /// Any command of the operator that does not follow a rollout.
-const COMMAND_WITHIN: Duration = Duration::from_secs(60);
+const COMMAND_WITHIN: Duration = Duration::from_secs(360);
 /// A start of an agent until it is in the group.
 const JOIN_WITHIN: Duration = Duration::from_secs(120);
 /// A check whose hosts have all told what they see.

@@ -6,6 +6,7 @@ use lockkeeper_tests::bed::{
     host::{Daemon, Host},
     postgres::{APP, COORDINATOR, DATABASE},
     site::{OLA, Site},
+    tools::script,
 };
 use std::{fs, time::Duration};
 
@@ -24,7 +25,7 @@ struct Plant {
     mend: fn(&Bed) -> Result<()>,
 }
 
-const PLANTS: [Plant; 16] = [
+const PLANTS: [Plant; 17] = [
     Plant {
         what: "somebody's psql from a host that is no member",
         told: &["LK2069", "LK5202", "10.77.0.30"],
@@ -126,6 +127,16 @@ const PLANTS: [Plant; 16] = [
         told: &["LK2069", "n2", "pg_dump"],
         make: |bed| {
             on_second(bed, "mount --bind /bin/false $(readlink -f /usr/lib/postgresql/*/bin/pg_dump)")
+        },
+        mend: |bed| on_second(bed, "umount $(readlink -f /usr/lib/postgresql/*/bin/pg_dump)").map(drop),
+    },
+    Plant {
+        what: "pg_dump of one member fails, but later than a look may take",
+        told: &["LK2069", "n2", "out of patience"],
+        make: |bed| {
+            let slow = "#!/bin/sh\nsleep 36\necho out of patience >&2\nexit 1\n";
+            script(&bed.members[1].host.directory().join("opt/slow"), slow)?;
+            on_second(bed, "mount --bind /opt/slow $(readlink -f /usr/lib/postgresql/*/bin/pg_dump)")
         },
         mend: |bed| on_second(bed, "umount $(readlink -f /usr/lib/postgresql/*/bin/pg_dump)").map(drop),
     },

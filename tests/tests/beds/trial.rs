@@ -5,6 +5,7 @@ use lockkeeper_tests::bed::{
     Bed, NEW, Options,
     host::Daemon,
     kinto::Member,
+    postgres::{APP, DATABASE},
     process::wait_for,
     site::{OLA, Site},
 };
@@ -103,10 +104,28 @@ fn the_failure_outlives_what_its_host_knows(bed: &Bed, site: &mut Site) -> Resul
     let file = "/etc/lockkeeper/night.plan";
     wait_for("a plan", LOOK_WITHIN, || site.plan(bed, file, &[]).map(Some))?;
     site.approve(bed, file)?;
+    // The trial is asked about last, so this must not be in the way.
+    let _session = session_from_a_second_address(bed)?;
     let ran = site.as_person(bed, 0, OLA, &["apply", file, "--yes"])?;
     let said = ran.stdout + &ran.stderr;
     ensure!(ran.code != 0 && said.contains("was tried on a copy on n2 and failed"), "{said}");
     Ok(())
+}
+
+/// The third member reaches its database from an address that no file names.
+fn session_from_a_second_address(bed: &Bed) -> Result<Daemon> {
+    let (host, server, second) = (&bed.members[2].host, bed.postgres.address()?, "10.77.0.77");
+    let route = format!("ip address add {second}/24 dev eth0 && ip route add {server} dev eth0 src {second}");
+    host.run(LOOK_WITHIN, &["sh", "-c", &route])?.ok()?;
+    let url = format!("postgresql://{}:{}@{server}/{DATABASE}", APP.0, APP.1);
+    let session = host.daemon("psql", &["psql", "-X", &url, "-c", "select pg_sleep(600)"])?;
+    let there = format!(
+        "select count(*) > 0 from pg_stat_activity where client_addr = '{second}' and application_name = 'psql'"
+    );
+    wait_for("its session", LOOK_WITHIN, || {
+        Ok((bed.postgres.ask("postgres", &there)?.trim() == "t").then_some(()))
+    })?;
+    Ok(session)
 }
 
 /// Begins a trial on the second member and waits until its copy is upgraded.

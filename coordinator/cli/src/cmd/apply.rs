@@ -22,7 +22,7 @@ pub struct Args {
     /// Do not ask. Needed where nobody can be asked.
     #[arg(long)]
     yes: bool,
-    /// Start although the last look found something that would stop the rollout (LK2069).
+    /// Start without the last look, although something may stop the rollout (LK2069).
     #[arg(long)]
     anyway: bool,
     /// Print JSON: the accepted rollout, and with --follow the status after each change.
@@ -43,6 +43,9 @@ Example:
   lockkeeper apply night.plan --follow
   lockkeeper apply night.plan --yes && lockkeeper status --watch";
 
+const ANYWAY: &str = "--anyway: not looking for what would stop the rollout. If it waits more than ten minutes before its outage, \
+    the leader looks, and holds it for what it finds";
+
 pub async fn run(scene: &Scene, args: Args) -> Result<Exit, CliError> {
     let (plan, text) = match plan::read(scene, &args.file)? {
         Ok(read) => read,
@@ -53,7 +56,7 @@ pub async fn run(scene: &Scene, args: Args) -> Result<Exit, CliError> {
         out::confirm(&format!("{}\nGo on?", plan.question()))?;
     }
     if !args.json {
-        out::say("looking once more at everything that the plan needs");
+        out::say(if args.anyway { ANYWAY } else { "looking once more at everything that the plan needs" });
     }
     let (rollout, index) = match start(scene, &session, &text, args.anyway).await? {
         Ok(started) => started,

@@ -2,11 +2,12 @@
 //! there. A copy has the same address in its settings, and another one on its network card.
 
 use super::memory::Memory;
+use lockkeeper_adapters::system::machine::is_own;
 use lockkeeper_agent::settings::Settings;
 use lockkeeper_core::guard::Place;
 use std::{
     io::ErrorKind,
-    net::{IpAddr, SocketAddr, UdpSocket},
+    net::{IpAddr, SocketAddr},
     time::Duration,
 };
 use tokio::{net::TcpStream, time::timeout};
@@ -53,15 +54,6 @@ async fn resolved(address: &str) -> Vec<SocketAddr> {
         Ok(Ok(found)) => found.collect(),
         Ok(Err(_)) | Err(_) => Vec::new(),
     }
-}
-
-/// Whether an address is one of this host's. No packet is sent: the kernel lets nobody speak from an address that it does
-/// not have. With `ip_nonlocal_bind` it only refuses when a way is asked for.
-fn is_own(ip: IpAddr) -> bool {
-    /// Any; nothing is sent there.
-    const PORT: u16 = 9;
-    let local = |socket: UdpSocket| socket.connect((ip, PORT)).is_ok();
-    ip.is_loopback() || UdpSocket::bind((ip, 0)).is_ok_and(local)
 }
 
 /// Whether a machine is there, by an answer of any kind. One whose firewall drops the question still says whose its

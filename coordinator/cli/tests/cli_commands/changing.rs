@@ -88,16 +88,16 @@ async fn apply_asks_and_refuses_to_guess_an_answer() {
     assert_eq!((json["rollout"].as_u64(), json["index"].as_u64()), (Some(4650), Some(4650)));
 }
 
-/// It looks at every member again, which may take as long as it took to plan.
+/// It looks at every member again, and at slow ones several times.
 #[tokio::test]
-async fn apply_waits_as_long_as_plan() {
+async fn apply_waits_longer_than_plan() {
     let bed = Bed::new();
     let agent = bed.agent(IDLE);
     bed.run(&["plan", "--to", "26.5.0"]).await.ends(0);
     bed.write("night.plan", &plan_text("26.5.0"));
     bed.run(&["apply", "night.plan", "--yes"]).await.ends(0);
     let limits = agent.script.lock().unwrap().limits.clone();
-    assert_eq!(limits["apply"], limits["plan"]);
+    assert_eq!([&limits["plan"], &limits["apply"]], ["120000m", "360000m"]);
 }
 
 #[tokio::test]

@@ -1,7 +1,13 @@
 //! What can be seen of this host and of the databases it is asked about. Each value answers for itself, and whatever is slow is
 //! named instead of holding up the rest.
 
-use super::{SystemHost, balancer, blocking, engines::Engines, serving, setting::printed};
+use super::{
+    SystemHost, balancer, blocking,
+    engines::{Alone, Engines},
+    looking::{Looking, Overdue, to_its_end},
+    serving,
+    setting::printed,
+};
 use crate::{
     database::{DatabaseAdapter, DatabaseCode},
     files::{
@@ -23,7 +29,7 @@ use lockkeeper_agent::{
     isolation::Note,
 };
 use lockkeeper_core::{
-    cluster::BalancerSpec,
+    cluster::{BalancerSpec, DatabaseSpec},
     ids::{BalancerName, DatabaseName, SettingName},
     observe::{APPLICATION, ForeignLocks, Late},
     plan::action::CommandSpec,
@@ -31,11 +37,11 @@ use lockkeeper_core::{
 };
 use std::{
     collections::{BTreeMap, BTreeSet},
+    net::IpAddr,
     path::PathBuf,
-    sync::{Arc, Mutex, PoisonError},
+    sync::Arc,
     time::Duration,
 };
-use tokio::time::{Instant, timeout_at};
 
 /// How long `check` waits for a setting's command. One that hangs, such as at a site that is away, is to be named.
 const SETTING_MAX: Millis = Millis::from_secs(10);
@@ -49,34 +55,25 @@ const LOOK_WITHIN: Duration = Duration::from_secs(34);
 /// Databases that are looked at at once. Each takes a few sessions for a moment, of a server that has users.
 const AT_ONCE: usize = 2;
 
-/// One look, and what it waits for in vain.
-struct Looking {
-    until: Instant,
-    late: Mutex<Vec<Late>>,
+/// What each act of trying a database out has shown.
+type Acts = Vec<(&'static str, Result<String, Failure>)>;
+
+/// What may take longer than any look, because it grows with the site.
+pub(super) struct SlowWork {
+    /// By database, how it is reached, and whether its structure is restored.
+    acts: Overdue<(DatabaseName, DatabaseSpec, bool), Acts>,
+    /// By directory and the paths in it that do not count.
+    releases: Overdue<(PathBuf, Vec<String>), Result<String, Failure>>,
 }
 
-impl Looking {
-    fn begin(within: Duration) -> Self {
-        Self { until: Instant::now() + within, late: Mutex::default() }
-    }
-
-    /// What `look` tells in time; none if it does not, which is noted.
-    async fn at<T>(&self, subject: &str, what: &str, look: impl Future<Output = T>) -> Option<T> {
-        let begun = Instant::now();
-        let told = timeout_at(self.until, look).await.ok();
-        if told.is_none() {
-            let waited = Millis::from_secs(begun.elapsed().as_secs());
-            let late = Late { subject: subject.to_owned(), what: what.to_owned(), waited };
-            // The list is whole after every statement.
-            self.late.lock().unwrap_or_else(PoisonError::into_inner).push(late);
+impl Default for SlowWork {
+    fn default() -> Self {
+        Self {
+            // Slow databases and hosts are through at different times, and one look has to hear of all.
+            acts: Overdue::new(|acts| acts.iter().all(|(_, seen)| seen.is_ok())),
+            // Whoever is told that releases differ changes one.
+            releases: Overdue::new(|_| false),
         }
-        told
-    }
-
-    fn late(self) -> Vec<Late> {
-        let mut late = self.late.into_inner().unwrap_or_else(PoisonError::into_inner);
-        late.sort();
-        late
     }
 }
 
@@ -100,6 +97,11 @@ impl SystemHost {
             facts.isolates = Some(self.settings.isolation.configured);
         }
         facts.trials = self.tries.told(query.trial.as_ref());
+        // A loopback address in a session list is the server's, which may be any host.
+        let is_own =
+            |ip: IpAddr| !ip.to_canonical().is_loopback() && super::machine::is_own(ip.to_canonical());
+        let own = query.addresses.iter().filter(|address| address.parse().is_ok_and(is_own));
+        facts.addresses = (!query.addresses.is_empty()).then(|| own.cloned().collect());
         let looking = Looking::begin(LOOK_WITHIN);
         let installed: OptionFuture<_> = query.version.as_ref().map(version).into();
         let isolation: OptionFuture<_> = query.prove.is_some().then(|| self.try_isolation()).into();
@@ -119,7 +121,7 @@ impl SystemHost {
             looking.at("", "its firewall", isolation),
             looking.at("", "its machine", machine),
             looking.at("", "its application", application),
-            release(query, &looking, (&mut facts.release, &mut facts.files)),
+            release(query, &looking, &self.slow, (&mut facts.release, &mut facts.files)),
         );
         facts.version = installed.flatten().map(|seen| seen.map_err(|f| f.to_string()));
         facts.isolation = isolation.flatten().flatten();
@@ -152,7 +154,7 @@ impl SystemHost {
         let looks = names.into_iter().map(async |name| {
             let mut seen = Seen::default();
             // What is late is noted, and what would come after it is not begun.
-            let _done = look_at_database(&engines, name, query, looking, &mut seen).await;
+            let _done = look_at_database(&engines, name, query, looking, &self.slow, &mut seen).await;
             (name.clone(), seen)
         });
         stream::iter(looks.collect::<Vec<_>>()).buffered(AT_ONCE).collect().await
@@ -175,6 +177,7 @@ async fn look_at_database(
     name: &DatabaseName,
     query: &FactsQuery,
     looking: &Looking,
+    slow: &SlowWork,
     seen: &mut Seen,
 ) -> Option<()> {
     let subject = name.as_str();
@@ -201,8 +204,11 @@ async fn look_at_database(
     }
     match adapter {
         Ok(Some(adapter)) if query.prove.is_some() => {
-            let tried = try_out(adapter, engines, name, !query.elsewhere.contains(name));
-            let acts = looking.at(subject, "the trial", tried).await?;
+            let restores = !query.elsewhere.contains(name);
+            let question = (name.clone(), database?.spec.clone(), restores);
+            let tried = try_out(adapter, engines.trial(name), restores);
+            let acts = looking.at_slow((subject, "the trial"), &slow.acts, question, tried).await?;
+            let acts = acts.unwrap_or_default();
             seen.proofs.extend(acts.into_iter().map(|(act, seen)| proof(subject, act, seen)));
         }
         Ok(_) => {}
@@ -232,32 +238,16 @@ async fn enter(
 }
 
 /// The acts of a trial, one trial of a database at a time.
-async fn try_out(
-    adapter: Arc<dyn DatabaseAdapter>,
-    engines: &Engines,
-    name: &DatabaseName,
-    restores: bool,
-) -> Vec<(&'static str, Result<String, Failure>)> {
-    let alone = engines.trial(name);
-    let acts = to_its_end(async move {
-        let _alone = alone.lock().await;
-        if restores { adapter.capabilities().await } else { adapter.own_capabilities().await }
-    });
-    acts.await.unwrap_or_default()
-}
-
-/// Whatever makes something takes it away again, also when nobody waits for its answer any more. None if it broke off.
-fn to_its_end<T: Send + 'static>(
-    act: impl Future<Output = T> + Send + 'static,
-) -> impl Future<Output = Option<T>> + Send {
-    let act = tokio::spawn(act);
-    async { act.await.inspect_err(|error| tracing::error!(%error, "an act of a check broke off")).ok() }
+async fn try_out(adapter: Arc<dyn DatabaseAdapter>, alone: Arc<Alone>, restores: bool) -> Acts {
+    let _alone = alone.lock().await;
+    if restores { adapter.capabilities().await } else { adapter.own_capabilities().await }
 }
 
 /// The tree of the asked release, or what each of its files is.
 async fn release(
     query: &FactsQuery,
     looking: &Looking,
+    slow: &SlowWork,
     (hash, files): (&mut Option<Result<String, String>>, &mut BTreeMap<String, String>),
 ) {
     let (directory, own) = (PathBuf::from(&query.release), query.own.clone());
@@ -267,9 +257,10 @@ async fn release(
         *files =
             looking.at("", "the files of its release", look).await.and_then(Result::ok).unwrap_or_default();
     } else if !query.release.is_empty() {
+        let question = (directory.clone(), own.clone());
         let look = blocking(move || release_hash(&directory, &own));
-        let seen = looking.at("", "its staged release", look).await;
-        *hash = seen.map(|seen| seen.map_err(|f| f.to_string()));
+        let seen = looking.at_slow(("", Late::RELEASE), &slow.releases, question, look).await;
+        *hash = seen.flatten().map(|seen| seen.map_err(|f| f.to_string()));
     }
 }
 
@@ -333,22 +324,5 @@ fn proof(subject: &str, act: &str, seen: Result<String, Failure>) -> Proof {
         seen: seen.map_err(|f| f.to_string()),
         by: String::new(),
         warns: false,
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use std::future::{pending, ready};
-
-    #[tokio::test]
-    async fn what_is_late_is_named_and_the_rest_is_told() {
-        let looking = Looking::begin(Duration::from_millis(20));
-        let seen =
-            tokio::join!(looking.at("main", "the schema", pending::<u8>()), looking.at("", "x", ready(7)));
-        assert_eq!(seen, (None, Some(7)));
-        let late = looking.late();
-        assert_eq!(late, [Late { subject: "main".into(), what: "the schema".into(), waited: Millis(0) }]);
-        assert_eq!(late[0].to_string(), "the schema of main, for 0 ms so far");
     }
 }

@@ -13,7 +13,10 @@ use lockkeeper_core::{
     observe::{MachineFacts, Room},
     time::Millis,
 };
-use std::path::{Path, PathBuf};
+use std::{
+    net::{IpAddr, UdpSocket},
+    path::{Path, PathBuf},
+};
 
 /// For systemd to answer.
 const ANSWER: Millis = Millis::from_secs(2);
@@ -34,6 +37,15 @@ pub async fn look(data: PathBuf, backups: Vec<String>) -> MachineFacts {
     let ends_steps = ends_steps().await;
     // Last, so that the asker compares with the end of the call.
     MachineFacts { wall_ms: clock::wall_ms(), weak, machine_id, ends_steps, rooms }
+}
+
+/// Whether an address is one of this host's. No packet is sent: the kernel lets nobody speak from an address that it does
+/// not have. With `ip_nonlocal_bind` it only refuses when a way is asked for.
+pub fn is_own(ip: IpAddr) -> bool {
+    /// Any; nothing is sent there.
+    const PORT: u16 = 9;
+    let local = |socket: UdpSocket| socket.connect((ip, PORT)).is_ok();
+    ip.is_loopback() || UdpSocket::bind((ip, 0)).is_ok_and(local)
 }
 
 /// How systemd ends this agent's unit, if that ends what the agent started too. None without systemd.

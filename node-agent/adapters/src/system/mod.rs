@@ -14,6 +14,7 @@ mod engines;
 mod facts;
 mod judge;
 mod login_file;
+mod looking;
 pub mod machine;
 mod prove;
 mod release;
@@ -73,6 +74,7 @@ pub struct SystemHost {
     /// How far the proofs of running attempts are. Lost with the agent, and then begun anew: that is only slower.
     proofs: Mutex<BTreeMap<String, Progress>>,
     tries: Arc<trial::Tries>,
+    slow: facts::SlowWork,
 }
 
 impl SystemHost {
@@ -83,7 +85,7 @@ impl SystemHost {
         let engines = Engines::new(&settings);
         let (member, program) = (settings.member.clone(), settings.program.clone());
         let tries = trial::Tries::new(engines.clone(), &settings.data_dir, member, program);
-        Self { units, engines, settings, proofs: Mutex::default(), tries }
+        Self { units, engines, settings, proofs: Mutex::default(), tries, slow: facts::SlowWork::default() }
     }
 
     /// The trials that have ended on this host, as they end.
