@@ -235,7 +235,7 @@ fn install(host: &Host, releases: &Path, postgres: &Postgres) -> Result<()> {
 }
 
 /// Starts these nodes and waits until all of them are well.
-pub(crate) fn bring_up(hosts: &[Host]) -> Result<()> {
+fn bring_up(hosts: &[Host]) -> Result<()> {
     for host in hosts {
         host.run(WITHIN, &[CONTROL, "start", "keycloak"])?.ok()?;
     }

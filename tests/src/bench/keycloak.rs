@@ -1,18 +1,11 @@
 //! The outage of a real Keycloak cluster's upgrade, beside the same steps by a script without any coordination.
 
-use super::{Figure, Samples};
-use crate::{
-    bed::{haproxy::Admin, site::Site},
-    keycloak::{CONTROL, DATABASE, Keycloak, NEW, bring_up},
-};
+use super::{Figure, Samples, keycloak_script};
+use crate::{bed::site::Site, keycloak::Keycloak};
 use anyhow::{Context as _, Result};
-use std::{
-    collections::BTreeMap,
-    time::{Duration, Instant},
-};
+use std::time::Duration;
 
 const PAIRS: usize = 3;
-const WITHIN: Duration = Duration::from_secs(1800);
 
 /// The parts of the outage, each with the action that ends it.
 const PARTS: [(&str, &str); 9] = [
@@ -27,48 +20,54 @@ const PARTS: [(&str, &str); 9] = [
     ("admit", "admit"),
 ];
 
-/// Both by turns, each on a new cluster.
-pub fn figures() -> Result<Vec<Figure>> {
-    let (mut by_script, mut by_us) = (Samples::default(), Samples::default());
-    let mut parts: BTreeMap<&str, Samples> = BTreeMap::new();
-    for _ in 0..PAIRS {
-        by_script.push(script()?);
-        let ends = rollout()?;
-        by_us.push(ends.last().copied().unwrap_or_default());
-        let begins = [Duration::ZERO].into_iter().chain(ends.iter().copied());
-        for ((name, _), (begin, end)) in PARTS.iter().zip(begins.zip(&ends)) {
-            parts.entry(name).or_default().push(end.saturating_sub(begin));
-        }
-    }
-    let figure = |name: &str, samples: &Samples| {
-        let note = format!("median of {PAIRS}; worst {:.1?}", samples.worst());
-        Figure::of(name, samples.median().as_secs_f64(), "s").note(note)
-    };
-    let ratio = by_us.median().as_secs_f64() / by_script.median().as_secs_f64();
-    let mut figures =
-        vec![figure("Keycloak's outage by a script", &by_script), figure("Keycloak's outage", &by_us)];
-    figures.extend(PARTS.iter().filter_map(|(name, _)| Some(figure(&format!("  {name}"), parts.get(name)?))));
-    figures.push(Figure::of("Keycloak's outage over the script's", ratio, "x").within(1.05));
-    Ok(figures)
+/// Of [`PARTS`] those that a script has which proves nothing.
+const BARE: [&str; 4] = ["stop-service", "backup", "upgrade-database", "admit"];
+
+/// The outages by one tool.
+#[derive(Default)]
+struct Outages {
+    whole: Samples,
+    bare: Samples,
+    parts: [Samples; PARTS.len()],
 }
 
-/// All out, all stopped, a dump, the first start of the new release until it is ready, in.
-fn script() -> Result<Duration> {
-    let bed = Keycloak::start()?;
-    let first = bed.members.first().context("it has members")?;
-    let begun = Instant::now();
-    bed.members.iter().try_for_each(|host| bed.haproxy.set(host.name(), Admin::Maint))?;
-    let stops = bed.members.iter().map(|host| host.daemon("stop", &[CONTROL, "stop", "keycloak"]));
-    stops.collect::<Result<Vec<_>>>()?.into_iter().try_for_each(|stop| stop.wait(WITHIN).map(drop))?;
-    let dump =
-        ["pg_dump", "-U", "postgres", "-Fc", "-Z1", "-f", "/var/lib/postgresql/by-hand.dump", DATABASE];
-    bed.postgres.host.run(WITHIN, &dump)?.ok()?;
-    first.run(WITHIN, &["ln", "-sfn", NEW, "/opt/keycloak/current"])?.ok()?;
-    bring_up(std::slice::from_ref(first))?;
-    bed.haproxy.set(first.name(), Admin::Ready)?;
-    let took = begun.elapsed();
-    bed.passed();
-    Ok(took)
+impl Outages {
+    /// One more, by when each part ended.
+    fn add(&mut self, ends: &[Duration]) {
+        self.whole.push(ends.last().copied().unwrap_or_default());
+        let begins = [Duration::ZERO].into_iter().chain(ends.iter().copied());
+        let took: Vec<Duration> = begins.zip(ends).map(|(begin, end)| end.saturating_sub(begin)).collect();
+        self.parts.iter_mut().zip(&took).for_each(|(part, took)| part.push(*took));
+        let bare = PARTS.iter().zip(&took).filter(|((_, action), _)| BARE.contains(action));
+        self.bare.push(bare.map(|(_, took)| *took).sum());
+    }
+}
+
+/// Both by turns, each on a new cluster.
+pub fn figures() -> Result<Vec<Figure>> {
+    let [mut by_script, mut by_us] = <[Outages; 2]>::default();
+    for _ in 0..PAIRS {
+        by_script.add(&keycloak_script::ends()?);
+        by_us.add(&rollout()?);
+    }
+    let seconds = |samples: &Samples| samples.median().as_secs_f64();
+    let figure = |name: &str, samples: &Samples| {
+        let note = format!("median of {PAIRS}; worst {:.1?}", samples.worst());
+        Figure::of(name, seconds(samples), "s").note(note)
+    };
+    let mut figures = vec![
+        figure("Keycloak's outage by a script", &by_script.whole),
+        figure("  without its proofs and its door", &by_script.bare),
+        figure("Keycloak's outage", &by_us.whole),
+    ];
+    for ((name, _), (ours, scripts)) in PARTS.iter().zip(by_us.parts.iter().zip(&by_script.parts)) {
+        let note = format!("the script: {:.2} s", seconds(scripts));
+        figures.push(Figure::of(format!("  {name}"), seconds(ours), "s").note(note));
+    }
+    let over = |other: &Samples| seconds(&by_us.whole) / seconds(other);
+    figures.push(Figure::of("Keycloak's outage over the script's", over(&by_script.whole), "x").within(1.05));
+    figures.push(Figure::of("  over that without proofs and door", over(&by_script.bare), "x"));
+    Ok(figures)
 }
 
 /// When each of [`PARTS`] ended, from the begin of the first drain, as the log has it.
