@@ -1,5 +1,7 @@
 //! Seeds of core, leader loop and agent without Raft and network, and what they went through.
 
+mod short;
+
 use lockkeeper_chaos::{
     paths::Path,
     product::Product,
@@ -56,11 +58,11 @@ const STORIES: [(Story, Path); 6] = [
 fn every_later_story_keeps_every_invariant_and_ends() {
     for (story, path) in STORIES {
         let first = story.before() + 1;
-        let table = table(&light((first..first + STORY_SEEDS).collect(), None), None);
+        let table = table(&light((first..first + short::seeds(STORY_SEEDS)).collect(), None), None);
         show(&format!("simulation of the story {story:?}"), &table.to_string());
         assert!(table.failed.is_empty(), "seeds {:?} failed, see above", table.failed);
         let taken = table.paths.get(path.as_str()).copied().unwrap_or_default();
-        assert!(taken >= TAKEN_MIN, "{taken} seeds took {path:?}");
+        assert!(taken >= short::taken_min(TAKEN_MIN), "{taken} seeds took {path:?}");
     }
 }
 
@@ -119,12 +121,13 @@ fn every_product_keeps_every_invariant_and_ends() {
 
 #[test]
 fn light_seeds_keep_every_invariant_and_end() {
-    let runs = light((1..=SEEDS).collect(), None);
+    let runs = light((1..=short::seeds(SEEDS)).collect(), None);
     let table = table(&runs, None);
     show("simulation of core and agent", &table.to_string());
     assert!(table.failed.is_empty(), "seeds {:?} failed, see above", table.failed);
     assert!(table.in_grant * 2 >= table.seeds, "half of all seeds have a fault inside an open grant");
     let taken = |path: &Path| table.paths.get(path.as_str()).copied().unwrap_or_default();
-    let missed: Vec<_> = MUST.iter().filter(|path| taken(path) < TAKEN_MIN).collect();
-    assert!(missed.is_empty(), "fewer than {TAKEN_MIN} seeds took {missed:?}");
+    let taken_min = short::taken_min(TAKEN_MIN);
+    let missed: Vec<_> = MUST.iter().filter(|path| taken(path) < taken_min).collect();
+    assert!(missed.is_empty(), "fewer than {taken_min} seeds took {missed:?}");
 }

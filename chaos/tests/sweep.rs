@@ -1,5 +1,7 @@
 //! Three hundred seeds of the whole stack, and what they went through.
 
+mod short;
+
 use lockkeeper_chaos::{
     paths::Path,
     report::show,
@@ -36,7 +38,8 @@ const MUST: [Path; 9] = [
 #[test]
 fn every_seed_keeps_every_invariant_and_ends() {
     let mut seeds = kept();
-    seeds.extend((1..).filter(|seed| !kept().contains(seed)).take(usize::try_from(SEEDS).unwrap()));
+    let (drawn, taken_min) = (usize::try_from(short::seeds(SEEDS)).unwrap(), short::taken_min(TAKEN_MIN));
+    seeds.extend((1..).filter(|seed| !kept().contains(seed)).take(drawn));
     let sweep = Sweep {
         program: env!("CARGO_BIN_EXE_lockkeeper-chaos").into(),
         seeds,
@@ -46,7 +49,7 @@ fn every_seed_keeps_every_invariant_and_ends() {
     let runs = sweep.run();
     let table = table(&runs, None);
     show("simulation of the whole stack", &table.to_string());
-    assert!(table.seeds >= 300, "{} seeds", table.seeds);
+    assert!(table.seeds >= drawn, "{} seeds", table.seeds);
     let unsafe_ones: Vec<u64> = runs
         .iter()
         .filter(|run| run.report.as_ref().map_or(true, |report| !report.broken.is_empty()))
@@ -58,8 +61,8 @@ fn every_seed_keeps_every_invariant_and_ends() {
     assert_eq!(stuck, 0, "{stuck} seeds did not end, see above");
     assert!(table.in_grant * 2 >= table.seeds, "half of all seeds have a fault inside an open grant");
     let taken = |path: &Path| table.paths.get(path.as_str()).copied().unwrap_or_default();
-    let missed: Vec<_> = MUST.iter().filter(|path| taken(path) < TAKEN_MIN).collect();
-    assert!(missed.is_empty(), "fewer than {TAKEN_MIN} seeds took {missed:?}");
+    let missed: Vec<_> = MUST.iter().filter(|path| taken(path) < taken_min).collect();
+    assert!(missed.is_empty(), "fewer than {taken_min} seeds took {missed:?}");
     // Whether a peer is so far behind that the leader's log does not reach back is for each seed to decide.
     assert!(taken(&Path::SnapshotTaken) > 0, "no seed took {:?}", Path::SnapshotTaken);
 }
