@@ -389,8 +389,13 @@ fn every_package_is_tested() {
         script.contains("--workspace"),
         "tests/run must name --workspace, or new packages are not tested"
     );
-    for word in ["--exclude", "--skip"] {
-        assert!(!script.contains(word), "tests/run leaves something out ({word})");
+    // Only a short run leaves tests out, and only those that tests/long.txt names.
+    let is_short = |line: &str| line.contains("LOCKKEEPER_SHORT_RUN") && line.contains("tests/long.txt");
+    for line in script.lines().filter(|line| !is_short(line)) {
+        assert!(
+            !line.contains("--exclude") && !line.contains("--skip"),
+            "tests/run leaves something out: {line}"
+        );
     }
     let metadata = metadata();
     for package in metadata["packages"].as_array().unwrap() {
