@@ -57,16 +57,16 @@ pub fn unseen(looks: &Looks, plan: &Plan) -> Vec<Finding> {
         .iter()
         .flat_map(|(member, look)| look.iter().flat_map(|facts| &facts.late).map(move |late| (member, late)));
     let needed = late.filter(|(_, late)| late.what != Late::RELEASE).filter_map(|(member, late)| {
-        let subject = if late.subject.is_empty() { member.as_str() } else { &late.subject };
-        touched.contains(subject).then(|| Finding {
-            subject: subject.to_owned(),
-            verdict: FindingVerdict::Blocked,
-            text: format!("not known to be in order: {member} still looks at {late}"),
-            code: String::new(),
-            remedy: format!("run it again; if it stays so, look what keeps {subject} busy"),
-        })
+        let subject = late.subject_on(member);
+        let text = format!("not known to be in order: {member} still looks at {late}");
+        touched.contains(subject).then(|| Finding::late(subject, FindingVerdict::Blocked, text))
     });
     needed.collect()
+}
+
+/// Whether only another look can tell if a plan may begin. Not once something stops it: a host tells a failure that came late only once.
+pub fn is_undecided(looks: &Looks, findings: impl FnOnce() -> Vec<Finding>, plan: &Plan) -> bool {
+    !unseen(looks, plan).is_empty() && would_stop(&findings(), plan).is_ok()
 }
 
 /// What was observed, without whoever was left out since the plan's rollout began: that matters no more to it.
@@ -292,6 +292,18 @@ mod tests {
         assert!(said.contains("LK2069") && said.contains("n1 still looks at the schema of main"), "{said}");
         assert!(stops("", "its application").is_some());
         assert_eq!((stops("another", "the schema"), stops("", Late::RELEASE)), (None, None));
+    }
+
+    #[test]
+    fn a_failure_is_told_although_something_else_is_still_late() {
+        let plan = plan();
+        let late = Late { subject: "main".into(), what: "the schema".into(), waited: Millis::from_secs(34) };
+        let slow = looks(HostFacts { late: vec![late], ..HostFacts::default() });
+        let found = |subject, verdict| move || vec![Finding::late(subject, verdict, "so it is".into())];
+        assert!(is_undecided(&slow, found("n2", FindingVerdict::Warning), &plan));
+        assert!(is_undecided(&slow, found("another", FindingVerdict::Blocked), &plan));
+        assert!(!is_undecided(&slow, found("n2", FindingVerdict::Blocked), &plan));
+        assert!(!is_undecided(&looks(HostFacts::default()), Vec::new, &plan));
     }
 
     /// A person may leave a broken member out while the rollout waits for its window.

@@ -98,6 +98,12 @@ impl Finding {
         let code = code_in(&text).unwrap_or_default().to_owned();
         Self { subject, verdict, text, code, remedy: String::new() }
     }
+
+    /// About something that a host still looks at.
+    pub(crate) fn late(subject: &str, verdict: FindingVerdict, text: String) -> Self {
+        let remedy = format!("run it again; if it stays so, look what keeps {subject} busy");
+        Self { remedy, ..Self::new(subject.to_owned(), verdict, text) }
+    }
 }
 
 /// What is said of an agent; none where it is told below what it still looks at.
@@ -167,8 +173,7 @@ fn late(looks: &Looks) -> Vec<Finding> {
     let mut waiting: BTreeMap<(&str, &str), (Vec<&str>, Millis)> = BTreeMap::new();
     for (member, look) in looks {
         for late in look.iter().flat_map(|facts| &facts.late) {
-            let subject = if late.subject.is_empty() { member.as_str() } else { &late.subject };
-            let (members, waited) = waiting.entry((subject, &late.what)).or_default();
+            let (members, waited) = waiting.entry((late.subject_on(member), &late.what)).or_default();
             members.push(member.as_str());
             *waited = (*waited).max(late.waited);
         }
@@ -176,8 +181,7 @@ fn late(looks: &Looks) -> Vec<Finding> {
     let told = waiting.into_iter().map(|((subject, what), (members, waited))| {
         let who = if members == [subject] { String::new() } else { members.join(", ") + ": " };
         let text = format!("{who}still looking at {what}, {waited} so far");
-        let remedy = format!("run it again; if it stays so, look what keeps {subject} busy");
-        Finding { remedy, ..Finding::new(subject.to_owned(), FindingVerdict::Warning, text) }
+        Finding::late(subject, FindingVerdict::Warning, text)
     });
     told.collect()
 }

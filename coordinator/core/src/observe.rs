@@ -178,6 +178,11 @@ pub struct Late {
 impl Late {
     /// [`Self::what`] of a release's hash.
     pub const RELEASE: &'static str = "its staged release";
+
+    /// Its subject as findings name it, if the host of `member` has told it.
+    pub fn subject_on<'a>(&'a self, member: &'a MemberName) -> &'a str {
+        if self.subject.is_empty() { member.as_str() } else { &self.subject }
+    }
 }
 
 impl fmt::Display for Late {

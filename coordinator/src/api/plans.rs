@@ -135,7 +135,8 @@ impl Api {
         let begun = self.clock.boot();
         loop {
             let looks = planning::try_out(self, state, config, profile, Some(plan)).await;
-            if obstacles::unseen(&looks, plan).is_empty()
+            let findings = || preflight::findings(state, &config.spec, &looks, LogTime(self.clock.wall_ms()));
+            if !obstacles::is_undecided(&looks, findings, plan)
                 || self.clock.boot().since(begun) >= limits::LOOK_PATIENCE
             {
                 return looks;
