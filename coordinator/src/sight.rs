@@ -85,6 +85,15 @@ impl Known {
     }
 }
 
+/// As [`Sightings::sights`], but by a view of `now`: for what a follower tells people.
+pub fn told_sights(
+    view: &BTreeMap<MemberName, Sighting>,
+    now: BootTime,
+) -> BTreeMap<MemberName, MemberSight> {
+    let last_seen = |seen: &Sighting| Some(BootTime(now.0.checked_sub(seen.silent_ms?)?));
+    view.iter().map(|(member, seen)| (member.clone(), MemberSight { last_seen: last_seen(seen) })).collect()
+}
+
 impl Sightings {
     /// Takes a sign of life in; answers the digest of the facts now held.
     pub fn heard(&self, beat: &Beat, now: BootTime, wall_ms: u64) -> String {
@@ -125,12 +134,6 @@ impl Sightings {
     pub fn sights(&self) -> BTreeMap<MemberName, MemberSight> {
         let known = self.lock();
         known.seen.iter().map(|(m, s)| (m.clone(), MemberSight { last_seen: Some(s.at) })).collect()
-    }
-
-    /// The same by [`Self::view`], for what a follower tells people.
-    pub fn told_sights(&self, now: BootTime) -> BTreeMap<MemberName, MemberSight> {
-        let last_seen = |seen: Sighting| Some(BootTime(now.0.checked_sub(seen.silent_ms?)?));
-        self.view(now).into_iter().map(|(m, seen)| (m, MemberSight { last_seen: last_seen(seen) })).collect()
     }
 
     /// Why this node's wall clock is not to be relied on: it is off the voters' median, or too few of them were heard to

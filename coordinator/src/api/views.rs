@@ -1,15 +1,16 @@
 //! The views behind `status`, `members`, `owed`, `locks`, `history`, `audit` and `cluster show`, with whose knowledge they are.
 
 use super::Api;
-use crate::{doctor, planning, window};
+use crate::{doctor, planning, sight::told_sights, window};
 use lockkeeper_core::{
+    ids::MemberName,
     rollout::{Facts, State},
-    time::LogTime,
-    view::{self, OwedView, Stamp, StatusView},
+    time::{BootTime, LogTime},
+    view::{self, OwedView, Sighting, Stamp, StatusView},
 };
 use lockkeeper_proto::port::{Group as _, GroupError, View};
 use serde::Serialize;
-use std::sync::Arc;
+use std::{collections::BTreeMap, sync::Arc};
 
 /// `owed --json`.
 #[derive(Debug, Serialize)]
@@ -55,14 +56,14 @@ impl Api {
         }
     }
 
-    fn facts(&self, state: &State) -> Facts {
+    fn facts(&self, state: &State, sightings: &BTreeMap<MemberName, Sighting>, now: BootTime) -> Facts {
         // A follower judges no silences; it says so by counting from now. Whom the leader has heard, it is told.
         self.facts.borrow().clone().unwrap_or_else(|| Facts {
-            now: self.clock.boot(),
+            now,
             me: self.me.clone(),
-            leading_since: self.clock.boot(),
-            members: self.sightings.told_sights(self.clock.boot()),
-            assigned: std::collections::BTreeMap::new(),
+            leading_since: now,
+            members: told_sights(sightings, now),
+            assigned: BTreeMap::new(),
             bound_differs: None,
             strayed: Vec::new(),
             window: window::of(state).map(|window| window::hours(window, self.clock.wall_ms())),
@@ -72,8 +73,10 @@ impl Api {
 
     pub(crate) fn status(&self, view: &View) -> StatusView {
         let voters = self.group.consensus().leadership().borrow().voter_names();
-        let sightings = self.sightings.view(self.clock.boot());
-        view::status(&view.state, self.stamp(view), &voters, &sightings, &self.facts(&view.state))
+        let now = self.clock.boot();
+        let sightings = self.sightings.view(now);
+        let facts = self.facts(&view.state, &sightings, now);
+        view::status(&view.state, self.stamp(view), &voters, &sightings, &facts)
     }
 
     pub(super) fn status_json(&self, view: &View) -> String {
