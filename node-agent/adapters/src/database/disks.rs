@@ -13,9 +13,6 @@ use tokio::time::{Instant, sleep};
 /// Bytes that are taken to be free where nobody has named the room, so that a small database is tried without a question.
 const ROOM_UNASKED: u64 = 2_000_000_000;
 
-/// How often a disk of this host is looked at: a fast one takes a gigabyte in a second.
-const LOOK_EVERY: Duration = Duration::from_millis(250);
-
 /// Least and most time between two questions to a server. Within that they keep it busy for a tenth of the time.
 const ASK_AFTER: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(5));
 
@@ -72,7 +69,7 @@ impl Disks {
     /// Comes back with the reason when the trial has to end.
     pub async fn running_out(&self, room: Option<u64>) -> String {
         tokio::select! {
-            why = self.filled() => why,
+            why = space::filled(&self.seen, floor) => why,
             why = self.outgrown(room), if !self.unseen.is_empty() => why,
         }
     }
@@ -88,20 +85,6 @@ impl Disks {
             None => format!(
                 "and the free room of {unseen} cannot be seen from here: look there, and name it with --room"
             ),
-        }
-    }
-
-    async fn filled(&self) -> String {
-        let floors: Vec<u64> = self.seen.iter().map(|place| space::room(place).map_or(0, floor)).collect();
-        loop {
-            for (place, floor) in self.seen.iter().zip(&floors) {
-                match space::room(place) {
-                    Ok((free, _)) if free >= *floor => {}
-                    Ok((free, _)) => return format!("only {} were left at {}", size(free), place.display()),
-                    Err(refusal) => return refusal.text,
-                }
-            }
-            sleep(LOOK_EVERY).await;
         }
     }
 

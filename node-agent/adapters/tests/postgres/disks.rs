@@ -1,4 +1,4 @@
-//! A trial ends before the server's disk is full, and knows which disks it cannot see.
+//! A trial and a night's restore end before the server's disk is full. A trial knows which disks it cannot see.
 
 use super::bed::*;
 use lockkeeper_adapters::database::{DatabaseAdapter as _, postgres::Postgres};
@@ -8,6 +8,11 @@ use std::{path::PathBuf, process::Command, time::Duration};
 const BULK: &str = "
     set role appowner; create table bulk (body text); alter table bulk alter body set storage plain;
     insert into bulk select repeat(md5(n::text), 31) from generate_series(1, 100000) n";
+
+/// Lets those rows be loaded at 20 MB/s at most.
+const SLOWLY: &str = "
+    set role appowner; alter table bulk add n serial;
+    alter table bulk add check (n % 1000 <> 0 or pg_sleep(0.05)::text = '')";
 
 /// The server's log on a disk of its own, with 80 MB free.
 struct SmallDisk(PathBuf);
@@ -22,6 +27,12 @@ impl SmallDisk {
         assert!(Command::new("sh").args(["-c", mount, "sh"]).arg(&disk.0).status().unwrap().success());
         server.restart();
         disk
+    }
+
+    fn resize(&self, size: &str) {
+        let resized =
+            Command::new("mount").args(["-o", &format!("remount,size={size}")]).arg(&self.0).status();
+        assert!(resized.unwrap().success());
     }
 }
 
@@ -62,6 +73,28 @@ async fn a_trial_ends_before_the_log_finds_no_room() {
     bed.server.sql("appdb", "insert into record (body) values ('users go on')");
     let log = std::fs::read_to_string(bed.server.sockets().join("log")).unwrap();
     assert!(!log.contains("No space left"), "{log}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_test_of_a_backup_ends_before_the_log_finds_no_room_and_passes_once_there_is() {
+    let bed = Bed::new();
+    bed.server.sql("postgres", "alter system set wal_recycle = off");
+    bed.server.restart();
+    bed.server.sql("appdb", &format!("{BULK}; {SLOWLY}"));
+    let disk = SmallDisk::under_the_log_of(&bed.server);
+    let (adapter, mut rollout) = (bed.adapter("n1"), Rollout::new("c-1"));
+    rollout.step(&adapter, "n1", Do::Backup, token(12)).await;
+    let full = act_refused(&adapter, &rollout.work("n1", Do::Prove, token(13))).await;
+    assert_eq!(full.code, "LK5224");
+    assert!(full.text.contains("were left at") && full.text.ends_with("pg_wal"), "{full}");
+    assert_eq!(
+        bed.server.sql("postgres", "select datname from pg_database where datname ~ '^lk_scratch'"),
+        ""
+    );
+    let log = std::fs::read_to_string(bed.server.sockets().join("log")).unwrap();
+    assert!(!log.contains("No space left"), "{log}");
+    disk.resize("1g");
+    rollout.step(&adapter, "n1", Do::Prove, token(14)).await;
 }
 
 #[tokio::test]

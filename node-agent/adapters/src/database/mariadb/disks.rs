@@ -48,6 +48,11 @@ async fn files(session: &Session) -> Answer<Files> {
     Ok(Files { here, logs: !log.is_empty() })
 }
 
+/// The directories that grow with a copy; none if they are not this host's.
+pub(super) async fn places(session: &Session) -> Answer<Vec<PathBuf>> {
+    Ok(files(session).await?.here)
+}
+
 /// Refuses where the server runs on this host and has no room for the copy. Of another host's disk it tells nothing.
 pub(super) async fn server_room(session: &Session, bytes: u64) -> Answer<()> {
     let Files { here, logs } = files(session).await?;

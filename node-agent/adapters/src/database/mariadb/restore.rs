@@ -1,8 +1,8 @@
 //! Restoring a set beside the live database: a new database of a new name, never over one that is there.
 
-use super::{Found, MariaDb, session::Session, sql};
+use super::{Found, MariaDb, disks, session::Session, sql};
 use crate::{
-    backup::set::BackupSet,
+    backup::{set::BackupSet, space},
     database::{Answer, DatabaseCode},
 };
 use lockkeeper_core::ids::ClusterId;
@@ -57,7 +57,10 @@ impl MariaDb {
                 sql::literal(&self.scratch_mark(group))
             ))
             .await?;
-        let filled = self.load(found, &set.directory, files, name).await;
+        // Asked first: a question that is given up would leave the session in the middle of an answer.
+        let places = std::future::ready(disks::places(session).await);
+        let filled =
+            space::unless_full(places, self.load(found, &set.directory, files, name)).await.flatten();
         if filled.is_err() {
             drop_database(session, name).await?;
         }

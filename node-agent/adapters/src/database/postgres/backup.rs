@@ -82,7 +82,7 @@ impl Copies for Postgres {
         self.server_room(found).await?;
         let (dump, mark) = (set.directory.join(DUMP), self.scratch_mark(group));
         let source = set.source(&dump);
-        let left_out = self.restore_as(&server, instance, login, source, scratch, &mark).await?;
+        let left_out = self.restore_within_room(found, &server, source, scratch, &mark).await?;
         let copy = (scratch, source, left_out.as_slice(), mark.as_str());
         let compared = self.compare(found, &server, &target, None, copy).await;
         drop_database(&server, scratch).await?;

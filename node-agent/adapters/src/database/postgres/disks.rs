@@ -1,6 +1,6 @@
 //! Where a trial takes room on a PostgreSQL server, and how much. No question here needs more rights than a restore does.
 
-use super::{Found, Postgres, room::Storage};
+use super::{Found, Postgres};
 use crate::database::{
     Answer, Disks,
     disks::{Gauge, Usage, numbers},
@@ -45,12 +45,12 @@ impl Gauge for Found {
 impl Postgres {
     /// Where a trial takes room. `found` is kept to ask how much.
     pub(super) async fn trial_disks(&self, found: Found) -> Answer<Disks> {
-        let Storage { bytes, here, .. } = self.storage(&found).await?;
-        let (mut seen, mut unseen) = (vec![self.backups()?], Vec::new());
-        match here {
-            Some((copy, data)) => seen.extend([copy, data.join("pg_wal"), data]),
-            None => unseen.push(found.primary.instance.to_string()),
+        let storage = self.storage(&found).await?;
+        let (bytes, mut seen, mut unseen) = (storage.bytes, storage.places(), Vec::new());
+        if seen.is_empty() {
+            unseen.push(found.primary.instance.to_string());
         }
+        seen.push(self.backups()?);
         let (keepers, log_max) = keepers(&found).await;
         unseen.extend(keepers.into_iter().map(str::to_owned));
         let before = found.usage().await.ok();

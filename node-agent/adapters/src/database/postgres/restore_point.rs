@@ -183,8 +183,7 @@ impl Postgres {
         let recovered = async {
             let then = self.open_point(found, point).await?;
             self.dump(&found.login, source.dump, &then, What::Everything).await?;
-            let left_out =
-                self.restore_as(server, &found.primary.instance, &found.login, source, name, mark).await?;
+            let left_out = self.restore_within_room(found, server, source, name, mark).await?;
             let compared = self.compare(found, server, &then, None, (name, source, &left_out, mark)).await;
             if compared.is_err() {
                 drop_database(server, name).await?;

@@ -1,7 +1,12 @@
 //! Room on the server's own disk: a restored copy and its log lie beside everybody's data there. A server does not say how
 //! much is free; where it runs on this host, that can be seen.
 
-use super::{Found, Postgres, session::Purpose};
+use super::{
+    Found, Postgres,
+    extensions::LeftOut,
+    restore::{Source, drop_database},
+    session::{Purpose, Session},
+};
 use crate::{
     backup::space,
     database::{Answer, DatabaseCode},
@@ -31,10 +36,34 @@ pub(super) struct Storage {
     pub bytes: u64,
     tablespace: String,
     /// The directories of its tablespace and of the server's data, if they are this host's.
-    pub here: Option<(PathBuf, PathBuf)>,
+    here: Option<(PathBuf, PathBuf)>,
+}
+
+impl Storage {
+    /// The directories that grow with a copy; none if they are not this host's.
+    pub fn places(self) -> Vec<PathBuf> {
+        self.here.into_iter().flat_map(|(copy, data)| [copy, data.join("pg_wal"), data]).collect()
+    }
 }
 
 impl Postgres {
+    /// As [`Self::restore_as`], for as long as the server has room. How much of its log it keeps meanwhile is not known before.
+    pub(super) async fn restore_within_room(
+        &self,
+        found: &Found,
+        server: &Session,
+        source: Source<'_>,
+        name: &str,
+        mark: &str,
+    ) -> Answer<Vec<LeftOut>> {
+        let places = async { self.storage(found).await.map(Storage::places) };
+        let restore = self.restore_as(server, &found.primary.instance, &found.login, source, name, mark);
+        match space::unless_full(places, restore).await {
+            Ok(restored) => restored,
+            Err(full) => drop_database(server, name).await.and(Err(full)),
+        }
+    }
+
     /// How much room a copy needs on the server, and whether it is there as far as this host can see.
     pub(super) async fn server_room(&self, found: &Found) -> Answer<String> {
         let Storage { bytes, tablespace, here } = self.storage(found).await?;

@@ -92,7 +92,7 @@ impl Postgres {
         beside: &str,
         mark: &str,
     ) -> Answer<()> {
-        self.restore_as(server, &found.primary.instance, &found.login, source, beside, mark).await?;
+        self.restore_within_room(found, server, source, beside, mark).await?;
         match self.held(found, server, beside, Some(source)).await {
             Ok(Held { content, inside })
                 if content == proof.content && [&inside, ""].contains(&proof.reprinted.copy.as_str()) =>
