@@ -2,6 +2,7 @@
 
 use super::bed::*;
 use lockkeeper_adapters::database::{DatabaseAdapter as _, postgres::Postgres};
+use lockkeeper_core::cluster::WayBack;
 use std::{path::PathBuf, process::Command, time::Duration};
 
 /// 100 MB, which the server does not compress.
@@ -14,14 +15,14 @@ const SLOWLY: &str = "
     set role appowner; alter table bulk add n serial;
     alter table bulk add check (n % 1000 <> 0 or pg_sleep(0.05)::text = '')";
 
-/// The server's log on a disk of its own, with 80 MB free.
+/// A directory of the server's on a disk of its own, with 80 MB free.
 struct SmallDisk(PathBuf);
 
 impl SmallDisk {
-    fn under_the_log_of(server: &Server) -> Self {
+    fn under(server: &Server, directory: PathBuf) -> Self {
         server.sql("postgres", "checkpoint");
         server.stop();
-        let disk = Self(server.data().join("pg_wal"));
+        let disk = Self(directory);
         let mount = r#"mv "$1" "$1.old" && mkdir "$1" && mount -t tmpfs -o "size=$(($(du -sm "$1.old" | cut -f1) + 80))m" log "$1" &&
                        cp -a "$1.old/." "$1""#;
         assert!(Command::new("sh").args(["-c", mount, "sh"]).arg(&disk.0).status().unwrap().success());
@@ -67,7 +68,7 @@ async fn a_trial_ends_before_the_log_finds_no_room() {
     bed.server.sql("postgres", "alter system set wal_recycle = off");
     bed.server.restart();
     bed.server.sql("appdb", BULK);
-    let _disk = SmallDisk::under_the_log_of(&bed.server);
+    let _disk = SmallDisk::under(&bed.server, bed.server.data().join("pg_wal"));
     let why = broken_off(&bed, &bed.adapter("n1"), None).await;
     assert!(why.contains("were left at") && why.ends_with("pg_wal"), "{why}");
     bed.server.sql("appdb", "insert into record (body) values ('users go on')");
@@ -81,7 +82,7 @@ async fn the_test_of_a_backup_ends_before_the_log_finds_no_room_and_passes_once_
     bed.server.sql("postgres", "alter system set wal_recycle = off");
     bed.server.restart();
     bed.server.sql("appdb", &format!("{BULK}; {SLOWLY}"));
-    let disk = SmallDisk::under_the_log_of(&bed.server);
+    let disk = SmallDisk::under(&bed.server, bed.server.data().join("pg_wal"));
     let (adapter, mut rollout) = (bed.adapter("n1"), Rollout::new("c-1"));
     rollout.step(&adapter, "n1", Do::Backup, token(12)).await;
     let full = act_refused(&adapter, &rollout.work("n1", Do::Prove, token(13))).await;
@@ -95,6 +96,27 @@ async fn the_test_of_a_backup_ends_before_the_log_finds_no_room_and_passes_once_
     assert!(!log.contains("No space left"), "{log}");
     disk.resize("1g");
     rollout.step(&adapter, "n1", Do::Prove, token(14)).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_servers_own_copy_is_not_put_back_where_it_has_no_room() {
+    let mut bed = Bed::new();
+    bed.spec.way_back = WayBack::Copy;
+    bed.server.sql("appdb", BULK);
+    let (adapter, mut rollout) = (bed.adapter("n1"), Rollout::new("c-1"));
+    for (act, index) in [(Do::Backup, 12), (Do::Prove, 13), (Do::Shut, 14)] {
+        rollout.step(&adapter, "n1", act, token(index)).await;
+    }
+    // The live database is small now, so only the copy's own size tells.
+    bed.server.sql("appdb", "drop table bulk");
+    let disk = SmallDisk::under(&bed.server, bed.server.data());
+    let full = act_refused(&adapter, &rollout.work("n1", Do::Restore, token(15))).await;
+    assert_eq!(full.code, "LK5224", "{full}");
+    let log = std::fs::read_to_string(bed.server.sockets().join("log")).unwrap();
+    assert!(!log.contains("No space left"), "{log}");
+    disk.resize("1g");
+    rollout.step(&adapter, "n1", Do::Restore, token(16)).await;
+    assert_eq!(bed.server.sql("appdb", "select count(*) from bulk"), "100000");
 }
 
 #[tokio::test]

@@ -186,6 +186,7 @@ impl Postgres {
         beside: &str,
         mark: &str,
     ) -> Answer<String> {
+        self.room_for(found, copy).await?;
         self.duplicate(found, server, copy, beside, mark).await?;
         let filled = async {
             let session = self.in_copy(found, beside).await?;

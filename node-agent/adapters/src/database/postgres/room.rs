@@ -80,6 +80,15 @@ impl Postgres {
         Ok(format!("{needed}; {} has room for the copy", copy.display()))
     }
 
+    /// Refuses if this host sees that the files of `database` would not fit beside the live one's. Users wait for that copy, so what
+    /// cannot be told does not stop it.
+    pub(super) async fn room_for(&self, found: &Found, database: &str) -> Answer<()> {
+        let Ok(Storage { here: Some((place, _)), .. }) = self.storage(found).await else { return Ok(()) };
+        let size =
+            found.primary.session.value("select pg_database_size($1::text::name)::text", &[&database]).await;
+        size.ok().and_then(|size| size.parse().ok()).map_or(Ok(()), |bytes| space::enough(&place, bytes))
+    }
+
     pub(super) async fn storage(&self, found: &Found) -> Answer<Storage> {
         let target = self.target(&found.primary.instance, &found.login, Purpose::Inspect).await?;
         let rows = match target.rows(SIZE, &[]).await {
