@@ -22,8 +22,8 @@ use crate::code::HostCode;
 use lockkeeper_agent::host::Failure;
 use std::time::Duration;
 
-/// How often the balancer is asked; its own check interval is seldom shorter.
-const POLL: Duration = Duration::from_millis(50);
+/// How often the balancer is asked. It tells nobody when a check has passed, and users may be waiting for this member.
+const POLL: Duration = Duration::from_millis(20);
 
 /// Gives a server back in the state that was captured. For `ready` it waits for HAProxy's own check, and for a balancer that
 /// does not answer, without a limit of its own: the caller drops the future at the step's deadline, and the server stays in

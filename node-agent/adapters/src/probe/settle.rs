@@ -69,8 +69,8 @@ pub async fn pursue(
     let interval = pace.interval.max(INTERVAL_MIN);
     loop {
         if let Some(last) = progress.last {
-            let idle = clock::boot().since(last);
-            tokio::time::sleep(Duration::from_millis(interval.0.saturating_sub(idle.0))).await;
+            let (pause, idle) = (progress.pause(last, interval, pace.settle), clock::boot().since(last));
+            tokio::time::sleep(Duration::from_millis(pause.0.saturating_sub(idle.0))).await;
         }
         let round = clock::boot();
         if progress.last.is_some_and(|last| round.since(last).0 > interval.0 + GAP_MAX.0) {
@@ -134,6 +134,12 @@ impl Progress {
         self.begun.map_or(Millis(0), |begun| clock::boot().since(begun))
     }
 
+    /// From the end of the `last` round to the next. The one that can settle it comes as soon as it can: users wait for it.
+    fn pause(&self, last: BootTime, interval: Millis, settle: Millis) -> Millis {
+        let missing = |since| Millis(settle.0.saturating_sub(last.since(since).0).saturating_add(1));
+        self.good_since.map_or(interval, missing).clamp(INTERVAL_MIN, interval)
+    }
+
     fn broke(&mut self) {
         if self.good_since.take().is_some() {
             self.breaks += 1;
@@ -143,5 +149,22 @@ impl Progress {
 
     fn with_breaks(&self, text: String) -> String {
         if self.breaks == 0 { text } else { format!("{text} (broken {} times before)", self.breaks) }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_last_round_waits_for_the_end_of_settling_and_not_for_a_whole_interval() {
+        let pause = |good_since: Option<u64>, last| {
+            let progress = Progress { good_since: good_since.map(BootTime), ..Progress::default() };
+            progress.pause(BootTime(last), Millis(5000), Millis(6000)).0
+        };
+        assert_eq!(pause(None, 100), 5000, "nothing has passed yet");
+        assert_eq!(pause(Some(100), 150), 5000);
+        assert_eq!(pause(Some(100), 5200), 901);
+        assert_eq!(pause(Some(100), 6100), INTERVAL_MIN.0);
     }
 }
