@@ -15,9 +15,11 @@ pub const COMMAND: &str = "/opt/points";
 
 const WITHIN: Duration = Duration::from_secs(3600);
 
+const AS_POSTGRES: [&str; 4] = ["runuser", "-u", "postgres", "--"];
+
 const SETTINGS: &str = "[global]
 repo1-path=/var/lib/postgresql/repo
-repo1-retention-full=2
+repo1-retention-full=1
 lock-path=/var/lib/postgresql/lock
 log-level-file=off
 compress-type=lz4
@@ -57,14 +59,19 @@ pub fn install(bed: &Bed) -> Result<Daemon> {
     for setting in ["archive_mode = on", "archive_command = 'pgbackrest --stanza=main archive-push %p'"] {
         bed.postgres.ask("postgres", &format!("alter system set {setting}"))?;
     }
-    let as_postgres = ["runuser", "-u", "postgres", "--"];
-    let run = |words: &[&str]| host.run(WITHIN, &[&as_postgres[..], words].concat())?.ok();
+    let run = |words: &[&str]| host.run(WITHIN, &[&AS_POSTGRES[..], words].concat())?.ok();
     run(&["pgbackrest", "--stanza=main", "stanza-create"])?;
     let (control, data) = (programs()?.join("pg_ctl"), "/var/lib/postgresql/data");
     run(&[path(&control)?, "restart", "-D", data, "-l", "/var/log/postgresql/restarted", "-t", "600"])?;
-    run(&["pgbackrest", "--stanza=main", "--type=full", "backup"])?;
+    back_up(bed)?;
     host.daemon(
         "points",
-        &[&as_postgres[..], &["socat", "-t", "86400", "TCP-LISTEN:7000,fork", "EXEC:/opt/serve"]].concat(),
+        &[&AS_POSTGRES[..], &["socat", "-t", "86400", "TCP-LISTEN:7000,fork", "EXEC:/opt/serve"]].concat(),
     )
+}
+
+/// A site's daily backup. The one before goes, and with it the log that a trial's copy has written.
+pub fn back_up(bed: &Bed) -> Result<()> {
+    let backup = ["pgbackrest", "--stanza=main", "--type=full", "backup"];
+    bed.postgres.host.run(WITHIN, &[&AS_POSTGRES[..], &backup].concat())?.ok().map(drop)
 }

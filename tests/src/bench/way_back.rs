@@ -31,6 +31,8 @@ pub fn figures(gigabytes: u64, kinds: &[String]) -> Result<Vec<Figure>> {
         bed.postgres.ask(DATABASE, &make)?;
         for _ in 0..gigabytes {
             bed.postgres.ask(DATABASE, &format!("copy {table} {FILL}"))?;
+            // Rows at rest, as most of a site's are. The first look at new ones may write their pages to the log once more.
+            bed.postgres.ask(DATABASE, &format!("vacuum (freeze) {table}"))?;
         }
     }
     bed.postgres.break_migration(25)?;
@@ -54,6 +56,9 @@ pub fn figures(gigabytes: u64, kinds: &[String]) -> Result<Vec<Figure>> {
         ensure!(ran.code == 3, "the trial ended with {}: {}{}", ran.code, ran.stdout, ran.stderr);
         ensure!(ran.stdout.contains("\"upgrade-database\""), "it made no copy: {}", ran.stdout);
         figures.push(Figure::of(format!("{kind}: a trial"), begun.elapsed().as_secs_f64(), "s"));
+        if kind == "program" {
+            pgbackrest::back_up(&bed)?;
+        }
         // What the trial found is there on purpose.
         let plan = site.planned(&bed)?;
         site.operator(&bed, &["apply", &plan, "--yes", "--anyway"])?;
