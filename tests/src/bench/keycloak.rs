@@ -3,9 +3,10 @@
 use super::{Figure, Samples, keycloak_script};
 use crate::{bed::site::Site, keycloak::Keycloak};
 use anyhow::{Context as _, Result};
-use std::time::Duration;
+use std::{num::NonZeroUsize, time::Duration};
 
-const PAIRS: usize = 3;
+/// How often both upgrade, unless another number is asked for.
+pub const PAIRS: NonZeroUsize = NonZeroUsize::new(3).unwrap();
 
 /// The parts of the outage, each with the action that ends it.
 const PARTS: [(&str, &str); 9] = [
@@ -44,15 +45,15 @@ impl Outages {
 }
 
 /// Both by turns, each on a new cluster.
-pub fn figures() -> Result<Vec<Figure>> {
+pub fn figures(pairs: NonZeroUsize) -> Result<Vec<Figure>> {
     let [mut by_script, mut by_us] = <[Outages; 2]>::default();
-    for _ in 0..PAIRS {
+    for _ in 0..pairs.get() {
         by_script.add(&keycloak_script::ends()?);
         by_us.add(&rollout()?);
     }
     let seconds = |samples: &Samples| samples.median().as_secs_f64();
     let figure = |name: &str, samples: &Samples| {
-        let note = format!("median of {PAIRS}; worst {:.1?}", samples.worst());
+        let note = format!("median of {pairs}; worst {:.1?}", samples.worst());
         Figure::of(name, seconds(samples), "s").note(note)
     };
     let mut figures = vec![

@@ -41,7 +41,10 @@ async fn main() -> Result<ExitCode> {
         [] => KILLS,
         [word, count] if word == "--kills" => count.parse().context("--kills N")?,
         [word] if word == "--restart" => return shown(restart::figures()?),
-        [word] if word == "--keycloak" => return shown(keycloak::figures()?),
+        [word] if word == "--keycloak" => return shown(keycloak::figures(keycloak::PAIRS)?),
+        [word, pairs] if word == "--keycloak" => {
+            return shown(keycloak::figures(pairs.parse().context("--keycloak PAIRS")?)?);
+        }
         [word, count] if word == "--files" => {
             return shown(files::figures(count.parse().context("--files N")?)?);
         }
@@ -60,7 +63,7 @@ async fn main() -> Result<ExitCode> {
             )?);
         }
         other => bail!(
-            "unknown arguments {other:?}; allowed: --kills N, --restart, --keycloak, --files N, --members N…, --trial RATE…, --way-back GIGABYTES copy dump jobs=N program"
+            "unknown arguments {other:?}; allowed: --kills N, --restart, --keycloak [PAIRS], --files N, --members N…, --trial RATE…, --way-back GIGABYTES copy dump jobs=N program"
         ),
     };
     let mut figures = Table::begin();
