@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # Process 1 of a host of the bed. It runs inside fresh network, mount, process, hostname and IPC namespaces, gives the
 # host its own /etc, /opt, /run, /var/lib and /var/log, and then does nothing but reap. When it dies, everything in the host dies.
+# At USR1 it becomes systemd.
 #
 #   host-init.sh NAME DIRECTORY      DIRECTORY holds etc/ opt/ run/ lib/ log/, made by the bed; "ready" on stdout when done
 set -euo pipefail
@@ -21,6 +22,7 @@ mount -t sysfs sysfs /sys
 mount --rbind "$dir/cgroup" /sys/fs/cgroup || true
 
 ip link set lo up
+trap 'exec "${0%/*}/systemd-init.sh"' USR1
 echo ready
 
 # bash reaps whatever is re-parented to it while it waits. TERM is ignored: a host ends by losing its power (KILL).

@@ -16,9 +16,13 @@
         drain: true
       delegate_to: localhost
     - name: Stop it
-      ansible.builtin.command: /opt/web/webctl stop
+      ansible.builtin.systemd:
+        name: web
+        state: stopped
     - name: Start it
-      ansible.builtin.command: /opt/web/webctl start
+      ansible.builtin.systemd:
+        name: web
+        state: started
     - name: Wait until it answers
       ansible.builtin.uri:
         url: http://127.0.0.1:8080/

@@ -19,6 +19,7 @@ pub mod postgres;
 pub mod process;
 pub mod server;
 pub mod site;
+pub mod systemd;
 pub mod telemetry;
 pub mod tools;
 pub mod wine;

@@ -1,4 +1,4 @@
-//! `ansible-playbook` beside the balancer, with ssh to the members, set up for speed: no facts, pipelining, connections that last.
+//! `ansible-playbook` beside the balancer, with ssh to the members.
 
 use crate::bed::{
     host::{Daemon, Host},
@@ -14,6 +14,15 @@ use std::{
 };
 
 const WITHIN: Duration = Duration::from_secs(300);
+
+/// How Ansible is set up. Its connections last with both.
+#[derive(Debug, Clone, Copy)]
+pub enum Settings {
+    /// As it is installed.
+    Default,
+    /// For speed: no facts, and pipelining.
+    Tuned,
+}
 
 /// The host that plays, and the members' ssh servers.
 pub struct Ansible<'h> {
@@ -48,8 +57,8 @@ impl<'h> Ansible<'h> {
         fs::write(directory.join("inventory"), inventory)?;
         let settings = format!(
             "[defaults]\nhome = {at}/home\nremote_tmp = /run/ansible\ninventory = {at}/inventory\nprivate_key_file = {key}\n\
-             interpreter_python = /usr/bin/python3\ngathering = explicit\n\
-             [ssh_connection]\npipelining = true\ncontrol_path_dir = /run/ansible-ssh\n\
+             interpreter_python = /usr/bin/python3\n\
+             [ssh_connection]\ncontrol_path_dir = /run/ansible-ssh\n\
              ssh_common_args = -o UserKnownHostsFile={at}/known_hosts\n"
         );
         fs::write(directory.join("ansible.cfg"), settings)?;
@@ -57,9 +66,13 @@ impl<'h> Ansible<'h> {
     }
 
     /// Plays a playbook to its end.
-    pub fn play(&self, playbook: &Path) -> Result<()> {
-        let settings = format!("ANSIBLE_CONFIG={}/ansible.cfg", path(&self.directory)?);
-        let argv = ["env", &settings, "LC_ALL=C.UTF-8", "ansible-playbook", path(playbook)?];
+    pub fn play(&self, playbook: &Path, settings: Settings) -> Result<()> {
+        let file = format!("ANSIBLE_CONFIG={}/ansible.cfg", path(&self.directory)?);
+        let more: &[&str] = match settings {
+            Settings::Default => &[],
+            Settings::Tuned => &["ANSIBLE_GATHERING=explicit", "ANSIBLE_PIPELINING=true"],
+        };
+        let argv = [&["env", &file, "LC_ALL=C.UTF-8"], more, &["ansible-playbook", path(playbook)?]].concat();
         self.host.run(WITHIN, &argv)?.ok().map(drop)
     }
 }

@@ -1,6 +1,9 @@
-//! A rolling restart of three trivial services behind HAProxy, beside Ansible and beside a script that looks at nothing else.
+//! A rolling restart of three trivial systemd services behind HAProxy, beside Ansible and beside a script that looks at nothing else.
 
-use super::{Figure, Samples, ansible::Ansible};
+use super::{
+    Figure, Samples,
+    ansible::{Ansible, Settings},
+};
 use crate::bed::{
     cluster_file::{PRODUCTION, cluster_file},
     haproxy::{Admin, Haproxy},
@@ -8,7 +11,8 @@ use crate::bed::{
     hosts::Hosts,
     process::wait_for,
     site::{Ground, Site},
-    tools::{Share, path, script, scripts},
+    systemd::Systemd,
+    tools::{Share, path, scripts},
 };
 use anyhow::{Context as _, Result, ensure};
 use std::{
@@ -24,14 +28,11 @@ const WITHIN: Duration = Duration::from_secs(60);
 const PORT: u16 = 8080;
 const RELEASE: &str = "1.0";
 
-/// Starts, stops and tells as a service manager would.
-const CONTROL: &str = "#!/bin/sh
-pid=$(cat /run/web.pid 2>/dev/null)
-case $1 in
-start) setsid python3 -m http.server 8080 --directory /opt/web/current >/dev/null 2>&1 </dev/null & echo $! >/run/web.pid ;;
-stop) kill $pid; while kill -0 $pid 2>/dev/null; do sleep 0.01; done; rm /run/web.pid ;;
-status) kill -0 $pid 2>/dev/null || exit 3 ;;
-esac
+/// The service. It is restarted more often than systemd allows by itself.
+const UNIT: &str = "[Unit]
+StartLimitIntervalSec=0
+[Service]
+ExecStart=/usr/bin/python3 -m http.server 8080 --directory /opt/web/current
 ";
 
 /// Three hosts behind a balancer.
@@ -55,8 +56,8 @@ impl Ground for Web<'_> {
     }
 
     fn cluster_file(&self) -> String {
-        let control = |verb: &str| format!("{verb} = [\"/opt/web/webctl\", \"{verb}\"]");
-        let verbs = ["start", "stop", "status"].map(control).join(", ");
+        let control = |(key, verb)| format!("{key} = [\"systemctl\", \"{verb}\", \"web\"]");
+        let verbs = [("start", "start"), ("stop", "stop"), ("status", "is-active")].map(control).join(", ");
         let parameters = format!(
             "[parameters]\nrelease = {{ directory = \"/opt/web\" }}\nservice = {{ kind = \"command\", {verbs} }}\n\
              schema = {{ query = \"select 1\" }}\nupgrade = {{ command = [\"true\"] }}\n\
@@ -74,11 +75,12 @@ impl Ground for Web<'_> {
 pub fn figures() -> Result<Vec<Figure>> {
     let Hosts { front, db: _db, client, members, switch: _switch, guard: _guard, lock: _lock, mut directory } =
         Hosts::start(Share::Light)?;
+    let mut managers = Vec::new();
     for host in &members {
         let opt = host.directory().join("opt/web");
         fs::create_dir_all(opt.join(RELEASE))?;
         symlink(RELEASE, opt.join("current"))?;
-        script(&opt.join("webctl"), CONTROL)?;
+        managers.push(Systemd::start(host, &[("web.service", UNIT)])?);
         control(host, "start")?;
     }
     let haproxy = Haproxy::start(front, &members.iter().collect::<Vec<_>>(), PORT, "/")?;
@@ -91,13 +93,15 @@ pub fn figures() -> Result<Vec<Figure>> {
     let ansible = Ansible::start(&haproxy.host, &members, &files)?;
     let _users = client.daemon("poll", &["python3", path(&scripts().join("poll.py"))?, &haproxy.url()?])?;
     let log = client.directory().join("log/poll.out");
-    let [mut by_script, mut by_ansible, mut by_us] = <[Runs; 3]>::default();
+    let [mut by_script, mut by_ansible, mut by_tuned, mut by_us] = <[Runs; 4]>::default();
+    let play = |settings| {
+        let begun = Instant::now();
+        ansible.play(&scripts().join("restart.yml"), settings).map(|()| begun.elapsed())
+    };
     for _ in 0..TIMES {
         by_script.add(&log, || acts_and_polls(&members, &haproxy))?;
-        by_ansible.add(&log, || {
-            let begun = Instant::now();
-            ansible.play(&scripts().join("restart.yml")).map(|()| begun.elapsed())
-        })?;
+        by_ansible.add(&log, || play(Settings::Default))?;
+        by_tuned.add(&log, || play(Settings::Tuned))?;
         by_us.add(&log, || rollout(&web, &site))?;
     }
     site.stop_agents()?;
@@ -106,9 +110,11 @@ pub fn figures() -> Result<Vec<Figure>> {
     Ok(vec![
         by_script.figure("rolling restart by a script that acts and polls"),
         by_ansible.figure("rolling restart by Ansible"),
+        by_tuned.figure("  tuned for speed"),
         by_us.figure("rolling restart"),
         Figure::of("rolling restart over the script's", over(&by_script), "x").within(3.0),
         Figure::of("rolling restart over Ansible's", over(&by_ansible), "x").within(0.1),
+        Figure::of("  over that tuned for speed", over(&by_tuned), "x"),
     ])
 }
 
@@ -136,13 +142,14 @@ impl Runs {
     }
 
     fn figure(&self, name: &str) -> Figure {
-        let note = format!("median of {TIMES}; {} of {} requests failed", self.failed, self.requests);
+        let (worst, failed, requests) = (self.times.worst(), self.failed, self.requests);
+        let note = format!("median of {TIMES}, worst {worst:.2?}; {failed} of {requests} requests failed");
         Figure::ms(name, self.times.median()).note(note)
     }
 }
 
 fn control(host: &Host, verb: &str) -> Result<()> {
-    host.run(WITHIN, &["/opt/web/webctl", verb])?.ok().map(drop)
+    host.run(WITHIN, &["systemctl", verb, "web"])?.ok().map(drop)
 }
 
 /// Out, anew, answers, in; one after another.
