@@ -22,7 +22,8 @@ repo1-path=/var/lib/postgresql/repo
 repo1-retention-full=1
 lock-path=/var/lib/postgresql/lock
 log-level-file=off
-compress-type=lz4
+compress-type=zst
+compress-level=1
 start-fast=y
 [main]
 pg1-path=/var/lib/postgresql/data
@@ -62,7 +63,10 @@ pub fn install(bed: &Bed) -> Result<Daemon> {
     let run = |words: &[&str]| host.run(WITHIN, &[&AS_POSTGRES[..], words].concat())?.ok();
     run(&["pgbackrest", "--stanza=main", "stanza-create"])?;
     let (control, data) = (programs()?.join("pg_ctl"), "/var/lib/postgresql/data");
-    run(&[path(&control)?, "restart", "-D", data, "-l", "/var/log/postgresql/restarted", "-t", "600"])?;
+    run(&[path(&control)?, "stop", "-D", data, "-t", "600"])?;
+    // With checksums the first reading of a restored database writes it to the log again, and here the archive shares the disk.
+    run(&[path(&programs()?.join("pg_checksums"))?, "--disable", "-D", data])?;
+    run(&[path(&control)?, "start", "-D", data, "-l", "/var/log/postgresql/restarted", "-t", "600"])?;
     back_up(bed)?;
     host.daemon(
         "points",
