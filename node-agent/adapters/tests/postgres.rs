@@ -37,6 +37,7 @@ mod postgres {
     mod neighbours;
     mod pooler;
     mod privileges;
+    mod recent;
     mod restore;
     mod restore_point;
     mod schemas;

@@ -180,6 +180,8 @@ pub struct Means {
     pub programs: Arc<dyn Programs>,
     /// Directory of the engine's programs, empty to take them from the search path.
     pub bin: PathBuf,
+    /// Sessions of a moment ago; none where each look has to log in.
+    pub recent: Option<postgres::RecentSessions>,
 }
 
 /// The adapter of the database called `name` in the cluster file; refused when its engine has no such door.

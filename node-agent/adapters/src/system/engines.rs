@@ -3,7 +3,9 @@
 use super::Settings;
 use crate::{
     HostCode,
-    database::{self, DatabaseAdapter, Means, ProgramEnd, ProgramRun, Programs, Secrets},
+    database::{
+        self, DatabaseAdapter, Means, ProgramEnd, ProgramRun, Programs, Secrets, postgres::RecentSessions,
+    },
     exec::{End, Job, direct},
     secret,
 };
@@ -111,14 +113,15 @@ impl Engines {
             secrets: Arc::new(HostSecrets),
             programs: Arc::new(HostPrograms),
             bin: settings.database_programs.clone(),
+            recent: Some(RecentSessions::default()),
         };
         Self { means, trials: Arc::default() }
     }
 
-    /// The same for one look, which asks for each secret once.
+    /// The same for one look, which asks for each secret once, and finds out whether its logins get in now.
     pub(super) fn for_one_look(&self) -> Self {
         let secrets = Arc::new(Fetched { from: self.means.secrets.clone(), kept: Mutex::default() });
-        Self { means: Means { secrets, ..self.means.clone() }, trials: self.trials.clone() }
+        Self { means: Means { secrets, recent: None, ..self.means.clone() }, trials: self.trials.clone() }
     }
 
     /// What is held while the database `name` is tried out.

@@ -90,6 +90,7 @@ impl Bed {
             secrets: Arc::new(Suffixed),
             programs: Arc::new(Direct),
             bin: PathBuf::new(),
+            recent: None,
         };
         MariaDb::new(main_database(), spec, means)
     }

@@ -91,10 +91,15 @@ impl Bed {
 
     /// The same with another runner of the engine's programs.
     pub fn adapter_by(&self, member: &str, spec: DatabaseSpec, programs: Arc<dyn Programs>) -> Postgres {
-        let means =
-            Means { data: self.home.path().join(member), secrets: Arc::new(Suffixed), programs, bin: bin() };
+        let means = Means { programs, ..self.means(member) };
         // A busy machine takes its time.
         Postgres::new(main_database(), spec, means).trying_for(Duration::from_secs(600))
+    }
+
+    /// No session is kept: what a test changes on the server shall show at once.
+    pub fn means(&self, member: &str) -> Means {
+        let data = self.home.path().join(member);
+        Means { data, secrets: Arc::new(Suffixed), programs: Arc::new(Direct), bin: bin(), recent: None }
     }
 
     pub fn home(&self) -> &Path {

@@ -103,6 +103,7 @@ impl Bed {
             secrets: Arc::new(Nothing),
             programs: Arc::new(Nothing),
             bin: PathBuf::new(),
+            recent: None,
         };
         Sqlite::new(main_database(), spec, &means)
     }

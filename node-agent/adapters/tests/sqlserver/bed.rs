@@ -71,6 +71,7 @@ impl Bed {
             secrets: Arc::new(Suffixed),
             programs: Arc::new(Direct),
             bin: PathBuf::new(),
+            recent: None,
         };
         SqlServer::new(main_database(), spec, means)
     }

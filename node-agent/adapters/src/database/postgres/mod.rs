@@ -27,6 +27,7 @@ mod marked;
 mod moved;
 mod open;
 mod principals;
+mod recent;
 #[cfg(unix)]
 mod relay;
 mod restore;
@@ -47,6 +48,8 @@ mod tls;
 mod trial;
 mod unfit;
 mod writes;
+
+pub use recent::RecentSessions;
 
 use super::{
     Answer, DatabaseCode, Refusal,
@@ -155,7 +158,13 @@ impl Reach for Postgres {
         let instances = self.instances()?;
         let (mut primaries, mut standbys, mut silent) = (Vec::new(), Vec::new(), Vec::new());
         for instance in &instances {
-            match Server::open(instance, &login, purpose).await {
+            let server = match &self.means.recent {
+                Some(recent) if matches!(purpose, Purpose::Ledger | Purpose::Inspect) => {
+                    recent.server(instance, &login).await
+                }
+                Some(_) | None => Server::open(instance, &login, purpose).await,
+            };
+            match server {
                 Ok(server) if server.standby => standbys.push(server),
                 Ok(server) => primaries.push(server),
                 Err(refusal) if refusal.code == DatabaseCode::Unreachable => silent.push(refusal),

@@ -13,7 +13,10 @@ use crate::{
 };
 use secrecy::ExposeSecret;
 use std::{
-    sync::atomic::{AtomicBool, Ordering},
+    sync::{
+        Arc,
+        atomic::{AtomicBool, AtomicUsize, Ordering},
+    },
     time::Duration,
 };
 use tokio::task::JoinHandle;
@@ -67,12 +70,29 @@ impl Purpose {
     }
 }
 
-/// One logged-in connection; dropping it ends it, and what was not committed is undone by the server.
+/// A logged-in connection; it ends when nobody holds it any more.
 #[derive(Debug)]
-pub struct Session {
+struct Connection {
     client: Client,
     driver: JoinHandle<()>,
     limit: Duration,
+    /// Whether a [`Spare`] may hand it out.
+    idle: AtomicBool,
+}
+
+impl Drop for Connection {
+    fn drop(&mut self) {
+        self.driver.abort();
+    }
+}
+
+/// One use of a connection. Dropping it ends the connection, unless that is idle and has a [`Spare`]; what was not committed is
+/// undone by the server.
+#[derive(Debug)]
+pub struct Session {
+    connection: Arc<Connection>,
+    /// Statements that may still run, or have left a transaction broken.
+    unsettled: AtomicUsize,
     /// Whether a transaction was begun and not ended.
     begun: AtomicBool,
     /// The server's major version.
@@ -83,7 +103,28 @@ pub struct Session {
 
 impl Drop for Session {
     fn drop(&mut self) {
-        self.driver.abort();
+        if *self.begun.get_mut() || *self.unsettled.get_mut() > 0 {
+            self.connection.driver.abort();
+        } else {
+            self.connection.idle.store(true, Ordering::Release);
+        }
+    }
+}
+
+/// Keeps a session's connection for whoever comes after it.
+#[derive(Debug)]
+pub struct Spare {
+    connection: Arc<Connection>,
+    version: u32,
+    /// The server.
+    pub instance: Instance,
+}
+
+impl Spare {
+    /// The session, unless somebody has it, or left it in the middle of something.
+    pub fn take(&self) -> Option<Session> {
+        let idle = self.connection.idle.swap(false, Ordering::Acquire);
+        idle.then(|| Session::on(self.connection.clone(), self.version, &self.instance))
     }
 }
 
@@ -109,6 +150,16 @@ impl<'r> FromSql<'r> for Text {
 }
 
 impl Session {
+    fn on(connection: Arc<Connection>, version: u32, instance: &Instance) -> Self {
+        let (unsettled, begun) = (AtomicUsize::new(0), AtomicBool::new(false));
+        Self { connection, unsettled, begun, version, instance: instance.clone() }
+    }
+
+    /// For a session whose users change no setting, take no lock that outlasts a transaction, and begin those by [`Session::begin`].
+    pub fn spare(&self) -> Spare {
+        Spare { connection: self.connection.clone(), version: self.version, instance: self.instance.clone() }
+    }
+
     /// Logs in; `None` when the server has no such database.
     pub async fn open(
         instance: &Instance,
@@ -133,14 +184,10 @@ impl Session {
         match opened {
             Err(_elapsed) => Err(DatabaseCode::Unreachable
                 .refuse(format!("{instance} did not answer within {} s", CONNECT_LIMIT.as_secs()))),
-            Ok(Ok((client, driver, version))) => Ok(Some(Self {
-                client,
-                driver,
-                limit: purpose.limit(),
-                begun: AtomicBool::new(false),
-                version,
-                instance: instance.clone(),
-            })),
+            Ok(Ok((client, driver, version))) => {
+                let connection = Connection { client, driver, limit: purpose.limit(), idle: false.into() };
+                Ok(Some(Self::on(Arc::new(connection), version, instance)))
+            }
             Ok(Err(Opening::Refused(refusal))) => Err(refusal),
             Ok(Err(Opening::Failed(error))) => match error.code() {
                 Some(code) if *code == SqlState::INVALID_CATALOG_NAME => Ok(None),
@@ -173,15 +220,21 @@ impl Session {
     pub async fn is_standby(&self, instance: &Instance) -> Answer<bool> {
         let limit =
             self.value("select setting from pg_settings where name = 'statement_timeout'", &[]).await?;
-        if limit != self.limit.as_millis().to_string() {
+        if limit != self.connection.limit.as_millis().to_string() {
             return Err(pooler(instance, "it leaves out the settings that a session begins with"));
         }
+        self.is_in_recovery().await
+    }
+
+    /// The same of a session that is known to be no pooler's.
+    pub async fn is_in_recovery(&self) -> Answer<bool> {
         Ok(self.value("select pg_is_in_recovery()::text", &[]).await? == "true")
     }
 
     /// Rows of a statement whose columns are all text.
     pub async fn rows(&self, sql: &str, values: &[&(dyn ToSql + Sync)]) -> Answer<Vec<Row>> {
-        let rows = self.answered(self.client.query(sql, values)).await?;
+        let rows = self.waited(self.connection.client.query(sql, values)).await?;
+        let rows = rows.map_err(|error| failed(&error))?;
         rows.iter()
             .map(|row| {
                 (0..row.len())
@@ -212,7 +265,7 @@ impl Session {
 
     /// Runs statements that answer nothing.
     pub async fn run(&self, sql: &str) -> Answer<()> {
-        self.answered(self.client.batch_execute(sql)).await
+        self.batch(sql).await?.map_err(|error| failed(&error))
     }
 
     /// Begins a transaction, which [`Session::commit`] ends.
@@ -235,14 +288,9 @@ impl Session {
 
     /// Runs statements and keeps the SQL state of a failure.
     pub async fn try_run(&self, sql: &str) -> Answer<Result<(), SqlState>> {
-        let ran = tokio::time::timeout(self.limit + ANSWER_SLACK, self.client.batch_execute(sql)).await;
-        match ran {
-            Ok(Ok(())) => Ok(Ok(())),
-            Ok(Err(error)) => match error.code() {
-                Some(code) => Ok(Err(code.clone())),
-                None => Err(failed(&error)),
-            },
-            Err(_elapsed) => Err(silent()),
+        match self.batch(sql).await? {
+            Ok(()) => Ok(Ok(())),
+            Err(error) => error.code().cloned().map(Err).ok_or_else(|| failed(&error)),
         }
     }
 
@@ -256,7 +304,8 @@ impl Session {
     pub async fn operators_value(&self, sql: &str) -> Answer<String> {
         use tokio_postgres::SimpleQueryMessage;
         let mut found = None;
-        for message in self.answered(self.client.simple_query(sql)).await? {
+        let messages = self.waited(self.connection.client.simple_query(sql)).await?;
+        for message in messages.map_err(|error| failed(&error))? {
             if let SimpleQueryMessage::Row(row) = message {
                 if row.len() != 1 || found.is_some() {
                     return Err(DatabaseCode::QueryShape.refuse(format!(
@@ -272,11 +321,19 @@ impl Session {
         found.ok_or_else(|| DatabaseCode::QueryShape.refuse("the query answered no row"))
     }
 
-    async fn answered<T>(&self, asked: impl Future<Output = Result<T, tokio_postgres::Error>>) -> Answer<T> {
-        match tokio::time::timeout(self.limit + ANSWER_SLACK, asked).await {
-            Ok(answer) => answer.map_err(|error| failed(&error)),
-            Err(_elapsed) => Err(silent()),
-        }
+    async fn batch(&self, sql: &str) -> Answer<Result<(), tokio_postgres::Error>> {
+        let ran = self.waited(self.connection.client.batch_execute(sql)).await?;
+        // Its own `begin` may have run, and its `commit` not.
+        self.unsettled.fetch_add(usize::from(ran.is_err()), Ordering::Relaxed);
+        Ok(ran)
+    }
+
+    async fn waited<T>(&self, asked: impl Future<Output = T>) -> Answer<T> {
+        self.unsettled.fetch_add(1, Ordering::Relaxed);
+        let answer = tokio::time::timeout(self.connection.limit + ANSWER_SLACK, asked).await;
+        let answer = answer.map_err(|_elapsed| silent())?;
+        self.unsettled.fetch_sub(1, Ordering::Relaxed);
+        Ok(answer)
     }
 }
 
