@@ -103,6 +103,19 @@ where
         }
     }
 
+    /// Passes on the `answer` of a step. A session is kept in the application's database only where the next step is ours too: the
+    /// vendor's upgrade may want to be alone there, and the application needs every session that the database allows.
+    fn leaving<T>(&self, work: &Work, answer: T) -> T {
+        let ours_next = matches!(
+            Step::of(&work.action),
+            Ok(Step::ProveNoWriters | Step::Backup(_) | Step::ProveBackup(_) | Step::ShutDoor)
+        );
+        if !ours_next {
+            self.leave();
+        }
+        answer
+    }
+
     async fn tried(&self, restores: bool) -> Vec<(&'static str, Result<String, Failure>)> {
         let found = match self.find_for(Purpose::Restore).await {
             Ok(found) => found,
@@ -119,15 +132,15 @@ where
     Self: Admits + Opens + Shuts + Swaps + Checks + Shows,
 {
     async fn precheck(&self, work: &Work) -> Precheck {
-        self.look(work).await.unwrap_or_else(Refusal::into_precheck)
+        self.leaving(work, self.look(work).await).unwrap_or_else(Refusal::into_precheck)
     }
 
     async fn perform(&self, work: &Work) -> Result<(), Failure> {
-        Ok(self.act(work).await?)
+        Ok(self.leaving(work, self.act(work).await)?)
     }
 
     async fn postcheck(&self, work: &Work) -> Postcheck {
-        self.look_after(work).await.unwrap_or_else(Refusal::into_postcheck)
+        self.leaving(work, self.look_after(work).await).unwrap_or_else(Refusal::into_postcheck)
     }
 
     async fn capabilities(&self) -> Vec<(&'static str, Result<String, Failure>)> {
@@ -151,7 +164,7 @@ where
     }
 
     async fn watch(&self, work: &Work) -> Answer<()> {
-        self.watch_grant(work).await
+        self.leaving(work, self.watch_grant(work).await)
     }
 
     async fn holder_values(&self, work: &Work) -> Result<BTreeMap<String, SecretString>, Failure> {

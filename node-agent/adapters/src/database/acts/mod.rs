@@ -221,6 +221,13 @@ impl<E> LoginAdapter<E> {
         administrator(&self.name, &self.spec, &self.means).await
     }
 
+    /// Ends the session that is kept in the application's database, if one is.
+    pub(super) fn leave(&self) {
+        if let Some(recent) = &self.means.recent {
+            recent.leave(&self.spec.name);
+        }
+    }
+
     pub(super) fn judge<'a>(
         &'a self,
         login: &'a Login,

@@ -28,7 +28,7 @@ use std::path::Path;
 impl Postgres {
     /// Refuses when a dump may find no room on this host.
     pub(super) async fn dump_room(&self, found: &Found) -> Answer<()> {
-        let target = self.target(&found.primary.instance, &found.login, Purpose::Inspect).await?;
+        let target = self.inspector(found).await?;
         let size = target.value("select pg_database_size(current_database())::text", &[]).await?;
         space::enough(&self.backups()?, size.parse().unwrap_or(0))
     }
@@ -50,9 +50,8 @@ impl Copies for Postgres {
             WayBack::Copy => return self.copy_files(found, group, token).await,
             WayBack::Program(_) => return self.take_point(found).await,
         }
-        let (instance, login) = (&found.primary.instance, &found.login);
-        let target = self.target(instance, login, Purpose::Inspect).await?;
-        self.dump(login, &directory.join(DUMP), &target, What::Everything).await?;
+        let target = self.inspector(found).await?;
+        self.dump(&found.login, &directory.join(DUMP), &target, What::Everything).await?;
         self.noted(found, &target).await
     }
 

@@ -115,6 +115,8 @@ impl Postgres {
             drop_database(&server, &earlier).await?;
         }
         self.server_room(found).await?;
+        // The server would look only every tenth of a second whether it is gone.
+        self.leave();
         self.duplicate(found, &server, &self.spec.name, &name, &mark).await?;
         server.run(&format!("alter database {} allow_connections false", sql::name(&name))).await?;
         make.insert(COPY.to_owned(), name);

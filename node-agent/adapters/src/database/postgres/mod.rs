@@ -214,7 +214,7 @@ impl Reach for Postgres {
     }
 
     async fn writers(&self, found: &Found) -> Answer<BTreeSet<String>> {
-        let target = self.target(&found.primary.instance, &found.login, Purpose::Inspect).await?;
+        let target = self.inspector(found).await?;
         principals::writers(&target).await
     }
 
@@ -243,6 +243,17 @@ impl Postgres {
         let tls = self.spec.tls.as_ref().map(|tls| PathBuf::from(&tls.ca));
         let instance = |text: &String| Ok(Instance { tls: tls.clone(), ..Instance::parse(text)? });
         self.spec.instances.iter().map(instance).collect()
+    }
+
+    /// A session that reads the primary's catalog of the target, for whoever changes no setting and begins no transaction.
+    async fn inspector(&self, found: &Found) -> Answer<Session> {
+        let (instance, login) = (&found.primary.instance, &found.login);
+        // Boxed, or every step's future would hold a whole login.
+        let open = Box::pin(self.target(instance, login, Purpose::Inspect));
+        match &self.means.recent {
+            Some(recent) => recent.inspector((instance, &self.spec.name), login, open).await,
+            None => open.await,
+        }
     }
 
     /// A session in the target.

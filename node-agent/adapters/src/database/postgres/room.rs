@@ -5,7 +5,7 @@ use super::{
     Found, Postgres,
     extensions::LeftOut,
     restore::{Source, drop_database},
-    session::{Purpose, Session},
+    session::Session,
 };
 use crate::{
     backup::space,
@@ -90,7 +90,7 @@ impl Postgres {
     }
 
     pub(super) async fn storage(&self, found: &Found) -> Answer<Storage> {
-        let target = self.target(&found.primary.instance, &found.login, Purpose::Inspect).await?;
+        let target = self.inspector(found).await?;
         let rows = match target.rows(SIZE, &[]).await {
             Err(refusal) if refusal.code == DatabaseCode::Admin => target.rows(SIZE_ALONE, &[]).await?,
             other => other?,

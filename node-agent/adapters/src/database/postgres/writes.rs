@@ -137,7 +137,7 @@ impl Held {
 #[async_trait]
 impl Writes for Postgres {
     async fn counter(&self, found: &Found) -> Answer<String> {
-        let target = self.target(&found.primary.instance, &found.login, Purpose::Inspect).await?;
+        let target = self.inspector(found).await?;
         target.value(COUNTER, &[]).await
     }
 
@@ -162,7 +162,7 @@ impl Writes for Postgres {
     }
 
     async fn held(&self, found: &Found, content: &str) -> Answer<String> {
-        let target = self.target(&found.primary.instance, &found.login, Purpose::Inspect).await?;
+        let target = self.inspector(found).await?;
         Ok(Held::read(&target, content.to_owned()).await?.text())
     }
 
