@@ -24,11 +24,16 @@ const PARTS: [(&str, &str); 9] = [
 /// Of [`PARTS`] those that a script has which proves nothing.
 const BARE: [&str; 4] = ["stop-service", "backup", "upgrade-database", "admit"];
 
+/// Of [`PARTS`] the one that is Keycloak's own, and varies by more than all others take.
+const FIRST_START: &str = "upgrade-database";
+
 /// The outages by one tool.
 #[derive(Default)]
 struct Outages {
     whole: Samples,
     bare: Samples,
+    first_start: Samples,
+    rest: Samples,
     parts: [Samples; PARTS.len()],
 }
 
@@ -39,8 +44,12 @@ impl Outages {
         let begins = [Duration::ZERO].into_iter().chain(ends.iter().copied());
         let took: Vec<Duration> = begins.zip(ends).map(|(begin, end)| end.saturating_sub(begin)).collect();
         self.parts.iter_mut().zip(&took).for_each(|(part, took)| part.push(*took));
-        let bare = PARTS.iter().zip(&took).filter(|((_, action), _)| BARE.contains(action));
-        self.bare.push(bare.map(|(_, took)| *took).sum());
+        let sum = |counts: fn(&str) -> bool| {
+            PARTS.iter().zip(&took).filter(|((_, action), _)| counts(action)).map(|(_, took)| *took).sum()
+        };
+        self.bare.push(sum(|action| BARE.contains(&action)));
+        self.first_start.push(sum(|action| action == FIRST_START));
+        self.rest.push(sum(|action| action != FIRST_START));
     }
 }
 
@@ -67,6 +76,10 @@ pub fn figures(pairs: NonZeroUsize) -> Result<Vec<Figure>> {
     }
     let over = |other: &Samples| seconds(&by_us.whole) / seconds(other);
     figures.push(Figure::of("Keycloak's outage over the script's", over(&by_script.whole), "x").within(1.05));
+    let start = seconds(&by_script.first_start);
+    let equal = (start + seconds(&by_us.rest)) / (start + seconds(&by_script.rest));
+    let note = format!("the rest: {:.2} s against {:.2} s", seconds(&by_us.rest), seconds(&by_script.rest));
+    figures.push(Figure::of("  with the script's first start in both", equal, "x").within(1.05).note(note));
     figures.push(Figure::of("  over that without proofs and door", over(&by_script.bare), "x"));
     Ok(figures)
 }
