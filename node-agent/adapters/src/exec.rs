@@ -22,6 +22,7 @@ pub mod end;
 #[cfg_attr(windows, path = "exec/inside/windows.rs")]
 mod inside;
 pub mod job;
+pub mod priority;
 pub mod proc;
 pub mod runner;
 pub mod spool;

@@ -4,6 +4,7 @@ use super::{
     KILL_GRACE,
     end::Family,
     job::{End, FORM, Job, RunResult},
+    priority::Priority,
     proc,
     runner::command,
     starting::{Guard, lead_group},
@@ -23,16 +24,21 @@ pub async fn run(job: &Job) -> Result<RunResult, Failure> {
 
 /// [`run`] for a command that reads `input`.
 pub async fn told(job: &Job, input: &str) -> Result<RunResult, Failure> {
-    with_stdin(job, (!input.is_empty()).then(Stdio::piped), input).await
+    with_stdin(job, (!input.is_empty()).then(Stdio::piped), input, Priority::Usual).await
 }
 
-/// [`run`] for a command that reads a file.
-pub async fn fed(job: &Job, file: std::fs::File) -> Result<RunResult, Failure> {
-    with_stdin(job, Some(file.into()), "").await
+/// [`run`] for a command that may take hours, and may read a file.
+pub async fn fed(job: &Job, file: Option<std::fs::File>, priority: Priority) -> Result<RunResult, Failure> {
+    with_stdin(job, file.map(Stdio::from), "", priority).await
 }
 
 /// `input` is written if `stdin` is a pipe.
-async fn with_stdin(job: &Job, stdin: Option<Stdio>, input: &str) -> Result<RunResult, Failure> {
+async fn with_stdin(
+    job: &Job,
+    stdin: Option<Stdio>,
+    input: &str,
+    priority: Priority,
+) -> Result<RunResult, Failure> {
     let what = || job.argv.first().map(String::as_str).unwrap_or_default().to_owned();
     let not_started = |e: std::io::Error| HostCode::CommandNotStarted.failure(format!("{}: {e}", what()));
     let began_ms = clock::wall_ms();
@@ -47,6 +53,7 @@ async fn with_stdin(job: &Job, stdin: Option<Stdio>, input: &str) -> Result<RunR
     let mut child = command.spawn().map_err(not_started)?;
     let pid = child.id().unwrap_or_default();
     let mut guard = Guard::of(&child);
+    priority.give(pid);
     let leader = proc::identity(pid).map_err(not_started)?;
     let (out, err) = (Mutex::new(Tail::default()), Mutex::new(Tail::default()));
     let (stdin, stdout, stderr) = (child.stdin.take(), child.stdout.take(), child.stderr.take());

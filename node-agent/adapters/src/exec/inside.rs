@@ -32,9 +32,6 @@ const KERNELS: [&str; 3] = ["/proc", "/sys", "/dev"];
 /// What a path must not hold to be named among options of a mount.
 const SPECIAL: [char; 4] = [',', ':', '\\', '"'];
 
-/// How much less of the processor it gets than others.
-const NICE: i32 = 10;
-
 /// Where memory runs out, this goes before anything else.
 const FIRST_TO_GO: &str = "1000";
 
@@ -69,7 +66,7 @@ pub(super) fn enter(dir: &Path) -> io::Result<Apart> {
     }
     names(&layers, &apart)?;
     // Whatever serves users on this host comes first: for the processor, and for the memory that is there.
-    rustix::process::nice(NICE)?;
+    rustix::process::nice(super::priority::NICE)?;
     fs::write("/proc/self/oom_score_adj", FIRST_TO_GO)?;
     chroot(&root)?;
     std::env::set_current_dir("/")?;

@@ -6,7 +6,7 @@ use crate::{
     database::{
         self, DatabaseAdapter, Means, ProgramEnd, ProgramRun, Programs, Secrets, postgres::RecentSessions,
     },
-    exec::{End, Job, direct},
+    exec::{End, Job, direct, priority::Priority},
     secret,
 };
 use async_trait::async_trait;
@@ -55,7 +55,7 @@ impl Secrets for Fetched {
 }
 
 /// Programs of the engines, run directly: they end with the call.
-struct HostPrograms;
+struct HostPrograms(Priority);
 
 #[async_trait]
 impl Programs for HostPrograms {
@@ -63,10 +63,7 @@ impl Programs for HostPrograms {
         let timeout = Millis(u64::try_from(run.timeout.as_millis()).unwrap_or(u64::MAX));
         let job = Job { env: run.env, ..Job::look(run.argv, timeout) };
         let open = |path: PathBuf| File::open(&path).map_err(|error| format!("{}: {error}", path.display()));
-        let result = match run.input.map(open).transpose()? {
-            Some(file) => direct::fed(&job, file).await,
-            None => direct::run(&job).await,
-        };
+        let result = direct::fed(&job, run.input.map(open).transpose()?, self.0).await;
         let result = result.map_err(|failure| failure.to_string())?;
         let status = match result.end {
             End::Exited(code) => Some(code),
@@ -111,7 +108,7 @@ impl Engines {
         let means = Means {
             data: settings.data_dir.clone(),
             secrets: Arc::new(HostSecrets),
-            programs: Arc::new(HostPrograms),
+            programs: Arc::new(HostPrograms(Priority::Usual)),
             bin: settings.database_programs.clone(),
             recent: Some(RecentSessions::default()),
         };
@@ -122,6 +119,12 @@ impl Engines {
     pub(super) fn for_one_look(&self) -> Self {
         let secrets = Arc::new(Fetched { from: self.means.secrets.clone(), kept: Mutex::default() });
         Self { means: Means { secrets, recent: None, ..self.means.clone() }, trials: self.trials.clone() }
+    }
+
+    /// The same for a trial, whose programs run while this host serves users.
+    pub(super) fn by_day(&self) -> Self {
+        let programs = Arc::new(HostPrograms(Priority::Low));
+        Self { means: Means { programs, ..self.means.clone() }, trials: self.trials.clone() }
     }
 
     /// What is held while the database `name` is tried out.

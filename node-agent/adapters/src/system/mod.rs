@@ -84,7 +84,7 @@ impl SystemHost {
         let units = Units::new(&settings.program, settings.data_dir.join("spool"));
         let engines = Engines::new(&settings);
         let (member, program) = (settings.member.clone(), settings.program.clone());
-        let tries = trial::Tries::new(engines.clone(), &settings.data_dir, member, program);
+        let tries = trial::Tries::new(engines.by_day(), &settings.data_dir, member, program);
         Self { units, engines, settings, proofs: Mutex::default(), tries, slow: facts::SlowWork::default() }
     }
 
