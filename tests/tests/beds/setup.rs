@@ -122,14 +122,16 @@ fn bare_hosts_become_a_cluster_by_one_command_however_often_it_breaks_off() -> R
     ensure!(ran.stdout.matches("would join").count() == 3, "{ran:?}");
     ensure!(!first.join("etc/lockkeeper").exists(), "a dry run installs something");
 
-    // Ctrl-C as soon as the first host is a node.
-    let identity = first.join("lib/lockkeeper/identity");
+    // Ctrl-C as soon as the first host is a node. From then on no host answers, or the others might join before it comes.
+    let (identity, silent) = (first.join("lib/lockkeeper/identity"), desk.home.join("bin/silent"));
+    std::os::unix::fs::symlink(&identity, &silent)?;
     let mut running =
         desk.command(&["setup", "hosts.toml"])?.stdout(Stdio::null()).stderr(Stdio::piped()).spawn()?;
     wait_for("the founding", SOON, || Ok(identity.exists().then_some(())))?;
     run(SOON, &["kill", "-s", "INT", &running.id().to_string()])?.ok()?;
     let status = wait_for("its end", SOON, || Ok(running.try_wait()?))?;
     ensure!(status.code() == Some(130), "{status}");
+    fs::remove_file(silent)?;
 
     let done = desk.done()?;
     ensure!(!done.iter().any(|one| one.contains("found the")), "founded twice: {done:?}");
