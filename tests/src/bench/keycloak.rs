@@ -32,7 +32,6 @@ const FIRST_START: &str = "upgrade-database";
 struct Outages {
     whole: Samples,
     bare: Samples,
-    first_start: Samples,
     rest: Samples,
     parts: [Samples; PARTS.len()],
 }
@@ -48,7 +47,6 @@ impl Outages {
             PARTS.iter().zip(&took).filter(|((_, action), _)| counts(action)).map(|(_, took)| *took).sum()
         };
         self.bare.push(sum(|action| BARE.contains(&action)));
-        self.first_start.push(sum(|action| action == FIRST_START));
         self.rest.push(sum(|action| action != FIRST_START));
     }
 }
@@ -76,7 +74,8 @@ pub fn figures(pairs: NonZeroUsize) -> Result<Vec<Figure>> {
     }
     let over = |other: &Samples| seconds(&by_us.whole) / seconds(other);
     figures.push(Figure::of("Keycloak's outage over the script's", over(&by_script.whole), "x").within(1.05));
-    let start = seconds(&by_script.first_start);
+    let first = PARTS.iter().position(|(_, action)| *action == FIRST_START).context("a first start")?;
+    let start = seconds(&by_script.parts[first]);
     let equal = (start + seconds(&by_us.rest)) / (start + seconds(&by_script.rest));
     let note = format!("the rest: {:.2} s against {:.2} s", seconds(&by_us.rest), seconds(&by_script.rest));
     figures.push(Figure::of("  with the script's first start in both", equal, "x").within(1.05).note(note));
