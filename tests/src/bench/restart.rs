@@ -40,6 +40,7 @@ struct Web<'b> {
     members: &'b [Host],
     client: &'b Host,
     files: &'b Path,
+    admit_at_once: bool,
 }
 
 impl Ground for Web<'_> {
@@ -63,7 +64,9 @@ impl Ground for Web<'_> {
              schema = {{ query = \"select 1\" }}\nupgrade = {{ command = [\"true\"] }}\n\
              ready = {{ http = \"http://{{member.host}}:{PORT}/\", settle = \"0ms\", interval = \"20ms\" }}\n"
         );
+        let front = format!("[balancers.front]\nadmit_at_once = {}", self.admit_at_once);
         cluster_file(&PRODUCTION, "library", "generic", (&[], ""), &parameters)
+            .replace("[balancers.front]", &front)
     }
 
     fn target(&self) -> &str {
@@ -88,12 +91,12 @@ pub fn figures() -> Result<Vec<Figure>> {
         haproxy.wait_up(host.name())?;
     }
     let files = directory.path().to_owned();
-    let web = Web { members: &members, client: &client, files: &files };
+    let web = Web { members: &members, client: &client, files: &files, admit_at_once: false };
     let mut site = Site::beside(&web)?;
     let ansible = Ansible::start(&haproxy.host, &members, &files)?;
     let _users = client.daemon("poll", &["python3", path(&scripts().join("poll.py"))?, &haproxy.url()?])?;
     let log = client.directory().join("log/poll.out");
-    let [mut by_script, mut by_ansible, mut by_tuned, mut by_us] = <[Runs; 4]>::default();
+    let [mut by_script, mut by_ansible, mut by_tuned, mut by_us, mut at_once] = <[Runs; 5]>::default();
     let play = |settings| {
         let begun = Instant::now();
         ansible.play(&scripts().join("restart.yml"), settings).map(|()| begun.elapsed())
@@ -103,19 +106,25 @@ pub fn figures() -> Result<Vec<Figure>> {
         by_ansible.add(&log, || play(Settings::Default))?;
         by_tuned.add(&log, || play(Settings::Tuned))?;
         by_us.add(&log, || rollout(&web, &site))?;
+        at_once.add(&log, || rollout(&Web { admit_at_once: true, ..web }, &site))?;
     }
     site.stop_agents()?;
     directory.passed();
-    let over = |other: &Runs| by_us.times.median().as_secs_f64() / other.times.median().as_secs_f64();
-    Ok(vec![
+    let mut figures = vec![
         by_script.figure("rolling restart by a script that acts and polls"),
         by_ansible.figure("rolling restart by Ansible"),
         by_tuned.figure("  tuned for speed"),
-        by_us.figure("rolling restart"),
-        Figure::of("rolling restart over the script's", over(&by_script), "x").within(3.0),
-        Figure::of("rolling restart over Ansible's", over(&by_ansible), "x").within(0.1),
-        Figure::of("  over that tuned for speed", over(&by_tuned), "x"),
-    ])
+    ];
+    for (name, ours) in [("rolling restart", &by_us), ("rolling restart with admit_at_once", &at_once)] {
+        let over = |other: &Runs| ours.times.median().as_secs_f64() / other.times.median().as_secs_f64();
+        figures.extend([
+            ours.figure(name),
+            Figure::of("  over the script's", over(&by_script), "x").within(3.0),
+            Figure::of("  over Ansible's", over(&by_ansible), "x").within(0.1),
+            Figure::of("  over that tuned for speed", over(&by_tuned), "x"),
+        ]);
+    }
+    Ok(figures)
 }
 
 /// The restarts by one tool.
@@ -169,6 +178,8 @@ fn acts_and_polls(members: &[Host], haproxy: &Haproxy) -> Result<Duration> {
 
 /// From the rollout's begin to its end, as the log has it.
 fn rollout(web: &Web<'_>, site: &Site) -> Result<Duration> {
+    fs::write(web.members[0].directory().join("etc/lockkeeper/cluster.toml"), web.cluster_file())?;
+    site.command(web, 0, &["cluster", "apply", "/etc/lockkeeper/cluster.toml"])?;
     let file = "/etc/lockkeeper/restart.plan";
     site.plan(web, file, &["--strategy", "rolling"])?;
     site.approve(web, file)?;

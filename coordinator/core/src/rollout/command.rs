@@ -383,7 +383,9 @@ impl Plan {
     pub fn feature(&self) -> u32 {
         let mut serial = self.steps.iter().filter_map(|step| step.serial.as_ref());
         // Older agents would drop these words, find another hash, and not begin what the others begin.
-        if self.steps.iter().any(|step| step.ends_stay) {
+        if self.targets.balancers.values().any(|balancer| balancer.admit_at_once) {
+            6
+        } else if self.steps.iter().any(|step| step.ends_stay) {
             5
         } else if self.steps.iter().any(|step| step.action.is_copy_ahead())
             || serial.any(|serial| serial.together)
@@ -404,6 +406,7 @@ impl Command {
         match self {
             Command::Trust(command) => command.feature(),
             Command::Apply { plan } => plan.feature(),
+            Command::SetCluster { spec, .. } if spec.balancers.values().any(|b| b.admit_at_once) => 6,
             Command::SetCluster { spec, .. }
                 if spec
                     .databases

@@ -118,6 +118,9 @@ pub struct BalancerSpec {
     pub maintenance: Option<String>,
     /// How long a drain waits for zero sessions before it is taken out all the same.
     pub drain_wait: Millis,
+    /// Whether a proven member gets users before a check of HAProxy has reached it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub admit_at_once: bool,
     /// Who may act on it, in this order; empty: every voter.
     pub executors: Vec<MemberName>,
 }

@@ -5,6 +5,7 @@ use lockkeeper_core::{
     cluster::{BalancerKind, BalancerSpec},
     lint::lint,
     plan::Targets,
+    rollout::Command,
 };
 
 /// Logs, snapshots and plan files of groups that knew HAProxy only must go on reading, and hash alike.
@@ -29,4 +30,19 @@ fn a_plan_takes_the_program_along() {
     let written = serde_json::to_string(&made.targets).unwrap();
     assert!(written.contains(r#""kind":"program","command":["/usr/local/lib/lockkeeper/nlb"]"#), "{written}");
     assert_eq!(serde_json::from_str::<Targets>(&written).unwrap(), made.targets);
+}
+
+/// Older agents would drop the key, and then wait where the others do not.
+#[test]
+fn admitting_at_once_is_for_agents_that_know_it() {
+    let features = |text: String| {
+        let spec = cluster(&text);
+        let (made, _) = plan(&spec, &observed(&spec, "20.6.1", "23"), "26.5.0").unwrap();
+        let set = Command::SetCluster { text, profile: String::new(), spec: Box::new(spec) };
+        [set.feature(), made.feature()]
+    };
+    let with =
+        |value| SAMPLE.replace("[balancers.front]", &format!("[balancers.front]\nadmit_at_once = {value}"));
+    assert_eq!(features(with(true)), [6, 6]);
+    assert_eq!(features(with(false)), [1, 1]);
 }

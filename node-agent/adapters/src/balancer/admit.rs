@@ -38,6 +38,12 @@ pub async fn admit(balancer: &Balancer, server: &str, captured: Admin) -> Result
     }
 }
 
+/// Makes a server ready without HAProxy's check, for a site that has chosen so. Its health is left as HAProxy has it after
+/// maintenance, so the first check that fails takes it out again. May be repeated.
+pub async fn admit_at_once(balancer: &Balancer, server: &str) -> Result<Reading, Failure> {
+    insist(balancer, server, Some(Admin::Ready), &mut Watch::begin()).await
+}
+
 async fn ready(balancer: &Haproxy, server: &str, watch: &mut Watch) -> Result<Reading, Failure> {
     let mut seen = Seen::default();
     loop {

@@ -230,6 +230,11 @@ impl Reading {
         self.health.is_some_and(|health| health.fall > 1)
     }
 
+    /// Whether the balancer sends new users here, be it on trust: HAProxy does so after maintenance, until a check fails.
+    pub fn is_trusted(&self) -> bool {
+        self.admin == Admin::Ready && self.away.is_none() && self.up
+    }
+
     /// Whether new users get here.
     pub fn serves(&self) -> bool {
         self.admin == Admin::Ready && self.away.is_none() && self.check_passed()

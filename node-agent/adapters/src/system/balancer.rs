@@ -156,6 +156,16 @@ fn wanted(work: &Work) -> Result<Admin, Failure> {
     work.captured.as_deref().map_or(Ok(Admin::Ready), Admin::parse)
 }
 
+/// Whether the server is to get users without a check of the balancer.
+fn at_once(work: &Work, server: &BalancerServer, wanted: Admin) -> bool {
+    wanted == Admin::Ready
+        && work.targets.balancers.get(&server.balancer).is_some_and(|spec| spec.admit_at_once)
+}
+
+fn is_back(work: &Work, server: &BalancerServer, reading: &Reading, wanted: Admin) -> bool {
+    reading.is_back(wanted) || at_once(work, server, wanted) && reading.is_trusted()
+}
+
 /// Never "already done": what is out already is captured too, so that the admission gives back exactly that.
 pub(super) async fn look_drained(work: &Work, server: &BalancerServer) -> Result<Precheck, Failure> {
     let balancer = balancer(work, server)?;
@@ -203,7 +213,7 @@ async fn too_few(
     let others = spec.servers.iter().filter(|(_, other)| **other != server.server);
     let (members, others): (Vec<_>, Vec<_>) = others.map(|(member, other)| (member, other.as_str())).unzip();
     for (member, reading) in members.into_iter().zip(balancer.read_all(&others).await?) {
-        if reading.serves() {
+        if reading.serves() || spec.admit_at_once && reading.is_trusted() {
             left += 1;
         } else {
             missing.push(format!("{member} ({reading})"));
@@ -272,7 +282,7 @@ pub(super) async fn look_admitted(work: &Work, server: &BalancerServer) -> Resul
         Ok(reading) => reading,
         Err(failure) => return no_such_server(&balancer, server, failure),
     };
-    if reading.is_back(wanted) {
+    if is_back(work, server, &reading, wanted) {
         let evidence = format!("{}: {reading}{}", balancer.name_of(&server.server), left_out(wanted));
         let done = Done { evidence, ..Done::default() };
         return Ok(Precheck::AlreadyDone(reading_back(work, done, wanted.as_str())));
@@ -288,12 +298,18 @@ fn left_out(wanted: Admin) -> &'static str {
 }
 
 pub(super) async fn admit(work: &Work, server: &BalancerServer) -> Result<String, Failure> {
-    let balancer = balancer(work, server)?;
-    let reading = admission::admit(&balancer, &server.server, wanted(work)?).await?;
+    let (balancer, wanted) = (balancer(work, server)?, wanted(work)?);
+    let at_once = at_once(work, server, wanted);
+    let reading = if at_once {
+        admission::admit_at_once(&balancer, &server.server).await?
+    } else {
+        admission::admit(&balancer, &server.server, wanted).await?
+    };
     Ok(match &reading.away {
         _ if reading.admin != Admin::Ready => "",
         Some(Away::Tracked(_)) => "it gets users as soon as the server does that it tracks",
         _ if !reading.checked => "the balancer does not check this server; it rests on the proof before",
+        _ if at_once => "let in without the balancer's check (admit_at_once); it rests on the proof before",
         _ => "",
     }
     .to_owned())
@@ -325,7 +341,7 @@ impl SystemHost {
         let (balancer, wanted) = (balancer(work, server)?, wanted(work)?);
         let reading = balancer.read(&server.server).await?;
         let evidence = format!("{}: {reading}{}", balancer.name_of(&server.server), left_out(wanted));
-        if reading.is_back(wanted) {
+        if is_back(work, server, &reading, wanted) {
             let done = self.attempt(work).done(evidence)?;
             return Ok(Postcheck::Proven(reading_back(work, done, wanted.as_str())));
         }

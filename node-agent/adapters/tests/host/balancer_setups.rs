@@ -8,7 +8,7 @@ use super::{
     web::{Page, Web},
 };
 use lockkeeper_adapters::SystemHost;
-use lockkeeper_agent::host::{FactsQuery, Host, Precheck, Proof, Work};
+use lockkeeper_agent::host::{CAPACITY_FLOOR, FactsQuery, Host, Precheck, Proof, Work};
 use lockkeeper_core::{
     cluster::BalancerKind,
     ids::{BalancerName, MemberName},
@@ -309,4 +309,41 @@ async fn another_member_s_host_is_not_taken_out() {
             seen => panic!("{seen:?}"),
         }
     }
+}
+
+/// HAProxy spreads its first checks over their interval, so that of n2 is half an hour away.
+#[tokio::test]
+async fn only_a_site_that_says_so_lets_a_member_in_before_a_check() {
+    let webs = applications().await;
+    let seldom = [("app", "  server n1 N1 check inter 1h\n  server n2 N2 check inter 1h")];
+    let site = Site::start(webs.each_ref().map(|web| web.as_ref().unwrap().address), &seldom, "up").await;
+    let host = host(site.root.path());
+    let at_once = |mut work: Work| {
+        Arc::make_mut(&mut work.targets).balancers.values_mut().for_each(|spec| spec.admit_at_once = true);
+        work
+    };
+    let admit = |id, captured: &str| Work {
+        captured: Some(captured.into()),
+        ..site.step(id, "app", "n2", Action::Admit)
+    };
+    let mut next = site.step(5, "app", "n1", Action::Drain);
+    next.inputs.insert(CAPACITY_FLOOR.into(), "1".into());
+    carry_out(&host, &site.step(1, "app", "n2", Action::Drain)).await.unwrap();
+    assert!(carry_out(&host, &at_once(admit(2, "maint"))).await.unwrap().evidence.contains("stays out"));
+    assert!(matches!(host.precheck(&at_once(next.clone())).await, Precheck::Blocked(_)));
+
+    let done = carry_out(&host, &at_once(admit(3, "ready"))).await.unwrap();
+    assert!(done.evidence.contains("without the balancer's check"), "{done:?}");
+    // Nobody told HAProxy that checks had passed: one that fails takes the server out.
+    assert!(done.evidence.contains("UP 1/3"), "{done:?}");
+    assert_eq!(failures(site.fronts[0], 4).await, Vec::<String>::new());
+    assert!(webs[1].as_ref().unwrap().count() > 0);
+    assert!(matches!(host.precheck(&at_once(admit(4, "ready"))).await, Precheck::AlreadyDone(_)));
+    assert!(matches!(host.precheck(&at_once(next.clone())).await, Precheck::Ready { .. }));
+    // Any other site would still wait, for the admission and with the next member.
+    assert!(matches!(host.precheck(&admit(4, "ready")).await, Precheck::Ready { .. }));
+    assert!(matches!(host.precheck(&next).await, Precheck::Blocked(_)));
+
+    site.ask("set server app/n2 health down").await.unwrap();
+    assert!(matches!(host.precheck(&at_once(next)).await, Precheck::Blocked(_)), "n2 has failed since");
 }

@@ -235,6 +235,7 @@ impl Site {
             servers: BTreeMap::from(servers),
             maintenance: None,
             drain_wait: Millis::from_secs(20),
+            admit_at_once: false,
             executors: Vec::new(),
         }
     }

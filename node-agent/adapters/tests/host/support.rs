@@ -120,6 +120,7 @@ pub fn at_balancer(kind: BalancerKind, step: u32, wait: u64, action: fn(Balancer
         servers: BTreeMap::new(),
         maintenance: None,
         drain_wait: Millis(wait),
+        admit_at_once: false,
         executors: Vec::new(),
     };
     let server =

@@ -59,7 +59,7 @@ fn kind(table: &Section<'_>) -> BalancerKind {
             (socket, table.need("backend", "name the backend the members' servers are in"), None)
         }
         Some(Kind::Program) => {
-            misplaced(table, &["socket", "backend", "maintenance"], "haproxy");
+            misplaced(table, &["socket", "backend", "maintenance", "admit_at_once"], "haproxy");
             let help = "write command = [\"/usr/local/lib/lockkeeper/nlb\"]";
             (None, None, table.need("command", help))
         }
@@ -95,6 +95,7 @@ fn balancer(item: &Item<'_>, name_at: Range<usize>) -> Option<ReadBalancer> {
     let missing =
         servers_item.is_none_or(|item| item.value().as_table().is_none_or(|all| all.len() > servers.len()));
     let drain_wait = table.get("drain").and_then(|item| drain(&item)).unwrap_or(limits::DRAIN_WAIT);
+    let admit_at_once = table.get("admit_at_once").and_then(|item| item.flag()).unwrap_or_default();
     let maintenance_item = table.get("maintenance");
     let maintenance = maintenance_item.as_ref().and_then(|item| Some((word(item)?, item.span())));
     let executors = table.get("executors").map(|item| values::references(&item)).unwrap_or_default();
@@ -104,6 +105,7 @@ fn balancer(item: &Item<'_>, name_at: Range<usize>) -> Option<ReadBalancer> {
         servers: servers.iter().map(|(m, server, _)| (m.name.clone(), server.clone())).collect(),
         maintenance: maintenance.as_ref().map(|(server, _)| server.clone()),
         drain_wait,
+        admit_at_once,
         executors: executors.iter().map(|r| r.name.clone()).collect(),
     };
     let maintenance_at = maintenance.map(|(_, at)| at);
