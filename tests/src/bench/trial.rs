@@ -3,8 +3,9 @@
 use super::{Figure, Samples};
 use crate::bed::{
     Bed, Options,
-    host::Daemon,
+    host::{Daemon, Host},
     postgres::{APP, DATABASE},
+    process,
     site::{Ground as _, OLA, Site},
 };
 use anyhow::{Context as _, Result, ensure};
@@ -17,23 +18,29 @@ use std::{
 const WITHIN: Duration = Duration::from_secs(3600);
 /// Of pgbench: 150 MB.
 const SCALE: &str = "10";
-/// Transactions a second of each.
-const RATE: &str = "100";
+/// As a load or a rate: no limit.
+const FULL: &str = "full";
 /// How long they are watched before the first trial and after the last.
 const QUIET: Duration = Duration::from_secs(40);
+/// What the 99th percentile may grow to.
+const GROWTH: f64 = 1.1;
 /// The second application's database, and its login.
 const OTHER: (&str, &str) = ("other", "other-of-the-bed");
 
-/// For a trial at each rate, or at `full`: the 99th percentile of both beside that without a trial.
+/// For a trial at each rate: the 99th percentile of both beside that without a trial. `tps`: transactions a second of each.
 #[expect(clippy::disallowed_methods, reason = "the time without a trial is what is measured")]
-pub fn figures(rates: &[String]) -> Result<Vec<Figure>> {
+pub fn figures(tps: &str, rates: &[String]) -> Result<Vec<Figure>> {
+    ensure!(tps == FULL || tps.parse::<u32>().is_ok(), "the load is transactions a second, or {FULL}");
+    let cores = Cores::halved()?;
+    process::run(WITHIN, &["taskset", "-acp", &cores.members, &std::process::id().to_string()])?.ok()?;
     let bed = Bed::start(Options::default())?;
+    cores.give_to(&bed.postgres.host)?;
     let mut site = Site::beside(&bed)?;
     bed.postgres.make(&[OTHER.0], OTHER)?;
     // The bed notes every statement for its oracles, and no site does.
     bed.postgres.ask("postgres", "alter system set log_statement = none")?;
     bed.postgres.ask("postgres", "select pg_reload_conf()")?;
-    let loads = [load(&bed, DATABASE, APP)?, load(&bed, OTHER.0, OTHER)?];
+    let loads = [load(&bed, &cores, tps, DATABASE, APP)?, load(&bed, &cores, tps, OTHER.0, OTHER)?];
     bed.postgres.ask("postgres", "checkpoint")?;
     let wait = || {
         std::thread::sleep(QUIET);
@@ -43,7 +50,7 @@ pub fn figures(rates: &[String]) -> Result<Vec<Figure>> {
     let mut trials = Vec::new();
     for rate in rates {
         let mut words = vec!["trial", "--to", bed.target(), "--on", "n2"];
-        words.extend(["--rate", rate].into_iter().filter(|_| rate != "full"));
+        words.extend(["--rate", rate].into_iter().filter(|_| rate != FULL));
         let time = during(|| {
             let ran = bed.hosts()[0].run(WITHIN, &site.argv(OLA, &words))?;
             ensure!(ran.stdout.contains("succeeded"), "{}{}", ran.stdout, ran.stderr);
@@ -69,14 +76,18 @@ pub fn figures(rates: &[String]) -> Result<Vec<Figure>> {
             samples.quantile(0.99)
         };
         let usual = p99(&quiet);
-        let note = format!("before {:.1?}, after {:.1?}", p99(&quiet[..1]), p99(&quiet[1..]));
+        let (before, after) = (p99(&quiet[..1]), p99(&quiet[1..]));
+        let note = format!("before {before:.1?}, after {after:.1?}");
         figures.push(Figure::ms(format!("{database}: p99 without a trial"), usual).note(note));
+        // The machine's own delays would hide those of a trial.
+        let unsteady = before.max(after).as_secs_f64() / before.min(after).as_secs_f64();
+        figures.push(Figure::of("  the worse of both over the better", unsteady, "x").within(GROWTH));
         for (rate, time) in &trials {
             let ratio = p99(std::slice::from_ref(time)).as_secs_f64() / usual.as_secs_f64();
             let note = format!("it took {} s", (time.end - time.start).as_secs());
             figures.push(
                 Figure::of(format!("{database}: p99 at rate {rate}, over that"), ratio, "x")
-                    .within(1.1)
+                    .within(GROWTH)
                     .note(note),
             );
         }
@@ -85,16 +96,48 @@ pub fn figures(rates: &[String]) -> Result<Vec<Figure>> {
     Ok(figures)
 }
 
+/// The processors, as `taskset` names them. A site's server does not share them with the host that tries.
+struct Cores {
+    /// Of the database server and pgbench.
+    server: String,
+    /// Of everything else.
+    members: String,
+}
+
+impl Cores {
+    fn halved() -> Result<Self> {
+        let all = std::thread::available_parallelism()?.get();
+        ensure!(all > 1, "the database server needs a processor of its own");
+        Ok(Self { server: format!("0-{}", all / 2 - 1), members: format!("{}-{}", all / 2, all - 1) })
+    }
+
+    /// Gives the server's to every process of its host.
+    fn give_to(&self, host: &Host) -> Result<()> {
+        let all = host.run(WITHIN, &["pgrep", "postgres"])?.ok()?;
+        // One that has ended meanwhile needs none.
+        let each = "for pid; do taskset -acp \"$0\" \"$pid\" || ! kill -0 \"$pid\" || exit; done";
+        let words: Vec<&str> = ["sh", "-c", each, &self.server].into_iter().chain(all.lines()).collect();
+        host.run(WITHIN, &words)?.ok().map(drop)
+    }
+}
+
 /// Fills a database and works in it, from the first member's host as an application would.
-fn load(bed: &Bed, database: &str, (user, password): (&str, &str)) -> Result<Daemon> {
+fn load(
+    bed: &Bed,
+    cores: &Cores,
+    tps: &str,
+    database: &str,
+    (user, password): (&str, &str),
+) -> Result<Daemon> {
     let (host, server) = (bed.hosts()[0], bed.postgres.address()?.to_string());
     let (password, log) =
         (format!("PGPASSWORD={password}"), format!("--log-prefix=/var/log/pgbench-{database}"));
-    let pgbench = ["env", &password, "pgbench", "-h", &server, "-U", user];
+    let pgbench = ["env", &password, "taskset", "-c", &cores.server, "pgbench", "-h", &server, "-U", user];
     host.run(WITHIN, &[&pgbench[..], &["-i", "-q", "-s", SCALE, database]].concat())?.ok()?;
+    let limit: &[&str] = if tps == FULL { &[] } else { &["-R", tps] };
     host.daemon(
         database,
-        &[&pgbench[..], &["-n", "-c", "4", "-R", RATE, "-T", "86400", "-l", &log, database]].concat(),
+        &[&pgbench, limit, &["-n", "-c", "4", "-T", "86400", "-l", &log, database]].concat(),
     )
 }
 
@@ -105,14 +148,14 @@ fn transactions(bed: &Bed, database: &str) -> Result<Vec<(Duration, Duration)>> 
         entry.file_name().to_string_lossy().starts_with(&format!("pgbench-{database}."))
     };
     let text = fs::read_to_string(logs.find(is_its).context("pgbench's log")?.path())?;
+    // The last line is cut by pgbench's end.
     let read = |line: &str| match line.split(' ').flat_map(str::parse).collect::<Vec<u64>>()[..] {
-        [_client, _number, took, _script, seconds, micros, _lag] => {
+        [_client, _number, took, _script, seconds, micros, ..] => {
             Some((Duration::from_secs(seconds) + Duration::from_micros(micros), Duration::from_micros(took)))
         }
-        // The last line, cut by its end.
         _ => None,
     };
-    Ok(text.lines().filter_map(read).collect())
+    Ok(text.rsplit_once('\n').unwrap_or_default().0.lines().filter_map(read).collect())
 }
 
 /// From when to when it worked, since 1970.

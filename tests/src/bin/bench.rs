@@ -55,7 +55,7 @@ async fn main() -> Result<ExitCode> {
             }
             return shown(all);
         }
-        [word, rates @ ..] if word == "--trial" => return shown(trial::figures(rates)?),
+        [word, load, rates @ ..] if word == "--trial" => return shown(trial::figures(load, rates)?),
         [word, size, kinds @ ..] if word == "--way-back" => {
             return shown(way_back::figures(
                 size.parse().context("--way-back GIGABYTES copy dump program")?,
@@ -63,7 +63,7 @@ async fn main() -> Result<ExitCode> {
             )?);
         }
         other => bail!(
-            "unknown arguments {other:?}; allowed: --kills N, --restart, --keycloak [PAIRS], --files N, --members N…, --trial RATE…, --way-back GIGABYTES copy dump jobs=N program"
+            "unknown arguments {other:?}; allowed: --kills N, --restart, --keycloak [PAIRS], --files N, --members N…, --trial LOAD RATE…, --way-back GIGABYTES copy dump jobs=N program"
         ),
     };
     let mut figures = Table::begin();
