@@ -46,5 +46,6 @@ mod postgres {
     mod strangers;
     mod surroundings;
     mod tls;
+    mod trial;
     mod upgrader;
 }

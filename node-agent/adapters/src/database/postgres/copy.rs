@@ -4,7 +4,7 @@
 //! database or a role by its name is refused then, where it would change the live one.
 
 use super::{
-    Found, Postgres,
+    Found, Postgres, digest,
     dump::What,
     ledger::Server,
     relay::pass,
@@ -289,7 +289,8 @@ impl Postgres {
             let source = Source { dump: &dump, make: &make, properties: &properties };
             return self.recover(found, server, (&point, source), name, &mark).await.map(|_| bytes);
         }
-        // The server keeps the moment for as long as the transaction that exported it.
+        // The server keeps the moment for as long as the transaction that exported it. All that time it cleans up no old rows, and
+        // those that users change often get slower and slower: so all that needs the moment comes first.
         let keeper = self.target(instance, login, Purpose::ReadAll).await?;
         for limit in servers_limits(keeper.version).chain(["idle_in_transaction_session_timeout"]) {
             keeper.run(&format!("set {limit} = 0")).await?;
@@ -300,15 +301,26 @@ impl Postgres {
         let (make, properties) = self.noted(found, &live).await?;
         begins(TrialPart::ProveBackup);
         let source = Source { dump: &dump, make: &make, properties: &properties };
-        let left_out = self.restore_as(server, instance, login, source, name, &mark).await?;
+        let restore = self.restore_as(server, instance, login, source, name, &mark);
         if matches!(self.spec.way_back, WayBack::Copy) {
             // At night no dump is relied on.
-            settle(server, &found.login, source, name).await?;
-        } else {
-            let copy = (name, source, left_out.as_slice(), mark.as_str());
-            self.compare(found, server, &live, Some(&moment), copy).await?;
+            keeper.commit().await?;
+            restore.await?;
+            return settle(server, &found.login, source, name).await.map(|()| bytes);
         }
-        Ok(bytes)
+        let read = async {
+            let rows = digest::read_at(&live, Some(&moment), self.engine.rate).await?;
+            keeper.commit().await.map(|()| rows)
+        };
+        let (rows, left_out) = if self.engine.rate.is_some() {
+            (read.await?, restore.await?)
+        } else {
+            // Side by side it takes as long as at night. No error drops the restore, which may not have marked its database yet.
+            let (rows, left_out) = futures::join!(read, restore);
+            (rows?, left_out?)
+        };
+        let copy = (name, source, left_out.as_slice(), mark.as_str());
+        self.compare(found, server, &live, Some(rows), copy).await.map(|_| bytes)
     }
 
     /// Gives the copy to an owner of its own, and makes the login that acts as it.

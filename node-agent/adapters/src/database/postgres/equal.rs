@@ -93,16 +93,16 @@ pub(super) async fn inside(session: &Session) -> Answer<String> {
 
 impl Postgres {
     /// Compares the live database with its restored copy `scratch`, which gets its privileges meanwhile. While users work it is
-    /// compared as of the copy's `moment`; where sequences stand is of no moment, and not compared then.
+    /// compared with its rows as they were `then`, when it was dumped; where sequences stand is of no moment, and not compared then.
     pub(super) async fn compare(
         &self,
         found: &Found,
         server: &Session,
         live: &Session,
-        moment: Option<&str>,
+        then: Option<digest::Digests>,
         copy: (&str, Source<'_>, &[LeftOut], &str),
     ) -> Answer<Compared> {
-        let read = |of: &Catalog| match moment {
+        let read = |of: &Catalog| match then {
             None => (of.facts(), of.whole()),
             Some(_) => (of.outline(), of.structure()),
         };
@@ -119,9 +119,12 @@ impl Postgres {
             let again = self.copy_structure(found, server, live, &format!("{scratch}_s"), mark).await?;
             refuse(&again.inside.structure(), &beside.structure())?;
         }
-        let rate = self.engine.rate.map(Rate::halved);
-        let (rows, copied) =
-            futures::try_join!(digest::read_at(live, moment, rate), digest::read_at(&restored, None, rate))?;
+        let (rows, copied) = if let Some(rows) = then {
+            (rows, digest::read_at(&restored, None, self.engine.rate).await?)
+        } else {
+            let rate = self.engine.rate.map(Rate::halved);
+            futures::try_join!(digest::read_at(live, None, rate), digest::read_at(&restored, None, rate))?
+        };
         let differences = rows.compared.differences(&copied.compared);
         if !differences.is_empty() {
             return Err(DatabaseCode::BackupDiffers.refuse(differences.join("; ")));
