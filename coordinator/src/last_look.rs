@@ -67,7 +67,7 @@ impl LastLooks {
 }
 
 async fn look(api: Api, state: State, rollout: RolloutId, plan: Arc<Plan>) -> LookResult {
-    let stops = api.stops(&state, &plan, true).await.err().map(|report| {
+    let stops = api.stops(&state, &plan, true, &[]).await.err().map(|report| {
         let faults = report.faults.iter().map(|fault| format!("{}: {}", fault.message, fault.found));
         faults.collect::<Vec<_>>().join("; ")
     });

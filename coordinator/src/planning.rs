@@ -95,12 +95,14 @@ pub async fn difference(
 
 /// Asks every enrolled agent to look, and to try by harmless real acts what it would have to do; while a rollout is
 /// under way only to look, for the acts of two would meet. `plan` is the one that is about to begin, so that nothing acts yet.
+/// Nobody restores the structure of the `spared` databases.
 pub async fn try_out(
     api: &Api,
     state: &State,
     config: &Config,
     profile: &Profile,
     plan: Option<&Plan>,
+    spared: &[DatabaseName],
 ) -> Looks {
     let heard = api.sightings.view(api.clock.boot());
     let restores = restorers(api, state, &config.spec, &heard);
@@ -108,8 +110,8 @@ pub async fn try_out(
     let needed = plan.map(needed).unwrap_or_default();
     let tools = plan.map(|plan| tools(plan, &needed)).unwrap_or_default();
     let mut looks = asked(api, state, |member| {
-        let elsewhere =
-            restores.iter().filter(|(_, by)| *by != member).map(|(name, _)| name.clone()).collect();
+        let of_others = restores.iter().filter(|(_, by)| *by != member).map(|(name, _)| name);
+        let elsewhere = of_others.chain(spared).cloned().collect();
         // Nothing is asked of whoever is left out, and its application stays off.
         let takes_part = !state.excluded.contains_key(member);
         let prove = (idle && takes_part).then(|| balancers_of(&config.spec, member));

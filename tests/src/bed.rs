@@ -65,6 +65,8 @@ const MEMBERS: [(&str, Ipv4Addr); 3] = [
 
 /// A member that nobody remembers: in no cluster file, in no balancer.
 const FORGOTTEN: (&str, Ipv4Addr) = ("old4", Ipv4Addr::new(10, 77, 0, 14));
+/// A database server outside of production.
+const TRIAL_SERVER: (&str, Ipv4Addr) = ("db-test", Ipv4Addr::new(10, 77, 0, 29));
 
 /// What a test may choose about its bed.
 #[derive(Debug, Clone, Copy)]
@@ -154,6 +156,17 @@ impl Bed {
         member.start()?;
         member.wait_ready(OLD)?;
         Ok(member)
+    }
+
+    /// A second database server on a host of its own, which has to end before this bed, and the cluster file that names it for trials.
+    pub fn start_trial_server(&self) -> Result<(Postgres, String)> {
+        let (name, address) = TRIAL_SERVER;
+        let host = Host::start(name, address, self.path(), &[TRIAL_SERVER])?;
+        self.switch.plug(&host)?;
+        let file = site::Ground::cluster_file(self);
+        let admin = file.lines().find(|line| line.starts_with("admin ")).context("the database's admin")?;
+        let both = format!("{admin}\ntrial_server = {{ instance = \"{address}:5432\", {admin} }}");
+        Ok((Postgres::start(host, self.path())?, file.replace(admin, &both)))
     }
 
     /// The directory that holds every host's files and all logs.

@@ -11,7 +11,7 @@ use lockkeeper_core::{
     cluster::{ClusterSpec, read_cluster},
     fault::{FaultCode, Report},
     identity::Actor,
-    ids::{ClusterId, LogIndex, RequestId, StepId},
+    ids::{ClusterId, DatabaseName, LogIndex, RequestId, StepId},
     lint::lint,
     plan::{self, Glyphs, Plan, PlanReport, Strategy, check_fresh, read_timings},
     profile::{Profile, ProfileCatalog},
@@ -94,16 +94,23 @@ impl Api {
         if view.state.rollout.as_ref().is_some_and(runs) {
             return Ok(Ok(()));
         }
-        Ok(self.stops(&view.state, plan, last).await.map_err(|report| report.text()))
+        Ok(self.stops(&view.state, plan, last, &[]).await.map_err(|report| report.text()))
     }
 
-    /// What stops a plan at this moment; `last`: tried by real acts, as users would be out next.
-    pub(crate) async fn stops(&self, state: &State, plan: &Plan, last: bool) -> Result<(), Report> {
+    /// What stops a plan at this moment; `last`: tried by real acts, as users would be out next. No such act makes
+    /// a database on the servers of the `spared` ones.
+    pub(crate) async fn stops(
+        &self,
+        state: &State,
+        plan: &Plan,
+        last: bool,
+        spared: &[DatabaseName],
+    ) -> Result<(), Report> {
         let Some(config) = state.config.clone() else { return Ok(()) };
         let catalog = planning::catalog(&config);
         let Some(profile) = catalog.get(&config.spec.profile) else { return Ok(()) };
         let looks = if last {
-            self.try_out_patiently(state, &config, profile, plan).await
+            self.try_out_patiently(state, &config, profile, plan, spared).await
         } else {
             planning::look(self, state, &config, profile, Some(&plan.to)).await
         };
@@ -131,10 +138,11 @@ impl Api {
         config: &Config,
         profile: &Profile,
         plan: &Plan,
+        spared: &[DatabaseName],
     ) -> Looks {
         let begun = self.clock.boot();
         loop {
-            let looks = planning::try_out(self, state, config, profile, Some(plan)).await;
+            let looks = planning::try_out(self, state, config, profile, Some(plan), spared).await;
             let findings = || preflight::findings(state, &config.spec, &looks, LogTime(self.clock.wall_ms()));
             if !obstacles::is_undecided(&looks, findings, plan)
                 || self.clock.boot().since(begun) >= limits::LOOK_PATIENCE
@@ -249,7 +257,7 @@ impl Api {
         let view = self.group.read().await.map_err(|e| group_status(&e))?;
         let state = &view.state;
         let (config, profile) = in_force(state)?;
-        let looks = planning::try_out(self, state, &config, &profile, None).await;
+        let looks = planning::try_out(self, state, &config, &profile, None, &[]).await;
         let mut findings = preflight::findings(state, &config.spec, &looks, LogTime(self.clock.wall_ms()));
         findings.extend(doctor::strangers(
             state,

@@ -93,7 +93,10 @@ impl Api {
             Ok(order) => TrialOrder { most_active, rate, room, by: actor.name.clone(), ..order },
             Err(report) => return Ok(Err(report.text())),
         };
-        let in_the_way = match self.stops(state, &plan, true).await {
+        // Who names a trial server wants no copy beside the live database, not even one of its structure.
+        let spared = plan.targets.databases.iter().filter(|(_, spec)| spec.trial_server.is_some());
+        let spared: Vec<_> = spared.map(|(name, _)| name.clone()).collect();
+        let in_the_way = match self.stops(state, &plan, true, &spared).await {
             Ok(()) => Vec::new(),
             Err(report) => report
                 .faults

@@ -86,11 +86,13 @@ pub enum DatabaseCode {
     BackupUnproven,
     /// The last effect in the ledger is of another group under the same name.
     TwinGroup,
+    /// The server that shall hold the copy of a trial cannot.
+    TrialServer,
 }
 
 impl DatabaseCode {
     /// Every code, in the order of its number.
-    pub const ALL: [DatabaseCode; 39] = [
+    pub const ALL: [DatabaseCode; 40] = [
         DatabaseCode::StaleToken,
         DatabaseCode::ForgottenNode,
         DatabaseCode::PreparedTransaction,
@@ -130,6 +132,7 @@ impl DatabaseCode {
         DatabaseCode::BackupMixed,
         DatabaseCode::BackupUnproven,
         DatabaseCode::TwinGroup,
+        DatabaseCode::TrialServer,
     ];
 
     /// The code as it is shown, and the name of its page.
@@ -174,6 +177,7 @@ impl DatabaseCode {
             DatabaseCode::BackupMixed => "LK5237",
             DatabaseCode::BackupUnproven => "LK5238",
             DatabaseCode::TwinGroup => "LK5239",
+            DatabaseCode::TrialServer => "LK5240",
         }
     }
 
@@ -219,6 +223,7 @@ impl DatabaseCode {
             DatabaseCode::BackupMixed => "backup-mixed",
             DatabaseCode::BackupUnproven => "backup-unproven",
             DatabaseCode::TwinGroup => "twin-group",
+            DatabaseCode::TrialServer => "trial-server",
         }
     }
 
@@ -274,7 +279,8 @@ impl DatabaseCode {
             | DatabaseCode::BackupAltered
             | DatabaseCode::BackupMixed
             | DatabaseCode::BackupUnproven
-            | DatabaseCode::TwinGroup => None,
+            | DatabaseCode::TwinGroup
+            | DatabaseCode::TrialServer => None,
         }
     }
 

@@ -47,5 +47,6 @@ mod postgres {
     mod surroundings;
     mod tls;
     mod trial;
+    mod trial_server;
     mod upgrader;
 }

@@ -185,6 +185,12 @@ impl Site {
         Ok(ran)
     }
 
+    /// Gives the group another cluster file.
+    pub fn put_cluster(&self, bed: &dyn Ground, text: &str) -> Result<()> {
+        fs::write(bed.hosts()[0].directory().join("etc/lockkeeper/cluster.toml"), text)?;
+        self.command(bed, 0, &["cluster", "apply", "/etc/lockkeeper/cluster.toml"]).map(drop)
+    }
+
     /// A command by a person's context, whatever it ends with.
     pub fn as_person(&self, bed: &dyn Ground, at: usize, context: &str, arguments: &[&str]) -> Result<Ran> {
         bed.hosts()[at].run(Duration::from_secs(180), &self.argv(context, arguments))

@@ -178,8 +178,7 @@ fn acts_and_polls(members: &[Host], haproxy: &Haproxy) -> Result<Duration> {
 
 /// From the rollout's begin to its end, as the log has it.
 fn rollout(web: &Web<'_>, site: &Site) -> Result<Duration> {
-    fs::write(web.members[0].directory().join("etc/lockkeeper/cluster.toml"), web.cluster_file())?;
-    site.command(web, 0, &["cluster", "apply", "/etc/lockkeeper/cluster.toml"])?;
+    site.put_cluster(web, &web.cluster_file())?;
     let file = "/etc/lockkeeper/restart.plan";
     site.plan(web, file, &["--strategy", "rolling"])?;
     site.approve(web, file)?;

@@ -28,14 +28,20 @@ const GROWTH: f64 = 1.1;
 const OTHER: (&str, &str) = ("other", "other-of-the-bed");
 
 /// For a trial at each rate: the 99th percentile of both beside that without a trial. `tps`: transactions a second of each.
+/// `apart`: the copy is made on a trial server, which shares the members' processors.
 #[expect(clippy::disallowed_methods, reason = "the time without a trial is what is measured")]
-pub fn figures(tps: &str, rates: &[String]) -> Result<Vec<Figure>> {
+pub fn figures(tps: &str, rates: &[String], apart: bool) -> Result<Vec<Figure>> {
     ensure!(tps == FULL || tps.parse::<u32>().is_ok(), "the load is transactions a second, or {FULL}");
+    ensure!(!rates.is_empty(), "name a rate for each trial: megabytes a second, or {FULL}");
     let cores = Cores::halved()?;
     process::run(WITHIN, &["taskset", "-acp", &cores.members, &std::process::id().to_string()])?.ok()?;
     let bed = Bed::start(Options::default())?;
     cores.give_to(&bed.postgres.host)?;
     let mut site = Site::beside(&bed)?;
+    let trial_server = apart.then(|| bed.start_trial_server()).transpose()?;
+    if let Some((_, file)) = &trial_server {
+        site.put_cluster(&bed, file)?;
+    }
     bed.postgres.make(&[OTHER.0], OTHER)?;
     // The bed notes every statement for its oracles, and no site does.
     bed.postgres.ask("postgres", "alter system set log_statement = none")?;
@@ -66,6 +72,7 @@ pub fn figures(tps: &str, rates: &[String]) -> Result<Vec<Figure>> {
         load.wait(WITHIN)?;
     }
     site.stop_agents()?;
+    drop(trial_server);
     let mut figures = Vec::new();
     for database in [DATABASE, OTHER.0] {
         let log = transactions(&bed, database)?;

@@ -8,10 +8,7 @@ use crate::bed::{
     site::{Ground, OLA, Site},
 };
 use anyhow::{Context as _, Result, ensure};
-use std::{
-    fs,
-    time::{Duration, Instant},
-};
+use std::time::{Duration, Instant};
 
 /// Far more than a dump of 10 GB takes.
 const WITHIN: Duration = Duration::from_secs(3 * 3600);
@@ -38,15 +35,16 @@ pub fn figures(gigabytes: u64, kinds: &[String]) -> Result<Vec<Figure>> {
     bed.postgres.break_migration(25)?;
     let mut figures = vec![copied_by_cp(&bed)?];
     for kind in kinds {
-        let etc = bed.hosts()[0].directory().join("etc/lockkeeper/cluster.toml");
         let mut chosen = "backups   = \"/var/lib/lockkeeper/backups\"\n".to_owned();
         chosen += &if kind.starts_with("jobs=") { kind.clone() } else { format!("way_back = \"{kind}\"") };
         let _tool = (kind == "program").then(|| pgbackrest::install(&bed)).transpose()?;
         if kind == "program" {
             chosen += &format!("\nbackup_command = [\"{}\"]", pgbackrest::COMMAND);
         }
-        fs::write(etc, cluster_file().replace("backups   = \"/var/lib/lockkeeper/backups\"", &chosen))?;
-        site.command(&bed, 0, &["cluster", "apply", "/etc/lockkeeper/cluster.toml"])?;
+        site.put_cluster(
+            &bed,
+            &cluster_file().replace("backups   = \"/var/lib/lockkeeper/backups\"", &chosen),
+        )?;
         let begun = Instant::now();
         let free = ["df", "--output=avail", "--block-size=1", "/var/lib/postgresql"];
         let free = bed.postgres.host.run(WITHIN, &free)?.ok()?;

@@ -55,7 +55,9 @@ async fn main() -> Result<ExitCode> {
             }
             return shown(all);
         }
-        [word, load, rates @ ..] if word == "--trial" => return shown(trial::figures(load, rates)?),
+        [word, load, rates @ ..] if word == "--trial" || word == "--trial-server" => {
+            return shown(trial::figures(load, rates, word == "--trial-server")?);
+        }
         [word, size, kinds @ ..] if word == "--way-back" => {
             return shown(way_back::figures(
                 size.parse().context("--way-back GIGABYTES copy dump program")?,
@@ -63,7 +65,7 @@ async fn main() -> Result<ExitCode> {
             )?);
         }
         other => bail!(
-            "unknown arguments {other:?}; allowed: --kills N, --restart, --keycloak [PAIRS], --files N, --members N…, --trial LOAD RATE…, --way-back GIGABYTES copy dump jobs=N program"
+            "unknown arguments {other:?}; allowed: --kills N, --restart, --keycloak [PAIRS], --files N, --members N…, --trial LOAD RATE…, --trial-server LOAD RATE…, --way-back GIGABYTES copy dump jobs=N program"
         ),
     };
     let mut figures = Table::begin();

@@ -5,7 +5,7 @@ use lockkeeper_tests::bed::{
     Bed, NEW, Options,
     host::Daemon,
     kinto::Member,
-    postgres::{APP, DATABASE},
+    postgres::{APP, DATABASE, Postgres},
     process::wait_for,
     site::{OLA, Site},
 };
@@ -180,7 +180,39 @@ fn a_trial_that_is_broken_off_leaves_nothing() -> Result<()> {
         ensure!(end["told"] == "its agent ended", "{end:#}");
         Ok(Some(()))
     })?;
+    bed.postgres.release_migration()?;
+    the_live_server_gets_no_database_beside_a_trial_server(&bed, &site)?;
     site.stop_agents()?;
     bed.passed();
+    Ok(())
+}
+
+/// The vendor's tool is set up for the live server all the same. A trial server that is away says nothing against the night.
+fn the_live_server_gets_no_database_beside_a_trial_server(bed: &Bed, site: &Site) -> Result<()> {
+    let (there, file) = bed.start_trial_server()?;
+    site.put_cluster(bed, &file)?;
+    let (before, schema) = (there.ask("postgres", SERVER)?, bed.postgres.schema_version()?);
+    let made = |server: &Postgres| -> Result<usize> {
+        let log = fs::read_to_string(server.host.directory().join("log/postgresql/postgresql.csv"))?;
+        Ok(log.matches("statement: create database").count())
+    };
+    let made_before = made(&bed.postgres)?;
+    let words = ["trial", "--to", NEW, "--on", "n2"];
+    let ran = site.as_person(bed, 0, OLA, &words)?;
+    let told =
+        ["schema 23 -> 26", "trial server 10.77.0.29:5432"].iter().all(|words| ran.stdout.contains(words));
+    ensure!(ran.code == 0 && told, "exit {}:\n{}{}", ran.code, ran.stdout, ran.stderr);
+    ensure!(made(&there)? > 0 && made(&bed.postgres)? == made_before, "the live server made a database");
+    ensure!(there.ask("postgres", SERVER)? == before, "something is left on the trial server");
+    ensure!(bed.postgres.schema_version()? == schema, "the live database was upgraded");
+    drop(there);
+    let ran = site.as_person(bed, 0, OLA, &words)?;
+    ensure!(
+        ran.code == 2 && ran.stdout.contains("LK5240"),
+        "exit {}:\n{}{}",
+        ran.code,
+        ran.stdout,
+        ran.stderr
+    );
     Ok(())
 }

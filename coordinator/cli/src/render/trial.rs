@@ -37,6 +37,9 @@ pub fn text(tried: &Tried, paint: Paint) -> String {
 fn one(database: &DatabaseName, trial: &Trial, paint: Paint) -> String {
     let (from, to) = (&trial.way.from, &trial.way.to);
     let mut text = format!("{database}  {from} -> {to} on {}: {}\n", trial.on, came(trial, paint));
+    if let Some(server) = &trial.server {
+        text.push_str(&format!("    trial server {server}\n"));
+    }
     let took: Vec<String> =
         trial.took.iter().map(|(part, took)| format!("{} took {took}", part.told())).collect();
     if !took.is_empty() {

@@ -407,6 +407,9 @@ impl Command {
             Command::Trust(command) => command.feature(),
             Command::Apply { plan } => plan.feature(),
             Command::SetCluster { spec, .. } if spec.balancers.values().any(|b| b.admit_at_once) => 6,
+            Command::SetCluster { spec, .. } if spec.databases.values().any(|d| d.trial_server.is_some()) => {
+                6
+            }
             Command::SetCluster { spec, .. }
                 if spec
                     .databases

@@ -177,6 +177,9 @@ pub struct DatabaseSpec {
     /// PostgreSQL: tables that are dumped and restored at once; absent: a dump is one file, made by one session.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub jobs: Option<u32>,
+    /// PostgreSQL: where a trial makes its copy; absent: on the live server.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub trial_server: Option<TrialServer>,
     /// Who may act on it, in this order; empty: every voter.
     pub executors: Vec<MemberName>,
     /// Who accepts that nothing was proven on a real server of this engine, and why; empty for engines that were.
@@ -273,6 +276,18 @@ pub enum Door {
 pub struct DatabaseTls {
     /// Absolute path of the authority's certificates (PEM) on every agent that works the database.
     pub ca: String,
+}
+
+/// A server outside of production that holds the copies of trials.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct TrialServer {
+    /// `host:port`.
+    pub instance: String,
+    /// A superuser there.
+    pub admin: AdminLogin,
+    /// How connections to it are encrypted; absent: as those to the live server, whose rows they carry.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub tls: Option<DatabaseTls>,
 }
 
 /// An administrator's login; the password is a reference, never a value.

@@ -36,7 +36,7 @@ fn where_nothing_is_written_no_byte_is_stored() {
     let database = spec.databases.values().next().unwrap();
     assert_eq!(database.access.connections(), UPGRADE_CONNECTIONS);
     let stored = serde_json::to_value(database).unwrap();
-    for key in ["access", "application", "upgrade_connections", "poolers", "jobs"] {
+    for key in ["access", "application", "upgrade_connections", "poolers", "jobs", "trial_server"] {
         assert!(stored.get(key).is_none(), "{key} in {stored}");
     }
     assert_eq!(&serde_json::from_value::<lockkeeper_core::cluster::DatabaseSpec>(stored).unwrap(), database);
@@ -76,6 +76,29 @@ fn several_jobs_are_for_agents_that_read_such_a_dump() {
     };
     assert_eq!(cluster(&file("jobs = 4")).databases.into_values().next().unwrap().jobs, Some(4));
     assert_eq!((feature(""), feature("jobs = 4")), (1, 4));
+}
+
+#[test]
+fn a_trial_server_is_another_server_and_for_agents_that_know_of_it() {
+    let admin = "admin = { user = \"tester\", password = \"file:/etc/tester\" }";
+    let at = |instance: &str| file(&format!("trial_server = {{ instance = \"{instance}\", {admin} }}"));
+    let (text, spec) = (at("db-test:5433"), Box::new(cluster(&at("db-test:5433"))));
+    let database = spec.databases.values().next().unwrap().clone();
+    let server = database.trial_server.unwrap();
+    assert_eq!((server.instance.as_str(), server.admin.user.as_str()), ("db-test:5433", "tester"));
+    assert_eq!(
+        lockkeeper_core::rollout::Command::SetCluster { text, profile: String::new(), spec }.feature(),
+        6
+    );
+    for (text, code) in [
+        (at(&database.instances[0].to_uppercase()), FaultCode::DuplicateAddress),
+        (at("db-test"), FaultCode::BadAddress),
+        (at("db-test:5433").replace(&format!(", {admin}"), ""), FaultCode::MissingKey),
+        (at("db-test:5433").replace("= \"postgres\"", "= \"mariadb\""), FaultCode::UnknownKey),
+    ] {
+        let report = read_cluster("cluster.toml", &text, &ProfileCatalog::built_in()).unwrap_err();
+        assert!(report.has(code), "{code:?}: {report}");
+    }
 }
 
 #[test]

@@ -40,6 +40,7 @@ pub fn tried(verdict: TrialVerdict, ago: Millis) -> Trial {
         bytes: 41_230_000_000,
         way_back: WayBack::Dump,
         rate: None,
+        server: None,
         end: Some(TrialEnd { at: end, verdict, told: "so it was".into() }),
     }
 }
@@ -167,6 +168,8 @@ fn a_backup_that_no_trial_timed_is_called_so_and_a_copy_grows_with_the_database(
     let succeeded = tried(TrialVerdict::Succeeded, Millis(0));
     let told = |trial| planned(known(trial)).1.tried.concat();
     assert!(!told(succeeded.clone()).contains("not timed"));
+    let elsewhere = told(Trial { server: Some("db-test:5432".into()), ..succeeded.clone() });
+    assert!(elsewhere.ends_with("times are those of trial server db-test:5432"), "{elsewhere}");
     assert!(told(Trial { rate: Some(5), ..succeeded.clone() }).ends_with("the night's backup is not timed"));
 
     let mut spec = cluster(SAMPLE);

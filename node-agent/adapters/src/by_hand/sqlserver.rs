@@ -213,6 +213,7 @@ mod tests {
             executors: Vec::new(),
             way_back: WayBack::Dump,
             jobs: None,
+            trial_server: None,
             unproven: "a test".into(),
         };
         let main = DatabaseName::new("main").unwrap();

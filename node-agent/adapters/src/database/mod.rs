@@ -37,7 +37,7 @@ use async_trait::async_trait;
 use instance::Login;
 use lockkeeper_agent::host::{DatabaseFacts, Done, Failure, Postcheck, Precheck, Work};
 use lockkeeper_core::{
-    cluster::{DatabaseSpec, Door, Engine, SecretRef},
+    cluster::{AdminLogin, DatabaseSpec, Door, Engine, SecretRef},
     ids::{DatabaseName, MemberName},
     observe::ForeignLocks,
     plan::{
@@ -265,6 +265,11 @@ async fn administrator(name: &DatabaseName, spec: &DatabaseSpec, means: &Means) 
     let admin = spec.admin.as_ref().ok_or_else(|| {
         DatabaseCode::Admin.refuse(format!("database {name} has no `admin` in the cluster file"))
     })?;
+    login_of(admin, means).await
+}
+
+/// A login of the cluster file, with its password.
+async fn login_of(admin: &AdminLogin, means: &Means) -> Answer<Login> {
     let password = means.secrets.resolve(&admin.password).await.map_err(|why| {
         DatabaseCode::Secret.refuse(format!("the password of {} cannot be had: {why}", admin.user))
     })?;

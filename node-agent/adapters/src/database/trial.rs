@@ -31,6 +31,8 @@ pub enum Copied {
     Ready(Box<dyn TrialCopy>),
     /// Another host tries an upgrade of the same database.
     Elsewhere,
+    /// Another trial has its copy on this trial server.
+    Occupied(String),
     /// Why work on a copy could be noticed in production.
     NotApart(String),
 }

@@ -147,6 +147,7 @@ impl Tries {
         let after = self.ended.borrow().iter().map(|(_, trial)| trial.began.0.saturating_add(1)).max();
         let began = LogTime(clock::wall_ms().max(after.unwrap_or_default()));
         for upgrade in &order.upgrades {
+            let spec = order.targets.databases.get(&upgrade.database);
             let trial = Trial {
                 way: order.way.clone(),
                 on: self.member.clone(),
@@ -155,13 +156,9 @@ impl Tries {
                 part: TrialPart::Backup,
                 took: [].into(),
                 bytes: 0,
-                way_back: order
-                    .targets
-                    .databases
-                    .get(&upgrade.database)
-                    .map(|spec| spec.way_back.clone())
-                    .unwrap_or_default(),
+                way_back: spec.map(|spec| spec.way_back.clone()).unwrap_or_default(),
                 rate: order.rate,
+                server: spec.and_then(|spec| Some(spec.trial_server.as_ref()?.instance.clone())),
                 end: None,
             };
             self.known().insert(upgrade.database.clone(), trial);
@@ -319,6 +316,11 @@ impl Tries {
                 let why = format!("another host tries an upgrade of {database} at this moment");
                 return Err(open(HostCode::NotApart.failure(why)));
             }
+            Copied::Occupied(server) => {
+                ours.store(false, Ordering::Relaxed);
+                let why = format!("another trial uses {server} at this moment; try again when it has ended");
+                return Err(open(DatabaseCode::TrialServer.refuse(why).into()));
+            }
             Copied::NotApart(why) => return Err(open(HostCode::NotApart.failure(why))),
         };
         if let Some(trial) = self.known().get_mut(database) {
@@ -414,7 +416,7 @@ fn uncopied(order: &TrialOrder, database: &DatabaseName, refusal: Refusal) -> (T
     match (way_back, refusal.code) {
         (Some(WayBack::Copy), _)
         | (Some(WayBack::Program(_)), DatabaseCode::BackupPlace)
-        | (_, DatabaseCode::Unreachable) => open(refusal.into()),
+        | (_, DatabaseCode::Unreachable | DatabaseCode::TrialServer) => open(refusal.into()),
         _ => (TrialVerdict::Failed, refusal.into()),
     }
 }

@@ -415,6 +415,7 @@ async fn a_copy_of_the_whole_group_drains_and_admits_nothing() {
         executors: Vec::new(),
         way_back: lockkeeper_core::cluster::WayBack::Dump,
         jobs: None,
+        trial_server: None,
         unproven: String::new(),
     };
     let of_group = |work: Work, nonces: &[u64]| {

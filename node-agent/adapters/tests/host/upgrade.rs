@@ -87,6 +87,7 @@ impl Bed {
             executors: Vec::new(),
             way_back: lockkeeper_core::cluster::WayBack::Dump,
             jobs: None,
+            trial_server: None,
             unproven: String::new(),
         };
         let databases = BTreeMap::from([(main_database(), spec)]);

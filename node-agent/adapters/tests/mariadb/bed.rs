@@ -74,6 +74,7 @@ impl Bed {
             executors: Vec::new(),
             way_back: lockkeeper_core::cluster::WayBack::Dump,
             jobs: None,
+            trial_server: None,
             unproven: String::new(),
         };
         Self { server, spec, home }

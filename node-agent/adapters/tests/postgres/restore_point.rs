@@ -3,6 +3,7 @@
 use super::{
     bed::*,
     copied::{CONTENT, databases, frame},
+    trial_server::give_trial_server,
 };
 use lockkeeper_adapters::{
     backup::set::BackupSet,
@@ -197,8 +198,10 @@ async fn a_point_that_would_not_come_back_is_refused_before_the_upgrade() {
 /// By day the whole way back is tried. A program is not believed that it opened what it was asked for.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_trial_comes_back_from_a_point_and_finds_a_program_that_opens_another_moment() {
-    let site = Site::new();
-    let (bed, member) = (&site.bed, site.bed.adapter("n2"));
+    let mut site = Site::new();
+    let member = site.bed.adapter("n2");
+    let (trial_server, apart) = (give_trial_server(&mut site.bed), site.bed.adapter("n2"));
+    let bed = &site.bed;
     // The standby below is on the same host, and would want the same directory for it.
     bed.server.sql("other", "drop table visit");
     bed.server.sql("postgres", "drop tablespace space");
@@ -220,11 +223,17 @@ async fn a_trial_comes_back_from_a_point_and_finds_a_program_that_opens_another_
     drop(standby);
 
     let copier = member.copier().unwrap();
-    let Copied::Ready(copy) = copier.copy(Some(50), &|_| {}).await.unwrap() else { panic!("no copy") };
-    assert_eq!(copy.value("select count(*) from record").await.unwrap(), "501");
-    drop(copy);
-    copier.clean().await.unwrap();
-    site.nothing_is_left();
+    for (copier, server) in [(copier, &bed.server), (apart.copier().unwrap(), &trial_server)] {
+        let Copied::Ready(copy) = copier.copy(Some(50), &|_| {}).await.unwrap() else { panic!("no copy") };
+        assert_eq!(copy.value("select count(*) from record").await.unwrap(), "501");
+        assert_eq!(
+            server.sql("postgres", "select count(*) from pg_database where datname ~ '^lk_trial'"),
+            "1"
+        );
+        drop(copy);
+        copier.clean().await.unwrap();
+        site.nothing_is_left();
+    }
 
     let target = "--type=name --target=\"$name\" --target-timeline=$((16#${segment:0:8}))";
     assert!(PROGRAM.contains(target));

@@ -89,6 +89,7 @@ impl Bed {
             executors: Vec::new(),
             way_back: lockkeeper_core::cluster::WayBack::Dump,
             jobs: None,
+            trial_server: None,
             unproven: String::new(),
         }
     }

@@ -55,6 +55,7 @@ impl Bed {
             executors: Vec::new(),
             way_back: lockkeeper_core::cluster::WayBack::Dump,
             jobs: None,
+            trial_server: None,
             unproven: "a test".into(),
         };
         Self { spec, world, home }

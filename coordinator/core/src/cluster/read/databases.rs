@@ -3,7 +3,8 @@
 use super::values::{self, Reference};
 use crate::{
     cluster::{
-        Access, AdminLogin, ClientAddress, DatabaseSpec, DatabaseTls, Door, Engine, Infrastructure, WayBack,
+        Access, AdminLogin, ClientAddress, DatabaseSpec, DatabaseTls, Door, Engine, Infrastructure,
+        TrialServer, WayBack,
     },
     decode::trimmed,
     document::{Item, Section, bad_name, canonical_host, split_address},
@@ -84,6 +85,8 @@ fn database(item: &Item<'_>, name_at: Range<usize>) -> Option<ReadDatabase> {
     // Others are left to find it unknown.
     let way_back = way_back(&table, engine).unwrap_or_default();
     let jobs = table_key(&table, engine, "jobs").and_then(|item| item.number(1..=JOBS_MAX));
+    let trial_server = table_key(&table, engine, "trial_server")
+        .and_then(|item| trial_server(&item, instances.as_deref().unwrap_or_default()));
     let door_item = table.get("door");
     let door = door_item.as_ref().map_or(engine.map(natural_door), |item| {
         item.word(&[("login", Door::Login), ("path-per-epoch", Door::PathPerEpoch)])
@@ -119,6 +122,7 @@ fn database(item: &Item<'_>, name_at: Range<usize>) -> Option<ReadDatabase> {
         executors: executors.iter().map(|r| r.name.clone()).collect(),
         way_back,
         jobs,
+        trial_server,
         unproven: unproven.unwrap_or_default().to_owned(),
     };
     Some(ReadDatabase { spec, name_at, door_at, admin_at, executors })
@@ -151,6 +155,30 @@ fn way_back(table: &Section<'_>, engine: Option<Engine>) -> Option<WayBack> {
             None
         }
     }
+}
+
+/// A server that is none of the `live` ones.
+fn trial_server(item: &Item<'_>, live: &[String]) -> Option<TrialServer> {
+    let table = item.table()?;
+    let instance = table.need("instance", "write instance = \"HOST:5432\"").and_then(|item| {
+        let address = item.address()?;
+        if live.iter().any(|instance| place(instance) == place(&address)) {
+            item.fault(
+                Fault::new(
+                    FaultCode::DuplicateAddress,
+                    "the trial server is one of the database's instances",
+                )
+                .found(format!("{address:?}"))
+                .help("name a server outside of production, or delete trial_server"),
+            );
+        }
+        Some(address)
+    });
+    let help = "write admin = { user = \"SUPERUSER\", password = \"file:/PATH\" }";
+    let admin = table.need("admin", help).and_then(|item| admin(&item));
+    let tls = table.get("tls").and_then(|item| tls(&item, Some(Engine::Postgres)));
+    table.finish();
+    Some(TrialServer { instance: instance?, admin: admin?, tls })
 }
 
 /// A key that only PostgreSQL has a use for; a mistyped engine makes no fault of it.
@@ -208,12 +236,14 @@ fn instances(table: &Section<'_>, engine: Option<Engine>) -> Option<Vec<String>>
     }
 }
 
+/// Host and port, however they are spelt.
+fn place(address: &str) -> Option<(String, u16)> {
+    split_address(trimmed(address)).map(|(host, port)| (canonical_host(host), port))
+}
+
 /// Refuses an instance that stands among those before it, perhaps spelt in another way.
 fn once(item: &Item<'_>, before: &[Item<'_>]) {
-    let place = |item: &Item<'_>| {
-        let (host, port) = split_address(trimmed(item.value().as_str()?))?;
-        Some((canonical_host(host), port))
-    };
+    let place = |item: &Item<'_>| place(item.value().as_str()?);
     if place(item).is_some_and(|this| before.iter().any(|other| place(other).as_ref() == Some(&this))) {
         item.fault(
             Fault::new(FaultCode::DuplicateAddress, "an instance is named twice")

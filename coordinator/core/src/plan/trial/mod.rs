@@ -135,6 +135,9 @@ pub struct Trial {
     /// See [`TrialOrder::rate`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rate: Option<u32>,
+    /// The trial server that held the copy; none: the live server did.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub server: Option<String>,
     /// How it ended; none while it is under way.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub end: Option<TrialEnd>,
@@ -348,7 +351,9 @@ pub(super) fn put_on(plan: &mut Plan, trials: &TrialHistory) -> Vec<String> {
             }
             _ => "; the night's backup is not timed",
         };
-        lines.push(told(database, trial) + untimed);
+        let elsewhere =
+            trial.server.as_ref().map(|server| format!("; times are those of trial server {server}"));
+        lines.push(told(database, trial) + &elsewhere.unwrap_or_default() + untimed);
     }
     lines
 }

@@ -11,9 +11,10 @@ use super::{
     restore::{DUMP, Source, drop_database, settle},
     rights::readable,
     session::{Instance, Login, Purpose, Session, servers_limits},
-    settings::Settings,
+    settings::{Settings, written},
     shared, sql,
     structure::unkept,
+    trial_server,
 };
 use crate::{
     backup::durable,
@@ -37,7 +38,7 @@ use std::{
 };
 use tokio::{net::UnixListener, time::Instant};
 
-/// Whether nobody else tries an upgrade of the database `$1` now; it ends with the session.
+/// Whether no other trial has `$1` now, which is a database or a whole trial server; it ends with the session.
 const ALONE: &str = "select pg_try_advisory_lock(hashtextextended('lockkeeper trial ' || $1::text, 0))::text";
 
 /// How long a session of ours that was broken off may hold that.
@@ -83,10 +84,13 @@ const GRANTED: &str = "
     select format('grant %s on routine %s to ', a.privilege_type, p.oid::regprocedure)
     from o, pg_proc p, aclexplode(p.proacl) a where a.grantee = o.oid and p.proowner <> o.oid";
 
-/// Roles that the role `$1` acts as besides, and that own nothing outside of a single database.
+/// Roles that the role `$1` acts as besides.
 const MEMBER_OF: &str = "
-    select quote_ident(r.rolname) from pg_auth_members m join pg_roles r on r.oid = m.roleid
-    where m.member = (select oid from pg_roles where rolname = $1) and not r.rolcanlogin and not r.rolsuper
+    select pg_get_userbyid(roleid)::text from pg_auth_members where member = (select oid from pg_roles where rolname = $1)";
+
+/// Those of the roles `$1` that own nothing outside of a single database.
+const HARMLESS: &str = "
+    select r.rolname::text from pg_roles r where r.rolname = any ($1::text[]) and not r.rolcanlogin and not r.rolsuper
       and not r.rolcreaterole and r.rolname !~ '^pg_(signal|execute|write|read_server|checkpoint|maintain|create)'
       and not exists (select from pg_database d where d.datdba = r.oid)
       and not exists (select from pg_tablespace t where t.spcowner = r.oid)";
@@ -119,12 +123,27 @@ struct Copy {
     live: String,
     admin: Login,
     login: Login,
+    /// The server of the copy.
     instance: Instance,
+    /// The server that the tool is told of, as at night.
+    primary: Instance,
     servers: Vec<(String, u16)>,
     bytes: u64,
     refused: Refused,
-    /// Keeps others from trying the same.
-    _alone: Session,
+    _held: Held,
+}
+
+/// The sessions that keep others from trying the same, and from using the same trial server.
+struct Held {
+    live: Session,
+    trial_server: Option<Session>,
+}
+
+impl Held {
+    /// The one on the server of the copy.
+    fn copies(&self) -> &Session {
+        self.trial_server.as_ref().unwrap_or(&self.live)
+    }
 }
 
 #[async_trait]
@@ -134,7 +153,7 @@ impl TrialCopy for Copy {
     }
 
     fn values(&self) -> BTreeMap<String, SecretString> {
-        self.login.values(&self.instance, &self.live)
+        self.login.values(&self.primary, &self.live)
     }
 
     fn servers(&self) -> Vec<(String, u16)> {
@@ -171,36 +190,49 @@ fn vanished(name: &str) -> crate::database::Refusal {
 #[async_trait]
 impl Copier for Postgres {
     async fn copy(&self, rate: Option<u32>, begins: &(dyn Fn(TrialPart) + Send + Sync)) -> Answer<Copied> {
-        let found = self.find_for(Purpose::Restore).await?;
-        let Some(server) = self.alone(&found, Duration::ZERO).await? else { return Ok(Copied::Elsewhere) };
-        self.sweep_trials(&server).await?;
-        self.forget_dump().await?;
+        let found = self.find_to_try(Purpose::Restore).await?;
+        let Some(live) = self.alone(&found, Duration::ZERO).await? else { return Ok(Copied::Elsewhere) };
+        self.sweep_live(&live).await?;
+        let mut held = Held { live, trial_server: None };
+        if let Some(server) = &found.trial_server {
+            let there = trial_server::open(server, Purpose::Restore).await?;
+            self.fits(&found, &there).await?;
+            if !swept(&there, Duration::ZERO).await? {
+                return Ok(Copied::Occupied(there.instance.to_string()));
+            }
+            trial_server::stand_in_roles(&held.live, &there).await?;
+            held.trial_server = Some(there);
+        }
         self.dump_room(&found).await?;
-        self.server_room(&found).await?;
+        match self.server_room(&found).await {
+            Err(full) if found.trial_server.is_some() => Err(trial_server::of_trial_server(full)),
+            room => room,
+        }?;
         let id = random(6);
         let name = format!("lk_trial_{id}");
         let mut slowed = Self::new(self.name.clone(), self.spec.clone(), self.means.clone());
         slowed.engine.rate = rate.map(Rate::megabytes);
-        let copied = slowed.copy_live(&found, &server, &name, begins).await;
+        let copied = slowed.copy_live(&found, held.copies(), &name, begins).await;
         let forgotten = self.forget_dump().await;
         let bytes = copied?;
         forgotten?;
-        let login = self.hand_over(&found, &server, &name, &id).await?;
+        let login = self.hand_over(&found, &held, &name, &id).await?;
         Ok(Copied::Ready(Box::new(Copy {
             name,
             live: self.spec.name.clone(),
-            admin: found.login.clone(),
+            admin: found.copies().1.clone(),
             login,
-            instance: found.primary.instance.clone(),
+            instance: found.copies().0.clone(),
+            primary: found.primary.instance.clone(),
             servers: self.instances()?.into_iter().map(|instance| (instance.host, instance.port)).collect(),
             bytes,
             refused: Refused::default(),
-            _alone: server,
+            _held: held,
         })))
     }
 
     async fn disks(&self) -> Answer<Disks> {
-        self.trial_disks(self.find_for(Purpose::Inspect).await?).await
+        self.trial_disks(self.find_to_try(Purpose::Inspect).await?).await
     }
 
     async fn loaded(&self, most: u32) -> Answer<u32> {
@@ -209,42 +241,80 @@ impl Copier for Postgres {
     }
 
     async fn clean(&self) -> Answer<()> {
-        let found = self.find_for(Purpose::Restore).await?;
-        // Then it is another host's to clean up.
-        let Some(server) = self.alone(&found, LET_GO_WITHIN).await? else { return Ok(()) };
-        self.sweep_trials(&server).await?;
-        self.forget_dump().await
+        let live = async {
+            let found = self.find_for(Purpose::Restore).await?;
+            // Then it is another host's to clean up.
+            let Some(server) = self.alone(&found, LET_GO_WITHIN).await? else { return Ok(()) };
+            self.sweep_live(&server).await
+        };
+        let there = async {
+            let Some(server) = self.trial_server().await? else { return Ok(()) };
+            swept(&trial_server::open(&server, Purpose::Restore).await?, LET_GO_WITHIN).await.map(drop)
+        };
+        // Production's rows stay on neither because the other server is away.
+        let (live, there) = futures::join!(live, there);
+        live.and(there)
     }
 }
 
+/// Whether the session got `what` for itself.
+async fn holds(server: &Session, what: &str, within: Duration) -> Answer<bool> {
+    let until = Instant::now() + within;
+    while server.value(ALONE, &[&what]).await? != "true" {
+        if Instant::now() >= until {
+            return Ok(false);
+        }
+        tokio::time::sleep(TRY_EVERY).await;
+    }
+    Ok(true)
+}
+
+/// Removes what trials left on the server under this mark.
+async fn sweep(server: &Session, mark: &str) -> Answer<()> {
+    for row in server.rows(LEFT, &[&mark]).await? {
+        match row.as_slice() {
+            [Some(kind), Some(name)] if kind == "database" => drop_database(server, name).await?,
+            [_, Some(name)] => server.run(&format!("drop role {}", sql::name(name))).await?,
+            _ => {}
+        }
+    }
+    Ok(())
+}
+
+/// Whether the session got a trial server for itself; then nothing is left there of other trials.
+async fn swept(there: &Session, within: Duration) -> Answer<bool> {
+    if !holds(there, trial_server::MARK, within).await? {
+        return Ok(false);
+    }
+    sweep(there, trial_server::MARK).await.map(|()| true).map_err(trial_server::of_trial_server)
+}
+
 impl Postgres {
+    /// The servers, with the one that is to hold the copy.
+    async fn find_to_try(&self, purpose: Purpose) -> Answer<Found> {
+        Ok(Found { trial_server: self.trial_server().await?, ..self.find_for(purpose).await? })
+    }
+
     /// A session on the server beside which nobody else tries an upgrade of this database; none while somebody does.
     async fn alone(&self, found: &Found, within: Duration) -> Answer<Option<Session>> {
         let server = Server::open(&found.primary.instance, &found.login, Purpose::Restore).await?.session;
-        let until = Instant::now() + within;
-        while server.value(ALONE, &[&self.spec.name]).await? != "true" {
-            if Instant::now() >= until {
-                return Ok(None);
-            }
-            tokio::time::sleep(TRY_EVERY).await;
-        }
-        Ok(Some(server))
+        Ok(holds(&server, &self.spec.name, within).await?.then_some(server))
     }
 
     fn trial_mark(&self) -> String {
         format!("lockkeeper trial of {}", self.spec.name)
     }
 
-    /// Removes what trials of this database left on the server.
-    async fn sweep_trials(&self, server: &Session) -> Answer<()> {
-        for row in server.rows(LEFT, &[&self.trial_mark()]).await? {
-            match row.as_slice() {
-                [Some(kind), Some(name)] if kind == "database" => drop_database(server, name).await?,
-                [_, Some(name)] => server.run(&format!("drop role {}", sql::name(name))).await?,
-                _ => {}
-            }
-        }
-        self.drop_point_roles(server).await
+    /// What the copy and its roles say of themselves.
+    fn mark_beside(&self, found: &Found) -> String {
+        if found.trial_server.is_some() { trial_server::MARK.to_owned() } else { self.trial_mark() }
+    }
+
+    /// Removes what trials of this database left on the live server and on this host.
+    async fn sweep_live(&self, server: &Session) -> Answer<()> {
+        sweep(server, &self.trial_mark()).await?;
+        self.drop_point_roles(server).await?;
+        self.forget_dump().await
     }
 
     /// Removes the dump, and the restore point that it was made from.
@@ -275,7 +345,7 @@ impl Postgres {
         let bytes = size.parse().unwrap_or(0);
         let directory = self.trial_directory()?;
         durable::make_private_dir(&directory).map_err(|error| unkept(&directory, &error))?;
-        let (dump, mark) = (directory.join(DUMP), self.trial_mark());
+        let (dump, mark) = (directory.join(DUMP), self.mark_beside(found));
         begins(TrialPart::Backup);
         // The night takes the program's word, so here the whole way back is tried.
         if matches!(self.spec.way_back, WayBack::Program(_)) {
@@ -301,18 +371,22 @@ impl Postgres {
         let (make, properties) = self.noted(found, &live).await?;
         begins(TrialPart::ProveBackup);
         let source = Source { dump: &dump, make: &make, properties: &properties };
-        let restore = self.restore_as(server, instance, login, source, name, &mark);
+        // A rate is for the sake of the live server's users.
+        let unslowed = Self::new(self.name.clone(), self.spec.clone(), self.means.clone());
+        let restorer = if found.trial_server.is_some() { &unslowed } else { self };
+        let (instance, login) = found.copies();
+        let restore = restorer.restore_as(server, instance, login, source, name, &mark);
         if matches!(self.spec.way_back, WayBack::Copy) {
             // At night no dump is relied on.
-            keeper.commit().await?;
+            drop(keeper);
             restore.await?;
-            return settle(server, &found.login, source, name).await.map(|()| bytes);
+            return settle(server, login, source, name).await.map(|()| bytes);
         }
         let read = async {
             let rows = digest::read_at(&live, Some(&moment), self.engine.rate).await?;
             keeper.commit().await.map(|()| rows)
         };
-        let (rows, left_out) = if self.engine.rate.is_some() {
+        let (rows, left_out) = if restorer.engine.rate.is_some() {
             (read.await?, restore.await?)
         } else {
             // Side by side it takes as long as at night. No error drops the restore, which may not have marked its database yet.
@@ -320,20 +394,21 @@ impl Postgres {
             (rows?, left_out?)
         };
         let copy = (name, source, left_out.as_slice(), mark.as_str());
-        self.compare(found, server, &live, Some(rows), copy).await.map(|_| bytes)
+        restorer.compare(found, server, &live, Some(rows), copy).await.map(|_| bytes)
     }
 
     /// Gives the copy to an owner of its own, and makes the login that acts as it.
-    async fn hand_over(&self, found: &Found, server: &Session, name: &str, id: &str) -> Answer<Login> {
-        let owner = self.owner(server).await?;
+    async fn hand_over(&self, found: &Found, held: &Held, name: &str, id: &str) -> Answer<Login> {
+        let (live, server, (instance, admin)) = (&held.live, held.copies(), found.copies());
+        let owner = self.owner(live).await?;
         let ours = format!("lk_trial_owner_{id}");
         let login = Login { user: format!("lk_trial_{id}"), password: SecretString::from(random(32)) };
         let path = self.usual_path(found).await?;
-        let admin = &found.login.user;
         let settings =
-            Settings::of_application(server, &self.spec, admin, &owner, &path, &BTreeSet::new()).await?;
+            Settings::of_application(live, &self.spec, &found.login.user, &owner, &path, &BTreeSet::new())
+                .await?;
         let (role, user, copy) = (sql::name(&ours), sql::name(&login.user), sql::name(name));
-        let mark = sql::literal(&self.trial_mark());
+        let mark = sql::literal(&self.mark_beside(found));
         let mut statements = vec![
             format!("create role {role} nologin"),
             format!("comment on role {role} is {mark}"),
@@ -341,8 +416,16 @@ impl Postgres {
             format!("create role {user}"),
             format!("comment on role {user} is {mark}"),
         ];
-        for other in server.column(MEMBER_OF, &[&owner]).await? {
-            statements.push(format!("grant {other} to {role}"));
+        let mut others = live.column(MEMBER_OF, &[&owner]).await?;
+        // On a trial server the same name may be another role's.
+        for each in [live].into_iter().chain(&held.trial_server) {
+            others = each.column(HARMLESS, &[&others]).await?;
+        }
+        statements.extend(others.iter().map(|other| format!("grant {} to {role}", sql::name(other))));
+        if found.trial_server.is_some() {
+            // The operator's query finds its tables as it does on the live server.
+            let (admin, path) = (sql::name(&admin.user), written("search_path", &path));
+            statements.push(format!("alter role {admin} in database {copy} set search_path to {path}"));
         }
         statements.push(self.as_upgrader(
             &login.user,
@@ -357,7 +440,7 @@ impl Postgres {
         }
         statements.extend([
             format!("alter database {copy} owner to {role}"),
-            format!("grant connect on database {copy} to {user}, {}", sql::name(admin)),
+            format!("grant connect on database {copy} to {user}, {}", sql::name(&admin.user)),
             format!("alter database {copy} connection limit -1"),
         ]);
         server.begin().await?;
@@ -372,7 +455,7 @@ impl Postgres {
                 return Err(refusal);
             }
         }
-        let inside = Session::open(&found.primary.instance, name, &found.login, Purpose::Restore).await?;
+        let inside = Session::open(instance, name, admin, Purpose::Restore).await?;
         let inside = inside.ok_or_else(|| vanished(name))?;
         inside.without_event_triggers().await?;
         let mut own: Vec<String> = inside.column(MAPPINGS, &[]).await?;

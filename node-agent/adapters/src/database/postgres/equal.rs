@@ -130,7 +130,7 @@ impl Postgres {
             return Err(DatabaseCode::BackupDiffers.refuse(differences.join("; ")));
         }
         drop(restored);
-        settle(server, &found.login, source, scratch).await?;
+        settle(server, found.copies().1, source, scratch).await?;
         let frame = catalog::frame(server, scratch).await?;
         refuse(&catalog::frame(live, &self.spec.name).await?.facts(), &frame.facts())?;
         Ok(Compared {
@@ -143,7 +143,8 @@ impl Postgres {
 
     /// A session that reads all of a database of ours.
     pub(super) async fn in_copy(&self, found: &Found, name: &str) -> Answer<Session> {
-        Session::open(&found.primary.instance, name, &found.login, Purpose::ReadAll)
+        let (instance, login) = found.copies();
+        Session::open(instance, name, login, Purpose::ReadAll)
             .await?
             .ok_or_else(|| DatabaseCode::BackupDiffers.refuse(format!("{name} vanished while it was read")))
     }

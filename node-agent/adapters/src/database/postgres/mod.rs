@@ -46,6 +46,8 @@ mod swap;
 pub(crate) mod taken;
 mod tls;
 mod trial;
+#[cfg(unix)]
+mod trial_server;
 mod unfit;
 mod writes;
 
@@ -88,6 +90,16 @@ pub struct Found {
     place: Place,
     /// Who logged in.
     login: Login,
+    /// Where a trial makes its copy instead of the primary, and who logs in there.
+    trial_server: Option<(Instance, Login)>,
+}
+
+impl Found {
+    /// Where copies of the database are restored, and by whom.
+    fn copies(&self) -> (&Instance, &Login) {
+        let primary = (&self.primary.instance, &self.login);
+        self.trial_server.as_ref().map_or(primary, |(instance, login)| (instance, login))
+    }
 }
 
 impl Dialect for Pg {
@@ -185,7 +197,7 @@ impl Reach for Postgres {
             }
         };
         let place = primary.place(&self.spec.name, &instances).await?;
-        Ok((Found { primary, standbys, place, login }, silent))
+        Ok((Found { primary, standbys, place, login, trial_server: None }, silent))
     }
 
     async fn find_to_start(&self) -> Answer<Found> {
@@ -196,7 +208,7 @@ impl Reach for Postgres {
                 Ok(server) if server.standby => {}
                 Ok(primary) => {
                     let place = primary.place(&self.spec.name, &instances).await?;
-                    return Ok(Found { primary, standbys: Vec::new(), place, login });
+                    return Ok(Found { primary, standbys: Vec::new(), place, login, trial_server: None });
                 }
                 Err(refusal) if refusal.code == DatabaseCode::Unreachable => silent = Some(refusal),
                 Err(refusal) => return Err(refusal),

@@ -4,8 +4,9 @@
 use super::{
     Found, Postgres,
     extensions::LeftOut,
+    ledger::Server,
     restore::{Source, drop_database},
-    session::Session,
+    session::{Purpose, Session},
 };
 use crate::{
     backup::space,
@@ -27,6 +28,9 @@ const SIZE: &str = "
 const SIZE_ALONE: &str = "
     select pg_database_size(d.oid)::text, s.spcname::text, null, null, null
     from pg_database d join pg_tablespace s on s.oid = d.dattablespace where d.datname = current_database()";
+
+/// Where the tablespace `$1` lies; nothing for those among the server's data.
+const TABLESPACE: &str = "select pg_tablespace_location(oid) from pg_tablespace where spcname = $1";
 
 /// How far the two clocks of a server's start may be apart, in seconds: the file is written a little earlier.
 const START_SLACK: u64 = 60;
@@ -57,7 +61,8 @@ impl Postgres {
         mark: &str,
     ) -> Answer<Vec<LeftOut>> {
         let places = async { self.storage(found).await.map(Storage::places) };
-        let restore = self.restore_as(server, &found.primary.instance, &found.login, source, name, mark);
+        let (instance, login) = found.copies();
+        let restore = self.restore_as(server, instance, login, source, name, mark);
         match space::unless_full(places, restore).await {
             Ok(restored) => restored,
             Err(full) => drop_database(server, name).await.and(Err(full)),
@@ -70,7 +75,7 @@ impl Postgres {
         let megabytes = bytes.div_ceil(1_000_000);
         let needed = format!(
             "{} needs {megabytes} MB in tablespace {tablespace} for the restored copy, and up to as much for its log",
-            found.primary.instance
+            found.copies().0
         );
         let Some((copy, _)) = here else {
             return Ok(format!("{needed}; it cannot tell how much is free: look there"));
@@ -89,8 +94,23 @@ impl Postgres {
         size.ok().and_then(|size| size.parse().ok()).map_or(Ok(()), |bytes| space::enough(&place, bytes))
     }
 
+    /// How large a copy is, and where it would lie.
     pub(super) async fn storage(&self, found: &Found) -> Answer<Storage> {
-        let target = self.inspector(found).await?;
+        let live = Storage::of(&self.inspector(found).await?).await?;
+        let Some((instance, login)) = &found.trial_server else { return Ok(live) };
+        let there = Server::open(instance, login, Purpose::Inspect).await?.session;
+        let place = there.column(TABLESPACE, &[&live.tablespace]).await?.concat();
+        let here = Storage::of(&there)
+            .await?
+            .here
+            .map(|(_, data)| (if place.is_empty() { data.clone() } else { PathBuf::from(place) }, data));
+        Ok(Storage { here, ..live })
+    }
+}
+
+impl Storage {
+    /// That of the session's database.
+    async fn of(target: &Session) -> Answer<Self> {
         let rows = match target.rows(SIZE, &[]).await {
             Err(refusal) if refusal.code == DatabaseCode::Admin => target.rows(SIZE_ALONE, &[]).await?,
             other => other?,
@@ -104,7 +124,7 @@ impl Postgres {
         })?;
         let data = data.map(PathBuf::from).filter(|data| runs_here(data, started.as_deref()));
         let location = location.filter(|place| !place.is_empty()).map(PathBuf::from);
-        Ok(Storage {
+        Ok(Self {
             bytes,
             tablespace,
             here: data.map(|data| (location.unwrap_or_else(|| data.clone()), data)),

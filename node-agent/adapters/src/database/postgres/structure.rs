@@ -39,8 +39,8 @@ impl Postgres {
     ) -> Answer<Copied> {
         let workspace = Workspace::below(&self.means.data)?;
         let file = &workspace.path().join("structure.dump");
-        let (instance, login) = (&found.primary.instance, &found.login);
-        self.dump(login, file, live, What::Structure).await?;
+        let (instance, login) = found.copies();
+        self.dump(&found.login, file, live, What::Structure).await?;
         let (make, properties) = self.noted(found, live).await?;
         let source = Source { dump: file, make: &make, properties: &properties };
         let left_out = self.restore_as(server, instance, login, source, name, mark).await?;

@@ -1,0 +1,148 @@
+//! A trial whose copy lies on a second server.
+
+use super::bed::*;
+use lockkeeper_adapters::database::{Copied, DatabaseAdapter as _, TrialCopy, postgres::Postgres};
+use lockkeeper_core::cluster::{AdminLogin, SecretRef, TrialServer, WayBack};
+use secrecy::ExposeSecret as _;
+
+/// All that a server has beside what is in its databases.
+const SERVER: &str = "
+    select string_agg(line, E'\\n' order by line) from (
+        select 'database ' || datname || ' ' || coalesce(datacl::text, '-') as line from pg_database
+        union all select 'role ' || r::text from pg_authid r
+        union all select 'member ' || roleid::regrole || ' ' || member::regrole from pg_auth_members
+        union all select 'setting ' || setrole || ' ' || setconfig::text from pg_db_role_setting) all_of_it";
+
+/// It grows with every write of anybody, but not with the server's own notes in its log.
+const NEXT_TRANSACTION: &str = "select pg_snapshot_xmax(pg_current_snapshot())";
+
+/// Gives the bed's database a trial server, which has another administrator and none of its roles.
+pub fn give_trial_server(bed: &mut Bed) -> Server {
+    let server = Server::start();
+    server.sql("postgres", "create role tester superuser login password 'tester-secret'");
+    bed.spec.trial_server = Some(named(&server, "tester"));
+    server
+}
+
+fn named(server: &Server, user: &str) -> TrialServer {
+    let admin = AdminLogin { user: user.into(), password: SecretRef(format!("{user}-secret")) };
+    TrialServer { instance: format!("127.0.0.1:{}", server.port), admin, tls: None }
+}
+
+async fn copied(adapter: &Postgres, rate: Option<u32>) -> Result<Box<dyn TrialCopy>, String> {
+    match adapter.copier().unwrap().copy(rate, &|_| {}).await.map_err(|refusal| refusal.to_string())? {
+        Copied::Ready(copy) => Ok(copy),
+        Copied::Occupied(server) => Err(format!("occupied {server}")),
+        Copied::Elsewhere | Copied::NotApart(_) => Err("not made".to_owned()),
+    }
+}
+
+async fn cleaned(adapter: &Postgres) {
+    adapter.copier().unwrap().clean().await.unwrap();
+}
+
+/// What the trial's login is told in the copy.
+fn as_tool(server: &Server, copy: &dyn TrialCopy, sql: &str) -> String {
+    let values = copy.values();
+    let [user, password] = ["credential.user", "credential.password"].map(|key| values[key].expose_secret());
+    let ran = server.psql(user, user).env("PGPASSWORD", password).args(["-Atqc", sql]).output().unwrap();
+    String::from_utf8([ran.stdout, ran.stderr].concat()).unwrap().trim().to_owned()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_live_server_is_only_read_and_the_trial_server_is_left_as_it_was() {
+    let mut bed = Bed::new();
+    let there = give_trial_server(&mut bed);
+    bed.server.sql(
+        "appdb",
+        "create extension pg_trgm; create role \"odd \"\"name\" noinherit;
+         create role readers; create role team in role readers; grant team to appowner;
+         create table others as select 7 as n; grant select on others to readers;
+         create function noted() returns event_trigger language plpgsql as 'begin end';
+         alter function noted owner to lockkeeper; create event trigger noted on sql_drop execute function noted();
+         alter event trigger noted owner to lockkeeper; grant connect on database appdb to reporting;
+         create schema own; create table own.version as select 23 as n; alter role lockkeeper set search_path = public, own",
+    );
+    bed.server.sql("postgres", "alter system set autovacuum = off");
+    bed.server.restart();
+    there.sql("postgres", "create role reporting login password 'of-its-own' createdb");
+    let (before, written) = (there.sql("postgres", SERVER), bed.server.sql("postgres", NEXT_TRANSACTION));
+    for (way_back, rate) in [(WayBack::Dump, None), (WayBack::Dump, Some(50)), (WayBack::Copy, None)] {
+        bed.spec.way_back = way_back;
+        let adapter = bed.adapter("n1");
+        let copy = copied(&adapter, rate).await.unwrap();
+        assert_eq!(copy.value("select n from version").await.unwrap(), "23");
+        let port = copy.values()["credential.port"].expose_secret().to_owned();
+        assert_eq!(port, bed.server.port.to_string(), "the tool is set up as at night");
+        let migration = "alter table record add note text; grant select on record to \"odd \"\"name\";
+                         select count(*) + (select n from others) from record";
+        assert_eq!(as_tool(&there, copy.as_ref(), migration), "507");
+        let logins = "select string_agg(rolname, ' ' order by rolname) from pg_roles where rolcanlogin and rolname !~ '^lk_trial_'";
+        assert_eq!(there.sql("postgres", logins), "postgres reporting tester");
+        drop(copy);
+        cleaned(&adapter).await;
+        assert_eq!(there.sql("postgres", SERVER), before);
+    }
+    assert_eq!(bed.server.sql("postgres", NEXT_TRANSACTION), written, "something was written there");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_role_that_means_something_else_there_is_not_given_to_the_tool() {
+    let mut bed = Bed::new();
+    let there = give_trial_server(&mut bed);
+    bed.server.sql("postgres", "create role team; create role staff; create role all_staff role staff");
+    bed.server.sql("postgres", "grant team, staff to appowner");
+    there.sql("postgres", "create role team; create role all_staff superuser");
+    there.sql("postgres", "create database staging owner team");
+    let adapter = bed.adapter("n1");
+    let copy = copied(&adapter, None).await.unwrap();
+    let acts_as = "select string_agg(rolname, ' ') from pg_roles where pg_has_role(oid, 'member') and rolname !~ '^(lk|pg)_'";
+    assert_eq!(as_tool(&there, copy.as_ref(), acts_as), "staff");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_server_that_cannot_hold_the_copy_is_named_with_its_fault() {
+    let mut bed = Bed::new();
+    let there = give_trial_server(&mut bed);
+    there.sql("postgres", "create role modest login createdb createrole password 'modest-secret'");
+    let standby = Server::standby_of(&bed.server);
+    let space = bed.server.sockets().join("space");
+    std::fs::create_dir(&space).unwrap();
+    give_away(&space);
+    bed.server.sql("postgres", &format!("create tablespace fast location '{}'", space.display()));
+    bed.server.sql(
+        "appdb",
+        "create collation pg_catalog.rare from \"C\"; create table placed (name text collate rare) tablespace fast",
+    );
+    let before = [&bed.server, &there].map(|server| server.sql("postgres", SERVER));
+    for (server, why) in [
+        (named(&bed.server, "lockkeeper"), "is the live server itself"),
+        (named(&standby, "lockkeeper"), "is a standby"),
+        (named(&there, "modest"), "needs a superuser"),
+        (named(&there, "nobody"), "refused nobody"),
+        (named(&there, "tester"), "lacks what the database needs: collation rare, tablespace fast"),
+    ] {
+        bed.spec.trial_server = Some(server);
+        let refused = copied(&bed.adapter("n1"), None).await.err().unwrap();
+        assert!(refused.contains("LK5240") && refused.contains(why), "{why}: {refused}");
+        // As the agent does; where nobody gets in, it fails too.
+        bed.adapter("n1").copier().unwrap().clean().await.ok();
+    }
+    assert_eq!([&bed.server, &there].map(|server| server.sql("postgres", SERVER)), before);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn one_trial_at_a_time_has_the_server_and_its_copy_goes_without_the_live_one() {
+    let (mut bed, mut other) = (Bed::new(), Bed::empty());
+    let there = give_trial_server(&mut bed);
+    other.spec.trial_server = bed.spec.trial_server.clone();
+    let (before, adapter) = (there.sql("postgres", SERVER), bed.adapter("n1"));
+    let copy = copied(&adapter, None).await.unwrap();
+    let refused = copied(&other.adapter("n1"), None).await.err().unwrap();
+    assert_eq!(refused, format!("occupied 127.0.0.1:{}", there.port));
+    assert_eq!(copy.value("select count(*) from record").await.unwrap(), "500");
+    drop(copy);
+    bed.server.stop();
+    assert!(adapter.copier().unwrap().clean().await.is_err());
+    assert_eq!(there.sql("postgres", SERVER), before);
+}
