@@ -67,6 +67,8 @@ const MEMBERS: [(&str, Ipv4Addr); 3] = [
 const FORGOTTEN: (&str, Ipv4Addr) = ("old4", Ipv4Addr::new(10, 77, 0, 14));
 /// A database server outside of production.
 const TRIAL_SERVER: (&str, Ipv4Addr) = ("db-test", Ipv4Addr::new(10, 77, 0, 29));
+/// One that replays production's.
+const STANDBY: (&str, Ipv4Addr) = ("db2", Ipv4Addr::new(10, 77, 0, 28));
 
 /// What a test may choose about its bed.
 #[derive(Debug, Clone, Copy)]
@@ -149,24 +151,35 @@ impl Bed {
     /// One Kinto more on a host of its own, on the same database, with the application's login and open sessions.
     /// Answers when it serves.
     pub fn start_forgotten(&mut self) -> Result<Member> {
-        let (name, address) = FORGOTTEN;
-        let host = Host::start(name, address, self.path(), &[FORGOTTEN, ("db1", DB)])?;
-        self.switch.plug(&host)?;
+        let host = self.plug(FORGOTTEN, self.path())?;
         let member = Member::install(host, &tools::releases()?, &self.postgres)?;
         member.start()?;
         member.wait_ready(OLD)?;
         Ok(member)
     }
 
-    /// A second database server on a host of its own, which has to end before this bed, and the cluster file that names it for trials.
-    pub fn start_trial_server(&self) -> Result<(Postgres, String)> {
-        let (name, address) = TRIAL_SERVER;
-        let host = Host::start(name, address, self.path(), &[TRIAL_SERVER])?;
-        self.switch.plug(&host)?;
+    /// A second database server, with its host's files below `files`, and the cluster file that names it for trials. It has to end
+    /// before this bed.
+    pub fn start_trial_server(&self, files: &Path, standby: Option<&Postgres>) -> Result<(Postgres, String)> {
+        let server = Postgres::start(self.plug(TRIAL_SERVER, files)?, files)?;
         let file = site::Ground::cluster_file(self);
         let admin = file.lines().find(|line| line.starts_with("admin ")).context("the database's admin")?;
-        let both = format!("{admin}\ntrial_server = {{ instance = \"{address}:5432\", {admin} }}");
-        Ok((Postgres::start(host, self.path())?, file.replace(admin, &both)))
+        let mut keys = format!("instance = \"{}:5432\", {admin}", server.address()?);
+        if let Some(standby) = standby {
+            keys += &format!(", standby = \"{}:5432\"", standby.address()?);
+        }
+        Ok((server, file.replace(admin, &format!("{admin}\ntrial_server = {{ {keys} }}"))))
+    }
+
+    /// A standby of the database server, in the same way.
+    pub fn start_standby(&self, files: &Path) -> Result<Postgres> {
+        self.postgres.standby(self.plug(STANDBY, files)?, files)
+    }
+
+    fn plug(&self, (name, address): (&str, Ipv4Addr), files: &Path) -> Result<Host> {
+        let host = Host::start(name, address, files, &[(name, address), ("db1", DB)])?;
+        self.switch.plug(&host)?;
+        Ok(host)
     }
 
     /// The directory that holds every host's files and all logs.

@@ -55,7 +55,7 @@ log_disconnections = on
 log_lock_waits = on
 ";
 
-const ACCESS: &str = "local all postgres trust\nhost all all 10.77.0.0/24 scram-sha-256\n";
+const ACCESS: &str = "local all postgres trust\nhost all,replication all 10.77.0.0/24 scram-sha-256\n";
 
 /// All rows that the application owns, one JSON object a line, in a fixed order.
 const ROWS: &str = "
@@ -85,6 +85,23 @@ pub struct Postgres {
 impl Postgres {
     /// Initialises and starts the server, and makes the coordinator's login.
     pub fn start(host: Host, bed: &Path) -> Result<Self> {
+        let arguments = ["-U", "postgres", "-A", "trust", "-E", "UTF8", "--locale=C.UTF-8", "-k", "-N"];
+        let postgres = Self::made_by(host, bed, ("initdb", &arguments), SETTINGS)?;
+        let (name, password) = COORDINATOR;
+        postgres.ask("postgres", &format!("create role {name} login superuser password '{password}'"))?;
+        Ok(postgres)
+    }
+
+    /// A server that replays this one, and holds its replay back for as long as somebody reads.
+    pub fn standby(&self, host: Host, bed: &Path) -> Result<Self> {
+        let (user, password) = COORDINATOR;
+        let primary = format!("host={} user={user} password={password}", self.address()?);
+        let arguments = ["-d", &primary, "-R", "-c", "fast", "-N"];
+        Self::made_by(host, bed, ("pg_basebackup", &arguments), "max_standby_streaming_delay = -1\n")
+    }
+
+    /// Lets a program of the server's make its files, adds to their settings, and starts it.
+    fn made_by(host: Host, bed: &Path, (program, arguments): (&str, &[&str]), more: &str) -> Result<Self> {
         let bin = programs()?;
         for own in ["lib/postgresql", "run/postgresql", "log/postgresql"] {
             let directory = host.directory().join(own);
@@ -92,34 +109,21 @@ impl Postgres {
             process::run(ASK_WITHIN, &["chown", "postgres:postgres", tools::path(&directory)?])?.ok()?;
         }
         let as_postgres = ["setpriv", "--reuid", "postgres", "--regid", "postgres", "--init-groups"];
-        let initdb = bin.join("initdb");
-        let mut argv = as_postgres.to_vec();
-        argv.extend([
-            tools::path(&initdb)?,
-            "-D",
-            "/var/lib/postgresql/data",
-            "-U",
-            "postgres",
-            "-A",
-            "trust",
-        ]);
-        argv.extend(["-E", "UTF8", "--locale=C.UTF-8", "-k", "-N"]);
-        host.run(UP_WITHIN, &argv)?.ok().context("initdb")?;
+        let (maker, server, data) =
+            (bin.join(program), bin.join("postgres"), ["-D", "/var/lib/postgresql/data"]);
+        let argv = [&as_postgres[..], &[tools::path(&maker)?], &data, arguments].concat();
+        host.run(UP_WITHIN, &argv)?.ok().with_context(|| program.to_owned())?;
 
-        let data = host.directory().join("lib/postgresql/data");
-        let settings = data.join("postgresql.conf");
-        fs::write(&settings, fs::read_to_string(&settings)? + SETTINGS)?;
-        fs::write(data.join("pg_hba.conf"), ACCESS)?;
-        let server = bin.join("postgres");
-        let mut argv = as_postgres.to_vec();
-        argv.extend([tools::path(&server)?, "-D", "/var/lib/postgresql/data"]);
-        let server = host.daemon("postgres", &argv)?;
+        let files = host.directory().join("lib/postgresql/data");
+        let settings = files.join("postgresql.conf");
+        fs::write(&settings, fs::read_to_string(&settings)? + more)?;
+        fs::write(files.join("pg_hba.conf"), ACCESS)?;
+        let server =
+            host.daemon("postgres", &[&as_postgres[..], &[tools::path(&server)?], &data].concat())?;
 
         let postgres = Self { host, _server: server };
         wait_for("PostgreSQL", UP_WITHIN, || postgres.ask("postgres", "select 1").map(Some))
             .with_context(|| format!("see {}", bed.display()))?;
-        let (name, password) = COORDINATOR;
-        postgres.ask("postgres", &format!("create role {name} login superuser password '{password}'"))?;
         Ok(postgres)
     }
 

@@ -7,6 +7,7 @@ use crate::bed::{
     postgres::{APP, DATABASE},
     process,
     site::{Ground as _, OLA, Site},
+    tools,
 };
 use anyhow::{Context as _, Result, ensure};
 use std::{
@@ -21,16 +22,41 @@ const SCALE: &str = "10";
 /// As a load or a rate: no limit.
 const FULL: &str = "full";
 /// How long they are watched before the first trial and after the last.
-const QUIET: Duration = Duration::from_secs(40);
+const QUIET: Duration = Duration::from_secs(60);
+/// About as long as every member tries its logins on the live server, whatever the rate is. A long trial's percentile hides that.
+const BEGIN: Duration = Duration::from_secs(3);
 /// What the 99th percentile may grow to.
 const GROWTH: f64 = 1.1;
 /// The second application's database, and its login.
 const OTHER: (&str, &str) = ("other", "other-of-the-bed");
 
+/// What a site has for its trials. Further servers share the members' processors, and have their files in memory: a site's do not
+/// share the live server's disk.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Servers {
+    /// The live server alone.
+    Live,
+    /// A trial server too.
+    Trial,
+    /// And a standby to read from.
+    TrialAndStandby,
+}
+
+impl Servers {
+    /// By the option that asks for its figures.
+    pub fn of(option: &str) -> Option<Self> {
+        match option {
+            "--trial" => Some(Self::Live),
+            "--trial-server" => Some(Self::Trial),
+            "--trial-standby" => Some(Self::TrialAndStandby),
+            _ => None,
+        }
+    }
+}
+
 /// For a trial at each rate: the 99th percentile of both beside that without a trial. `tps`: transactions a second of each.
-/// `apart`: the copy is made on a trial server, which shares the members' processors.
 #[expect(clippy::disallowed_methods, reason = "the time without a trial is what is measured")]
-pub fn figures(tps: &str, rates: &[String], apart: bool) -> Result<Vec<Figure>> {
+pub fn figures(tps: &str, rates: &[String], servers: Servers) -> Result<Vec<Figure>> {
     ensure!(tps == FULL || tps.parse::<u32>().is_ok(), "the load is transactions a second, or {FULL}");
     ensure!(!rates.is_empty(), "name a rate for each trial: megabytes a second, or {FULL}");
     let cores = Cores::halved()?;
@@ -38,20 +64,28 @@ pub fn figures(tps: &str, rates: &[String], apart: bool) -> Result<Vec<Figure>> 
     let bed = Bed::start(Options::default())?;
     cores.give_to(&bed.postgres.host)?;
     let mut site = Site::beside(&bed)?;
-    let trial_server = apart.then(|| bed.start_trial_server()).transpose()?;
-    if let Some((_, file)) = &trial_server {
-        site.put_cluster(&bed, file)?;
-    }
     bed.postgres.make(&[OTHER.0], OTHER)?;
     // The bed notes every statement for its oracles, and no site does.
     bed.postgres.ask("postgres", "alter system set log_statement = none")?;
     bed.postgres.ask("postgres", "select pg_reload_conf()")?;
+    let memory = tempfile::tempdir_in("/dev/shm")?;
+    tools::let_all_pass(memory.path())?;
+    let standby =
+        (servers == Servers::TrialAndStandby).then(|| bed.start_standby(memory.path())).transpose()?;
+    let trial_server =
+        (servers != Servers::Live).then(|| bed.start_trial_server(memory.path(), standby.as_ref()));
+    let trial_server = trial_server.transpose()?;
+    if let Some((_, file)) = &trial_server {
+        site.put_cluster(&bed, file)?;
+    }
     let loads = [load(&bed, &cores, tps, DATABASE, APP)?, load(&bed, &cores, tps, OTHER.0, OTHER)?];
     bed.postgres.ask("postgres", "checkpoint")?;
     let wait = || {
         std::thread::sleep(QUIET);
         Ok(())
     };
+    // After a checkpoint every page goes to the log whole, so the first seconds are slower than any later.
+    std::thread::sleep(QUIET / 3);
     let mut quiet = vec![during(wait)?];
     let mut trials = Vec::new();
     for rate in rates {
@@ -72,7 +106,7 @@ pub fn figures(tps: &str, rates: &[String], apart: bool) -> Result<Vec<Figure>> 
         load.wait(WITHIN)?;
     }
     site.stop_agents()?;
-    drop(trial_server);
+    drop((trial_server, standby));
     let mut figures = Vec::new();
     for database in [DATABASE, OTHER.0] {
         let log = transactions(&bed, database)?;
@@ -97,6 +131,9 @@ pub fn figures(tps: &str, rates: &[String], apart: bool) -> Result<Vec<Figure>> 
                     .within(GROWTH)
                     .note(note),
             );
+            let begin = time.start..time.start + BEGIN;
+            let ratio = p99(std::slice::from_ref(&begin)).as_secs_f64() / usual.as_secs_f64();
+            figures.push(Figure::of(format!("  in its first {} s", BEGIN.as_secs()), ratio, "x"));
         }
     }
     bed.passed();

@@ -55,8 +55,8 @@ async fn main() -> Result<ExitCode> {
             }
             return shown(all);
         }
-        [word, load, rates @ ..] if word == "--trial" || word == "--trial-server" => {
-            return shown(trial::figures(load, rates, word == "--trial-server")?);
+        [word, load, rates @ ..] if let Some(servers) = trial::Servers::of(word) => {
+            return shown(trial::figures(load, rates, servers)?);
         }
         [word, size, kinds @ ..] if word == "--way-back" => {
             return shown(way_back::figures(
@@ -65,7 +65,7 @@ async fn main() -> Result<ExitCode> {
             )?);
         }
         other => bail!(
-            "unknown arguments {other:?}; allowed: --kills N, --restart, --keycloak [PAIRS], --files N, --members N…, --trial LOAD RATE…, --trial-server LOAD RATE…, --way-back GIGABYTES copy dump jobs=N program"
+            "unknown arguments {other:?}; allowed: --kills N, --restart, --keycloak [PAIRS], --files N, --members N…, --trial, --trial-server or --trial-standby LOAD RATE…, --way-back GIGABYTES copy dump jobs=N program"
         ),
     };
     let mut figures = Table::begin();

@@ -189,7 +189,7 @@ fn a_trial_that_is_broken_off_leaves_nothing() -> Result<()> {
 
 /// The vendor's tool is set up for the live server all the same. A trial server that is away says nothing against the night.
 fn the_live_server_gets_no_database_beside_a_trial_server(bed: &Bed, site: &Site) -> Result<()> {
-    let (there, file) = bed.start_trial_server()?;
+    let (there, file) = bed.start_trial_server(bed.path(), None)?;
     site.put_cluster(bed, &file)?;
     let (before, schema) = (there.ask("postgres", SERVER)?, bed.postgres.schema_version()?);
     let made = |server: &Postgres| -> Result<usize> {

@@ -288,6 +288,9 @@ pub struct TrialServer {
     /// How connections to it are encrypted; absent: as those to the live server, whose rows they carry.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tls: Option<DatabaseTls>,
+    /// `host:port` of a standby of the live server that is read in its place.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub standby: Option<String>,
 }
 
 /// An administrator's login; the password is a reference, never a value.

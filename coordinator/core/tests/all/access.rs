@@ -81,6 +81,7 @@ fn several_jobs_are_for_agents_that_read_such_a_dump() {
 #[test]
 fn a_trial_server_is_another_server_and_for_agents_that_know_of_it() {
     let admin = "admin = { user = \"tester\", password = \"file:/etc/tester\" }";
+    let program = "way_back = \"program\"\nbackup_command = [\"/bin/backup\"]";
     let at = |instance: &str| file(&format!("trial_server = {{ instance = \"{instance}\", {admin} }}"));
     let (text, spec) = (at("db-test:5433"), Box::new(cluster(&at("db-test:5433"))));
     let database = spec.databases.values().next().unwrap().clone();
@@ -93,6 +94,12 @@ fn a_trial_server_is_another_server_and_for_agents_that_know_of_it() {
     for (text, code) in [
         (at(&database.instances[0].to_uppercase()), FaultCode::DuplicateAddress),
         (at("db-test"), FaultCode::BadAddress),
+        (at("db-test:5433").replace(admin, &format!("{admin}, standby = \"db2\"")), FaultCode::BadAddress),
+        (
+            at("db-test:5433")
+                .replace(&format!("{admin} }}"), &format!("{admin}, standby = \"db2:5432\" }}\n{program}")),
+            FaultCode::UnknownKey,
+        ),
         (at("db-test:5433").replace(&format!(", {admin}"), ""), FaultCode::MissingKey),
         (at("db-test:5433").replace("= \"postgres\"", "= \"mariadb\""), FaultCode::UnknownKey),
     ] {

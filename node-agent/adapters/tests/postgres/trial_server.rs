@@ -26,7 +26,7 @@ pub fn give_trial_server(bed: &mut Bed) -> Server {
 
 fn named(server: &Server, user: &str) -> TrialServer {
     let admin = AdminLogin { user: user.into(), password: SecretRef(format!("{user}-secret")) };
-    TrialServer { instance: format!("127.0.0.1:{}", server.port), admin, tls: None }
+    TrialServer { instance: format!("127.0.0.1:{}", server.port), admin, tls: None, standby: None }
 }
 
 async fn copied(adapter: &Postgres, rate: Option<u32>) -> Result<Box<dyn TrialCopy>, String> {
@@ -129,6 +129,54 @@ async fn a_server_that_cannot_hold_the_copy_is_named_with_its_fault() {
         bed.adapter("n1").copier().unwrap().clean().await.ok();
     }
     assert_eq!([&bed.server, &there].map(|server| server.sql("postgres", SERVER)), before);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_standby_is_read_in_the_place_of_the_live_server_once_it_has_caught_up() {
+    let mut bed = Bed::new();
+    let _there = give_trial_server(&mut bed);
+    let (standby, stranger) = (Server::standby_of(&bed.server), Bed::empty());
+    // All servers of the tests are clones of one. This one has written more since.
+    stranger.server.sql("appdb", "select pg_logical_emit_message(true, 'users', repeat('x', 50000000))");
+    let of_stranger = Server::standby_of(&stranger.server);
+    let reading = |server: &Server| {
+        let mut spec = bed.spec.clone();
+        spec.trial_server.as_mut().unwrap().standby = Some(format!("127.0.0.1:{}", server.port));
+        bed.adapter_for("n1", spec)
+    };
+    let refuses = async |server: &Server, why: &str| {
+        let refused = copied(&reading(server), None).await.err().unwrap();
+        assert!(refused.contains("LK5240") && refused.contains(why), "{why}: {refused}");
+        cleaned(&reading(server)).await;
+    };
+    refuses(&bed.server, "does not replay").await;
+    refuses(&of_stranger, "does not replay").await;
+    refuses(&standby, "max_standby_streaming_delay = -1").await;
+    standby.sql("postgres", "alter system set max_standby_streaming_delay = -1");
+    standby.restart();
+
+    standby.sql("postgres", "select pg_wal_replay_pause()");
+    let paused = || standby.sql("postgres", "select pg_get_wal_replay_pause_state()") == "paused";
+    wait_for("it has paused", paused);
+    bed.server.sql("appdb", "insert into record (body) values ('not yet there')");
+    let scans = "select seq_scan + idx_scan from pg_stat_user_tables where relname = 'record'";
+    let (before, adapter) = (bed.server.sql("appdb", scans), reading(&standby));
+    let copy = std::thread::scope(|scope| {
+        let runtime = tokio::runtime::Handle::current();
+        let adapter = &adapter;
+        let copy = scope.spawn(move || runtime.block_on(copied(adapter, None)));
+        let waits = "select count(*) from pg_stat_activity where datname = 'appdb' and query ~ 'replay_lsn'";
+        wait_for("the trial waits for it", || standby.sql("postgres", waits) == "1");
+        standby.sql("postgres", "select pg_wal_replay_resume()");
+        copy.join().unwrap().unwrap()
+    });
+    assert_eq!(copy.value("select count(*) from record").await.unwrap(), "501");
+    drop(copy);
+    cleaned(&adapter).await;
+    assert_eq!(bed.server.sql("appdb", scans), before, "the live table was read");
+
+    bed.server.sql("appdb", "create unlogged table visits (n integer)");
+    refuses(&standby, "unlogged (public.visits)").await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -86,7 +86,7 @@ fn database(item: &Item<'_>, name_at: Range<usize>) -> Option<ReadDatabase> {
     let way_back = way_back(&table, engine).unwrap_or_default();
     let jobs = table_key(&table, engine, "jobs").and_then(|item| item.number(1..=JOBS_MAX));
     let trial_server = table_key(&table, engine, "trial_server")
-        .and_then(|item| trial_server(&item, instances.as_deref().unwrap_or_default()));
+        .and_then(|item| trial_server(&item, instances.as_deref().unwrap_or_default(), &way_back));
     let door_item = table.get("door");
     let door = door_item.as_ref().map_or(engine.map(natural_door), |item| {
         item.word(&[("login", Door::Login), ("path-per-epoch", Door::PathPerEpoch)])
@@ -158,7 +158,7 @@ fn way_back(table: &Section<'_>, engine: Option<Engine>) -> Option<WayBack> {
 }
 
 /// A server that is none of the `live` ones.
-fn trial_server(item: &Item<'_>, live: &[String]) -> Option<TrialServer> {
+fn trial_server(item: &Item<'_>, live: &[String], way_back: &WayBack) -> Option<TrialServer> {
     let table = item.table()?;
     let instance = table.need("instance", "write instance = \"HOST:5432\"").and_then(|item| {
         let address = item.address()?;
@@ -177,8 +177,15 @@ fn trial_server(item: &Item<'_>, live: &[String]) -> Option<TrialServer> {
     let help = "write admin = { user = \"SUPERUSER\", password = \"file:/PATH\" }";
     let admin = table.need("admin", help).and_then(|item| admin(&item));
     let tls = table.get("tls").and_then(|item| tls(&item, Some(Engine::Postgres)));
+    let standby = table.get("standby").and_then(|item| {
+        if matches!(way_back, WayBack::Program(_)) {
+            let text = "with way_back = \"program\" a trial reads what the program opens, and no standby";
+            item.fault(Fault::new(FaultCode::UnknownKey, text).help("delete standby"));
+        }
+        item.address()
+    });
     table.finish();
-    Some(TrialServer { instance: instance?, admin: admin?, tls })
+    Some(TrialServer { instance: instance?, admin: admin?, tls, standby })
 }
 
 /// A key that only PostgreSQL has a use for; a mistyped engine makes no fault of it.

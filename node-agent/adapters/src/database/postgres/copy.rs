@@ -338,8 +338,15 @@ impl Postgres {
         name: &str,
         begins: &(dyn Fn(TrialPart) + Send + Sync),
     ) -> Answer<u64> {
-        let (instance, login) = (&found.primary.instance, &found.login);
-        let live = self.target(instance, login, Purpose::ReadAll).await?;
+        let live = match self.trial_standby(found).await? {
+            Some(standby) => standby,
+            None => self.target(&found.primary.instance, &found.login, Purpose::ReadAll).await?,
+        };
+        let (instance, login) = (&live.instance, &found.login);
+        // A standby ends readings for reasons of its own, which the night does not meet.
+        let of_reading = |refusal| {
+            if *instance == found.primary.instance { refusal } else { trial_server::of_trial_server(refusal) }
+        };
         readable(&live).await?;
         let size = live.value("select pg_database_size(current_database())::text", &[]).await?;
         let bytes = size.parse().unwrap_or(0);
@@ -367,7 +374,7 @@ impl Postgres {
         }
         keeper.run("begin isolation level repeatable read read only").await?;
         let moment = keeper.value("select pg_export_snapshot()", &[]).await?;
-        self.dump(login, &dump, &live, What::At(&moment)).await?;
+        self.dump(login, &dump, &live, What::At(&moment)).await.map_err(of_reading)?;
         let (make, properties) = self.noted(found, &live).await?;
         begins(TrialPart::ProveBackup);
         let source = Source { dump: &dump, make: &make, properties: &properties };
@@ -387,11 +394,11 @@ impl Postgres {
             keeper.commit().await.map(|()| rows)
         };
         let (rows, left_out) = if restorer.engine.rate.is_some() {
-            (read.await?, restore.await?)
+            (read.await.map_err(of_reading)?, restore.await?)
         } else {
             // Side by side it takes as long as at night. No error drops the restore, which may not have marked its database yet.
             let (rows, left_out) = futures::join!(read, restore);
-            (rows?, left_out?)
+            (rows.map_err(of_reading)?, left_out?)
         };
         let copy = (name, source, left_out.as_slice(), mark.as_str());
         restorer.compare(found, server, &live, Some(rows), copy).await.map(|_| bytes)

@@ -48,6 +48,8 @@ mod tls;
 mod trial;
 #[cfg(unix)]
 mod trial_server;
+#[cfg(unix)]
+mod trial_standby;
 mod unfit;
 mod writes;
 
