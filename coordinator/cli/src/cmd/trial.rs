@@ -24,7 +24,7 @@ pub struct Args {
     /// Let the server read and write no more than this many megabytes a second for the copy.
     #[arg(long, value_name = "MB", requires = "to", value_parser = clap::value_parser!(u32).range(1..))]
     rate: Option<u32>,
-    /// Room that is free on the database's server, its standbys and its archive, such as 80GB
+    /// Room that is free on the server of the copy, its standbys and its archive, such as 80GB
     /// (default: 2GB). Disks of the host that tries are watched by themselves.
     #[arg(long, value_name = "SIZE", requires = "to", value_parser = room)]
     room: Option<u64>,
@@ -40,7 +40,8 @@ tool reaches nothing but the copy, and what it writes to files is thrown away. T
 dropped. What `lockkeeper check` finds in the way is named too. The next plan takes its forecast
 from the trial.
 
-Changes: only the log, which keeps the result. The server reads the whole database twice and holds a copy.
+Changes: only the log, which keeps the result. The server reads the whole database twice and holds a copy,
+  unless the cluster file names a trial_server and a standby for that.
   The trial is broken off before it fills a disk of its host, and once it has taken nine
   tenths of --room.
 Ctrl-C: breaks the trial off and removes the copy.

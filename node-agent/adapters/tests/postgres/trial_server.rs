@@ -177,6 +177,12 @@ async fn a_standby_is_read_in_the_place_of_the_live_server_once_it_has_caught_up
 
     bed.server.sql("appdb", "create unlogged table visits (n integer)");
     refuses(&standby, "unlogged (public.visits)").await;
+
+    bed.server.sql("postgres", "alter role app set synchronous_commit = remote_apply");
+    bed.server.sql("postgres", "alter system set synchronous_standby_names = '*'");
+    bed.server.sql("postgres", "select pg_reload_conf()");
+    wait_for("it is synchronous", || bed.server.sql("postgres", "show synchronous_standby_names") == "*");
+    refuses(&standby, "commits could wait").await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

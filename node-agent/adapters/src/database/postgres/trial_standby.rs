@@ -18,6 +18,11 @@ const SYSTEM: &str = "select system_identifier::text from pg_control_system()";
 const LETS_READ: &str = "
     select (current_setting('max_standby_streaming_delay') = '-1' or current_setting('hot_standby_feedback')::boolean)::text";
 
+/// Whether commits may wait until a standby has replayed them. One that is read holds its replay back.
+const COMMITS_WAIT: &str = "
+    select (current_setting('synchronous_standby_names') <> '' and (current_setting('synchronous_commit') = 'remote_apply'
+        or exists (select from pg_db_role_setting, unnest(setconfig) line where lower(line) = 'synchronous_commit=remote_apply')))::text";
+
 /// Their rows are not in the log, so no standby has them.
 const UNLOGGED: &str = "select oid::regclass::text from pg_class where relpersistence = 'u' and relkind in ('r', 'S') order by 1 limit 6";
 
@@ -34,7 +39,9 @@ impl Postgres {
         let opened = async {
             let instance = Instance { tls: found.primary.instance.tls.clone(), ..Instance::parse(address)? };
             let standby = self.target(&instance, &found.login, Purpose::ReadAll).await?;
-            match unfit(found, &standby).await? {
+            // Not the session that was found, which has a `synchronous_commit` of its own.
+            let live = self.inspector(found).await?;
+            match unfit(found, &live, &standby).await? {
                 Some(why) => Err(DatabaseCode::TrialServer.refuse(format!("standby {instance} {why}"))),
                 None => Ok(Some(standby)),
             }
@@ -43,8 +50,8 @@ impl Postgres {
     }
 }
 
-async fn unfit(found: &Found, standby: &Session) -> Answer<Option<String>> {
-    let (live, stranger) = (&found.primary.session, format!("does not replay {}", found.primary.instance));
+async fn unfit(found: &Found, live: &Session, standby: &Session) -> Answer<Option<String>> {
+    let stranger = format!("does not replay {}", found.primary.instance);
     if !standby.is_in_recovery().await? || standby.value(SYSTEM, &[]).await? != found.place.system {
         return Ok(Some(stranger));
     }
@@ -65,6 +72,11 @@ async fn unfit(found: &Found, standby: &Session) -> Answer<Option<String>> {
     if standby.value(LETS_READ, &[]).await? != "true" {
         let remedy = "set max_standby_streaming_delay = -1 there, or hot_standby_feedback = on";
         return Ok(Some(format!("would cancel a dump as soon as users change rows; {remedy}")));
+    }
+    if live.value(COMMITS_WAIT, &[]).await? == "true" {
+        return Ok(Some(
+            "is not read, as users' commits could wait for that (remote_apply); delete standby".to_owned(),
+        ));
     }
     let unlogged = standby.column(UNLOGGED, &[]).await?.join(", ");
     Ok((!unlogged.is_empty())
