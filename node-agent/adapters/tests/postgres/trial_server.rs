@@ -1,9 +1,11 @@
 //! A trial whose copy lies on a second server.
 
 use super::bed::*;
+use crate::certificates::certificates;
 use lockkeeper_adapters::database::{Copied, DatabaseAdapter as _, TrialCopy, postgres::Postgres};
-use lockkeeper_core::cluster::{AdminLogin, SecretRef, TrialServer, WayBack};
+use lockkeeper_core::cluster::{AdminLogin, DatabaseTls, SecretRef, TrialServer, WayBack};
 use secrecy::ExposeSecret as _;
+use std::path::PathBuf;
 
 /// All that a server has beside what is in its databases.
 const SERVER: &str = "
@@ -186,6 +188,24 @@ async fn a_standby_is_read_in_the_place_of_the_live_server_once_it_has_caught_up
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn rows_that_are_encrypted_on_the_way_from_the_live_server_are_so_on_the_way_there() {
+    let mut bed = Bed::new();
+    let there = give_trial_server(&mut bed);
+    let encrypt = |server: &Server, file: PathBuf| {
+        let (authority, certificate, key) = certificates();
+        server.encrypt(&certificate, &key);
+        std::fs::write(&file, authority).unwrap();
+        Some(DatabaseTls { ca: file.display().to_string() })
+    };
+    bed.spec.tls = encrypt(&bed.server, bed.home().join("live.pem"));
+    let refused = copied(&bed.adapter("n1"), None).await.err().unwrap();
+    assert!(refused.contains("LK5240") && refused.contains("TLS"), "{refused}");
+    bed.spec.trial_server.as_mut().unwrap().tls = encrypt(&there, bed.home().join("test.pem"));
+    let copy = copied(&bed.adapter("n1"), None).await.unwrap();
+    assert_eq!(copy.value("select count(*) from record").await.unwrap(), "500");
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn one_trial_at_a_time_has_the_server_and_its_copy_goes_without_the_live_one() {
     let (mut bed, mut other) = (Bed::new(), Bed::empty());
     let there = give_trial_server(&mut bed);
@@ -196,6 +216,7 @@ async fn one_trial_at_a_time_has_the_server_and_its_copy_goes_without_the_live_o
     assert_eq!(refused, format!("occupied 127.0.0.1:{}", there.port));
     assert_eq!(copy.value("select count(*) from record").await.unwrap(), "500");
     drop(copy);
+    there.sql("postgres", "create database lk_trial_not_marked_yet owner appowner");
     bed.server.stop();
     assert!(adapter.copier().unwrap().clean().await.is_err());
     assert_eq!(there.sql("postgres", SERVER), before);

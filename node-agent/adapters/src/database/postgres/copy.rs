@@ -47,9 +47,11 @@ const LET_GO_WITHIN: Duration = Duration::from_secs(30);
 /// Time between two tries to get it.
 const TRY_EVERY: Duration = Duration::from_millis(200);
 
-/// Databases and roles of trials, by what they say of themselves. Logins come before the owners that they act as.
+/// Databases and roles of trials, by what they say of themselves. Logins come before the owners that they act as. A copy that was
+/// broken off before it got its mark is known by its owner, if that is a role of a trial's, which could not be dropped otherwise.
 const LEFT: &str = "
     select 'database', datname::text from pg_database where shobj_description(oid, 'pg_database') = $1
+        or datname ~ '^lk_trial_' and shobj_description(datdba, 'pg_authid') = $1
     union all
     select 'role', rolname::text from pg_roles where shobj_description(oid, 'pg_authid') = $1
     order by 1, 2 desc";
@@ -130,16 +132,16 @@ struct Copy {
     servers: Vec<(String, u16)>,
     bytes: u64,
     refused: Refused,
-    _held: Held,
+    _locks: Locks,
 }
 
 /// The sessions that keep others from trying the same, and from using the same trial server.
-struct Held {
+struct Locks {
     live: Session,
     trial_server: Option<Session>,
 }
 
-impl Held {
+impl Locks {
     /// The one on the server of the copy.
     fn copies(&self) -> &Session {
         self.trial_server.as_ref().unwrap_or(&self.live)
@@ -193,15 +195,15 @@ impl Copier for Postgres {
         let found = self.find_to_try(Purpose::Restore).await?;
         let Some(live) = self.alone(&found, Duration::ZERO).await? else { return Ok(Copied::Elsewhere) };
         self.sweep_live(&live).await?;
-        let mut held = Held { live, trial_server: None };
+        let mut locks = Locks { live, trial_server: None };
         if let Some(server) = &found.trial_server {
             let there = trial_server::open(server, Purpose::Restore).await?;
             self.fits(&found, &there).await?;
             if !swept(&there, Duration::ZERO).await? {
                 return Ok(Copied::Occupied(there.instance.to_string()));
             }
-            trial_server::stand_in_roles(&held.live, &there).await?;
-            held.trial_server = Some(there);
+            trial_server::stand_in_roles(&locks.live, &there).await?;
+            locks.trial_server = Some(there);
         }
         self.dump_room(&found).await?;
         match self.server_room(&found).await {
@@ -212,11 +214,11 @@ impl Copier for Postgres {
         let name = format!("lk_trial_{id}");
         let mut slowed = Self::new(self.name.clone(), self.spec.clone(), self.means.clone());
         slowed.engine.rate = rate.map(Rate::megabytes);
-        let copied = slowed.copy_live(&found, held.copies(), &name, begins).await;
+        let copied = slowed.copy_live(&found, locks.copies(), &name, begins).await;
         let forgotten = self.forget_dump().await;
         let bytes = copied?;
         forgotten?;
-        let login = self.hand_over(&found, &held, &name, &id).await?;
+        let login = self.hand_over(&found, &locks, &name, &id).await?;
         Ok(Copied::Ready(Box::new(Copy {
             name,
             live: self.spec.name.clone(),
@@ -227,7 +229,7 @@ impl Copier for Postgres {
             servers: self.instances()?.into_iter().map(|instance| (instance.host, instance.port)).collect(),
             bytes,
             refused: Refused::default(),
-            _held: held,
+            _locks: locks,
         })))
     }
 
@@ -405,8 +407,8 @@ impl Postgres {
     }
 
     /// Gives the copy to an owner of its own, and makes the login that acts as it.
-    async fn hand_over(&self, found: &Found, held: &Held, name: &str, id: &str) -> Answer<Login> {
-        let (live, server, (instance, admin)) = (&held.live, held.copies(), found.copies());
+    async fn hand_over(&self, found: &Found, locks: &Locks, name: &str, id: &str) -> Answer<Login> {
+        let (live, server, (instance, admin)) = (&locks.live, locks.copies(), found.copies());
         let owner = self.owner(live).await?;
         let ours = format!("lk_trial_owner_{id}");
         let login = Login { user: format!("lk_trial_{id}"), password: SecretString::from(random(32)) };
@@ -425,7 +427,7 @@ impl Postgres {
         ];
         let mut others = live.column(MEMBER_OF, &[&owner]).await?;
         // On a trial server the same name may be another role's.
-        for each in [live].into_iter().chain(&held.trial_server) {
+        for each in [live].into_iter().chain(&locks.trial_server) {
             others = each.column(HARMLESS, &[&others]).await?;
         }
         statements.extend(others.iter().map(|other| format!("grant {} to {role}", sql::name(other))));
