@@ -11,6 +11,7 @@ use crate::bed::{
 };
 use anyhow::{Context as _, Result, ensure};
 use std::{
+    collections::BTreeMap,
     fs,
     ops::Range,
     time::{Duration, SystemTime},
@@ -21,8 +22,8 @@ const WITHIN: Duration = Duration::from_secs(3600);
 const SCALE: &str = "10";
 /// As a load or a rate: no limit.
 const FULL: &str = "full";
-/// How long they are watched before the first trial and after the last.
-const QUIET: Duration = Duration::from_secs(60);
+/// How long they are watched before the first trial and after each: a machine's speed drifts from minute to minute.
+const QUIET: Duration = Duration::from_secs(100);
 /// About as long as every member tries its logins on the live server, whatever the rate is. A long trial's percentile hides that.
 const BEGIN: Duration = Duration::from_secs(3);
 /// What the 99th percentile may grow to.
@@ -54,7 +55,7 @@ impl Servers {
     }
 }
 
-/// For a trial at each rate: the 99th percentile of both beside that without a trial. `tps`: transactions a second of each.
+/// For the trials at each rate, which may be named several times: the 99th percentile of both beside that without a trial. `tps`: transactions a second of each.
 #[expect(clippy::disallowed_methods, reason = "the time without a trial is what is measured")]
 pub fn figures(tps: &str, rates: &[String], servers: Servers) -> Result<Vec<Figure>> {
     ensure!(tps == FULL || tps.parse::<u32>().is_ok(), "the load is transactions a second, or {FULL}");
@@ -85,9 +86,9 @@ pub fn figures(tps: &str, rates: &[String], servers: Servers) -> Result<Vec<Figu
         Ok(())
     };
     // After a checkpoint every page goes to the log whole, so the first seconds are slower than any later.
-    std::thread::sleep(QUIET / 3);
+    std::thread::sleep(QUIET / 5);
     let mut quiet = vec![during(wait)?];
-    let mut trials = Vec::new();
+    let mut trials: BTreeMap<&String, Vec<Range<Duration>>> = BTreeMap::new();
     for rate in rates {
         let mut words = vec!["trial", "--to", bed.target(), "--on", "n2"];
         words.extend(["--rate", rate].into_iter().filter(|_| rate != FULL));
@@ -96,9 +97,9 @@ pub fn figures(tps: &str, rates: &[String], servers: Servers) -> Result<Vec<Figu
             ensure!(ran.stdout.contains("succeeded"), "{}{}", ran.stdout, ran.stderr);
             Ok(())
         })?;
-        trials.push((rate, time));
+        trials.entry(rate).or_default().push(time);
+        quiet.push(during(wait)?);
     }
-    quiet.push(during(wait)?);
     for mut load in loads {
         ensure!(load.alive()?, "a transaction of pgbench failed");
         // It has no other end than by the signal.
@@ -117,23 +118,29 @@ pub fn figures(tps: &str, rates: &[String], servers: Servers) -> Result<Vec<Figu
             samples.quantile(0.99)
         };
         let usual = p99(&quiet);
-        let (before, after) = (p99(&quiet[..1]), p99(&quiet[1..]));
-        let note = format!("before {before:.1?}, after {after:.1?}");
-        figures.push(Figure::ms(format!("{database}: p99 without a trial"), usual).note(note));
+        let each = |times: &[Range<Duration>]| {
+            let each = times.iter().map(|time| format!("{:.1?}", p99(std::slice::from_ref(time))));
+            each.collect::<Vec<_>>().join(", ")
+        };
+        let over_usual = |times: &[Range<Duration>]| p99(times).as_secs_f64() / usual.as_secs_f64();
+        figures.push(Figure::ms(format!("{database}: p99 without a trial"), usual).note(each(&quiet)));
         // The machine's own delays would hide those of a trial.
-        let unsteady = before.max(after).as_secs_f64() / before.min(after).as_secs_f64();
-        figures.push(Figure::of("  the worse of both over the better", unsteady, "x").within(GROWTH));
-        for (rate, time) in &trials {
-            let ratio = p99(std::slice::from_ref(time)).as_secs_f64() / usual.as_secs_f64();
-            let note = format!("it took {} s", (time.end - time.start).as_secs());
-            figures.push(
-                Figure::of(format!("{database}: p99 at rate {rate}, over that"), ratio, "x")
-                    .within(GROWTH)
-                    .note(note),
-            );
-            let begin = time.start..time.start + BEGIN;
-            let ratio = p99(std::slice::from_ref(&begin)).as_secs_f64() / usual.as_secs_f64();
-            figures.push(Figure::of(format!("  in its first {} s", BEGIN.as_secs()), ratio, "x"));
+        let [one, other] =
+            [0, 1].map(|skip| over_usual(&quiet.iter().skip(skip).step_by(2).cloned().collect::<Vec<_>>()));
+        let unsteady = one.max(other) / one.min(other);
+        figures
+            .push(Figure::of("  every second of these times over the others", unsteady, "x").within(GROWTH));
+        for (rate, times) in &trials {
+            let seconds: u64 = times.iter().map(|time| (time.end - time.start).as_secs()).sum();
+            let figure =
+                Figure::of(format!("{database}: p99 at rate {rate}, over that"), over_usual(times), "x");
+            figures.push(figure.within(GROWTH).note(format!("{}; {seconds} s in all", each(times))));
+            let begins: Vec<_> = times.iter().map(|time| time.start..time.start + BEGIN).collect();
+            figures.push(Figure::of(
+                format!("  in the first {} s", BEGIN.as_secs()),
+                over_usual(&begins),
+                "x",
+            ));
         }
     }
     bed.passed();
