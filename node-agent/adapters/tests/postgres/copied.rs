@@ -1,7 +1,10 @@
 //! Sets that the server keeps: its own copy of the database's files leads back as a dump does, as often as it is needed.
 
 use super::bed::*;
-use lockkeeper_adapters::{backup::set::BackupSet, database::DatabaseAdapter};
+use lockkeeper_adapters::{
+    backup::set::BackupSet,
+    database::{DatabaseAdapter, postgres::Postgres},
+};
 use lockkeeper_core::cluster::WayBack;
 use std::{path::PathBuf, process::Stdio};
 
@@ -93,19 +96,46 @@ async fn the_servers_own_copy_leads_back_as_often_as_it_is_needed() {
 /// Whoever changed the copy, or what its proof says, is found before it takes the live database's place.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_copy_that_was_changed_is_refused() {
-    let mut bed = Bed::new();
-    bed.spec.way_back = WayBack::Copy;
-    let executor = bed.adapter("n1");
-    let mut rollout = Rollout::new("c-1");
-    rollout.step(&executor, "n1", Do::Backup, token(12)).await;
-    let open = "alter database lk_copy_main_1_12 allow_connections true";
     for harm in [
         "drop index record_body",
         "insert into record (body) select repeat('x', 900) from generate_series(1, 300)",
+        "truncate record cascade",
+        "delete from record where id = 500",
+        "select lo_from_bytea(0, 'a file')",
     ] {
-        bed.server.sql("postgres", open);
-        bed.server.sql("lk_copy_main_1_12", harm);
+        let mut bed = Bed::new();
+        bed.spec.way_back = WayBack::Copy;
+        let executor = bed.adapter("n1");
+        let (rollout, copy) = backed_up(&bed, &executor).await;
+        bed.server.sql(copy, harm);
         let refused = act_refused(&executor, &rollout.work("n1", Do::Prove, token(13))).await;
         assert_eq!(refused.code, "LK5222", "{harm}: {refused}");
     }
+}
+
+/// The server's own cleaning is kept out while it copies, so it sets in at the very moment at which the copy is there.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_vacuum_between_the_copy_and_its_proof_changes_nothing() {
+    for in_copy in [false, true] {
+        let mut bed = Bed::new();
+        bed.spec.way_back = WayBack::Copy;
+        bed.server.sql(
+            "appdb",
+            "create table emptied with (autovacuum_enabled = off) as select generate_series(1, 5000) n; delete from emptied",
+        );
+        let executor = bed.adapter("n1");
+        let (mut rollout, copy) = backed_up(&bed, &executor).await;
+        let cleaned = if in_copy { copy } else { "appdb" };
+        bed.server.sql(cleaned, "vacuum (freeze, analyze)");
+        assert_eq!(bed.server.sql(cleaned, "select pg_relation_size('emptied')"), "0");
+        rollout.step(&executor, "n1", Do::Prove, token(13)).await;
+    }
+}
+
+/// A rollout that has its copy, and the name of that. The test may enter it.
+async fn backed_up(bed: &Bed, executor: &Postgres) -> (Rollout, &'static str) {
+    let (mut rollout, copy) = (Rollout::new("c-1"), "lk_copy_main_1_12");
+    rollout.step(executor, "n1", Do::Backup, token(12)).await;
+    bed.server.sql("postgres", &format!("alter database {copy} allow_connections true"));
+    (rollout, copy)
 }

@@ -1,8 +1,9 @@
 //! Backup sets that the server makes and keeps by itself: a copy of the closed database's files, at the speed of its disk. Such a set
 //! has no file of its own; its manifest names the database.
 //!
-//! A copy of files is exact by construction, so no row is compared, neither now nor after a restore. What is compared is what the
-//! catalog says, and how large everything is.
+//! A copy of files is exact by construction, so no row is compared, neither now nor after a restore. The catalogs are compared, and
+//! the server is asked whether anybody wrote to the copy. Sizes tell nothing: autovacuum is kept out while the server copies, and
+//! shortens files as soon as that is done.
 
 use super::{
     Found, Postgres, catalog,
@@ -34,10 +35,12 @@ const MAY_COPY: &str = "
     select (r.rolsuper or r.rolcreatedb and pg_has_role(r.oid, d.datdba, 'USAGE'))::text from pg_roles r, pg_database d
     where r.rolname = current_user and d.datname = $1";
 
-/// How much the application's objects hold, indexes too.
-const SIZES: &str = "
-    select format('%s relations, %s bytes', count(*), coalesce(sum(pg_relation_size(c.oid)), 0)) from pg_class c
-    where c.relkind in ('r', 'i', 'm', 'S', 't') and c.relpersistence <> 't' and c.oid >= 16384";
+/// How often somebody wrote to a copy, whose counters begin at zero. TRUNCATE counts no row but that of its table in the catalog;
+/// VACUUM and ANALYZE move none of these.
+const WRITTEN: &str = "
+    select (pg_stat_get_tuples_updated('pg_class'::regclass)
+            + sum(pg_stat_get_tuples_inserted(c.oid) + pg_stat_get_tuples_updated(c.oid) + pg_stat_get_tuples_deleted(c.oid)))::text
+    from pg_class c where c.relkind = 'r' and c.oid >= 16384 or c.oid = 'pg_largeobject'::regclass";
 
 /// The database that a set is a copy of files in; none for a dump.
 pub(super) fn copy_of(set: &BackupSet) -> Option<&str> {
@@ -151,7 +154,7 @@ impl Postgres {
         Ok(())
     }
 
-    /// That the copy is there, and is by its catalog and sizes what the live database is.
+    /// That the copy is there, and is by its catalog what the live database is, and was not written to.
     pub(super) async fn prove_files(&self, found: &Found, copy: &str) -> Answer<Proven> {
         let (instance, login) = (&found.primary.instance, &found.login);
         let server = Server::open(instance, login, Purpose::Restore).await?.session;
@@ -162,12 +165,12 @@ impl Postgres {
             let live = self.target(instance, login, Purpose::ReadAll).await?;
             let (there, here) = futures::try_join!(catalog::read(&live), catalog::read(&beside))?;
             refuse(&there.whole(), &here.whole())?;
-            let (sizes, copied) = (live.value(SIZES, &[]).await?, beside.value(SIZES, &[]).await?);
-            if sizes != copied {
+            let written = beside.value(WRITTEN, &[]).await?;
+            if written != "0" {
                 return Err(DatabaseCode::BackupDiffers
-                    .refuse(format!("the live database has {sizes}, its copy {copied}")));
+                    .refuse(format!("somebody wrote to the copy {copy}: the server counts {written} rows")));
             }
-            Ok((format!("{there}, {sizes}"), text(&there.whole()), subscriptions(&live).await?))
+            Ok((there.to_string(), text(&there.whole()), subscriptions(&live).await?))
         };
         let compared = compared.await;
         server.run(&format!("alter database {name} allow_connections false")).await?;
