@@ -22,6 +22,7 @@ pub struct Args {
     #[arg(long, value_name = "SESSIONS", requires = "to", value_parser = clap::value_parser!(u32).range(1..))]
     stop_if_load: Option<u32>,
     /// Let the server read and write no more than this many megabytes a second for the copy.
+    /// With a trial_server it holds only the reading.
     #[arg(long, value_name = "MB", requires = "to", value_parser = clap::value_parser!(u32).range(1..))]
     rate: Option<u32>,
     /// Room that is free on the server of the copy, its standbys and its archive, such as 80GB
@@ -40,13 +41,12 @@ tool reaches nothing but the copy, and what it writes to files is thrown away. T
 dropped. What `lockkeeper check` finds in the way is named too. The next plan takes its forecast
 from the trial.
 
-Changes: only the log, which keeps the result. The server reads the whole database twice and holds a copy,
-  unless the cluster file names a trial_server and a standby for that.
-  The trial is broken off before it fills a disk of its host, and once it has taken nine
-  tenths of --room.
+Changes: only the log, which keeps the result. The server reads the whole database twice and
+  holds a copy, unless the cluster file names a trial_server and a standby for that. The trial is
+  broken off before it fills a disk of its host, and once it has taken nine tenths of --room.
 Ctrl-C: breaks the trial off and removes the copy.
-Exit codes: 0 the copies were upgraded, and nothing is in the way; 1 error; 2 it tells nothing of the
-  night, as it was broken off or cannot be done here; 3 the rollout would fail or be stopped.
+Exit codes: 0 the copies were upgraded, and nothing is in the way; 1 error; 2 it tells nothing of
+  the night, as it was broken off or cannot be done here; 3 the rollout would fail or be stopped.
 Example:
   lockkeeper trial --to 26.5.0 && lockkeeper plan --to 26.5.0 -o night.plan";
 
