@@ -30,8 +30,7 @@ fn with_policy(bed: &Bed, site: &Site, policy: &str) -> Result<()> {
     let changed = text
         .replace("lost_after = \"10s\"", &format!("lost_after = \"5s\"\non_upgrader_loss = \"{policy}\""));
     ensure!(changed != text, "the cluster file has no lost_after");
-    fs::write(&file, changed)?;
-    site.command(bed, 0, &["cluster", "apply", "/etc/lockkeeper/cluster.toml"])?;
+    site.put_cluster(bed, &changed)?;
     let from = bed.members[0].host.directory().join(OPERATORS);
     for member in &bed.members[1..] {
         let to = member.host.directory().join("etc/lockkeeper");

@@ -11,15 +11,13 @@ use lockkeeper_tests::{
     },
     master_data::{MasterData, NEW, OLD},
 };
-use std::{fs, time::Duration};
+use std::time::Duration;
 
 const WITHIN: Duration = Duration::from_secs(300);
 
 /// From here on people work Configuration Manager.
 fn by_hand_from_now_on(bed: &MasterData, site: &Site) -> Result<()> {
-    let file = bed.nodes.members[0].directory().join("etc/lockkeeper/cluster.toml");
-    fs::write(file, bed.file_by_hand()?)?;
-    site.command(&bed.nodes, 0, &["cluster", "apply", "/etc/lockkeeper/cluster.toml"]).map(drop)
+    site.put_cluster(&bed.nodes, &bed.file_by_hand()?)
 }
 
 /// They do what they are told, where they are told.

@@ -11,7 +11,7 @@ use lockkeeper_tests::{
     },
     workspace::{BETWEEN, NEW, OLD, Workspace},
 };
-use std::{fs, time::Duration};
+use std::time::Duration;
 
 const WITHIN: Duration = Duration::from_secs(300);
 
@@ -88,8 +88,7 @@ fn uwm_climbs_two_hops_while_replication_is_off() -> Result<()> {
     // member is restarted and brings nothing back, and somebody at the subscriber switches replication on again.
     let since = Nodes::now()?;
     let members = &bed.nodes.members;
-    fs::write(members[0].directory().join("etc/lockkeeper/cluster.toml"), bed.file_for_windows()?)?;
-    site.command(&bed.nodes, 0, &["cluster", "apply", "/etc/lockkeeper/cluster.toml"])?;
+    site.put_cluster(&bed.nodes, &bed.file_for_windows()?)?;
     bed.installers(&members[0], "busy", 1)?;
     bed.installers(&members[1], "ends", 3010)?;
     bed.nodes.aim_at(NEW);
