@@ -79,7 +79,7 @@ select line from (
 pub struct Postgres {
     /// The database host.
     pub host: Host,
-    _server: Daemon,
+    server: Daemon,
 }
 
 impl Postgres {
@@ -121,10 +121,16 @@ impl Postgres {
         let server =
             host.daemon("postgres", &[&as_postgres[..], &[tools::path(&server)?], &data].concat())?;
 
-        let postgres = Self { host, _server: server };
+        let postgres = Self { host, server };
         wait_for("PostgreSQL", UP_WITHIN, || postgres.ask("postgres", "select 1").map(Some))
             .with_context(|| format!("see {}", bed.display()))?;
         Ok(postgres)
+    }
+
+    /// Ends the server and its sessions, as an administrator does. Its host stays.
+    pub fn stop(self) -> Result<Host> {
+        self.server.signal("INT")?;
+        self.server.wait(UP_WITHIN).map(|_code| self.host)
     }
 
     /// Makes an application's login and its empty databases.

@@ -187,7 +187,7 @@ fn a_trial_that_is_broken_off_leaves_nothing() -> Result<()> {
     Ok(())
 }
 
-/// The vendor's tool is set up for the live server all the same. A trial server that is away says nothing against the night.
+/// The vendor's tool is set up for the live server all the same. A trial server that goes away or is away says nothing against the night.
 fn the_live_server_gets_no_database_beside_a_trial_server(bed: &Bed, site: &Site) -> Result<()> {
     let (there, file) = bed.start_trial_server(bed.path(), None)?;
     site.put_cluster(bed, &file)?;
@@ -205,7 +205,19 @@ fn the_live_server_gets_no_database_beside_a_trial_server(bed: &Bed, site: &Site
     ensure!(made(&there)? > 0 && made(&bed.postgres)? == made_before, "the live server made a database");
     ensure!(there.ask("postgres", SERVER)? == before, "something is left on the trial server");
     ensure!(bed.postgres.schema_version()? == schema, "the live database was upgraded");
-    drop(there);
+    there.hold_migration()?;
+    let held = begun(bed, site, "held", &[])?;
+    let migrates = "select count(*) from pg_stat_activity where wait_event = 'PgSleep'";
+    wait_for("the migration", LOOK_WITHIN, || {
+        Ok((there.ask("postgres", migrates)?.trim() == "1").then_some(()))
+    })?;
+    let _host = there.stop()?;
+    held.wait(LOOK_WITHIN)?;
+    let end = &site.json(bed, 0, &["trial", "--json"])?["trials"]["main"]["end"];
+    // Either the tool notices first, or who watches the server's room.
+    let noticed = ["LK5240", "LK5013"].iter().any(|code| end["told"].to_string().contains(code));
+    println!("{end:#}");
+    ensure!(end["verdict"] == "open" && noticed, "{end:#}");
     let ran = site.as_person(bed, 0, OLA, &words)?;
     ensure!(
         ran.code == 2 && ran.stdout.contains("LK5240"),

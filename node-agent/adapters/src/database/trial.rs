@@ -1,6 +1,6 @@
 //! What a trial needs of an engine: a copy of the live database, made while users work, and a login for it.
 
-use super::{Answer, Disks};
+use super::{Answer, Disks, Refusal};
 use async_trait::async_trait;
 use lockkeeper_core::plan::trial::TrialPart;
 use secrecy::SecretString;
@@ -67,6 +67,11 @@ pub trait TrialCopy: Send + Sync {
 
     /// Why a session of the tool was not taken there, if one was not.
     fn refused(&self) -> Option<String>;
+
+    /// Says so if the copy lay on a trial server that has gone away since.
+    async fn lost(&self) -> Option<Refusal> {
+        None
+    }
 
     /// The one value a query of the operator answers in the copy.
     async fn value(&self, sql: &str) -> Answer<String>;

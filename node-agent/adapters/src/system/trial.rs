@@ -331,10 +331,10 @@ impl Tries {
         let mut told = Vec::new();
         for (nth, upgrade) in order.upgrades.iter().filter(|one| one.database == *database).enumerate() {
             let place = self.place.join(format!("{database}-{nth}"));
-            told.push(self.run(order, upgrade, copy.as_ref(), &place).await.map_err(|failure| {
-                let apart = failure.code != HostCode::NotApart.as_str();
-                if apart { (TrialVerdict::Failed, failure) } else { open(failure) }
-            })?);
+            match self.run(order, upgrade, copy.as_ref(), &place).await {
+                Ok(seen) => told.push(seen),
+                Err(failure) => return Err(not_upgraded(copy.as_ref(), failure).await),
+            }
         }
         if let Some(trial) = self.known().get_mut(database) {
             trial.took.insert(TrialPart::UpgradeDatabase, clock::boot().since(began));
@@ -418,6 +418,15 @@ fn uncopied(order: &TrialOrder, database: &DatabaseName, refusal: Refusal) -> (T
         | (Some(WayBack::Program(_)), DatabaseCode::BackupPlace)
         | (_, DatabaseCode::Unreachable | DatabaseCode::TrialServer) => open(refusal.into()),
         _ => (TrialVerdict::Failed, refusal.into()),
+    }
+}
+
+/// What it tells that the copy was not upgraded. Nothing, if that lies in how it was kept apart.
+async fn not_upgraded(copy: &dyn TrialCopy, failure: Failure) -> (TrialVerdict, Failure) {
+    match copy.lost().await {
+        Some(lost) => open(lost.into()),
+        None if failure.code == HostCode::NotApart.as_str() => open(failure),
+        None => (TrialVerdict::Failed, failure),
     }
 }
 

@@ -108,6 +108,16 @@ async fn a_server_that_cannot_hold_the_copy_is_named_with_its_fault() {
     let there = give_trial_server(&mut bed);
     there.sql("postgres", "create role modest login createdb createrole password 'modest-secret'");
     let standby = Server::standby_of(&bed.server);
+    bed.server.sql("postgres", "alter system set shared_preload_libraries = pg_stat_statements");
+    bed.server.restart();
+    // Both servers have the same files here, so the extension that only one has is renamed into being.
+    bed.server.sql(
+        "appdb",
+        "create extension pg_stat_statements; create extension pg_trgm;
+         update pg_extension set extname = 'vendors' where extname = 'pg_trgm'",
+    );
+    let lacks = "lacks what the database needs: collation rare, extension vendors, \
+                 pg_stat_statements in shared_preload_libraries, tablespace fast";
     let space = bed.server.sockets().join("space");
     std::fs::create_dir(&space).unwrap();
     give_away(&space);
@@ -122,7 +132,7 @@ async fn a_server_that_cannot_hold_the_copy_is_named_with_its_fault() {
         (named(&standby, "lockkeeper"), "is a standby"),
         (named(&there, "modest"), "needs a superuser"),
         (named(&there, "nobody"), "refused nobody"),
-        (named(&there, "tester"), "lacks what the database needs: collation rare, tablespace fast"),
+        (named(&there, "tester"), lacks),
     ] {
         bed.spec.trial_server = Some(server);
         let refused = copied(&bed.adapter("n1"), None).await.err().unwrap();
@@ -131,6 +141,42 @@ async fn a_server_that_cannot_hold_the_copy_is_named_with_its_fault() {
         bed.adapter("n1").copier().unwrap().clean().await.ok();
     }
     assert_eq!([&bed.server, &there].map(|server| server.sql("postgres", SERVER)), before);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn neither_restore_nor_upgrade_is_blamed_for_a_trial_server_that_was_restarted() {
+    let mut bed = Bed::new();
+    let there = give_trial_server(&mut bed);
+    bed.server.sql(
+        "appdb",
+        "create function slow() returns boolean language sql as
+           $$ select current_database() = 'appdb' or pg_sleep(600) is not null $$;
+         create table held (n integer check (public.slow())); insert into held values (1)",
+    );
+    let adapter = bed.adapter("n1");
+    let refused = std::thread::scope(|scope| {
+        let (runtime, adapter) = (tokio::runtime::Handle::current(), &adapter);
+        let copy = scope.spawn(move || runtime.block_on(copied(adapter, None)));
+        let sleeps = "select count(*) from pg_stat_activity where wait_event = 'PgSleep'";
+        wait_for("the rows are loaded", || there.sql("postgres", sleeps) == "1");
+        there.restart();
+        copy.join().unwrap().err().unwrap()
+    });
+    assert!(refused.contains("LK5240") && refused.contains("during the trial"), "{refused}");
+
+    // Where the server stays, a restore that fails would fail at night too.
+    let fails = "create or replace function slow() returns boolean language sql as $$ select current_database() = 'appdb' $$";
+    bed.server.sql("appdb", fails);
+    cleaned(&adapter).await;
+    let refused = copied(&adapter, None).await.err().unwrap();
+    assert!(!refused.contains("LK5240") && refused.contains("held"), "{refused}");
+
+    bed.server.sql("appdb", "drop table held");
+    cleaned(&adapter).await;
+    let copy = copied(&adapter, None).await.unwrap();
+    assert!(copy.lost().await.is_none());
+    there.restart();
+    assert!(copy.lost().await.unwrap().text.contains("during the trial"));
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -199,7 +199,8 @@ pub async fn give_back(session: &Session, database: &str, taken: &Taken) -> Answ
     Ok(())
 }
 
-async fn roles(session: &Session) -> Answer<BTreeSet<String>> {
+/// Every role of the session's server.
+pub async fn roles(session: &Session) -> Answer<BTreeSet<String>> {
     Ok(session.column(ROLES, &[]).await?.into_iter().collect())
 }
 

@@ -19,7 +19,7 @@ use super::{
 use crate::{
     backup::durable,
     database::{
-        Answer, Copied, Copier, DatabaseCode, Disks, TrialCopy,
+        Answer, Copied, Copier, DatabaseCode, Disks, Refusal, TrialCopy,
         acts::{Admits, Reach},
         relay::{self, Refused, Route},
         throttle::Rate,
@@ -115,9 +115,6 @@ const ACTIVE: &str = "
 /// Beside a trial's dump: the restore point that it saved, for whoever cleans up.
 const POINT: &str = "point.json";
 
-/// How many objects change their owner at once: each is locked until all have.
-const AT_ONCE: usize = 100;
-
 /// See the module.
 struct Copy {
     name: String,
@@ -132,7 +129,7 @@ struct Copy {
     servers: Vec<(String, u16)>,
     bytes: u64,
     refused: Refused,
-    _locks: Locks,
+    locks: Locks,
 }
 
 /// The sessions that keep others from trying the same, and from using the same trial server.
@@ -178,6 +175,10 @@ impl TrialCopy for Copy {
         self.refused.why()
     }
 
+    async fn lost(&self) -> Option<Refusal> {
+        trial_server::lost(self.locks.trial_server.as_ref()).await
+    }
+
     async fn value(&self, sql: &str) -> Answer<String> {
         let session = Session::open(&self.instance, &self.name, &self.admin, Purpose::Value).await?;
         let session = session.ok_or_else(|| vanished(&self.name))?;
@@ -185,7 +186,7 @@ impl TrialCopy for Copy {
     }
 }
 
-fn vanished(name: &str) -> crate::database::Refusal {
+fn vanished(name: &str) -> Refusal {
     DatabaseCode::Statement.refuse(format!("{name} vanished while an upgrade was tried on it"))
 }
 
@@ -216,9 +217,17 @@ impl Copier for Postgres {
         slowed.engine.rate = rate.map(Rate::megabytes);
         let copied = slowed.copy_live(&found, locks.copies(), &name, begins).await;
         let forgotten = self.forget_dump().await;
-        let bytes = copied?;
-        forgotten?;
-        let login = self.hand_over(&found, &locks, &name, &id).await?;
+        let handed = async {
+            let bytes = copied?;
+            forgotten?;
+            Ok((bytes, self.hand_over(&found, &locks, &name, &id).await?))
+        };
+        let (bytes, login) = match handed.await {
+            Ok(handed) => handed,
+            Err(refusal) => {
+                return Err(trial_server::lost(locks.trial_server.as_ref()).await.unwrap_or(refusal));
+            }
+        };
         Ok(Copied::Ready(Box::new(Copy {
             name,
             live: self.spec.name.clone(),
@@ -229,7 +238,7 @@ impl Copier for Postgres {
             servers: self.instances()?.into_iter().map(|instance| (instance.host, instance.port)).collect(),
             bytes,
             refused: Refused::default(),
-            _locks: locks,
+            locks,
         })))
     }
 
@@ -472,9 +481,6 @@ impl Postgres {
             let of_owner = inside.column(question, &[&owner]).await?;
             own.extend(of_owner.into_iter().map(|statement| format!("{statement}{role}")));
         }
-        for some in own.chunks(AT_ONCE) {
-            inside.run(&some.join("; ")).await?;
-        }
-        Ok(login)
+        inside.run_many(&own).await.map(|()| login)
     }
 }

@@ -268,6 +268,15 @@ impl Session {
         self.batch(sql).await?.map_err(|error| failed(&error))
     }
 
+    /// The same for any number of them. Few share a transaction, as each keeps its locks until that ends.
+    pub async fn run_many(&self, statements: &[String]) -> Answer<()> {
+        const AT_ONCE: usize = 100;
+        for some in statements.chunks(AT_ONCE) {
+            self.run(&some.join("; ")).await?;
+        }
+        Ok(())
+    }
+
     /// Begins a transaction, which [`Session::commit`] ends.
     pub async fn begin(&self) -> Answer<()> {
         self.begun.store(true, Ordering::Relaxed);

@@ -5,12 +5,12 @@
 //! way to log in; those that it has stay as they are.
 
 use super::{
-    Found, Postgres,
+    Found, Postgres, connect,
     ledger::Server,
     session::{Instance, Login, Purpose, Session},
     sql,
 };
-use crate::database::{Answer, DatabaseCode, Refusal, login_of};
+use crate::database::{Answer, DatabaseCode, Refusal, login_of, purpose::CONNECT_LIMIT};
 use std::{collections::BTreeSet, path::PathBuf};
 
 /// What all that a trial makes there says of itself. One trial at a time uses the server, as two would share its roles.
@@ -53,9 +53,6 @@ const ROLES: &str = "
 const MEMBERS: &str =
     "select distinct pg_get_userbyid(roleid)::text, pg_get_userbyid(member)::text from pg_auth_members";
 
-/// How many statements share a transaction: each locks a role until all are through.
-const AT_ONCE: usize = 100;
-
 /// Says whose fault it is: none that the night would meet.
 pub(super) fn of_trial_server(refusal: Refusal) -> Refusal {
     DatabaseCode::TrialServer.refuse(format!("trial_server: {}", refusal.text))
@@ -72,7 +69,7 @@ impl Postgres {
 
     /// Refuses a trial server on which the copy would harm production, or fail where the night would not.
     pub(super) async fn fits(&self, found: &Found, there: &Session) -> Answer<()> {
-        let live = self.target(&found.primary.instance, &found.login, Purpose::Inspect).await?;
+        let live = self.inspector(found).await?;
         match unfit(&live, there).await.map_err(of_trial_server)? {
             Some(why) => {
                 Err(of_trial_server(DatabaseCode::TrialServer.refuse(format!("{} {why}", there.instance))))
@@ -85,6 +82,14 @@ impl Postgres {
 /// A session on the trial server.
 pub(super) async fn open((instance, login): &(Instance, Login), purpose: Purpose) -> Answer<Session> {
     Ok(Server::open(instance, login, purpose).await.map_err(of_trial_server)?.session)
+}
+
+/// Says so if the session that a trial has held `there` from its start is gone. What failed meanwhile is no fault of the night's.
+pub(super) async fn lost(there: Option<&Session>) -> Option<Refusal> {
+    let there = there?;
+    let asked = tokio::time::timeout(CONNECT_LIMIT, there.run("select")).await;
+    let why = format!("{} was stopped, crashed or cut off during the trial; see its log", there.instance);
+    (!matches!(asked, Ok(Ok(())))).then(|| of_trial_server(DatabaseCode::TrialServer.refuse(why)))
 }
 
 async fn unfit(live: &Session, there: &Session) -> Answer<Option<String>> {
@@ -124,8 +129,7 @@ async fn unfit(live: &Session, there: &Session) -> Answer<Option<String>> {
 
 /// Makes the roles of the `live` server that are not `there`.
 pub(super) async fn stand_in_roles(live: &Session, there: &Session) -> Answer<()> {
-    let has = there.column("select rolname::text from pg_roles", &[]).await?;
-    let has: BTreeSet<String> = has.into_iter().collect();
+    let has = connect::roles(there).await.map_err(of_trial_server)?;
     let (mut made, mut statements) = (BTreeSet::new(), Vec::new());
     for row in live.rows(ROLES, &[]).await? {
         let [Some(name), Some(attributes)] = row.as_slice() else { continue };
@@ -143,8 +147,5 @@ pub(super) async fn stand_in_roles(live: &Session, there: &Session) -> Answer<()
             statements.push(format!("grant {} to {}", sql::name(role), sql::name(member)));
         }
     }
-    for some in statements.chunks(AT_ONCE) {
-        there.run(&some.join("; ")).await.map_err(of_trial_server)?;
-    }
-    Ok(())
+    there.run_many(&statements).await.map_err(of_trial_server)
 }
