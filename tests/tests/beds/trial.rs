@@ -216,7 +216,6 @@ fn the_live_server_gets_no_database_beside_a_trial_server(bed: &Bed, site: &Site
     let end = &site.json(bed, 0, &["trial", "--json"])?["trials"]["main"]["end"];
     // Either the tool notices first, or who watches the server's room.
     let noticed = ["LK5240", "LK5013"].iter().any(|code| end["told"].to_string().contains(code));
-    println!("{end:#}");
     ensure!(end["verdict"] == "open" && noticed, "{end:#}");
     let ran = site.as_person(bed, 0, OLA, &words)?;
     ensure!(
