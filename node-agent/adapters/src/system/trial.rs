@@ -421,7 +421,7 @@ fn uncopied(order: &TrialOrder, database: &DatabaseName, refusal: Refusal) -> (T
     }
 }
 
-/// What it tells that the copy was not upgraded. Nothing, if that lies in how it was kept apart.
+/// What it tells that the copy was not upgraded. Nothing, if the trial server was lost or that lies in how the copy was kept apart.
 async fn not_upgraded(copy: &dyn TrialCopy, failure: Failure) -> (TrialVerdict, Failure) {
     match copy.lost().await {
         Some(lost) => open(lost.into()),
