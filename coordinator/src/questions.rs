@@ -1,7 +1,7 @@
 //! What an agent is asked, by the cluster file, the profile and the plan that is about to begin. Pure: nobody is asked here.
 
 use lockkeeper_core::{
-    cluster::{BalancerKind, BalancerSpec, ClusterSpec, DatabaseSpec, Door, Engine},
+    cluster::{BalancerKind, BalancerSpec, ClusterSpec, DatabaseSpec, Door},
     ids::{BalancerName, DatabaseName, MemberName, SettingName},
     observe::{ApplicationQuery, DatabaseQuery, FactsQuery, ToolQuery},
     path::{is_absolute, lies_in},
@@ -32,11 +32,12 @@ pub(crate) fn query(
     if to.is_some() {
         query.balancers = balancers_of(spec, member);
     }
-    query.databases = databases(spec, profile, |database| match database.engine {
-        // A file has no sessions to spare, and the commands of a member's application name its place.
-        Engine::Sqlite => may_look(&database.executors, member),
-        Engine::Postgres | Engine::Mariadb | Engine::Sqlserver => {
+    query.databases = databases(spec, profile, |database| {
+        if database.engine.has_server() {
             is_executor(spec, &database.executors, member)
+        } else {
+            // A file has no sessions to spare, and the commands of a member's application name its place.
+            may_look(&database.executors, member)
         }
     })?;
     Ok(query)

@@ -4,6 +4,7 @@
 //! Knows nothing of Lockkeeper. Whatever needs a whole concept of its own on one of them, such as services or process groups,
 //! is told apart where it is used.
 
+pub mod process_table;
 #[cfg(unix)]
 mod unix;
 #[cfg(windows)]

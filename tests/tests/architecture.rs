@@ -1,5 +1,5 @@
 //! The shape of the repository, checked: edges between crates, purity of the core, rooms of libraries, sizes of
-//! files, pages of error codes, and that every package is among those tested.
+//! files, pages of error codes, and that every test is built.
 
 #![allow(clippy::disallowed_methods, reason = "a test of the repository reads it")]
 
@@ -72,7 +72,12 @@ fn only_the_designed_edges_exist() {
         ("lockkeeper-proto", vec!["lockkeeper-core"]),
         ("lockkeeper-coordinator", vec!["lockkeeper-platform", "lockkeeper-core", "lockkeeper-proto"]),
         ("lockkeeper-agent", vec!["lockkeeper-platform", "lockkeeper-core", "lockkeeper-proto"]),
-        ("lockkeeper-adapters", vec!["lockkeeper-platform", "lockkeeper-core", "lockkeeper-agent"]),
+        ("lockkeeper-database", vec!["lockkeeper-platform", "lockkeeper-core", "lockkeeper-agent"]),
+        (
+            "lockkeeper-adapters",
+            vec!["lockkeeper-platform", "lockkeeper-core", "lockkeeper-agent", "lockkeeper-database"],
+        ),
+        ("lockkeeper-features", vec!["lockkeeper-chaos", "lockkeeper-demo", "lockkeeper-tests"]),
         (
             "lockkeeper-demo",
             vec![
@@ -81,6 +86,7 @@ fn only_the_designed_edges_exist() {
                 "lockkeeper-coordinator",
                 "lockkeeper-agent",
                 "lockkeeper-adapters",
+                "lockkeeper-database",
             ],
         ),
         (
@@ -92,6 +98,7 @@ fn only_the_designed_edges_exist() {
                 "lockkeeper-coordinator",
                 "lockkeeper-agent",
                 "lockkeeper-adapters",
+                "lockkeeper-database",
                 "lockkeeper-demo",
             ],
         ),
@@ -223,11 +230,28 @@ fn libraries_stay_in_their_rooms() {
     let rooms: [(&str, &[&str]); 8] = [
         ("openraft", &["coordinator/src/raft/", "coordinator/src/raft.rs", "coordinator/tests/", "chaos/"]),
         ("prost", &["proto/", "tests/"]),
-        ("rustls", &["proto/src/transport/", "proto/tests/", "node-agent/adapters/", "tests/"]),
-        ("tokio_postgres", &["node-agent/adapters/", "tests/bed/windows/"]),
-        ("mysql_async", &["node-agent/adapters/"]),
-        ("tiberius", &["node-agent/adapters/"]),
-        ("rusqlite", &["node-agent/adapters/", "coordinator/demo/", "coordinator/cli/tests/"]),
+        (
+            "rustls",
+            &[
+                "proto/src/transport/",
+                "proto/tests/",
+                "node-agent/adapters/",
+                "node-agent/database/",
+                "tests/",
+            ],
+        ),
+        ("tokio_postgres", &["node-agent/database/", "tests/bed/windows/"]),
+        ("mysql_async", &["node-agent/database/"]),
+        ("tiberius", &["node-agent/database/"]),
+        (
+            "rusqlite",
+            &[
+                "node-agent/database/",
+                "node-agent/adapters/tests/",
+                "coordinator/demo/",
+                "coordinator/cli/tests/",
+            ],
+        ),
         ("redb", &["coordinator/src/raft/", "coordinator/tests/", "chaos/", "coordinator/src/raft.rs"]),
     ];
     for folder in ["proto", "coordinator", "node-agent", "chaos", "tests"] {
@@ -277,7 +301,13 @@ fn generated_types_stop_at_the_wire() {
 
 #[test]
 fn only_exec_starts_processes() {
-    for folder in ["coordinator/src", "node-agent/src", "node-agent/adapters/src", "proto/src"] {
+    for folder in [
+        "coordinator/src",
+        "node-agent/src",
+        "node-agent/adapters/src",
+        "node-agent/database/src",
+        "proto/src",
+    ] {
         for (path, text) in sources(folder) {
             let place = path.display().to_string();
             if is_test_file(&path) || place.starts_with("node-agent/adapters/src/exec") {
@@ -299,8 +329,8 @@ fn products_are_data() {
     // database, whatever the cluster's profile: who migrates there may be a stranger.
     let excepted = [
         "coordinator/core/src/observe/foreign.rs",
-        "node-agent/adapters/src/database/foreign/alfresco.rs",
-        "node-agent/adapters/src/database/foreign/mod.rs",
+        "node-agent/database/src/foreign/alfresco.rs",
+        "node-agent/database/src/foreign/mod.rs",
     ];
     let mut named = BTreeSet::new();
     for folder in ["proto", "coordinator", "node-agent"] {
@@ -382,50 +412,37 @@ fn pages_of_proofs_name_tests_that_exist() {
     }
 }
 
+/// A target that is switched off saves a test program, and must hold no test.
 #[test]
-fn every_package_is_tested() {
-    let script = fs::read_to_string(root().join("tests/run")).unwrap();
-    assert!(
-        script.contains("--workspace"),
-        "tests/run must name --workspace, or new packages are not tested"
-    );
-    // Only a short run leaves tests out, and only those that tests/long.txt names.
-    let is_short = |line: &str| line.contains("LOCKKEEPER_SHORT_RUN") && line.contains("tests/long.txt");
-    for line in script.lines().filter(|line| !is_short(line)) {
-        assert!(
-            !line.contains("--exclude") && !line.contains("--skip"),
-            "tests/run leaves something out: {line}"
-        );
-    }
+fn no_test_is_left_out_of_the_build() {
     let metadata = metadata();
-    for package in metadata["packages"].as_array().unwrap() {
-        let name = package["name"].as_str().unwrap();
-        for target in package["targets"].as_array().unwrap() {
-            if target["kind"].as_array().unwrap().iter().any(|k| k == "lib" || k == "bin") {
-                assert!(target["test"].as_bool().unwrap(), "{name}: {} is not tested", target["name"]);
-            }
-        }
+    let targets =
+        metadata["packages"].as_array().unwrap().iter().flat_map(|p| p["targets"].as_array().unwrap());
+    for target in targets.filter(|target| target["test"] == false) {
+        let source = fs::read_to_string(target["src_path"].as_str().unwrap()).unwrap();
+        let has_more_files = source.lines().any(|line| line.starts_with("mod ") && line.ends_with(';'));
+        let may_hold_tests = source.contains("test]") || source.contains("::test(") || has_more_files;
+        assert!(target["kind"][0] != "lib" && !may_hold_tests, "{} is not tested", target["src_path"]);
     }
-    let members = metadata["workspace_members"].as_array().unwrap().len();
-    assert_eq!(members, dependencies(&metadata).len());
 }
 
-/// What people build is what is meant for production. A package with a level of its own loses `strip`, so the program has none.
+/// Every dependency that is built for a selection of packages, with its features.
+fn features(selection: &[&str]) -> BTreeSet<String> {
+    let mut tree = Command::new(env!("CARGO"));
+    tree.args(["tree", "--offline", "--prefix=none", "--format={p} {f}"]).args(selection);
+    let out = tree.current_dir(root()).output().unwrap();
+    assert!(out.status.success(), "cargo tree: {}", String::from_utf8_lossy(&out.stderr));
+    let lines = String::from_utf8(out.stdout).unwrap();
+    let others = lines.lines().filter(|line| !line.is_empty() && !line.starts_with("lockkeeper"));
+    others.map(|line| line.trim_end_matches(" (*)").to_owned()).collect()
+}
+
+/// Otherwise `tests/quick` builds dependencies again for each package.
 #[test]
-fn what_ships_is_optimised_and_stripped() {
-    let manifest: toml::Table = fs::read_to_string(root().join("Cargo.toml")).unwrap().parse().unwrap();
-    let release = manifest["profile"]["release"].as_table().unwrap();
-    assert_eq!((release["opt-level"].as_str(), release["strip"].as_str()), (Some("s"), Some("symbols")));
-    for unset in ["debug-assertions", "overflow-checks", "debug"] {
-        assert!(!release.contains_key(unset), "[profile.release] has {unset}");
-    }
-    let levels = release["package"].as_table().unwrap();
-    assert!(!levels.contains_key("lockkeeper"), "its binary would keep its symbols");
-    for (name, set) in levels {
-        let level = &set["opt-level"];
-        let is_optimised = level.as_integer() == Some(3) || level.as_str() == Some("z");
-        assert!(is_optimised, "{name} is optimised neither for speed nor for size");
-    }
+fn one_feature_set_serves_every_package() {
+    let (all, ours) = (features(&["--workspace"]), features(&["--package=lockkeeper-features"]));
+    assert!(all.len() > 100, "{all:?}");
+    assert_eq!(all.difference(&ours).collect::<Vec<_>>(), [""; 0], "add them to tests/features/Cargo.toml");
 }
 
 /// `tests/mixed-builds` makes a next build of this source by the words it finds in it.

@@ -9,11 +9,11 @@ use super::{
     session::{Connect, Session},
 };
 use anyhow::{Context as _, bail};
-use lockkeeper_adapters::backup::durable::write_private;
 use lockkeeper_core::{
     ids::MemberName,
     view::{MemberView, StatusView},
 };
+use lockkeeper_database::backup::durable::write_private;
 use lockkeeper_proto::client::operator::ViewKind;
 use std::{
     path::PathBuf,

@@ -1,16 +1,13 @@
-//! Everything that touches the outside world: processes, balancers, databases, files and probes.
+//! Everything that touches the outside world: processes, balancers, files and probes. Databases are in
+//! `lockkeeper_database`.
 //!
 //! Knows nothing about Raft, and decides nothing: it looks, acts once and tells what it saw. The way in is
 //! [`system::SystemHost`], the shipped implementation of the agent's `Host` port.
 
-pub mod backup;
 pub mod balancer;
 pub mod by_hand;
 pub mod clock;
 pub mod code;
-pub mod database;
-pub mod door;
-mod evidence;
 pub mod exec;
 pub mod files;
 pub mod http;
@@ -18,7 +15,6 @@ pub mod isolation;
 pub mod mail;
 pub mod notify;
 pub mod probe;
-pub mod refusal;
 pub mod secret;
 pub mod service;
 pub mod system;

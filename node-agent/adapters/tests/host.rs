@@ -31,7 +31,7 @@ mod stay;
 mod steps;
 #[path = "host/support.rs"]
 mod support;
-#[path = "support/tsql.rs"]
+#[path = "../../database/tests/support/tsql.rs"]
 mod tsql;
 #[path = "host/units.rs"]
 mod units;

@@ -2,9 +2,9 @@
 #![allow(clippy::unwrap_used, reason = "a test that cannot go on fails")]
 #![allow(dead_code, reason = "the helpers are those of the host's and the database's tests")]
 
-#[path = "postgres/server.rs"]
+#[path = "../../database/tests/postgres/server.rs"]
 mod server;
-#[path = "support/steps.rs"]
+#[path = "../../database/tests/support/steps.rs"]
 mod steps;
 #[path = "host/support.rs"]
 mod support;

@@ -2,8 +2,8 @@
 
 use super::{Scene, parse};
 use crate::{error::CliError, exit::Exit, out};
-use lockkeeper_adapters::backup::{manifest::Manifest, set::BackupSet};
 use lockkeeper_core::{cluster::read_cluster, profile::ProfileCatalog};
+use lockkeeper_database::backup::{manifest::Manifest, set::BackupSet};
 use lockkeeper_proto::client::operator::ViewKind;
 use serde::{Deserialize, Serialize};
 use std::{collections::BTreeSet, path::PathBuf};
@@ -173,7 +173,7 @@ fn json<T: Serialize>(value: &T) -> String {
     serde_json::to_string_pretty(value).unwrap_or_default() + "\n"
 }
 
-fn refused(refusal: lockkeeper_adapters::database::Refusal) -> CliError {
+fn refused(refusal: lockkeeper_database::Refusal) -> CliError {
     let code = Some(refusal.code.as_str().to_owned());
     CliError::Answered { what: "use the set", code, text: refusal.to_string() }
 }

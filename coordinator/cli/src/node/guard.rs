@@ -7,7 +7,7 @@ use super::{
     word::{Word, word},
 };
 use crate::{offline, render::moment::Moment};
-use lockkeeper_adapters::{database::DatabaseCode, system::before_start};
+use lockkeeper_adapters::system::before_start;
 use lockkeeper_agent::{
     clock::SystemClock,
     data::{GUARD_OPEN, ISOLATION},
@@ -25,6 +25,7 @@ use lockkeeper_core::{
     rollout::State,
     view::{RolloutView, rollout_view},
 };
+use lockkeeper_database::DatabaseCode;
 use lockkeeper_proto::{port::Clock as _, transport::install_crypto};
 use std::{
     collections::BTreeMap,

@@ -13,7 +13,7 @@ use super::{Action, OwedKey, Plan, Step, Strategy, limits::REGRANTS_MAX};
 use crate::{
     fault::{Fault, FaultCode},
     ids::{ClusterName, DatabaseName, MemberName, PlanHash, ProfileName, StepId},
-    spec::{DatabaseSpec, Door, Engine, OnUpgraderLoss},
+    spec::{DatabaseSpec, Door, OnUpgraderLoss},
     time::{LogTime, Millis},
     version::Version,
 };
@@ -274,11 +274,8 @@ fn door(plan: &Plan, name: &DatabaseName, spec: &DatabaseSpec) -> String {
     }
     match spec.door {
         Door::Login => {
-            let ledger = match spec.engine {
-                // Account changes commit by themselves there, beside the ledger's rows.
-                Engine::Mariadb | Engine::Sqlserver => "; ledger: advisory",
-                Engine::Postgres | Engine::Sqlite => "",
-            };
+            let ledger =
+                if spec.engine.capabilities().transactional_fencing { "" } else { "; ledger: advisory" };
             let sessions = spec.access.upgrade_connections;
             let sessions = sessions.map_or(String::new(), |most| format!(", at most {most} sessions"));
             format!("{name}: login per grant{sessions}, proven by read-back; strangers block{ledger}")

@@ -29,8 +29,9 @@ fn until_admission<'a>(input: &PlanInput<'a>) -> impl Iterator<Item = &'a StepTe
 pub(super) fn obstacle(input: &PlanInput<'_>) -> Option<String> {
     let cluster = input.cluster;
     let engines: Vec<Engine> = cluster.databases.values().map(|database| database.engine).collect();
-    if !matches!(engines[..], [Engine::Postgres | Engine::Mariadb]) {
-        return Some("it needs exactly one database, of PostgreSQL or MariaDB".to_owned());
+    if !matches!(engines[..], [engine] if engine.capabilities().first_start_can_stay) {
+        let able = Engine::titles(|can| can.first_start_can_stay).join(" or ");
+        return Some(format!("it needs exactly one database, of {able}"));
     }
     for member in cluster.members.keys() {
         let mut behind =

@@ -5,7 +5,7 @@
 
 use super::state::{Config, Group, Rollout, State, Status, StepPhase};
 use crate::{
-    cluster::{Engine, OnUpgraderLoss},
+    cluster::OnUpgraderLoss,
     fault::{Fault, FaultCode, Report},
     ids::{MemberName, PlanHash, StepId},
     path::{join, lies_in},
@@ -77,8 +77,7 @@ impl Inventory {
                 self.add(by, copy.to.clone(), Leftover::Files { set: copy.set.clone() });
             }
             Action::Backup(backup) => match rollout.plan.targets.databases.get(&backup.database) {
-                // What SQL Server backs up lies where no agent can reach it.
-                Some(spec) if spec.engine != Engine::Sqlserver => {
+                Some(spec) if spec.engine.capabilities().backups_on_executor => {
                     let directory = join(&spec.backups, &backup.set);
                     let (set, database) = (backup.set.clone(), backup.database.clone());
                     self.add(by, directory, Leftover::Backup { set, database, rollout: rollout.id });

@@ -1,5 +1,6 @@
 //! What a checked cluster file says. Nothing here is optional that the program relies on.
 
+use super::Engine;
 use super::{ClientAddress, Notify, Window};
 use crate::{
     ids::{BalancerName, ClusterName, DatabaseName, MemberName, ProfileName},
@@ -190,8 +191,9 @@ pub struct DatabaseSpec {
 impl DatabaseSpec {
     /// That its engine was never tried on a real server, and who accepts that; none for engines that were.
     pub fn doubt(&self) -> Option<String> {
-        (self.engine == Engine::Sqlserver)
-            .then(|| format!("SQL Server is not proven on a real server; accepted: {:?}", self.unproven))
+        let can = self.engine.capabilities();
+        (!can.tested)
+            .then(|| format!("{} is not proven on a real server; accepted: {:?}", can.title, self.unproven))
     }
 }
 
@@ -222,20 +224,6 @@ impl Access {
     pub fn connections(&self) -> u32 {
         self.upgrade_connections.unwrap_or(UPGRADE_CONNECTIONS)
     }
-}
-
-/// Known engines.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum Engine {
-    /// PostgreSQL 13 or later.
-    Postgres,
-    /// SQLite 3 in one directory shared by all members.
-    Sqlite,
-    /// MariaDB 10.6 or later.
-    Mariadb,
-    /// SQL Server 2012 or later; written against its manual, see docs/decisions/0020-sqlserver.md.
-    Sqlserver,
 }
 
 /// What a database is brought back by.

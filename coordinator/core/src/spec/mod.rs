@@ -4,12 +4,14 @@
 
 mod client_address;
 mod cluster;
+mod engine;
 mod notify;
 mod voters;
 pub mod window;
 
 pub use client_address::{ClientAddress, ClientAddressError};
 pub use cluster::*;
+pub use engine::{BackupMethod, Capabilities, Engine, Instances};
 pub use notify::{Chat, ChatFormat, Mail, NoticeKind, Notify, Receiver};
 pub use voters::VOTERS_MAX;
 pub use window::{DayTime, Window};

@@ -5,14 +5,9 @@
 //! other line may be pasted into a shell of the host that the caller names. No line holds a secret.
 
 mod balancer;
-mod database;
-mod mariadb;
-mod postgres;
 mod release;
 mod service;
 mod setting;
-mod shell;
-mod sqlserver;
 
 pub use database::{holder_out, restore};
 
@@ -24,6 +19,7 @@ use lockkeeper_core::{
         action::{Probe, RunCommand},
     },
 };
+use lockkeeper_database::by_hand::{self as database, shell};
 
 /// The lines that stop what any attempt at this step has left running: its processes carry the unit's name in their environment.
 pub fn stop_unit(rollout: RolloutId, step: StepId) -> Vec<String> {

@@ -4,12 +4,12 @@
 #[cfg(windows)]
 mod windows;
 
-#[cfg(unix)]
-use crate::clock;
-#[cfg(unix)]
-use jiff::Timestamp;
 use lockkeeper_agent::host::Unit;
-pub use lockkeeper_platform::process::boot_id;
+#[cfg(unix)]
+use lockkeeper_platform::process_table::parse_stat;
+#[cfg(unix)]
+pub use lockkeeper_platform::process_table::process;
+pub use lockkeeper_platform::{process::boot_id, process_table::Process};
 use std::io;
 #[cfg(unix)]
 use std::{fs, path::PathBuf};
@@ -17,35 +17,6 @@ use std::{fs, path::PathBuf};
 use windows::has_mark;
 #[cfg(windows)]
 pub use windows::{all, argv, directory, kill, process};
-
-#[cfg(unix)]
-/// Clock ticks in a second, as `/proc` counts them on every machine that Rust's Linux targets know.
-const TICKS: u64 = 100;
-
-/// One process as the kernel describes it.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Process {
-    /// Its id.
-    pub pid: u32,
-    /// State letter; `Z` and `X` are gone.
-    pub state: char,
-    /// Its process group; on Windows who started it.
-    pub group: u32,
-    /// Its session; on Windows it is one of its own.
-    pub session: u32,
-    /// When it began, in clock ticks since boot; on Windows in seconds since 1970.
-    pub started: u64,
-}
-
-#[cfg(unix)]
-impl Process {
-    /// When it began, by today's wall clock, to the second. The times of its directory in `/proc` are those of the first look at it.
-    pub fn since(&self) -> Timestamp {
-        let lived = clock::boot().0.saturating_sub(self.started * 1000 / TICKS);
-        let began = clock::wall_ms().saturating_sub(lived) / 1000;
-        i64::try_from(began).ok().and_then(|second| Timestamp::from_second(second).ok()).unwrap_or_default()
-    }
-}
 
 /// Which process was meant, for good: a reused pid has another start time, another boot another boot id.
 #[derive(Debug, Clone, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
@@ -62,28 +33,6 @@ impl From<&Unit> for Identity {
     fn from(unit: &Unit) -> Self {
         Self { pid: unit.pid, started: unit.started, boot: unit.boot.clone() }
     }
-}
-
-#[cfg(unix)]
-/// Reads one process; `None` if it is not there or only its zombie is.
-pub fn process(pid: u32) -> Option<Process> {
-    let stat = fs::read_to_string(format!("/proc/{pid}/stat")).ok()?;
-    parse_stat(&stat).filter(|p| !matches!(p.state, 'Z' | 'X' | 'x'))
-}
-
-#[cfg(unix)]
-/// The command's name may hold blanks and parentheses, so the fields are counted from the last `)`.
-fn parse_stat(stat: &str) -> Option<Process> {
-    let pid = stat.split(' ').next()?.parse().ok()?;
-    let (_, rest) = stat.rsplit_once(')')?;
-    let fields: Vec<&str> = rest.split_ascii_whitespace().collect();
-    Some(Process {
-        pid,
-        state: fields.first()?.chars().next()?,
-        group: fields.get(2)?.parse().ok()?,
-        session: fields.get(3)?.parse().ok()?,
-        started: fields.get(19)?.parse().ok()?,
-    })
 }
 
 #[cfg(unix)]
@@ -162,28 +111,6 @@ impl Identity {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn a_process_began_when_it_was_started() {
-        let now =
-            || Timestamp::from_millisecond(i64::try_from(clock::wall_ms()).unwrap()).unwrap().as_second();
-        let before = now();
-        let mut child = std::process::Command::new("sleep").arg("60").spawn().unwrap();
-        let after = now();
-        // The first look at it is later than its beginning.
-        std::process::Command::new("sleep").arg("2.1").status().unwrap();
-        let began = process(child.id()).unwrap().since().as_second();
-        child.kill().unwrap();
-        child.wait().unwrap();
-        assert!((before - 1..=after + 1).contains(&began), "{before} {began} {after}");
-    }
-
-    #[test]
-    fn a_name_with_parentheses_and_blanks_does_not_shift_the_fields() {
-        let line = "71 (a) b (c) S 1 70 69 0 -1 4194560 0 0 0 0 0 0 0 0 20 0 1 0 12345 1 2 3";
-        let process = parse_stat(line).unwrap();
-        assert_eq!(process, Process { pid: 71, state: 'S', group: 70, session: 69, started: 12345 });
-    }
 
     #[test]
     fn this_process_lives_and_another_start_time_does_not() {

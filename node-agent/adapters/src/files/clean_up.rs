@@ -3,12 +3,13 @@
 //! It is renamed first, so that half of it is never taken for the whole; what an earlier life left half removed is removed.
 
 use super::{failed, mark, stage::sync};
-use crate::{backup::set::BackupSet, probe::unused};
+use crate::probe::unused;
 use lockkeeper_agent::host::Failure;
 use lockkeeper_core::{
     ids::ClusterId,
     plan::action::{CleanUp, Leftover},
 };
+use lockkeeper_database::backup::set::BackupSet;
 use std::{fs, io, path::Path};
 
 /// What is at the place of a leftover.

@@ -10,12 +10,10 @@ use super::{
     stage::{copy_entry, give_away_directories, lead_to, make_private},
     tree::{Content, inside, metadata, walk},
 };
-use crate::{
-    backup::{durable, space},
-    code::HostCode,
-};
+use crate::code::HostCode;
 use lockkeeper_agent::host::Failure;
 use lockkeeper_core::plan::trial::size;
+use lockkeeper_database::backup::{durable, space};
 use std::{
     collections::BTreeSet,
     ffi::OsString,

@@ -11,12 +11,12 @@ pub mod tcp;
 pub(crate) mod unused;
 
 use crate::{
-    database::DatabaseAdapter,
     exec::{Job, direct},
     template::Values,
 };
 use lockkeeper_agent::host::Failure;
 use lockkeeper_core::{ids::DatabaseName, plan::action::Probe};
+use lockkeeper_database::DatabaseAdapter;
 use std::{collections::BTreeMap, sync::Arc};
 
 /// What one look saw. Only `Passed` is a proof.

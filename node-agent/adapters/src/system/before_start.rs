@@ -2,10 +2,11 @@
 //! unlike a host it keeps nothing in order: an agent may work on the same files meanwhile.
 
 use super::{Settings, engines::Engines};
-use crate::{database::BeforeStart, files::version::version};
+use crate::files::version::version;
 use futures::future::join_all;
 use lockkeeper_agent::host::{FactsQuery, Failure};
 use lockkeeper_core::ids::DatabaseName;
+use lockkeeper_database::BeforeStart;
 use std::collections::BTreeMap;
 
 /// The installed version, or why it cannot be read; none if the query has no way to find it.

@@ -3,11 +3,11 @@
 use super::{SystemHost, blocking};
 use crate::{
     HostCode,
-    backup::set::BackupSet,
     files::clean_up::{self, Found},
 };
 use lockkeeper_agent::host::{Done, Failure, Postcheck, Precheck, Work};
 use lockkeeper_core::plan::action::{CleanUp, Leftover};
+use lockkeeper_database::backup::set::BackupSet;
 use std::path::Path;
 
 async fn found(work: &Work, step: &CleanUp) -> Result<Found, Failure> {

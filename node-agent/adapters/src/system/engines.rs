@@ -3,19 +3,20 @@
 use super::Settings;
 use crate::{
     HostCode,
-    database::{
-        self, DatabaseAdapter, Means, ProgramEnd, ProgramRun, Programs, Secrets, postgres::RecentSessions,
-    },
     exec::{End, Job, direct, priority::Priority},
     secret,
 };
 use async_trait::async_trait;
 use lockkeeper_agent::host::Failure;
 use lockkeeper_core::{
-    cluster::{DatabaseSpec, Engine, SecretRef},
+    cluster::{DatabaseSpec, SecretRef},
     ids::DatabaseName,
     plan::Targets,
     time::Millis,
+};
+use lockkeeper_database as database;
+use lockkeeper_database::{
+    DatabaseAdapter, Means, ProgramEnd, ProgramRun, Programs, Secrets, postgres::RecentSessions,
 };
 use secrecy::SecretString;
 use std::{
@@ -86,10 +87,8 @@ const SQLITE_LINK: &str = "current";
 
 /// Where what serves opens a database that is a file; `None` for one with a server.
 pub(super) fn serving_path(spec: &DatabaseSpec) -> Option<PathBuf> {
-    match spec.engine {
-        Engine::Postgres | Engine::Mariadb | Engine::Sqlserver => None,
-        Engine::Sqlite => spec.instances.first().map(|directory| Path::new(directory).join(SQLITE_LINK)),
-    }
+    let directory = spec.instances.first().filter(|_| !spec.engine.has_server())?;
+    Some(Path::new(directory).join(SQLITE_LINK))
 }
 
 /// Makes adapters.

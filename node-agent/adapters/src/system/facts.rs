@@ -9,7 +9,6 @@ use super::{
     setting::printed,
 };
 use crate::{
-    database::{DatabaseAdapter, DatabaseCode},
     files::{
         tree::{release_files, release_hash},
         version::version,
@@ -35,6 +34,7 @@ use lockkeeper_core::{
     plan::action::CommandSpec,
     time::Millis,
 };
+use lockkeeper_database::{DatabaseAdapter, DatabaseCode};
 use std::{
     collections::{BTreeMap, BTreeSet},
     net::IpAddr,

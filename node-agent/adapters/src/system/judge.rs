@@ -3,9 +3,10 @@
 //! A schema that somebody upgraded by hand is relied on only while it reads what the new version brings.
 
 use super::SystemHost;
-use crate::{HostCode, door::judge::Judgement};
+use crate::HostCode;
 use lockkeeper_agent::host::{Done, Failure, Postcheck, Work};
 use lockkeeper_core::plan::action::JudgeSchema;
+use lockkeeper_database::door::judge::Judgement;
 
 impl SystemHost {
     /// Proven by the expected value alone. Another value is no matter of time, so it is refuted at once; a database

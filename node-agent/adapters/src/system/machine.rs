@@ -1,7 +1,6 @@
 //! How this machine is, for `doctor`: its clock, its room, and what its identity proves. Looks only.
 
 use crate::{
-    backup::space,
     clock,
     exec::{Job, direct},
 };
@@ -13,6 +12,7 @@ use lockkeeper_core::{
     observe::{MachineFacts, Room},
     time::Millis,
 };
+use lockkeeper_database::backup::space;
 use std::{
     net::{IpAddr, UdpSocket},
     path::{Path, PathBuf},

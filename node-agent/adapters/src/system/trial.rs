@@ -9,8 +9,6 @@ use super::{
 };
 use crate::{
     HostCode, clock,
-    database::{Arrivals, Copied, Copier, DatabaseCode, Refusal, TrialCopy},
-    door::judge::{Judgement, judge, same},
     exec::{
         End, Job,
         apart::Apart,
@@ -28,6 +26,10 @@ use lockkeeper_core::{
         trial::{Trial, TrialAsk, TrialEnd, TrialHistory, TrialOrder, TrialPart, TrialVerdict, Trials},
     },
     time::LogTime,
+};
+use lockkeeper_database::{
+    Arrivals, Copied, Copier, DatabaseCode, Refusal, TrialCopy,
+    door::judge::{Judgement, judge, same},
 };
 use std::{
     path::{Path, PathBuf},
@@ -182,7 +184,7 @@ impl Tries {
     async fn remove_place(&self) -> Result<(), Failure> {
         let place = self.place.clone();
         blocking(move || {
-            crate::backup::durable::remove_dir_if_there(&place)
+            lockkeeper_database::backup::durable::remove_dir_if_there(&place)
                 .map_err(|error| HostCode::Files.failure(format!("removing {}: {error}", place.display())))
         })
         .await
@@ -351,7 +353,7 @@ impl Tries {
         place: &Path,
     ) -> Result<String, Failure> {
         let failed = |error: std::io::Error| HostCode::Files.failure(format!("{}: {error}", place.display()));
-        crate::backup::durable::make_private_dir(place).map_err(failed)?;
+        lockkeeper_database::backup::durable::make_private_dir(place).map_err(failed)?;
         let mut apart = Apart { servers: copy.servers(), seen_at: Vec::new() };
         if let Some(release) = &order.release {
             apart.seen_at.extend(self.staged(release).await?);

@@ -5,14 +5,10 @@
 //! only looked at: a start of the application must not wait for a ledger that this host has no login for.
 
 use super::{SystemHost, engines::Engines};
-use crate::database::{Answer, DatabaseAdapter, DatabaseCode, Refusal};
 use futures::future::join_all;
 use lockkeeper_agent::host::{Failure, Precheck, Work};
-use lockkeeper_core::{
-    cluster::{DatabaseSpec, Engine},
-    ids::DatabaseName,
-    plan::Action,
-};
+use lockkeeper_core::{cluster::DatabaseSpec, ids::DatabaseName, plan::Action};
+use lockkeeper_database::{Answer, DatabaseAdapter, DatabaseCode, Refusal};
 use std::{pin::Pin, sync::Arc, time::Duration};
 
 /// How long a look that need not succeed may keep an action waiting.
@@ -66,10 +62,7 @@ fn duty(engines: &Engines, work: &Work) -> Result<Duty, Failure> {
 
 /// Whether this host may work the ledger beside a database: it may be its executor, and there is a login for it.
 fn works_ledger(work: &Work, spec: &DatabaseSpec) -> bool {
-    let login = match spec.engine {
-        Engine::Postgres | Engine::Mariadb | Engine::Sqlserver => spec.admin.is_some(),
-        Engine::Sqlite => true,
-    };
+    let login = !spec.engine.has_server() || spec.admin.is_some();
     login && (spec.executors.is_empty() || spec.executors.contains(&work.me))
 }
 

@@ -6,7 +6,6 @@
 use super::{SystemHost, login_file, run::what, watch};
 use crate::{
     HostCode,
-    door::judge::{Judgement, same},
     exec::{End, Job, RunResult, spool::private_dirs, unit::Known},
     template::Values,
 };
@@ -18,6 +17,7 @@ use lockkeeper_core::{
         action::{Action, CommandSpec, CredentialDelivery, UpgradeDatabase},
     },
 };
+use lockkeeper_database::door::judge::{Judgement, same};
 use lockkeeper_platform::fs::OpenOptionsExt as _;
 use secrecy::{ExposeSecret, SecretString};
 use std::{

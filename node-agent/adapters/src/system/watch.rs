@@ -3,7 +3,7 @@
 //! That it was shut when the holder came in says little about a migration of an hour. The holder's own agent looks: it
 //! runs as long as the tool does, and a holder that stands still is shut out by others.
 
-use crate::database::{Answer, Refusal};
+use lockkeeper_database::{Answer, Refusal};
 use std::time::Duration;
 use tokio::sync::Notify;
 
@@ -45,7 +45,7 @@ pub(super) async fn beside<T, Look: Future<Output = Answer<()>>>(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::database::DatabaseCode;
+    use lockkeeper_database::DatabaseCode;
     use std::{
         future::ready,
         sync::atomic::{AtomicU32, Ordering},

@@ -1,13 +1,7 @@
 //! Removing what an earlier rollout made: the very directory, whole, once, and nothing that took its place.
 
 use super::support::{again, carry_out, host, work};
-use lockkeeper_adapters::{
-    SystemHost,
-    backup::{
-        manifest::{FORMAT, Manifest, WriteMark},
-        set::Draft,
-    },
-};
+use lockkeeper_adapters::SystemHost;
 use lockkeeper_agent::host::{Host, Precheck, Work};
 use lockkeeper_core::{
     ids::{ClusterId, DatabaseName, Generation, LogIndex, RolloutId, Token},
@@ -16,6 +10,10 @@ use lockkeeper_core::{
         action::{CleanUp, Leftover, StageRelease},
     },
     version::Version,
+};
+use lockkeeper_database::backup::{
+    manifest::{FORMAT, Manifest, WriteMark},
+    set::Draft,
 };
 use std::{
     collections::BTreeMap,

@@ -10,6 +10,7 @@ use crate::{
     document::{Item, Section, bad_name, canonical_host, split_address},
     fault::{Fault, FaultCode},
     ids::{DatabaseName, MemberName},
+    spec::{BackupMethod, Capabilities, Instances},
 };
 use std::{collections::BTreeMap, ops::Range};
 
@@ -51,44 +52,39 @@ fn database(item: &Item<'_>, name_at: Range<usize>) -> Option<ReadDatabase> {
     let table = item.table()?;
     let engine_item =
         table.need("engine", "write engine = \"postgres\", \"mariadb\", \"sqlserver\" or \"sqlite\"");
-    let engines = [
-        ("postgres", Engine::Postgres),
-        ("mariadb", Engine::Mariadb),
-        ("sqlserver", Engine::Sqlserver),
-        ("sqlite", Engine::Sqlite),
-    ];
-    let engine = engine_item.as_ref().and_then(|item| item.word(&engines));
+    let engine = engine_item.as_ref().and_then(|item| item.word(&Engine::by_key()));
     let instances = instances(&table, engine);
     let name =
         table.need("name", "name the database (SQLite: the file's stem)").and_then(|item| item.filled());
     let admin_item = table.get("admin");
     let admin = admin_item.as_ref().and_then(|item| admin(item));
-    match (engine, &admin_item) {
-        (Some(Engine::Postgres | Engine::Mariadb | Engine::Sqlserver), None) => table.fault(
+    match (engine.map(Engine::has_server), &admin_item) {
+        (Some(true), None) => table.fault(
             Fault::new(FaultCode::MissingAdmin, format!("{} has no administrator's login", table.place()))
                 .allowed("admin = { user = \"lockkeeper\", password = \"file:/PATH\" }")
                 .help("Lockkeeper shuts the door and proves backups with this login"),
         ),
-        (Some(Engine::Sqlite), Some(item)) => item.fault(
+        (Some(false), Some(item)) => item.fault(
             Fault::new(FaultCode::UnknownKey, "SQLite has no logins")
                 .help("delete admin, or change the engine"),
         ),
-        (Some(Engine::Postgres | Engine::Mariadb | Engine::Sqlserver | Engine::Sqlite) | None, _) => {}
+        _ => {}
     }
-    let tls_item = match engine {
-        // Its passwords can be read on the way, unless the way is encrypted.
-        Some(Engine::Sqlserver) => table.need("tls", "write tls = { ca = \"file:/PATH\" }"),
-        Some(Engine::Postgres | Engine::Mariadb | Engine::Sqlite) | None => table.get("tls"),
+    let tls_item = if engine.is_some_and(|engine| engine.capabilities().needs_tls) {
+        table.need("tls", "write tls = { ca = \"file:/PATH\" }")
+    } else {
+        table.get("tls")
     };
     let tls = tls_item.and_then(|item| tls(&item, engine));
     let unproven = unproven(&table, engine);
     // Others are left to find it unknown.
     let way_back = way_back(&table, engine).unwrap_or_default();
-    let jobs = table_key(&table, engine, "jobs").and_then(|item| item.number(1..=JOBS_MAX));
-    let trial_server = table_key(&table, engine, "trial_server")
+    let jobs =
+        key_if(&table, engine, |can| can.parallel_dump, "jobs").and_then(|item| item.number(1..=JOBS_MAX));
+    let trial_server = key_if(&table, engine, |can| can.trial_server, "trial_server")
         .and_then(|item| trial_server(&item, instances.as_deref().unwrap_or_default(), &way_back));
     let door_item = table.get("door");
-    let door = door_item.as_ref().map_or(engine.map(natural_door), |item| {
+    let door = door_item.as_ref().map_or(engine.map(|engine| engine.capabilities().lockout), |item| {
         item.word(&[("login", Door::Login), ("path-per-epoch", Door::PathPerEpoch)])
     });
     let owner = table.get("owner").and_then(|item| item.filled()).unwrap_or_default().to_owned();
@@ -99,7 +95,7 @@ fn database(item: &Item<'_>, name_at: Range<usize>) -> Option<ReadDatabase> {
     let admin_at = admin_item.map_or(name_at.clone(), |item| item.span());
     let door_at = door_item.or(engine_item).map_or(name_at.clone(), |item| item.span());
     if let (Some(engine), Some(door)) = (engine, door)
-        && natural_door(engine) != door
+        && engine.capabilities().lockout != door
     {
         table.document().at(
             door_at.clone(),
@@ -129,27 +125,19 @@ fn database(item: &Item<'_>, name_at: Range<usize>) -> Option<ReadDatabase> {
 }
 
 fn way_back(table: &Section<'_>, engine: Option<Engine>) -> Option<WayBack> {
-    #[derive(Clone, Copy)]
-    enum Kind {
-        Dump,
-        Copy,
-        Program,
-    }
-    if engine == Some(Engine::Sqlserver) {
-        let snapshot = table.get("way_back")?.word(&[("dump", false), ("snapshot", true)])?;
-        return Some(if snapshot { WayBack::Snapshot } else { WayBack::Dump });
-    }
-    let kinds = [("dump", Kind::Dump), ("copy", Kind::Copy), ("program", Kind::Program)];
-    let command = table_key(table, engine, "backup_command");
-    let kind = table_key(table, engine, "way_back").map_or(Some(Kind::Dump), |item| item.word(&kinds))?;
-    match (kind, command) {
-        (Kind::Dump, None) => Some(WayBack::Dump),
-        (Kind::Copy, None) => Some(WayBack::Copy),
-        (Kind::Program, _) => {
+    let methods = engine.unwrap_or(Engine::Postgres).capabilities().backup_methods;
+    let has_program = methods.iter().any(|(_, method)| *method == BackupMethod::Program);
+    let command = has_program.then(|| table.get("backup_command")).flatten();
+    let chosen = (!methods.is_empty()).then(|| table.get("way_back")).flatten();
+    match (chosen.map_or(Some(BackupMethod::Dump), |item| item.word(methods))?, command) {
+        (BackupMethod::Dump, None) => Some(WayBack::Dump),
+        (BackupMethod::Copy, None) => Some(WayBack::Copy),
+        (BackupMethod::Snapshot, None) => Some(WayBack::Snapshot),
+        (BackupMethod::Program, _) => {
             let help = "write backup_command = [\"/usr/local/lib/lockkeeper/pgbackrest\", \"STANZA\"]";
             values::program(&table.need("backup_command", help)?).map(WayBack::Program)
         }
-        (Kind::Dump | Kind::Copy, Some(command)) => {
+        (_, Some(command)) => {
             let text = "\"backup_command\" is only for way_back = \"program\"";
             command.fault(Fault::new(FaultCode::UnknownKey, text).help("delete it, or change way_back"));
             None
@@ -188,30 +176,32 @@ fn trial_server(item: &Item<'_>, live: &[String], way_back: &WayBack) -> Option<
     Some(TrialServer { instance: instance?, admin: admin?, tls, standby })
 }
 
-/// A key that only PostgreSQL has a use for; a mistyped engine makes no fault of it.
-fn table_key<'d>(table: &Section<'d>, engine: Option<Engine>, key: &'static str) -> Option<Item<'d>> {
-    matches!(engine, Some(Engine::Postgres) | None).then(|| table.get(key)).flatten()
+/// A key that only engines with a capability have a use for. For others it is left to be found unknown; a mistyped engine makes
+/// no fault of it.
+fn key_if<'d>(
+    table: &Section<'d>,
+    engine: Option<Engine>,
+    has: fn(&Capabilities) -> bool,
+    key: &'static str,
+) -> Option<Item<'d>> {
+    engine.is_none_or(|engine| has(engine.capabilities())).then(|| table.get(key)).flatten()
 }
 
 /// Who accepts that the engine was never tried on a real server; asked for where that is so.
 fn unproven<'d>(table: &Section<'d>, engine: Option<Engine>) -> Option<&'d str> {
-    let item = match engine {
-        Some(Engine::Sqlserver) => table.need(
+    let item = match engine.map(Engine::capabilities) {
+        Some(can) if can.tested => None,
+        Some(can) => table.need(
             "unproven",
-            "SQL Server is not proven on a real server: write unproven = \"WHO ACCEPTS THAT, AND WHY\"",
+            &format!(
+                "{} is not proven on a real server: write unproven = \"WHO ACCEPTS THAT, AND WHY\"",
+                can.title
+            ),
         ),
         // A mistyped engine makes no fault of this key.
         None => table.get("unproven"),
-        Some(Engine::Postgres | Engine::Mariadb | Engine::Sqlite) => None,
     };
     item?.filled()
-}
-
-const fn natural_door(engine: Engine) -> Door {
-    match engine {
-        Engine::Postgres | Engine::Mariadb | Engine::Sqlserver => Door::Login,
-        Engine::Sqlite => Door::PathPerEpoch,
-    }
 }
 
 fn instances(table: &Section<'_>, engine: Option<Engine>) -> Option<Vec<String>> {
@@ -222,8 +212,8 @@ fn instances(table: &Section<'_>, engine: Option<Engine>) -> Option<Vec<String>>
         );
         None
     };
-    match engine? {
-        Engine::Postgres => {
+    match engine?.capabilities().instances {
+        Instances::Servers => {
             let list = item.list()?;
             if list.is_empty() {
                 return bad("at least one \"HOST:PORT\", each instance that can become primary");
@@ -232,11 +222,11 @@ fn instances(table: &Section<'_>, engine: Option<Engine>) -> Option<Vec<String>>
             list.iter().enumerate().for_each(|(at, item)| once(item, list.get(..at).unwrap_or_default()));
             Some(named)
         }
-        Engine::Mariadb | Engine::Sqlserver => match item.list()?.as_slice() {
+        Instances::Server => match item.list()?.as_slice() {
             [one] => Some(vec![one.address()?]),
             _ => bad("exactly one \"HOST:PORT\", the instance that takes writes"),
         },
-        Engine::Sqlite => match item.list()?.as_slice() {
+        Instances::Directory => match item.list()?.as_slice() {
             [one] => Some(vec![values::path(one)?]),
             _ => bad("exactly one directory, shared by all members"),
         },
@@ -270,7 +260,7 @@ fn admin(item: &Item<'_>) -> Option<AdminLogin> {
 }
 
 fn tls(item: &Item<'_>, engine: Option<Engine>) -> Option<DatabaseTls> {
-    if engine == Some(Engine::Sqlite) {
+    if engine.is_some_and(|engine| !engine.has_server()) {
         item.fault(
             Fault::new(FaultCode::UnknownKey, "SQLite has no connections to encrypt")
                 .help("delete tls, or change the engine"),
@@ -296,20 +286,19 @@ fn tls(item: &Item<'_>, engine: Option<Engine>) -> Option<DatabaseTls> {
     full.then_some(DatabaseTls { ca: ca?.to_owned() })
 }
 
-/// How the application comes in. Keys that an engine has no use for are left to be found unknown; a mistyped engine makes no
-/// fault of them.
+/// How the application comes in.
 fn access(table: &Section<'_>, engine: Option<Engine>) -> Access {
-    let postgres = matches!(engine, Some(Engine::Postgres) | None);
-    let limits = postgres || engine == Some(Engine::Mariadb);
-    let get = |known: bool, key| known.then(|| table.get(key)).flatten();
-    let application = get(postgres, "application").and_then(|item| item.filled()).unwrap_or_default();
-    let poolers = get(postgres, "poolers").and_then(|item| item.list()).unwrap_or_default();
+    let get = |has, key| key_if(table, engine, has, key);
+    let application =
+        get(|can| can.application_login, "application").and_then(|item| item.filled()).unwrap_or_default();
+    let poolers =
+        get(|can| can.application_login, "poolers").and_then(|item| item.list()).unwrap_or_default();
     Access {
         application: application.to_owned(),
-        upgrade_connections: get(limits, "upgrade_connections")
+        upgrade_connections: get(|can| can.connection_limit, "upgrade_connections")
             .and_then(|item| item.number(1..=UPGRADE_CONNECTIONS_MAX)),
         poolers: poolers.iter().filter_map(pooler).collect(),
-        holders: get(matches!(engine, Some(Engine::Sqlserver) | None), "holders")
+        holders: get(|can| can.windows_accounts, "holders")
             .and_then(|item| holders(&item))
             .unwrap_or_default(),
     }

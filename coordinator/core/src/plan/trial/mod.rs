@@ -245,8 +245,9 @@ pub fn order(plan: &Plan, member: &MemberName) -> Result<TrialOrder, Report> {
     for upgrade in &upgrades {
         let database = &upgrade.database;
         let engine = plan.targets.databases.get(database).map(|spec| spec.engine);
-        if !matches!(engine, Some(Engine::Postgres | Engine::Mariadb)) {
-            let text = format!("{database} is a database of neither PostgreSQL nor MariaDB");
+        if !engine.is_some_and(|engine| engine.capabilities().trial) {
+            let able = Engine::titles(|can| can.trial).join(" nor ");
+            let text = format!("{database} is a database of neither {able}");
             return Err(refused("this upgrade cannot be tried on a copy", text, REHEARSE));
         }
         if !upgrade.by_hand.is_empty() {

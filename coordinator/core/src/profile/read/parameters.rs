@@ -14,14 +14,6 @@ use crate::{
 use std::collections::BTreeMap;
 use toml::de::DeValue;
 
-/// Engines that may have a default of their own, as cluster files name them.
-const ENGINES: [(&str, Engine); 4] = [
-    ("postgres", Engine::Postgres),
-    ("mariadb", Engine::Mariadb),
-    ("sqlserver", Engine::Sqlserver),
-    ("sqlite", Engine::Sqlite),
-];
-
 pub(super) fn read(top: &Section<'_>) -> BTreeMap<String, ParameterDecl> {
     let Some(table) = top.get("parameters").and_then(|item| item.table()) else { return BTreeMap::new() };
     table.entries().into_iter().filter_map(|(key, _, item)| Some((key, declaration(&item)?))).collect()
@@ -57,7 +49,7 @@ fn declaration(item: &Item<'_>) -> Option<ParameterDecl> {
     let default = table.get("default").and_then(read);
     let mut defaults = Vec::new();
     if let Some(table) = table.get("defaults").and_then(|item| item.table()) {
-        for (word, engine) in ENGINES {
+        for (word, engine) in Engine::by_key() {
             defaults.extend(table.get(word).and_then(read).map(|value| (engine, value)));
         }
         table.finish();

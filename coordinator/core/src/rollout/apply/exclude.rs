@@ -6,7 +6,7 @@
 
 use super::{At, active, control::go_on_as_decided, grant::upgrade_step};
 use crate::{
-    cluster::{ClientAddress, Engine},
+    cluster::ClientAddress,
     identity::Right,
     ids::{BalancerName, DatabaseName, MemberName, StepId},
     plan::{Action, ActionKind, Direction, OwedKey, SharedTarget, Step, Target},
@@ -95,7 +95,7 @@ pub(super) fn permit(
 ) -> Result<(), Rejection> {
     let permission = decision(at, reason)?;
     let rollout = active(state)?;
-    if rollout.plan.targets.databases.values().all(|spec| spec.engine == Engine::Sqlite) {
+    if rollout.plan.targets.databases.values().all(|spec| !spec.engine.has_server()) {
         return Err(Rejection::NoAddresses);
     }
     let permitted = &mut rollout.excluded.addresses;

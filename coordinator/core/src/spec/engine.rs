@@ -1,0 +1,195 @@
+//! The database engines, and what Lockkeeper can do with each. Readers, planner and rules ask here and keep no list of their own.
+
+use super::Door;
+use serde::{Deserialize, Serialize};
+
+/// Known engines.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Engine {
+    /// PostgreSQL 13 or later.
+    Postgres,
+    /// SQLite 3 in one directory shared by all members.
+    Sqlite,
+    /// MariaDB 10.6 or later.
+    Mariadb,
+    /// SQL Server 2012 or later; written against its manual, see docs/decisions/0020-sqlserver.md.
+    Sqlserver,
+}
+
+/// What `instances` of a database holds.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Instances {
+    /// Every server that can become primary.
+    Servers,
+    /// The one server that takes writes.
+    Server,
+    /// One directory that all members share. There is no server, so there are no logins, addresses or TLS.
+    Directory,
+}
+
+/// A value of `way_back`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum BackupMethod {
+    /// See [`super::WayBack::Dump`].
+    Dump,
+    /// See [`super::WayBack::Copy`].
+    Copy,
+    /// See [`super::WayBack::Program`].
+    Program,
+    /// See [`super::WayBack::Snapshot`].
+    Snapshot,
+}
+
+/// What Lockkeeper can do with an engine. It has no default, so a new engine must answer every question.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Capabilities {
+    /// Its name in cluster files and profiles.
+    pub key: &'static str,
+    /// Its name for people.
+    pub title: &'static str,
+    /// Where it is.
+    pub instances: Instances,
+    /// How clients are locked out.
+    pub lockout: Door,
+    /// What `way_back` may say; empty if there is no choice.
+    pub backup_methods: &'static [(&'static str, BackupMethod)],
+    /// Whether backups lie on the executor's host, where a clean-up can remove them.
+    pub backups_on_executor: bool,
+    /// Whether a difference between the database and its restored copy can be one that Lockkeeper cannot classify.
+    pub unclassified_differences: bool,
+    /// Whether several tables can be dumped and restored at once.
+    pub parallel_dump: bool,
+    /// Whether an upgrade can be tried on a copy.
+    pub trial: bool,
+    /// Whether that copy can lie on a second server.
+    pub trial_server: bool,
+    /// Whether a first start that migrated the database can stay in service.
+    pub first_start_can_stay: bool,
+    /// Whether logins change in one transaction with the fencing table.
+    pub transactional_fencing: bool,
+    /// Whether the application's login and its poolers can be declared.
+    pub application_login: bool,
+    /// Whether the sessions of the temporary login can be limited.
+    pub connection_limit: bool,
+    /// Whether accounts of Windows can stand in for the temporary login.
+    pub windows_accounts: bool,
+    /// Whether passwords can be read on the way unless connections are encrypted.
+    pub needs_tls: bool,
+    /// Whether the adapter was tested with the real engine.
+    pub tested: bool,
+}
+
+const POSTGRES: Capabilities = Capabilities {
+    key: "postgres",
+    title: "PostgreSQL",
+    instances: Instances::Servers,
+    lockout: Door::Login,
+    backup_methods: &[
+        ("dump", BackupMethod::Dump),
+        ("copy", BackupMethod::Copy),
+        ("program", BackupMethod::Program),
+    ],
+    backups_on_executor: true,
+    unclassified_differences: true,
+    parallel_dump: true,
+    trial: true,
+    trial_server: true,
+    first_start_can_stay: true,
+    transactional_fencing: true,
+    application_login: true,
+    connection_limit: true,
+    windows_accounts: false,
+    needs_tls: false,
+    tested: true,
+};
+
+const MARIADB: Capabilities = Capabilities {
+    key: "mariadb",
+    title: "MariaDB",
+    instances: Instances::Server,
+    lockout: Door::Login,
+    backup_methods: &[],
+    backups_on_executor: true,
+    unclassified_differences: true,
+    parallel_dump: false,
+    trial: true,
+    trial_server: false,
+    first_start_can_stay: true,
+    transactional_fencing: false,
+    application_login: false,
+    connection_limit: true,
+    windows_accounts: false,
+    needs_tls: false,
+    tested: true,
+};
+
+const SQLSERVER: Capabilities = Capabilities {
+    key: "sqlserver",
+    title: "SQL Server",
+    instances: Instances::Server,
+    lockout: Door::Login,
+    backup_methods: &[("dump", BackupMethod::Dump), ("snapshot", BackupMethod::Snapshot)],
+    backups_on_executor: false,
+    unclassified_differences: false,
+    parallel_dump: false,
+    trial: false,
+    trial_server: false,
+    first_start_can_stay: false,
+    transactional_fencing: false,
+    application_login: false,
+    connection_limit: false,
+    windows_accounts: true,
+    needs_tls: true,
+    tested: false,
+};
+
+const SQLITE: Capabilities = Capabilities {
+    key: "sqlite",
+    title: "SQLite",
+    instances: Instances::Directory,
+    lockout: Door::PathPerEpoch,
+    backup_methods: &[],
+    backups_on_executor: true,
+    unclassified_differences: false,
+    parallel_dump: false,
+    trial: false,
+    trial_server: false,
+    first_start_can_stay: false,
+    transactional_fencing: true,
+    application_login: false,
+    connection_limit: false,
+    windows_accounts: false,
+    needs_tls: false,
+    tested: true,
+};
+
+impl Engine {
+    /// All of them, in the order in which messages name them.
+    pub const ALL: [Self; 4] = [Self::Postgres, Self::Mariadb, Self::Sqlserver, Self::Sqlite];
+
+    /// What Lockkeeper can do with it.
+    pub const fn capabilities(self) -> &'static Capabilities {
+        match self {
+            Self::Postgres => &POSTGRES,
+            Self::Mariadb => &MARIADB,
+            Self::Sqlserver => &SQLSERVER,
+            Self::Sqlite => &SQLITE,
+        }
+    }
+
+    /// Whether it is a server, with logins and clients' addresses.
+    pub const fn has_server(self) -> bool {
+        !matches!(self.capabilities().instances, Instances::Directory)
+    }
+
+    /// Each with its name in cluster files and profiles.
+    pub fn by_key() -> [(&'static str, Self); Self::ALL.len()] {
+        Self::ALL.map(|engine| (engine.capabilities().key, engine))
+    }
+
+    /// For people: the engines that have a capability.
+    pub fn titles(has: impl Fn(&Capabilities) -> bool) -> Vec<&'static str> {
+        Self::ALL.into_iter().map(Self::capabilities).filter(|can| has(can)).map(|can| can.title).collect()
+    }
+}

@@ -1,0 +1,227 @@
+//! Which act serves which step, and what else is asked of a database.
+
+use super::{Acting, Admits, Copies, Dialect, LoginAdapter, Opens, Reach, Reached, Shuts, Swaps};
+use crate::{
+    Answer, BeforeStart, Copier, DatabaseAdapter, Refusal, Step,
+    backup::set::BackupSet,
+    instance::{Instance, Login},
+    minting,
+    purpose::Purpose,
+};
+use async_trait::async_trait;
+use lockkeeper_agent::host::{DatabaseFacts, Failure, Postcheck, Precheck, Work};
+use lockkeeper_core::observe::ForeignLocks;
+use secrecy::SecretString;
+use std::collections::BTreeMap;
+
+/// What an engine is asked by day.
+#[async_trait]
+pub trait Checks: Reach {
+    /// Tries by harmless real acts what a rollout needs, each with its name and what was seen; `restores` unless another agent
+    /// does.
+    async fn try_out(&self, found: &Self::Found, restores: bool) -> Vec<(&'static str, Answer<String>)>;
+}
+
+/// What else an engine shows.
+#[async_trait]
+pub trait Shows: Reach {
+    /// The instance that takes writes, found by the holder of a grant with nothing but its own `login`.
+    async fn instance_for(&self, login: &Login) -> Answer<Instance>;
+
+    /// Enters with a login that was made a moment ago, where the server tells logins by where they come from.
+    async fn enter_anew(&self) -> Option<Answer<String>> {
+        None
+    }
+
+    /// Who copies the live database for a trial, where that can be done.
+    fn copier(&self) -> Option<&dyn Copier> {
+        None
+    }
+
+    /// Other tools' locks.
+    async fn locks(&self) -> Answer<ForeignLocks>;
+}
+
+impl<E: Dialect> LoginAdapter<E>
+where
+    Self: Admits + Opens + Shuts + Swaps + Checks + Shows,
+{
+    async fn look(&self, work: &Work) -> Answer<Precheck> {
+        match Step::of(&work.action)? {
+            Step::ProveNoWriters => self.quiet_precheck(work).await,
+            Step::Backup(action) => self.backup_precheck(work, action).await,
+            Step::ProveBackup(action) => self.prove_precheck(work, action).await,
+            Step::ShutDoor => self.shut_precheck(work).await,
+            Step::MintCredential => {
+                minting::precheck(&self.secrets, &self.name, work, self.account_of(work.me.as_str()))
+            }
+            Step::AdmitHolder => self.admit_precheck(work).await,
+            Step::CloseGrant => match self.kept_login(work) {
+                Some(login) => self.drop_precheck(work, login).await,
+                None => self.close_precheck(work).await,
+            },
+            Step::OpenDoor => self.open_precheck(work).await,
+            Step::RestoreDatabase(action) => self.swap_precheck(work, action).await,
+        }
+    }
+
+    async fn act(&self, work: &Work) -> Answer<()> {
+        match Step::of(&work.action)? {
+            Step::ProveNoWriters => self.quiet_perform(work).await,
+            Step::Backup(action) => self.backup_perform(work, action).await,
+            Step::ProveBackup(action) => self.prove_perform(work, action).await,
+            Step::ShutDoor => self.shut_perform(work).await,
+            Step::MintCredential => minting::perform(&self.secrets, &self.name, work, E::VERIFIER),
+            Step::AdmitHolder => self.admit_perform(work).await,
+            Step::CloseGrant => match self.kept_login(work) {
+                Some(login) => self.drop_perform(work, login).await,
+                None => self.close_perform(work).await,
+            },
+            Step::OpenDoor => self.open_perform(work).await,
+            Step::RestoreDatabase(action) => self.swap_perform(work, action).await,
+        }
+    }
+
+    async fn look_after(&self, work: &Work) -> Answer<Postcheck> {
+        match Step::of(&work.action)? {
+            Step::ProveNoWriters => self.quiet_postcheck(work).await,
+            Step::Backup(action) => self.backup_postcheck(work, action).await,
+            Step::ProveBackup(action) => self.prove_postcheck(work, action).await,
+            Step::ShutDoor => self.shut_postcheck(work).await,
+            Step::MintCredential => {
+                minting::postcheck(&self.secrets, &self.name, work, self.account_of(work.me.as_str()))
+            }
+            Step::AdmitHolder => self.admit_postcheck(work).await,
+            Step::CloseGrant => match self.kept_login(work) {
+                Some(login) => self.drop_postcheck(work, login).await,
+                None => self.close_postcheck(work).await,
+            },
+            Step::OpenDoor => self.open_postcheck(work).await,
+            Step::RestoreDatabase(action) => self.swap_postcheck(work, action).await,
+        }
+    }
+
+    /// Passes on the `answer` of a step. A session is kept in the application's database only where the next step is ours too: the
+    /// vendor's upgrade may want to be alone there, and the application needs every session that the database allows.
+    fn leaving<T>(&self, work: &Work, answer: T) -> T {
+        let ours_next = matches!(
+            Step::of(&work.action),
+            Ok(Step::ProveNoWriters | Step::Backup(_) | Step::ProveBackup(_) | Step::ShutDoor)
+        );
+        if !ours_next {
+            self.leave();
+        }
+        answer
+    }
+
+    async fn tried(&self, restores: bool) -> Vec<(&'static str, Result<String, Failure>)> {
+        let found = match self.find_for(Purpose::Restore).await {
+            Ok(found) => found,
+            Err(refusal) => return vec![("reach every instance", Err(refusal.into()))],
+        };
+        let tried = self.try_out(&found, restores).await;
+        tried.into_iter().map(|(what, said)| (what, said.map_err(Failure::from))).collect()
+    }
+}
+
+#[async_trait]
+impl<E: Dialect> DatabaseAdapter for LoginAdapter<E>
+where
+    Self: Admits + Opens + Shuts + Swaps + Checks + Shows,
+{
+    async fn precheck(&self, work: &Work) -> Precheck {
+        self.leaving(work, self.look(work).await).unwrap_or_else(Refusal::into_precheck)
+    }
+
+    async fn perform(&self, work: &Work) -> Result<(), Failure> {
+        Ok(self.leaving(work, self.act(work).await)?)
+    }
+
+    async fn postcheck(&self, work: &Work) -> Postcheck {
+        self.leaving(work, self.look_after(work).await).unwrap_or_else(Refusal::into_postcheck)
+    }
+
+    async fn capabilities(&self) -> Vec<(&'static str, Result<String, Failure>)> {
+        self.tried(true).await
+    }
+
+    async fn own_capabilities(&self) -> Vec<(&'static str, Result<String, Failure>)> {
+        self.tried(false).await
+    }
+
+    async fn enter_as_upgrader(&self) -> Option<Result<String, Failure>> {
+        Some(self.enter_anew().await?.map_err(Failure::from))
+    }
+
+    fn copier(&self) -> Option<&dyn Copier> {
+        Shows::copier(self)
+    }
+
+    async fn forget_set(&self, work: &Work, set: &BackupSet) -> Answer<()> {
+        self.forget(set, &work.cluster).await
+    }
+
+    async fn watch(&self, work: &Work) -> Answer<()> {
+        self.leaving(work, self.watch_grant(work).await)
+    }
+
+    async fn holder_values(&self, work: &Work) -> Result<BTreeMap<String, SecretString>, Failure> {
+        let password = match self.account_of(work.me.as_str()) {
+            // Windows vouches for it.
+            Some(_) => SecretString::from(""),
+            None => self.secrets.secret(&self.name, work.token)?,
+        };
+        let login = Login { user: self.login_of(work.token, work.me.as_str())?, password };
+        let instance = self.instance_for(&login).await?;
+        Ok(login.values(&instance, &self.spec.name))
+    }
+
+    async fn query_value(&self, sql: &str) -> Result<String, Failure> {
+        let found = self.find_for(Purpose::Inspect).await?;
+        Ok(self.value(&found, sql).await?)
+    }
+
+    /// A standby that is down does not matter to who only looks: the acts that need it say so, and `check` tries them.
+    async fn facts(&self, schema: &str) -> Result<DatabaseFacts, Failure> {
+        let (found, _silent) = self.find_answering(Purpose::Inspect).await?;
+        let schema = self.value(&found, schema).await?;
+        Ok(DatabaseFacts { identity: found.identity(), schema })
+    }
+
+    async fn foreign_locks(&self) -> Result<ForeignLocks, Failure> {
+        Ok(self.locks().await?)
+    }
+
+    // The ledger answers whatever a restore made of the database's name.
+    async fn look_group(&self, work: &Work) -> Answer<()> {
+        let (found, _silent) = self.find_renamed(Purpose::Inspect).await?;
+        let rows = found.ledger().await?;
+        rows.may_act(&work.cluster, &self.name, &work.marks, work.token).map(drop)
+    }
+
+    async fn mark_group(&self, work: &Work) -> Answer<()> {
+        if work.marks.newest(&self.name).is_none() {
+            return self.look_group(work).await;
+        }
+        let (found, _silent) = self.find_renamed(Purpose::Ledger).await?;
+        let found = Self::with_ledger(found).await?;
+        let act = self.begin(&found).await?;
+        match act.rows().may_act(&work.cluster, &self.name, &work.marks, work.token)? {
+            Some(mark) => act.mark(&work.cluster, work.me.as_str(), mark).await,
+            // Ending the session ends the act.
+            None => Ok(()),
+        }
+    }
+
+    async fn before_start(&self, schema: &str) -> Result<BeforeStart, Failure> {
+        let found = self.find_to_start().await?;
+        let busy = found.ledger().await?.busy();
+        // In the middle of an upgrade the schema may not be readable, and does not matter.
+        let schema = if schema.is_empty() || !busy.is_empty() {
+            None
+        } else {
+            Some(self.value(&found, schema).await?)
+        };
+        Ok(BeforeStart { busy, schema })
+    }
+}

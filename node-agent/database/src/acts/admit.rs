@@ -1,0 +1,176 @@
+//! Letting the holder in: one login, made for this token alone, once nobody else can enter.
+
+use super::{Acting, Closes, Dialect, Found, LoginAdapter, Reach, Reached, same_timeline};
+use crate::{
+    Answer, DatabaseCode,
+    door::{
+        ledger::{ActStatus, GrantRow, GrantState, LedgerRows},
+        principals::no_leak,
+        sessions::{self, Sessions},
+    },
+    evidence, other_holder,
+    purpose::Purpose,
+};
+use async_trait::async_trait;
+use lockkeeper_agent::host::{Done, Postcheck, Precheck, Work};
+use lockkeeper_core::plan::StepValue;
+use std::collections::BTreeSet;
+
+/// Who is let in.
+pub struct Holder<'h> {
+    /// The login that is made for it.
+    pub login: &'h str,
+    /// What its secret is checked by.
+    pub verifier: &'h str,
+    /// The search path of a login that has none of its own, where there is such a thing.
+    pub usual_path: &'h str,
+    /// Logins that can write now.
+    pub writers: &'h BTreeSet<String>,
+}
+
+/// How an engine makes a holder's login.
+#[async_trait]
+pub trait Admits: Closes {
+    /// Refuses when the holder could open the door by what it gets with the database.
+    async fn harmless_owner(&self, found: &Self::Found) -> Answer<()>;
+
+    /// See [`Holder::usual_path`].
+    async fn usual_path(&self, _found: &Self::Found) -> Answer<String> {
+        Ok(String::new())
+    }
+
+    /// Makes the login and lets it in as the last thing, unless somebody else could enter. `row` is what the ledger gets when
+    /// that is done. Answers what the audit has to say of it.
+    async fn let_in(
+        &self,
+        work: &Work,
+        found: &Self::Found,
+        act: &Self::Act<'_>,
+        holder: Holder<'_>,
+        row: &GrantRow,
+    ) -> Answer<String>;
+
+    /// Whether a login of ours can log in.
+    async fn can_log_in(&self, found: &Self::Found, login: &str) -> Answer<bool>;
+
+    /// Ends whoever is in the database beside the holder `login`, and refuses if somebody was or if somebody could enter.
+    async fn turn_out(
+        &self,
+        work: &Work,
+        found: &Self::Found,
+        act: Self::Act<'_>,
+        login: &str,
+        writers: &BTreeSet<String>,
+    ) -> Answer<()>;
+}
+
+impl<E: Dialect> LoginAdapter<E>
+where
+    Self: Admits,
+{
+    pub(super) async fn admit_precheck(&self, work: &Work) -> Answer<Precheck> {
+        self.verifier(work)?;
+        let found = self.find().await?;
+        let rows = found.ledger().await?;
+        other_holder(&self.name, work)?;
+        let standing = rows.may_admit(&work.cluster, work.token)?;
+        same_timeline(&rows, work, &found)?;
+        self.harmless_owner(&found).await?;
+        if standing == ActStatus::Again
+            && let Ok(done) = self.admit_proof(work, &found, &rows).await
+        {
+            return Ok(Precheck::AlreadyDone(self.noting_held(work, &found, done).await));
+        }
+        Ok(Precheck::Ready { captured: String::new() })
+    }
+
+    pub(super) async fn admit_perform(&self, work: &Work) -> Answer<()> {
+        let verifier = self.verifier(work)?;
+        let member = other_holder(&self.name, work)?;
+        let login = self.login_of(work.token, &member)?;
+        let found = self.find().await?;
+        let writers = self.writers(&found).await?;
+        let judge = self.judge(found.login(), &writers, Some(&login));
+        sessions::nobody_appeared(found.session(), &self.spec.name, &judge).await?;
+        found.session().none_prepared(&self.spec.name).await?;
+        let usual_path = self.usual_path(&found).await?;
+        let found = Self::with_ledger(found).await?;
+        let act = self.begin(&found).await?;
+        act.rows().may_admit(&work.cluster, work.token)?;
+        same_timeline(act.rows(), work, &found)?;
+        let row = GrantRow {
+            group: work.cluster.clone(),
+            token: work.token,
+            rollout: work.rollout,
+            member: member.clone(),
+            state: GrantState::Open,
+            timeline: found.timeline(),
+            file: String::new(),
+        };
+        let holder = Holder { login: &login, verifier, usual_path: &usual_path, writers: &writers };
+        let told = self.let_in(work, &found, &act, holder, &row).await?;
+        act.put_grant(&row, &login).await?;
+        act.finish(work, "admit-holder", &format!("{login} of {member}{told}")).await
+    }
+
+    pub(super) async fn admit_postcheck(&self, work: &Work) -> Answer<Postcheck> {
+        let found = self.find().await?;
+        let rows = found.ledger().await?;
+        if rows.may_admit(&work.cluster, work.token)? == ActStatus::New {
+            return Ok(Postcheck::NotYet("the ledger does not say that the grant is open".to_owned()));
+        }
+        same_timeline(&rows, work, &found)?;
+        let done = self.admit_proof(work, &found, &rows).await?;
+        Ok(Postcheck::Proven(self.noting_held(work, &found, done).await))
+    }
+
+    /// Reads back that the holder may log in, and nobody else.
+    async fn admit_proof(&self, work: &Work, found: &Found<Self>, rows: &LedgerRows) -> Answer<Done> {
+        let login = self.login_in(rows, work)?;
+        if !self.can_log_in(found, &login).await? {
+            return Err(DatabaseCode::NotReturned.refuse(format!("{login} cannot log in")));
+        }
+        let sorted = self.sorted(found, Some(&login)).await?;
+        no_leak(&sorted)?;
+        let member = rows.grant(&work.cluster, work.token).map(|row| row.member.clone()).unwrap_or_default();
+        let limit = E::holder_sessions(&self.spec)
+            .map_or(String::new(), |limit| format!("at most {limit} sessions, "));
+        Ok(evidence::done(format!(
+            "{}: grant {} of {member} open on {}; {login} may log in, {limit}no other {} can enter{}",
+            self.spec.name,
+            work.token,
+            found.place(),
+            E::LOGIN,
+            if sorted.keep.is_empty() { String::new() } else { format!(" but {}", sorted.keep.join(", ")) }
+        )))
+    }
+
+    /// What is looked at again and again while the holder works: still the same primary, nobody else in it, and no other
+    /// login that could enter.
+    pub(super) async fn watch_grant(&self, work: &Work) -> Answer<()> {
+        let (found, _silent) = self.find_answering(Purpose::Ledger).await?;
+        let rows = found.ledger().await?;
+        rows.may_admit(&work.cluster, work.token)?;
+        same_timeline(&rows, work, &found)?;
+        let login = self.login_in(&rows, work)?;
+        let writers = self.writers(&found).await?;
+        let judge = self.judge(found.login(), &writers, Some(&login));
+        let visitors = sessions::visitors(found.session(), &self.spec.name, &judge).await?;
+        if visitors.is_empty() && no_leak(&self.sorted(&found, Some(&login)).await?).is_ok() {
+            return Ok(());
+        }
+        // Who froze and was overtaken would take its successor for a stranger, so the ledger is asked under its lock.
+        let found = Self::with_ledger(found).await?;
+        let act = self.begin(&found).await?;
+        act.rows().may_admit(&work.cluster, work.token)?;
+        self.turn_out(work, &found, act, &login, &writers).await
+    }
+
+    fn verifier<'w>(&self, work: &'w Work) -> Answer<&'w str> {
+        let key = StepValue::Verifier.of(&self.name);
+        let text = work.inputs.get(&key).ok_or_else(|| {
+            DatabaseCode::Verifier.refuse(format!("the step has no input {key}; the holder mints it before"))
+        })?;
+        E::check(text)
+    }
+}

@@ -1,0 +1,241 @@
+//! Backup sets: a copy between two equal readings of what was written, proven by a restore beside.
+
+use super::{Dialect, Found, LoginAdapter, Reach, Reached, Writes};
+use crate::{
+    Answer, DatabaseCode,
+    backup::{
+        manifest::{FORMAT, Manifest, Proof, Reprinted, WriteMark},
+        set::{BackupSet, Draft, set_aside},
+    },
+    blocking, evidence,
+    purpose::Purpose,
+};
+use async_trait::async_trait;
+use lockkeeper_agent::host::{Done, Postcheck, Precheck, Work};
+use lockkeeper_core::{
+    ids::{ClusterId, Token},
+    plan::{StepValue, action::DatabaseAction},
+};
+use std::{collections::BTreeMap, path::Path};
+
+/// What a restore must know of a copy, and statements for what the copy does not hold, with `{database}` for its quoted name.
+pub type Made = (BTreeMap<String, String>, Vec<String>);
+
+/// What the restore beside showed.
+pub struct Proven {
+    /// What was done, for people.
+    pub told: String,
+    /// What the set holds.
+    pub content: String,
+    /// What of that the server prints in other words.
+    pub reprinted: Reprinted,
+}
+
+/// How an engine copies a database, and proves a copy.
+#[async_trait]
+pub trait Copies: Writes {
+    /// Refuses when there is no room for a copy.
+    async fn room(&self, found: &Self::Found) -> Answer<()>;
+
+    /// Takes a copy, of which `directory` gets the files.
+    async fn take(
+        &self,
+        found: &Self::Found,
+        directory: &Path,
+        group: &ClusterId,
+        token: Token,
+    ) -> Answer<Made>;
+
+    /// Restores a set as the database `scratch`, compares that with the live one, and drops it.
+    async fn prove(
+        &self,
+        found: &Self::Found,
+        set: &BackupSet,
+        scratch: &str,
+        group: &ClusterId,
+    ) -> Answer<Proven>;
+
+    /// Removes what a set keeps outside of its directory.
+    async fn forget(&self, _set: &BackupSet, _group: &ClusterId) -> Answer<()> {
+        Ok(())
+    }
+}
+
+impl<E: Dialect> LoginAdapter<E>
+where
+    Self: Copies,
+{
+    pub(super) async fn backup_precheck(&self, work: &Work, action: &DatabaseAction) -> Answer<Precheck> {
+        let found = self.find().await?;
+        found.ledger().await?.nobody_else(&work.cluster)?;
+        let directory = self.set_directory(action)?;
+        if let Ok(Some(set)) = blocking(move || BackupSet::whole(&directory)).await
+            && self.still_good(work, &set, &found).await.is_ok()
+        {
+            return Ok(Precheck::AlreadyDone(self.set_done(&set)));
+        }
+        self.prove_quiet(&found, None, 1).await?;
+        self.room(&found).await?;
+        Ok(Precheck::Ready { captured: String::new() })
+    }
+
+    pub(super) async fn backup_perform(&self, work: &Work, action: &DatabaseAction) -> Answer<()> {
+        let found = self.find_for(E::TAKES).await?;
+        let directory = self.set_directory(action)?;
+        let earlier = directory.clone();
+        match blocking(move || BackupSet::whole(&earlier)).await {
+            Ok(None) => {}
+            Ok(Some(set)) if self.still_good(work, &set, &found).await.is_ok() => return Ok(()),
+            Ok(Some(_)) | Err(_) => {
+                let aside = set_aside(&directory, work.token)?;
+                tracing::warn!(set = %action.set, aside = %aside.display(), "an older set of this name was set aside");
+            }
+        }
+        self.prove_quiet(&found, None, 1).await?;
+        let (before, standing) = (self.mark(&found).await?, self.unwritten(&found).await?);
+        let taken_at = found.ask(E::NOW).await?;
+        let (backups, name) = (self.backups()?, action.set.clone());
+        let draft = blocking(move || Draft::begin(&backups, &name)).await?;
+        let (make, properties) = self.take(&found, &draft.directory, &work.cluster, work.token).await?;
+        let after = self.mark(&found).await?;
+        if before.counter != after.counter && !self.still_stands(&found, &standing).await? {
+            return Err(DatabaseCode::WrittenSinceBackup.refuse(format!(
+                "while the {} was taken the {} went from {before} to {after}",
+                E::COPY,
+                E::MOVES
+            )));
+        }
+        self.prove_quiet(&found, None, 1).await?;
+        let manifest = Manifest {
+            format: FORMAT,
+            set: action.set.clone(),
+            database: self.name.clone(),
+            identity: found.identity(),
+            server: found.ask(E::VERSION).await?,
+            cluster: work.cluster.clone(),
+            rollout: work.rollout,
+            token: work.token,
+            taken_at,
+            before,
+            after,
+            standing,
+            files: blocking({
+                let directory = draft.directory.clone();
+                move || Draft::seal_files(&directory)
+            })
+            .await?,
+            properties,
+            make,
+        };
+        blocking(move || draft.finish(&manifest)).await?;
+        Ok(())
+    }
+
+    pub(super) async fn backup_postcheck(&self, work: &Work, action: &DatabaseAction) -> Answer<Postcheck> {
+        let Some(set) = BackupSet::open(&self.set_directory(action)?)? else {
+            return Ok(Postcheck::NotYet(format!("there is no set {}", action.set)));
+        };
+        self.still_good(work, &set, &self.find().await?).await?;
+        Ok(Postcheck::Proven(self.set_done(&set)))
+    }
+
+    pub(super) async fn prove_precheck(&self, work: &Work, action: &DatabaseAction) -> Answer<Precheck> {
+        let set = self.set_of(work, action)?;
+        if let Some(proof) = set.proof()?
+            && proof.token == work.token
+            && proof.rollout == work.rollout
+        {
+            return Ok(Precheck::AlreadyDone(self.proof_done(&set, &proof)));
+        }
+        self.find().await?.ledger().await?.nobody_else(&work.cluster)?;
+        Ok(Precheck::Ready { captured: String::new() })
+    }
+
+    pub(super) async fn prove_perform(&self, work: &Work, action: &DatabaseAction) -> Answer<()> {
+        let set = self.set_of(work, action)?;
+        let checked = set.clone();
+        let bytes = blocking(move || checked.verify()).await?;
+        let found = self.find_for(Purpose::Restore).await?;
+        self.still_good(work, &set, &found).await?;
+        let scratch = format!("lk_scratch_{}_{}_{}", self.name, work.token.generation.0, work.token.index.0);
+        let proven = self.prove(&found, &set, &scratch, &work.cluster).await;
+        // The comparison is only worth something if the live side did not move meanwhile, and a write explains a difference.
+        self.still_good(work, &set, &found).await?;
+        let Proven { told, content, reprinted } = proven?;
+        let proof = Proof {
+            format: FORMAT,
+            manifest: set.digest.clone(),
+            rollout: work.rollout,
+            token: work.token,
+            content,
+            reprinted,
+            proven_at: found.ask(E::NOW).await?,
+            evidence: format!("{}{bytes} bytes re-read, {told}", E::BYTES_OF),
+        };
+        blocking(move || set.keep_proof(&proof)).await
+    }
+
+    pub(super) async fn prove_postcheck(&self, work: &Work, action: &DatabaseAction) -> Answer<Postcheck> {
+        let set = self.set_of(work, action)?;
+        Ok(match set.proof()? {
+            Some(proof) if proof.token == work.token && proof.rollout == work.rollout => {
+                Postcheck::Proven(self.proof_done(&set, &proof))
+            }
+            Some(_) | None => {
+                Postcheck::NotYet(format!("set {} has no proof under {}", action.set, work.token))
+            }
+        })
+    }
+
+    async fn mark(&self, found: &Found<Self>) -> Answer<WriteMark> {
+        Ok(WriteMark { counter: self.counter(found).await?, position: found.ask(E::POSITION).await? })
+    }
+
+    /// Whether a set is of this rollout and nothing was written since.
+    async fn still_good(&self, work: &Work, set: &BackupSet, found: &Found<Self>) -> Answer<()> {
+        set.manifest.belongs(work, &self.name)?;
+        self.none_since(&set.manifest.after.counter, async { set.manifest.standing.clone() }, found).await
+    }
+
+    fn set_done(&self, set: &BackupSet) -> Done {
+        let bytes: u64 = set.manifest.files.values().map(|entry| entry.bytes).sum();
+        evidence::done_with(
+            format!(
+                "set {} of {} taken {}, {bytes} bytes, manifest {}; {}{} before and after",
+                set.manifest.set,
+                self.spec.name,
+                set.manifest.taken_at,
+                set.digest,
+                E::COUNTER,
+                set.manifest.after.counter
+            ),
+            self.outputs(set),
+        )
+    }
+}
+
+impl<E> LoginAdapter<E> {
+    /// The set of this step: the one an earlier step of this rollout made, unaltered.
+    pub(super) fn set_of(&self, work: &Work, action: &DatabaseAction) -> Answer<BackupSet> {
+        BackupSet::expected(
+            &self.set_directory(action)?,
+            work.inputs.get(&StepValue::BackupDigest.of(&self.name)),
+        )
+    }
+
+    fn outputs(&self, set: &BackupSet) -> [(String, String); 3] {
+        [
+            (StepValue::BackupSet.of(&self.name), set.directory.to_string_lossy().into_owned()),
+            (StepValue::BackupDigest.of(&self.name), set.digest.0.clone()),
+            (StepValue::BackupMark.of(&self.name), set.manifest.after.counter.clone()),
+        ]
+    }
+
+    fn proof_done(&self, set: &BackupSet, proof: &Proof) -> Done {
+        let (at, told) = (&proof.proven_at, proof.reprinted.told());
+        evidence::done_with(
+            format!("set {} proven {at}: {}{told}", set.manifest.set, proof.evidence),
+            self.outputs(set),
+        )
+    }
+}

@@ -1,0 +1,175 @@
+//! Closing a grant: no new session first, then the old ones, then the login itself; each can be repeated.
+
+use super::{Acting, Dialect, Found, LoginAdapter, Reach, Reached, Writes, same_timeline};
+use crate::{
+    Answer, Refusal,
+    door::{
+        ledger::{ActStatus, GrantState, LedgerRows},
+        sessions::{self, SAMPLES, Sessions, Whom},
+    },
+    evidence,
+    purpose::Purpose,
+};
+use async_trait::async_trait;
+use lockkeeper_agent::host::{Done, Postcheck, Precheck, Work};
+use std::collections::BTreeSet;
+
+/// How an engine gets rid of a holder's login.
+#[async_trait]
+pub trait Closes: Writes {
+    /// Keeps it out from now on, if this group made it.
+    async fn keep_holder_out(&self, work: &Work, act: &Self::Act<'_>, login: &str) -> Answer<()>;
+
+    /// Drops it if this group made it, unless something would stop working without it. Answers what became of it.
+    async fn drop_holder(&self, work: &Work, act: &Self::Act<'_>, login: &str) -> Answer<String>;
+
+    /// What is left of it, for people; none if it can still log in.
+    async fn left_of_holder(
+        &self,
+        work: &Work,
+        found: &Self::Found,
+        rows: &LedgerRows,
+        login: &str,
+    ) -> Answer<Option<&'static str>>;
+
+    /// How the audit's line of a closed grant begins.
+    fn by_attempt(_work: &Work) -> String {
+        String::new()
+    }
+
+    /// Whether this very attempt closed the grant. Only asked where the holder may be in another instance.
+    async fn closed_by_this(&self, _work: &Work, _found: &Self::Found) -> Answer<bool> {
+        Ok(false)
+    }
+}
+
+impl<E: Dialect> LoginAdapter<E>
+where
+    Self: Closes,
+{
+    pub(super) async fn close_precheck(&self, work: &Work) -> Answer<Precheck> {
+        // A dead instance must not keep the holder in the others.
+        let (found, silent) = self.find_answering(Purpose::Ledger).await?;
+        let rows = found.ledger().await?;
+        if rows.may_close(&work.cluster, work.token)? == ActStatus::New {
+            return Ok(Precheck::Ready { captured: String::new() });
+        }
+        // Whether the holder may be in another server is for a person to judge, who is told by the post-check and then tries
+        // again; an attempt that went through a crash was not judged. Whatever lets anybody in asks all instances all the same.
+        let doubtful = !silent.is_empty() || same_timeline(&rows, work, &found).is_err();
+        if doubtful && self.closed_by_this(work, &found).await? {
+            return Ok(Precheck::Ready { captured: String::new() });
+        }
+        let done = self.close_proof(work, &found, &rows, &silent).await?;
+        Ok(Precheck::AlreadyDone(self.left(work, &found, done).await))
+    }
+
+    pub(super) async fn close_perform(&self, work: &Work) -> Answer<()> {
+        // A dead instance must not keep the holder in; what may be going on there is judged afterwards.
+        let (found, silent) = self.find_answering(Purpose::Ledger).await?;
+        let all_answer = silent.is_empty();
+        for refusal in silent {
+            tracing::warn!(database = %self.name, %refusal, "the grant is closed without this instance");
+        }
+        let found = Self::with_ledger(found).await?;
+        if all_answer && self.keep_login(work, &found).await? {
+            return Ok(());
+        }
+        let Some(login) = self.no_new_session(work, &found).await? else { return Ok(()) };
+        let ended = self.end_holder_sessions(&found, &login).await?;
+        found.session().none_prepared(&self.spec.name).await?;
+        self.settle(work, &found, &login, ended).await
+    }
+
+    /// Ends every session of a login that is kept out; answers how many there were.
+    pub(super) async fn end_holder_sessions(&self, found: &Found<Self>, login: &str) -> Answer<usize> {
+        // The holder's sessions are judged by their login alone, so nobody needs to know who can write.
+        let writers = BTreeSet::new();
+        let judge = self.judge(found.login(), &writers, Some(login));
+        let ended = sessions::end(found.session(), &self.spec.name, &judge, Whom::Holder, SAMPLES).await?;
+        for seen in &ended {
+            tracing::info!(database = %self.name, session = %seen, "ended as the grant was closed");
+        }
+        Ok(ended.len())
+    }
+
+    pub(super) async fn close_postcheck(&self, work: &Work) -> Answer<Postcheck> {
+        let (found, silent) = self.find_answering(Purpose::Ledger).await?;
+        let rows = found.ledger().await?;
+        if rows.may_close(&work.cluster, work.token)? == ActStatus::New {
+            return Ok(Postcheck::NotYet("the ledger does not say that the grant is closed".to_owned()));
+        }
+        let done = self.close_proof(work, &found, &rows, &silent).await?;
+        // The holder is out of this primary either way; that the primary changed meanwhile is for a person to judge.
+        same_timeline(&rows, work, &found)
+            .map_err(|changed| changed.code.refuse(changed.text + &unseen(&silent)))?;
+        if !silent.is_empty() {
+            let primary = found.instance();
+            return Ok(Postcheck::NotYet(format!("the holder is shut out of {primary}{}", unseen(&silent))));
+        }
+        Ok(Postcheck::Proven(self.left(work, &found, done).await))
+    }
+
+    /// Keeps the login out. Answers it if there is anything left to do.
+    async fn no_new_session(&self, work: &Work, found: &Found<Self>) -> Answer<Option<String>> {
+        let act = self.begin(found).await?;
+        if act.rows().may_close(&work.cluster, work.token)? == ActStatus::Again {
+            return Ok(None);
+        }
+        let login = self.login_in(act.rows(), work)?;
+        self.keep_holder_out(work, &act, &login).await?;
+        let row = act.rows().grant_in(work, GrantState::Closing, found.timeline());
+        act.put_grant(&row, &login).await?;
+        act.finish(work, "close-grant", &format!("{login} may not log in any more")).await?;
+        Ok(Some(login))
+    }
+
+    /// Drops the login, if nothing needs it, and writes that the grant is closed for good.
+    async fn settle(&self, work: &Work, found: &Found<Self>, login: &str, ended: usize) -> Answer<()> {
+        let act = self.begin(found).await?;
+        if act.rows().may_close(&work.cluster, work.token)? == ActStatus::Again {
+            return Ok(());
+        }
+        let kept = self.drop_holder(work, &act, login).await?;
+        let row = act.rows().grant_in(work, GrantState::Closed, found.timeline());
+        act.put_grant(&row, login).await?;
+        let detail = format!("{}{login} {kept}, {ended} sessions ended", Self::by_attempt(work));
+        act.finish(work, "grant-closed", &detail).await
+    }
+
+    /// Reads back that the holder is out and stays out.
+    async fn close_proof(
+        &self,
+        work: &Work,
+        found: &Found<Self>,
+        rows: &LedgerRows,
+        silent: &[Refusal],
+    ) -> Answer<Done> {
+        let login = self.login_in(rows, work)?;
+        let Some(kept) = self.left_of_holder(work, found, rows, &login).await? else {
+            return self.kept_proof(work, found, &login).await;
+        };
+        let reading = self.prove_quiet(found, None, 1).await?;
+        Ok(evidence::done(format!(
+            "{}: grant {} closed after {SAMPLES} readings without a session of {login}, which is {kept}; 0 prepared \
+             transactions{}{}",
+            self.spec.name,
+            work.token,
+            unseen(silent),
+            sessions::told(&reading)
+        )))
+    }
+}
+
+/// What nobody knows of instances that do not answer, and what to do about it.
+fn unseen(silent: &[Refusal]) -> String {
+    if silent.is_empty() {
+        return String::new();
+    }
+    let named: Vec<&str> = silent.iter().map(|refusal| refusal.text.as_str()).collect();
+    format!(
+        "; the holder may still write to an instance that nobody can look into ({}): bring it back, or switch it off for good \
+         before this step is tried again",
+        named.join("; ")
+    )
+}

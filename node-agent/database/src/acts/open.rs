@@ -1,0 +1,113 @@
+//! Opening the door: exactly what was taken is given back, and read back.
+
+use super::{Acting, Dialect, Found, LoginAdapter, Reach, Reached, Writes};
+use crate::{
+    Answer, DatabaseCode,
+    door::{
+        captured::is_shut,
+        ledger::{ActStatus, DoorRow, DoorState, LedgerRows},
+    },
+    evidence,
+};
+use async_trait::async_trait;
+use lockkeeper_agent::host::{Done, Postcheck, Precheck, Work};
+
+/// What a door has to give back, in the words of the engine's people.
+pub struct Owed {
+    /// Who or what is still kept out.
+    pub missing: Vec<String>,
+    /// All of it, as it is when the door is open.
+    pub open: String,
+    /// What is missing, as it is now.
+    pub kept_out: String,
+    /// Says that it should not be so any more.
+    pub still: String,
+    /// All of it, once it is read back.
+    pub given: String,
+}
+
+/// How an engine gives back what its door took.
+#[async_trait]
+pub trait Opens: Writes {
+    /// Looks what is to be given back, and what of it is missing.
+    async fn owed(&self, work: &Work, found: &Self::Found, rows: &LedgerRows) -> Answer<Owed>;
+
+    /// Gives it back, if the group keeps the door shut. Answers what the ledger keeps of it, and what the audit has to say.
+    async fn give_back(
+        &self,
+        work: &Work,
+        act: &Self::Act<'_>,
+        missing: Vec<String>,
+    ) -> Answer<(String, String)>;
+
+    /// What was captured, read back; what the ledger holds beyond it is in the evidence.
+    fn read_back(work: &Work, rows: &LedgerRows) -> Answer<String>;
+}
+
+impl<E: Dialect> LoginAdapter<E>
+where
+    Self: Opens,
+{
+    pub(super) async fn open_precheck(&self, work: &Work) -> Answer<Precheck> {
+        let found = self.find().await?;
+        let rows = found.ledger().await?;
+        let standing = rows.may_open(&work.cluster, work.token)?;
+        let owed = self.owed(work, &found, &rows).await?;
+        if owed.missing.is_empty() && standing == ActStatus::Again {
+            return Ok(Precheck::AlreadyDone(self.open_proof(work, &found, &rows).await?));
+        }
+        // A door found open is not enough: a statement that shuts it may still be under way. The ledger is shown this
+        // token, so that the late one is refused.
+        if !is_shut(work, &rows) && !owed.missing.is_empty() {
+            // What somebody else took is not ours to give.
+            return Ok(Precheck::Mismatch {
+                expected: format!("a door kept shut by this group, or {}", owed.open),
+                found: format!("a door this group does not keep shut, and {}", owed.kept_out),
+            });
+        }
+        Ok(Precheck::Ready { captured: String::new() })
+    }
+
+    pub(super) async fn open_perform(&self, work: &Work) -> Answer<()> {
+        let found = Self::with_ledger(self.find().await?).await?;
+        let act = self.begin(&found).await?;
+        if act.rows().may_open(&work.cluster, work.token)? == ActStatus::Again {
+            return Ok(());
+        }
+        let missing = self.owed(work, &found, act.rows()).await?.missing;
+        if !is_shut(work, act.rows()) && !missing.is_empty() {
+            return Err(DatabaseCode::DoorNotShut
+                .refuse("this group does not keep the door shut, so nothing is given back"));
+        }
+        let (captured, detail) = self.give_back(work, &act, missing).await?;
+        act.put_door(&DoorRow {
+            group: work.cluster.clone(),
+            token: work.token,
+            state: DoorState::Open,
+            captured,
+            live: String::new(),
+        })
+        .await?;
+        act.finish(work, "open-door", &detail).await
+    }
+
+    pub(super) async fn open_postcheck(&self, work: &Work) -> Answer<Postcheck> {
+        let found = self.find().await?;
+        let rows = found.ledger().await?;
+        if rows.may_open(&work.cluster, work.token)? == ActStatus::New {
+            return Ok(Postcheck::NotYet("the ledger does not say that the door is open".to_owned()));
+        }
+        Ok(Postcheck::Proven(self.open_proof(work, &found, &rows).await?))
+    }
+
+    async fn open_proof(&self, work: &Work, found: &Found<Self>, rows: &LedgerRows) -> Answer<Done> {
+        let owed = self.owed(work, found, rows).await?;
+        if !owed.missing.is_empty() {
+            return Err(DatabaseCode::NotReturned.refuse(owed.still));
+        }
+        let (name, token) = (&self.spec.name, work.token);
+        let done = evidence::done(format!("door of {name} open with token {token}: {}", owed.given));
+        let outputs = [self.opened_mark(found).await?].into();
+        Ok(Done { read_back: Some(Self::read_back(work, rows)?), outputs, ..done })
+    }
+}

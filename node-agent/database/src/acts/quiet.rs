@@ -1,0 +1,98 @@
+//! Proving by the session list that nobody can write. Nothing is ended here but what a person gave up by its address, and what a
+//! pooler keeps for nobody.
+
+use super::{Dialect, Found, LoginAdapter, Reach, Reached, Writes};
+use crate::{
+    Answer,
+    door::sessions::{self, DatabaseSession, Reading, SAMPLE_GAP, SAMPLES, Whom, told},
+    evidence,
+};
+use lockkeeper_agent::host::{Done, Postcheck, Precheck, Work};
+
+impl<E: Dialect> LoginAdapter<E>
+where
+    Self: Writes,
+{
+    pub(super) async fn quiet_precheck(&self, work: &Work) -> Answer<Precheck> {
+        if !work.permitted.is_empty() || !self.spec.access.poolers.is_empty() {
+            let found = self.find().await?;
+            let (given_up, others) = self.strangers(work, &found, None).await?;
+            if others.is_empty() && !given_up.is_empty() {
+                return Ok(Precheck::Ready { captured: String::new() });
+            }
+        }
+        // The proof is the whole step: what was seen is what is told.
+        Ok(Precheck::AlreadyDone(self.prove_no_writers(work).await?))
+    }
+
+    pub(super) async fn quiet_postcheck(&self, work: &Work) -> Answer<Postcheck> {
+        Ok(Postcheck::Proven(self.prove_no_writers(work).await?))
+    }
+
+    /// Ends the sessions of addresses that a person gave up, and those that poolers keep of members that are stopped.
+    pub(super) async fn quiet_perform(&self, work: &Work) -> Answer<()> {
+        let found = self.find().await?;
+        let writers = self.writers(&found).await?;
+        let judge = self.judge(found.login(), &writers, None);
+        let whom = Whom::From(&work.permitted);
+        for seen in sessions::end(found.session(), &self.spec.name, &judge, whom, 1).await? {
+            tracing::info!(database = %self.name, session = %seen, "ended, as a person permitted for its address");
+        }
+        if self.spec.access.poolers.is_empty() {
+            return Ok(());
+        }
+        let whom = Whom::IdleFrom(&self.spec.access.poolers);
+        for seen in sessions::end(found.session(), &self.spec.name, &judge, whom, 1).await? {
+            tracing::info!(database = %self.name, session = %seen, "ended, as a pooler kept it for nobody");
+        }
+        Ok(())
+    }
+
+    /// Strangers that are there now: those that may be ended, because a person gave up their address or a pooler keeps them
+    /// for nobody, and all others.
+    pub(super) async fn strangers(
+        &self,
+        work: &Work,
+        found: &Found<Self>,
+        holder: Option<&str>,
+    ) -> Answer<(Vec<DatabaseSession>, Vec<DatabaseSession>)> {
+        let writers = self.writers(found).await?;
+        let judge = self.judge(found.login(), &writers, holder);
+        let reading = sessions::read(found.session(), &self.spec.name, &judge).await?;
+        let may_end = |seen: &DatabaseSession| {
+            seen.is_from(&work.permitted) || seen.is_idle_from(&self.spec.access.poolers)
+        };
+        Ok(reading.strangers.into_iter().partition(may_end))
+    }
+
+    async fn prove_no_writers(&self, work: &Work) -> Answer<Done> {
+        let found = self.find().await?;
+        found.ledger().await?;
+        let reading = self.prove_quiet(&found, None, SAMPLES).await?;
+        let loss = self.loss(work, &found).await?;
+        let written = loss
+            .as_ref()
+            .map_or(String::new(), |(_, rows)| format!("; rows written since the door was reopened: {rows}"));
+        let mut done = evidence::done(format!(
+            "{}: in {SAMPLES} readings {} ms apart {}{}{written}",
+            self.spec.name,
+            SAMPLE_GAP.as_millis(),
+            E::NOBODY,
+            told(&reading)
+        ));
+        done.outputs.extend(loss);
+        Ok(done)
+    }
+
+    /// Readings without a stranger, judged by one look at who can write: [`SAMPLES`] for a proof, one to fail early.
+    pub(crate) async fn prove_quiet(
+        &self,
+        found: &Found<Self>,
+        holder: Option<&str>,
+        samples: u32,
+    ) -> Answer<Reading> {
+        let writers = self.writers(found).await?;
+        let judge = self.judge(found.login(), &writers, holder);
+        sessions::prove_quiet(found.session(), &self.spec.name, &judge, samples).await
+    }
+}

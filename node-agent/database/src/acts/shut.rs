@@ -1,0 +1,155 @@
+//! Shutting the door: nobody but the holder of a grant can enter any more, then the sessions are ended.
+
+use super::{Acting, Dialect, Found, LoginAdapter, Reach, Reached, Writes};
+use crate::{
+    Answer,
+    door::{
+        captured::is_shut,
+        ledger::{ActStatus, DoorRow, DoorState, LedgerRows},
+        principals::{Sorted, no_leak, no_superusers},
+        sessions::{self, SAMPLES, Sessions, Whom, after_shut},
+    },
+    evidence,
+};
+use async_trait::async_trait;
+use lockkeeper_agent::host::{Done, Postcheck, Precheck, Work};
+use std::collections::BTreeSet;
+
+/// How an engine keeps everybody out.
+#[async_trait]
+pub trait Shuts: Writes {
+    /// What a door that is shut now would keep, for the log; `sorted` could enter.
+    async fn would_take(
+        &self,
+        work: &Work,
+        found: &Self::Found,
+        rows: &LedgerRows,
+        sorted: Sorted,
+    ) -> Answer<String>;
+
+    /// Keeps everybody out but the `holder`, and refuses if somebody could enter all the same. Answers what the ledger gets to give
+    /// back, and what the audit has to say.
+    async fn keep_out(
+        &self,
+        work: &Work,
+        found: &Self::Found,
+        act: &Self::Act<'_>,
+        holder: Option<&str>,
+        writers: &BTreeSet<String>,
+    ) -> Answer<(String, String)>;
+
+    /// Refuses while somebody could enter another instance that may take writes one day.
+    async fn shut_everywhere(&self, _found: &Self::Found, _holder: Option<&str>) -> Answer<()> {
+        Ok(())
+    }
+
+    /// What the door keeps, for people.
+    fn taken(work: &Work, rows: &LedgerRows) -> Answer<String>;
+}
+
+impl<E: Dialect> LoginAdapter<E>
+where
+    Self: Reach,
+{
+    /// Whether the door could keep everybody out who could enter now. Changes nothing.
+    pub(crate) async fn could_shut(&self, found: &Found<Self>) -> Answer<String> {
+        let sorted = self.sorted(found, None).await?;
+        no_superusers(&sorted)?;
+        let kept = if sorted.keep.is_empty() { "nobody".to_owned() } else { sorted.keep.join(", ") };
+        Ok(format!("{} logins would be locked; {kept} would stay", sorted.disable.len()))
+    }
+}
+
+impl<E: Dialect> LoginAdapter<E>
+where
+    Self: Shuts,
+{
+    pub(super) async fn shut_precheck(&self, work: &Work) -> Answer<Precheck> {
+        let found = self.find().await?;
+        let rows = found.ledger().await?;
+        let standing = rows.may_shut(&work.cluster, work.token)?;
+        if standing == ActStatus::Again
+            && let Ok(done) = self.shut_proof(work, &found, &rows).await
+        {
+            return Ok(Precheck::AlreadyDone(done));
+        }
+        let holder = self.holder_login(work, &rows)?;
+        if !is_shut(work, &rows) {
+            // Strangers are named before anything is touched; afterwards whoever appears is ended.
+            let (_given_up, others) = self.strangers(work, &found, holder.as_deref()).await?;
+            if !others.is_empty() {
+                return Err(sessions::forgotten(&self.spec.name, &others));
+            }
+            found.session().none_prepared(&self.spec.name).await?;
+        }
+        let sorted = self.sorted(&found, holder.as_deref()).await?;
+        no_superusers(&sorted)?;
+        Ok(Precheck::Ready { captured: self.would_take(work, &found, &rows, sorted).await? })
+    }
+
+    pub(super) async fn shut_perform(&self, work: &Work) -> Answer<()> {
+        let found = self.find().await?;
+        let writers = self.writers(&found).await?;
+        let found = Self::with_ledger(found).await?;
+        let act = self.begin(&found).await?;
+        act.rows().may_shut(&work.cluster, work.token)?;
+        let holder = self.holder_login(work, act.rows())?;
+        let (captured, detail) = self.keep_out(work, &found, &act, holder.as_deref(), &writers).await?;
+        act.put_door(&DoorRow {
+            group: work.cluster.clone(),
+            token: work.token,
+            state: DoorState::Shut,
+            captured,
+            live: String::new(),
+        })
+        .await?;
+        act.finish(work, "shut-door", &detail).await?;
+        let judge = self.judge(found.login(), &writers, holder.as_deref());
+        let session = found.session();
+        for seen in sessions::end(session, &self.spec.name, &judge, Whom::AllButHolder, 1).await? {
+            tracing::info!(database = %self.name, session = %seen, "ended after the door was shut");
+        }
+        Ok(())
+    }
+
+    pub(super) async fn shut_postcheck(&self, work: &Work) -> Answer<Postcheck> {
+        let found = self.find().await?;
+        let rows = found.ledger().await?;
+        if rows.may_shut(&work.cluster, work.token)? == ActStatus::New {
+            return Ok(Postcheck::NotYet("the ledger does not say that the door is shut".to_owned()));
+        }
+        Ok(Postcheck::Proven(self.shut_proof(work, &found, &rows).await?))
+    }
+
+    /// Reads back that the door is shut: nobody can enter, nobody is in, nothing is prepared, and nothing was written since
+    /// the backup this rollout took before.
+    async fn shut_proof(&self, work: &Work, found: &Found<Self>, rows: &LedgerRows) -> Answer<Done> {
+        let holder = self.holder_login(work, rows)?;
+        let sorted = self.sorted(found, holder.as_deref()).await?;
+        no_superusers(&sorted)?;
+        no_leak(&sorted)?;
+        self.shut_everywhere(found, holder.as_deref()).await?;
+        let reading = self.prove_quiet(found, holder.as_deref(), SAMPLES).await.map_err(after_shut)?;
+        let backup = if rows.granted_in(&work.cluster, work.rollout) {
+            "a grant of this rollout was open since the backup".to_owned()
+        } else {
+            self.written_since(work, found).await?
+        };
+        let kept = if sorted.keep.is_empty() { "none".to_owned() } else { sorted.keep.join(", ") };
+        Ok(evidence::done(format!(
+            "door of {} shut with token {} on {}: {}; kept: {kept}; 0 sessions in {SAMPLES} readings, 0 prepared \
+             transactions{}; {backup}",
+            self.spec.name,
+            work.token,
+            found.place(),
+            Self::taken(work, rows)?,
+            sessions::told(&reading)
+        )))
+    }
+
+    /// The login of this group's grant that is not closed, if there is one.
+    fn holder_login(&self, work: &Work, rows: &LedgerRows) -> Answer<Option<String>> {
+        let open = rows.grants.iter().find(|row| row.group == work.cluster && row.is_not_closed());
+        open.map(|row| self.login_of(row.token, &row.member)).transpose()
+    }
+}

@@ -1,0 +1,121 @@
+//! The restore of a rollout: the set is restored beside and proven against what it was proven to hold, then it takes the live
+//! database's place. The failed one is kept.
+
+use super::{Acting, Copies, Dialect, Found, LoginAdapter, Reach, Reached, Writes, all};
+use crate::{
+    Answer, DatabaseAdapter, DatabaseCode,
+    backup::{manifest::Proof, set::BackupSet},
+    blocking,
+    door::{
+        ledger::{ActStatus, DoorRow, DoorState},
+        principals::no_leak,
+    },
+    evidence, judged,
+    purpose::Purpose,
+};
+use async_trait::async_trait;
+use lockkeeper_agent::host::{Done, Postcheck, Precheck, Work};
+use lockkeeper_core::plan::action::DatabaseAction;
+
+/// How an engine lets a set take the live database's place.
+#[async_trait]
+pub trait Swaps: Copies {
+    /// Does it, proof included, and writes it down by a [`Restoring`]. An earlier life may have crashed anywhere in it.
+    async fn swap(&self, work: &Work, found: Self::Found, set: &BackupSet, proof: Proof) -> Answer<()>;
+
+    /// Where what was there before is kept, and what else there is to say of it.
+    async fn kept(&self, found: &Self::Found) -> Answer<String>;
+}
+
+/// The act that changes the live database, under a door that this group keeps shut.
+pub struct Restoring<'f, A: Reach + 'f> {
+    /// Holds the lock.
+    pub act: A::Act<'f>,
+    /// The door as the ledger gets it.
+    pub door: DoorRow,
+}
+
+impl<'f, A: Reach> Restoring<'f, A> {
+    /// Begins the act; none when the ledger says that it was done.
+    pub async fn begin(adapter: &A, work: &Work, found: &'f A::Found) -> Answer<Option<Self>> {
+        let act = adapter.begin(found).await?;
+        if act.rows().may_restore(&work.cluster, work.token)? == ActStatus::Again {
+            return Ok(None);
+        }
+        let never = || DatabaseCode::DoorNotShut.refuse("the door was never shut by this group");
+        let door = act.rows().door(&work.cluster).cloned().ok_or_else(never)?;
+        Ok(Some(Self { act, door: DoorRow { token: work.token, state: DoorState::Shut, ..door } }))
+    }
+
+    /// Writes that the set is restored, and ends the act.
+    pub async fn finish(self, work: &Work, failed: &str) -> Answer<()> {
+        self.act.put_door(&self.door).await?;
+        self.act.finish(work, "restore-database", &format!("{failed} is kept")).await
+    }
+}
+
+impl<E: Dialect> LoginAdapter<E>
+where
+    Self: Swaps + DatabaseAdapter,
+{
+    pub(super) async fn swap_precheck(&self, work: &Work, action: &DatabaseAction) -> Answer<Precheck> {
+        Ok(match self.restored(work, action).await? {
+            Some(done) => Precheck::AlreadyDone(done),
+            None => Precheck::Ready { captured: String::new() },
+        })
+    }
+
+    pub(super) async fn swap_perform(&self, work: &Work, action: &DatabaseAction) -> Answer<()> {
+        let set = self.set_of(work, action)?;
+        let proof = set.proven_in(work.rollout)?;
+        let checked = set.clone();
+        blocking(move || checked.verify()).await?;
+        let found = all(self.find_renamed(Purpose::Restore).await?)?;
+        if found.ledger().await?.may_restore(&work.cluster, work.token)? == ActStatus::Again {
+            return Ok(());
+        }
+        self.swap(work, found, &set, proof).await
+    }
+
+    pub(super) async fn swap_postcheck(&self, work: &Work, action: &DatabaseAction) -> Answer<Postcheck> {
+        Ok(match self.restored(work, action).await? {
+            Some(done) => Postcheck::Proven(done),
+            None => Postcheck::NotYet("the ledger does not say that the set is restored".to_owned()),
+        })
+    }
+
+    /// The proof that the set is restored; none while the ledger does not say so.
+    async fn restored(&self, work: &Work, action: &DatabaseAction) -> Answer<Option<Done>> {
+        let set = self.set_of(work, action)?;
+        let proof = set.proven_in(work.rollout)?;
+        let found = all(self.find_renamed(Purpose::Ledger).await?)?;
+        if found.ledger().await?.may_restore(&work.cluster, work.token)? == ActStatus::New {
+            return Ok(None);
+        }
+        let done = self.swap_proof(&found, &set, &proof).await?;
+        Ok(Some(judged(self, &self.name, work, done).await))
+    }
+
+    /// Reads the restored database once more, under its own name: while the door is shut it holds what the set holds.
+    async fn swap_proof(&self, found: &Found<Self>, set: &BackupSet, proof: &Proof) -> Answer<Done> {
+        no_leak(&self.sorted(found, None).await?)?;
+        let (content, proven, held) = self.holds(found, proof).await?;
+        if content != proven {
+            return Err(DatabaseCode::BackupDiffers.refuse(format!(
+                "{} holds content {content}; set {} was proven to hold {proven}",
+                self.spec.name, set.manifest.set
+            )));
+        }
+        let mut done = evidence::done(format!(
+            "{} is set {} of {}, content {content} as proven {}; {}{}",
+            self.spec.name,
+            set.manifest.set,
+            set.manifest.taken_at,
+            proof.proven_at,
+            self.kept(found).await?,
+            proof.reprinted.told()
+        ));
+        done.outputs.extend(self.held_now(found, &held).await);
+        Ok(done)
+    }
+}

@@ -1,0 +1,141 @@
+//! Whether anything was written in a database since an earlier reading.
+
+use super::{Dialect, Found, LoginAdapter, Reach};
+use crate::{
+    Answer, DatabaseCode,
+    backup::{manifest::Proof, set::BackupSet},
+    blocking,
+    left::{Written, left, proven_content},
+    schema_query,
+};
+use async_trait::async_trait;
+use lockkeeper_agent::host::{Done, Failure, Work};
+use lockkeeper_core::plan::{Action, StepValue};
+use std::path::PathBuf;
+
+/// What is said when something was written that the server does not count.
+const UNCOUNTED: &str = "uncounted";
+
+/// What a server tells of writes.
+#[async_trait]
+pub trait Writes: Reach {
+    /// Equal texts: nothing was written in the database in between, as long as the server did not forget anything.
+    async fn counter(&self, found: &Self::Found) -> Answer<String>;
+
+    /// Equal texts: nothing was written either, whatever the counter says. Empty where the counter never moves by itself.
+    async fn unwritten(&self, _found: &Self::Found) -> Answer<String> {
+        Ok(String::new())
+    }
+
+    /// Says that the counter of a backup is another one now.
+    fn moved(backup: &str, now: &str) -> String;
+
+    /// Where the writes stand, for [`Writes::rows_since`].
+    async fn standing(&self, found: &Self::Found) -> Answer<String>;
+
+    /// How many rows were written since they stood there; none if the server cannot tell.
+    async fn rows_since(&self, found: &Self::Found, earlier: &str) -> Answer<Option<u64>>;
+
+    /// Where the writes stand while the database holds `content`, for [`Writes::written`].
+    async fn held(&self, found: &Self::Found, content: &str) -> Answer<String>;
+
+    /// What the database holds now, what the proof says of the same, and what is to be noted for [`Writes::held`].
+    async fn holds(&self, found: &Self::Found, proof: &Proof) -> Answer<(String, String, String)>;
+
+    /// Whether anything was written since the database held what its set holds; `held` was noted then, if anything was.
+    async fn written(&self, work: &Work, found: &Self::Found, held: Option<&str>) -> Answer<Written>;
+}
+
+impl<E: Dialect> LoginAdapter<E>
+where
+    Self: Writes,
+{
+    /// Refuses when something was written since the counter stood at `earlier`. If it moved, `standing` of then is asked for.
+    pub(super) async fn none_since(
+        &self,
+        earlier: &str,
+        standing: impl Future<Output = String> + Send,
+        found: &Found<Self>,
+    ) -> Answer<()> {
+        let now = self.counter(found).await?;
+        if now == earlier || self.still_stands(found, &standing.await).await? {
+            return Ok(());
+        }
+        Err(DatabaseCode::WrittenSinceBackup.refuse(Self::moved(earlier, &now)))
+    }
+
+    /// Whether the database is as it was by [`Writes::unwritten`]; not if that is not known.
+    pub(super) async fn still_stands(&self, found: &Found<Self>, standing: &str) -> Answer<bool> {
+        Ok(!standing.is_empty() && self.unwritten(found).await? == standing)
+    }
+
+    /// For the door: that nothing was written since the backup of this rollout, if it was taken before.
+    pub(crate) async fn written_since(&self, work: &Work, found: &Found<Self>) -> Answer<String> {
+        let Some(counter) = work.inputs.get(&StepValue::BackupMark.of(&self.name)) else {
+            return Ok("no backup of this rollout to compare with".to_owned());
+        };
+        self.none_since(counter, self.standing_at_backup(work), found).await?;
+        Ok("nothing was written since the backup".to_owned())
+    }
+
+    /// Where the writes stand now, for the step that reopens the door.
+    pub(super) async fn opened_mark(&self, found: &Found<Self>) -> Answer<(String, String)> {
+        Ok((StepValue::OpenedMark.of(&self.name), self.standing(found).await?))
+    }
+
+    /// How many rows were written since the door was reopened in this rollout; nothing if it was not.
+    pub(super) async fn loss(&self, work: &Work, found: &Found<Self>) -> Answer<Option<(String, String)>> {
+        let Some(earlier) = work.inputs.get(&StepValue::OpenedMark.of(&self.name)) else { return Ok(None) };
+        let rows = self.rows_since(found, earlier).await?;
+        Ok(Some((StepValue::Loss.of(&self.name), rows.map_or(UNCOUNTED.to_owned(), |rows| rows.to_string()))))
+    }
+
+    /// Adds where the writes stand, for whoever judges what the grant leaves. The first grant's reading counts for all of them, until
+    /// a set is put back.
+    pub(super) async fn noting_held(&self, work: &Work, found: &Found<Self>, mut done: Done) -> Done {
+        if !work.inputs.contains_key(&StepValue::HeldMark.of(&self.name))
+            && self.written_since(work, found).await.is_ok()
+        {
+            done.outputs.extend(self.held_now(found, &self.proven_content(work).await).await);
+        }
+        done
+    }
+
+    /// Where the writes of a database stand that holds `content`.
+    pub(super) async fn held_now(&self, found: &Found<Self>, content: &str) -> Answer<(String, String)> {
+        Ok((StepValue::HeldMark.of(&self.name), self.held(found, content).await?))
+    }
+
+    /// Adds what the attempt of a grant left.
+    pub(super) async fn left(&self, work: &Work, found: &Found<Self>, done: Done) -> Done {
+        let Some(query) = schema_query(&self.name, work) else { return done };
+        let read = self.value(found, query).await.map_err(Failure::from);
+        let held = work.inputs.get(&StepValue::HeldMark.of(&self.name)).map(String::as_str);
+        left(&self.name, work, done, read, self.written(work, found, held)).await
+    }
+}
+
+impl<E> LoginAdapter<E> {
+    /// What this rollout's set says of the database before it was copied; empty if the set is not on this host.
+    async fn standing_at_backup(&self, work: &Work) -> String {
+        let noted = |value: StepValue| work.inputs.get(&value.of(&self.name)).cloned();
+        let (set, digest) = (noted(StepValue::BackupSet), noted(StepValue::BackupDigest));
+        let opened = move || BackupSet::expected(&PathBuf::from(set.unwrap_or_default()), digest.as_ref());
+        blocking(opened).await.map(|set| set.manifest.standing).unwrap_or_default()
+    }
+
+    /// What the set was proven to hold with which the holder of a grant begins; empty if that is not known.
+    pub(crate) async fn proven_content(&self, work: &Work) -> String {
+        match &work.action {
+            Action::AdmitHolder(action) | Action::CloseGrant(action) => {
+                proven_content(&self.name, work, self.set_directory(action)).await
+            }
+            _ => String::new(),
+        }
+    }
+
+    /// Whether a backup of this rollout was taken before the step.
+    pub(crate) fn has_backup(&self, work: &Work) -> bool {
+        work.inputs.contains_key(&StepValue::BackupMark.of(&self.name))
+    }
+}

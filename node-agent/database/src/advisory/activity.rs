@@ -1,0 +1,89 @@
+//! What goes on in a database: who is there, what works there without a session, and whether anything was written.
+
+use super::{
+    logins::{Account, Logins},
+    session::Session,
+};
+use crate::{
+    Answer,
+    door::sessions::{DatabaseSession, Sessions},
+};
+use async_trait::async_trait;
+
+/// Where a session works, as far as the server tells.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Place {
+    /// In the database in question. It may be there by a privilege that was taken since.
+    Here,
+    /// In one of others.
+    Elsewhere,
+    /// In none, or the server does not tell.
+    Anywhere,
+}
+
+/// What an engine shows of it.
+#[async_trait]
+pub trait Activity: Logins {
+    /// Every session of the server but the one that asks.
+    async fn everybody(session: &Session<Self>) -> Answer<Vec<DatabaseSession>>;
+
+    /// As [`Activity::everybody`], each with the place where it works.
+    async fn placed(session: &Session<Self>, _database: &str) -> Answer<Vec<(DatabaseSession, Place)>> {
+        Ok(Self::everybody(session).await?.into_iter().map(|seen| (seen, Place::Anywhere)).collect())
+    }
+
+    /// What would write in `database` without a session of its own.
+    async fn by_itself(
+        session: &Session<Self>,
+        database: &str,
+        accounts: &[Account],
+    ) -> Answer<Vec<DatabaseSession>>;
+
+    /// Tells the server to end a session; that it is gone already is as good.
+    async fn end(session: &Session<Self>, seen: &DatabaseSession) -> Answer<()>;
+
+    /// Refuses when a transaction is prepared in `database`.
+    async fn none_prepared(session: &Session<Self>, database: &str) -> Answer<()>;
+
+    /// Equal texts: nothing was written in `database` in between, as long as the server did not forget anything.
+    async fn counter(session: &Session<Self>, database: &str) -> Answer<String>;
+
+    /// Equal texts: the server did not forget in between what it knew of writes. Empty: it may forget at any time.
+    async fn memory(session: &Session<Self>) -> Answer<String>;
+}
+
+#[async_trait]
+impl<E: Activity> Sessions for Session<E> {
+    /// A session may use every database that its login has a way into, so those count, and those without an account. One that
+    /// works in another database does not, if its login came there by other privileges: the door takes those on this one alone,
+    /// and a write from there shows in what was written.
+    async fn inside(&self, database: &str) -> Answer<Vec<DatabaseSession>> {
+        let accounts = E::accounts(self, database).await?;
+        let outside = |seen: &DatabaseSession, place: Place| {
+            let mut own = accounts.iter().filter(|account| account.login == seen.login).peekable();
+            let apart = |account: &Account| place == Place::Elsewhere && E::is_apart(&account.name, database);
+            place != Place::Here
+                && own.peek().is_some()
+                && !own.any(|account| account.enters && !apart(account))
+        };
+        let everybody = E::placed(self, database).await?;
+        let mut inside: Vec<DatabaseSession> = everybody
+            .into_iter()
+            .filter_map(|(seen, place)| (!outside(&seen, place)).then_some(seen))
+            .collect();
+        inside.extend(E::by_itself(self, database, &accounts).await?);
+        Ok(inside)
+    }
+
+    async fn of_login(&self, login: &str) -> Answer<Vec<DatabaseSession>> {
+        Ok(E::everybody(self).await?.into_iter().filter(|seen| seen.login == login).collect())
+    }
+
+    async fn end(&self, seen: &DatabaseSession) -> Answer<()> {
+        E::end(self, seen).await
+    }
+
+    async fn none_prepared(&self, database: &str) -> Answer<()> {
+        E::none_prepared(self, database).await
+    }
+}

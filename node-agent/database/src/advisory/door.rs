@@ -1,0 +1,258 @@
+//! How accounts are kept out and let in one after the other. What is to be done is in the ledger before it is done, and what opens
+//! is the last, checked statement.
+
+use super::{
+    Engine, Found,
+    ledger::{Act, Ledger},
+    logins::{Account, connectors, writers},
+};
+use crate::{
+    Answer, DatabaseCode,
+    acts::{Acting, Admits, Closes, Holder, LoginAdapter, Opens, Owed, Reach, Shuts},
+    door::{
+        captured::{CapturedLogins, taken, wanted},
+        ledger::{DoorRow, DoorState, GrantRow, GrantState, LedgerRows},
+        principals::{Sorted, no_leak, no_superusers, ours, sort},
+        sessions,
+    },
+};
+use async_trait::async_trait;
+use lockkeeper_agent::host::Work;
+use std::collections::BTreeSet;
+
+#[async_trait]
+impl<E: Engine> Shuts for LoginAdapter<E> {
+    async fn would_take(
+        &self,
+        work: &Work,
+        _found: &Found<E>,
+        rows: &LedgerRows,
+        sorted: Sorted,
+    ) -> Answer<String> {
+        taken(work, rows, sorted.disable)?.to_text()
+    }
+
+    async fn keep_out(
+        &self,
+        work: &Work,
+        found: &Found<E>,
+        act: &Act<'_, E>,
+        holder: Option<&str>,
+        _writers: &BTreeSet<String>,
+    ) -> Answer<(String, String)> {
+        let (session, database) = (act.session(), self.spec.name.as_str());
+        let accounts = E::accounts(session, database).await?;
+        let sorted = self.sort(found, &accounts, holder);
+        no_superusers(&sorted)?;
+        let mut captured = taken(work, &act.rows, sorted.disable.clone())?;
+        captured.logins.extend(shared(act, work, &accounts).await?);
+        let text = captured.to_text()?;
+        // What is taken is known before it is taken.
+        act.put_door(&DoorRow {
+            group: work.cluster.clone(),
+            token: work.token,
+            state: DoorState::Shutting,
+            captured: text.clone(),
+            live: String::new(),
+        })
+        .await?;
+        E::keep_out(act, &work.cluster, database, &sorted.disable).await?;
+        E::settled(session, database, &captured.logins).await?;
+        no_leak(&self.sorted(found, holder).await?)?;
+        Ok((text, format!("{} {:?}", E::WORDS.off, sorted.disable)))
+    }
+
+    fn taken(work: &Work, rows: &LedgerRows) -> Answer<String> {
+        let captured = rows.door(&work.cluster).map(|door| door.captured.as_str()).unwrap_or_default();
+        Ok(format!("{}s taken {captured}", E::LOGIN))
+    }
+}
+
+#[async_trait]
+impl<E: Engine> Admits for LoginAdapter<E> {
+    async fn harmless_owner(&self, found: &Found<E>) -> Answer<()> {
+        E::harmless_owner(&found.server.session, &self.spec).await
+    }
+
+    async fn let_in(
+        &self,
+        work: &Work,
+        found: &Found<E>,
+        act: &Act<'_, E>,
+        Holder { login, verifier, .. }: Holder<'_>,
+        row: &GrantRow,
+    ) -> Answer<String> {
+        self.harmless_owner(found).await?;
+        no_leak(&self.sorted(found, Some(login)).await?)?;
+        let declared = self.account_of(&row.member).is_some();
+        if declared {
+            fit_holder(&E::accounts(act.session(), &self.spec.name).await?, login, &self.spec.name)?;
+        // Logins bear no mark, so the ledger says whose it is: it knows the grant before there is a login.
+        } else if act.rows.grant(&work.cluster, work.token).is_none()
+            && E::is_off(act.session(), login).await?.is_some()
+        {
+            return Err(DatabaseCode::LoginName
+                .refuse(format!("the server has {} {login} that is not ours", E::WORDS.a_login)));
+        }
+        act.put_grant(&GrantRow { state: GrantState::Opening, ..row.clone() }, login).await?;
+        if !declared {
+            for statement in E::made(&self.spec, login, verifier) {
+                act.session().run(&statement).await?;
+            }
+        }
+        act.still_ours().await?;
+        act.session().run(&E::on(login)).await?;
+        Ok(String::new())
+    }
+
+    async fn can_log_in(&self, found: &Found<E>, login: &str) -> Answer<bool> {
+        Ok(E::is_off(&found.server.session, login).await? == Some(false))
+    }
+
+    async fn turn_out(
+        &self,
+        _work: &Work,
+        found: &Found<E>,
+        act: Act<'_, E>,
+        login: &str,
+        writers: &BTreeSet<String>,
+    ) -> Answer<()> {
+        let judge = self.judge(&found.login, writers, Some(login));
+        // Ending the session ends the act.
+        sessions::turn_out(act.session(), &self.spec.name, &judge).await?;
+        no_leak(&self.sorted(found, Some(login)).await?)
+    }
+}
+
+#[async_trait]
+impl<E: Engine> Closes for LoginAdapter<E> {
+    async fn keep_holder_out(&self, work: &Work, act: &Act<'_, E>, login: &str) -> Answer<()> {
+        if is_ours(work, &act.rows) && E::is_off(act.session(), login).await? == Some(false) {
+            act.session().run(&E::off(login)).await?;
+        }
+        Ok(())
+    }
+
+    async fn drop_holder(&self, work: &Work, act: &Act<'_, E>, login: &str) -> Answer<String> {
+        if self.is_declared(login) {
+            Ok(format!("kept {}", E::WORDS.off))
+        } else if is_ours(work, &act.rows) {
+            E::unmake(act.session(), &self.spec, login).await
+        } else {
+            Ok("never made".to_owned())
+        }
+    }
+
+    async fn left_of_holder(
+        &self,
+        work: &Work,
+        found: &Found<E>,
+        rows: &LedgerRows,
+        login: &str,
+    ) -> Answer<Option<&'static str>> {
+        Ok(match E::is_off(&found.server.session, login).await? {
+            None => Some("gone"),
+            Some(_) if !is_ours(work, rows) => Some("somebody else's of the same name"),
+            Some(off) if self.is_declared(login) => off.then_some(E::WORDS.off),
+            Some(off) => off.then_some(E::KEPT),
+        })
+    }
+}
+
+#[async_trait]
+impl<E: Engine> Opens for LoginAdapter<E> {
+    async fn owed(&self, work: &Work, found: &Found<E>, rows: &LedgerRows) -> Answer<Owed> {
+        let (wanted, words) = (wanted(work, rows)?, E::WORDS);
+        let missing = E::missing(&found.server.session, &work.cluster, &self.spec.name, &wanted).await?;
+        Ok(Owed {
+            open: format!("{}s {wanted:?} {}", E::LOGIN, words.on),
+            kept_out: format!("{missing:?} {}", words.off),
+            still: format!("{missing:?} are still {}", words.off),
+            given: format!("{} {}s given back and read back: {wanted:?}", wanted.len(), E::LOGIN),
+            missing: missing.into_iter().collect(),
+        })
+    }
+
+    async fn give_back(
+        &self,
+        work: &Work,
+        act: &Act<'_, E>,
+        missing: Vec<String>,
+    ) -> Answer<(String, String)> {
+        let (wanted, missing) = (wanted(work, &act.rows)?, missing.into_iter().collect());
+        act.still_ours().await?;
+        E::let_in(act, &work.cluster, &self.spec.name, &missing).await?;
+        let detail = format!("{} {missing:?} of {wanted:?}", E::WORDS.on);
+        Ok((CapturedLogins { logins: wanted }.to_text()?, detail))
+    }
+
+    fn read_back(work: &Work, rows: &LedgerRows) -> Answer<String> {
+        match &work.captured {
+            Some(text) => CapturedLogins::parse(text)?.to_text(),
+            None => CapturedLogins { logins: wanted(work, rows)? }.to_text(),
+        }
+    }
+}
+
+impl<E: Engine> LoginAdapter<E> {
+    /// Whether a holder's login is the site's, which is neither made nor dropped.
+    fn is_declared(&self, login: &str) -> bool {
+        self.spec.access.holders.values().any(|account| account == login)
+    }
+
+    /// Whether every declared account could hold a grant, and is of no use to anybody without one.
+    pub(crate) async fn could_hold(&self, found: &Found<E>) -> Answer<String> {
+        let accounts = E::accounts(&found.server.session, &self.spec.name).await?;
+        for login in self.spec.access.holders.values() {
+            if !fit_holder(&accounts, login, &self.spec.name)?.locked {
+                return Err(DatabaseCode::LoginName.refuse(format!(
+                    "the holder {login} can log in without a grant, so others may be using it: {}",
+                    E::off(login)
+                )));
+            }
+        }
+        Ok(format!("{} accounts, all {}", self.spec.access.holders.len(), E::WORDS.off))
+    }
+
+    /// Accounts by what becomes of them.
+    pub(super) fn sort(&self, found: &Found<E>, accounts: &[Account], holder: Option<&str>) -> Sorted {
+        let ours = ours(&found.login.user, holder);
+        let writers = writers(accounts);
+        let mut sorted = sort(connectors(accounts), &writers, &self.spec.infrastructure, &ours);
+        let (services, others) =
+            sorted.undeclared_superusers.into_iter().partition::<Vec<_>, _>(|account| E::is_service(account));
+        sorted.undeclared_superusers = others;
+        sorted.keep.extend(services.iter().map(|account| format!("{account} (a service of the server)")));
+        sorted.undeclared_superusers.extend(sorted.disable.iter().filter_map(|account| E::cannot(account)));
+        sorted
+    }
+}
+
+/// Accounts that could enter this database and are locked already, by the doors of the group's other databases: each door
+/// must know what it keeps out.
+async fn shared<E: Ledger>(act: &Act<'_, E>, work: &Work, accounts: &[Account]) -> Answer<BTreeSet<String>> {
+    let mut elsewhere = BTreeSet::new();
+    for captured in act.captured_elsewhere(&work.cluster).await? {
+        elsewhere.extend(CapturedLogins::parse(&captured)?.logins);
+    }
+    let kept = accounts.iter().filter(|a| a.locked && a.enters && elsewhere.contains(&a.name));
+    Ok(kept.map(|account| account.name.clone()).collect())
+}
+
+/// A declared account, unless it could not upgrade the database, or could do more.
+fn fit_holder<'a>(accounts: &'a [Account], login: &str, database: &str) -> Answer<&'a Account> {
+    let refuse = |code: DatabaseCode, why: &str| Err(code.refuse(format!("the holder {login} {why}")));
+    match accounts.iter().find(|account| account.name == login) {
+        None => refuse(DatabaseCode::LoginName, "has no login at the server, in these capitals"),
+        Some(account) if account.opens => refuse(DatabaseCode::MightyOwner, "could let others in"),
+        Some(account) if !account.writes => {
+            refuse(DatabaseCode::LoginName, &format!("may not write in {database}"))
+        }
+        Some(account) => Ok(account),
+    }
+}
+
+/// Whether this group ever made the login of the grant: only a grant that was let in names its holder.
+fn is_ours(work: &Work, rows: &LedgerRows) -> bool {
+    rows.grant(&work.cluster, work.token).is_some_and(|row| !row.member.is_empty())
+}

@@ -1,0 +1,119 @@
+//! What a server shows of other tools' locks: tables by name, and everybody's sessions. Reads only.
+
+use super::{
+    Engine,
+    ledger::Ledger,
+    logins::writers,
+    session::{Purpose, Session},
+};
+use crate::{
+    Answer, Copier, DatabaseCode,
+    acts::{LoginAdapter, Reach, Shows},
+    door::sessions::{SessionClass, named},
+    foreign::{self, Around, NAMES, Row, Table},
+    instance::{Instance, Login},
+};
+use async_trait::async_trait;
+use lockkeeper_core::observe::ForeignLocks;
+use serde_json::Value;
+use std::collections::BTreeSet;
+
+/// How an engine is asked for tables of other tools.
+pub trait Tables: Ledger {
+    /// Tables of the session's database with when they were made; ends before the list of names.
+    const TABLES: &'static str;
+    /// Sessions that change the schema right now.
+    const ALTERS: &'static str;
+    /// What makes the statements that are shown to people run here: names stand in double quotes.
+    const QUOTES: &'static str;
+
+    /// Columns of a table with their types.
+    fn columns(table: &str) -> String;
+
+    /// A column, so that its value can be told.
+    fn cell(column: &str, kind: &str) -> String;
+
+    /// The first rows of a table, at most [`foreign::ROWS`].
+    fn first(cells: &str, table: &str) -> String;
+}
+
+#[async_trait]
+impl<E: Engine> Shows for LoginAdapter<E> {
+    async fn instance_for(&self, _login: &Login) -> Answer<Instance> {
+        self.instance()
+    }
+
+    fn copier(&self) -> Option<&dyn Copier> {
+        E::copier(self)
+    }
+
+    async fn locks(&self) -> Answer<ForeignLocks> {
+        let found = self.find_for(Purpose::Inspect).await?;
+        let target = self.inside(&found, &self.spec.name, Purpose::Inspect).await?;
+        let names: Vec<String> = NAMES.iter().map(|name| E::literal(name)).collect();
+        let (mut tables, mut unread) = (Vec::new(), Vec::new());
+        for [name, made] in target.texts::<2>(&format!("{}({})", E::TABLES, names.join(", "))).await? {
+            match table(&target, &name, made).await {
+                Ok(table) => tables.push(table),
+                Err(refusal) if refusal.code == DatabaseCode::Unreachable => return Err(refusal),
+                Err(refusal) => unread.push(format!("table {name}: {}", refusal.text)),
+            }
+        }
+        let alters: BTreeSet<String> = target.column(E::ALTERS).await?.into_iter().collect();
+        let writers = writers(&E::accounts(&target, &self.spec.name).await?);
+        let judge = self.judge(&found.login, &writers, None);
+        let mut sessions = Vec::new();
+        for seen in named(&target, &self.spec.name, &judge).await? {
+            let standing = judge.standing(&seen);
+            if standing == SessionClass::Ours {
+                continue;
+            }
+            sessions.push(foreign::Session {
+                alters: alters.contains(&seen.pid),
+                id: seen.pid,
+                address: seen.address,
+                login: seen.login,
+                program: seen.program,
+                since: seen.since,
+                writes: standing == SessionClass::Stranger,
+            });
+        }
+        let around = Around {
+            database: self.spec.name.clone(),
+            sessions,
+            blind: None,
+            advisory: None,
+            sql_sessions: false,
+        };
+        let mut locks = foreign::look(&tables, &around, unread);
+        for lock in locks.locks.iter_mut().filter(|lock| !lock.sql.is_empty()) {
+            lock.sql.insert(0, E::QUOTES.to_owned());
+        }
+        Ok(locks)
+    }
+}
+
+async fn table<E: Tables>(target: &Session<E>, name: &str, made: String) -> Answer<Table> {
+    let columns = target.texts::<2>(&E::columns(name)).await?;
+    let names: Vec<String> = columns.iter().map(|[column, _]| column.clone()).collect();
+    let mut table = Table { name: name.to_owned(), columns: names, made, ..Table::default() };
+    if !foreign::reads_rows(name) {
+        return Ok(table);
+    }
+    let cells: Vec<String> = columns.iter().map(|[column, kind]| E::cell(column, kind)).collect();
+    for row in target.rows(&E::first(&cells.join(", "), name)).await? {
+        let cells = columns.iter().zip(row);
+        table
+            .rows
+            .push(cells.map(|([column, kind], text)| (column.clone(), value(kind, text))).collect::<Row>());
+    }
+    Ok(table)
+}
+
+fn value(kind: &str, text: Option<String>) -> Value {
+    let Some(text) = text else { return Value::Null };
+    match text.parse::<i64>() {
+        Ok(number) if kind == "bit" || kind.ends_with("int") => number.into(),
+        Ok(_) | Err(_) => text.into(),
+    }
+}

@@ -1,0 +1,127 @@
+//! Who could enter a database, and how an engine keeps a login out, lets it in, makes it and drops it.
+
+use super::{
+    ledger::{Act, Ledger},
+    session::Session,
+};
+use crate::{Answer, door::principals::Connector};
+use async_trait::async_trait;
+use lockkeeper_core::{cluster::DatabaseSpec, ids::ClusterId};
+use std::collections::BTreeSet;
+
+/// What an engine knows of logins, and does to them. Statements are run by whoever holds the ledger's lock.
+#[async_trait]
+pub trait Logins: Ledger {
+    /// What is said of a holder's login that is not dropped.
+    const KEPT: &'static str;
+
+    /// Every account of the server, with what it may do in `database`.
+    async fn accounts(session: &Session<Self>, database: &str) -> Answer<Vec<Account>>;
+
+    /// Accounts that are not kept out of the server.
+    async fn enabled(session: &Session<Self>) -> Answer<BTreeSet<String>>;
+
+    /// Whether a login that we make is kept out; `None` when there is none.
+    async fn is_off(session: &Session<Self>, login: &str) -> Answer<Option<bool>>;
+
+    /// Keeps an account out from now on.
+    fn off(account: &str) -> String;
+
+    /// Lets an account in again.
+    fn on(account: &str) -> String;
+
+    /// Keeps accounts out of `database` for the group, by the names that [`Logins::accounts`] has for them.
+    async fn keep_out(
+        act: &Act<'_, Self>,
+        _group: &ClusterId,
+        _database: &str,
+        accounts: &BTreeSet<String>,
+    ) -> Answer<()> {
+        for account in accounts {
+            act.session().run(&Self::off(account)).await?;
+        }
+        Ok(())
+    }
+
+    /// Waits until nothing is under way that accounts began before they were kept out. `accounts` are all that the door took, also
+    /// in an earlier attempt.
+    async fn settled(_session: &Session<Self>, _database: &str, _accounts: &BTreeSet<String>) -> Answer<()> {
+        Ok(())
+    }
+
+    /// Gives back what [`Logins::keep_out`] took.
+    async fn let_in(
+        act: &Act<'_, Self>,
+        _group: &ClusterId,
+        _database: &str,
+        accounts: &BTreeSet<String>,
+    ) -> Answer<()> {
+        for account in accounts {
+            act.session().run(&Self::on(account)).await?;
+        }
+        Ok(())
+    }
+
+    /// Those of `wanted` that are kept out, or gone.
+    async fn missing(
+        session: &Session<Self>,
+        _group: &ClusterId,
+        _database: &str,
+        wanted: &BTreeSet<String>,
+    ) -> Answer<BTreeSet<String>> {
+        Ok(wanted.difference(&Self::enabled(session).await?).cloned().collect())
+    }
+
+    /// Why an account cannot be kept out of one database without harm to others, for people.
+    fn cannot(_account: &str) -> Option<String> {
+        None
+    }
+
+    /// Whether an account has a way into `database` that has nothing to do with its work in others.
+    fn is_apart(_account: &str, _database: &str) -> bool {
+        false
+    }
+
+    /// Whether an account is that of a service of the server itself, as which nobody else can log in.
+    fn is_service(_account: &str) -> bool {
+        false
+    }
+
+    /// Refuses when the holder could open the door by what it gets with the database.
+    async fn harmless_owner(session: &Session<Self>, spec: &DatabaseSpec) -> Answer<()>;
+
+    /// What makes the holder's login, kept out, with everything it needs in the database. Some of it may be there already,
+    /// of an act that crashed.
+    fn made(spec: &DatabaseSpec, login: &str, verifier: &str) -> Vec<String>;
+
+    /// Drops the holder's login, unless something would stop working without it. Answers what became of it.
+    async fn unmake(session: &Session<Self>, spec: &DatabaseSpec, login: &str) -> Answer<String>;
+}
+
+/// An account, as far as it matters here.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Account {
+    /// What it is called where it is kept out. MariaDB: `login@host`, with ` on DATABASE` if only that is taken from it.
+    pub name: String,
+    /// What it logs in as.
+    pub login: String,
+    /// Whether it is kept out of the server.
+    pub locked: bool,
+    /// Whether it has any way into the database.
+    pub enters: bool,
+    /// Whether it can write there.
+    pub writes: bool,
+    /// Whether it could let others in.
+    pub opens: bool,
+}
+
+/// Those who could log in and enter.
+pub fn connectors(accounts: &[Account]) -> Vec<Connector> {
+    let can = accounts.iter().filter(|account| !account.locked && account.enters);
+    can.map(|a| Connector { account: a.name.clone(), login: a.login.clone(), superuser: a.opens }).collect()
+}
+
+/// Logins of whom at least one account could write. A session does not tell by which one it came in.
+pub fn writers(accounts: &[Account]) -> BTreeSet<String> {
+    accounts.iter().filter(|account| account.writes).map(|account| account.login.clone()).collect()
+}

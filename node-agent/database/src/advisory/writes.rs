@@ -1,0 +1,83 @@
+//! Whether anything was written in a database since an earlier reading.
+
+use super::{Engine, Found};
+use crate::{
+    Answer,
+    acts::{LoginAdapter, Writes},
+    backup::manifest::Proof,
+    left::{SINCE_BACKUP, UNMARKED, UNPROVEN, Written},
+};
+use async_trait::async_trait;
+use lockkeeper_agent::host::Work;
+
+#[async_trait]
+impl<E: Engine> Writes for LoginAdapter<E> {
+    async fn counter(&self, found: &Found<E>) -> Answer<String> {
+        E::counter(&found.server.session, &self.spec.name).await
+    }
+
+    fn moved(backup: &str, now: &str) -> String {
+        format!(
+            "the backup was taken of {backup}, there are now {now} (a restart of the server reads as a write, too)"
+        )
+    }
+
+    /// What the server remembers of writes, with what tells whether it forgot something. Whoever may not ask that knows nothing.
+    async fn standing(&self, found: &Found<E>) -> Answer<String> {
+        let memory = E::memory(&found.server.session).await.unwrap_or_default();
+        Ok(format!("{memory}/{}", self.counter(found).await?))
+    }
+
+    /// The server does not count rows.
+    async fn rows_since(&self, found: &Found<E>, earlier: &str) -> Answer<Option<u64>> {
+        Ok(stood_still(earlier, &self.standing(found).await?).then_some(0))
+    }
+
+    async fn held(&self, found: &Found<E>, content: &str) -> Answer<String> {
+        Ok(format!("{content}/{}", self.standing(found).await?))
+    }
+
+    async fn holds(&self, found: &Found<E>, proof: &Proof) -> Answer<(String, String, String)> {
+        let content = self.content(found, &self.spec.name, &proof.content).await?;
+        Ok((content.clone(), proof.content.clone(), content))
+    }
+
+    async fn written(&self, work: &Work, found: &Found<E>, held: Option<&str>) -> Answer<Written> {
+        let Some((content, before)) = held.and_then(|text| text.split_once('/')) else {
+            // Its holder was never let in, or by an earlier build.
+            return Ok(match self.written_since(work, found).await {
+                Ok(_) if self.has_backup(work) => Written::Nothing(SINCE_BACKUP),
+                _ => Written::Perhaps(UNMARKED.to_owned()),
+            });
+        };
+        if stood_still(before, &self.standing(found).await?) {
+            return Ok(Written::Nothing("by what the server remembers nothing was written"));
+        }
+        if content.is_empty() {
+            return Ok(Written::Perhaps(UNPROVEN.to_owned()));
+        }
+        Ok(Written::compared(content, &self.content(found, &self.spec.name, content).await?))
+    }
+}
+
+/// Whether nothing was written between two readings. A server that may have forgotten something proves nothing.
+fn stood_still(before: &str, now: &str) -> bool {
+    before == now && !now.starts_with('/')
+}
+
+#[cfg(test)]
+mod tests {
+    use super::stood_still;
+
+    #[test]
+    fn a_server_that_may_forget_proves_nothing() {
+        assert!(stood_still("since 1/7 objects in state a", "since 1/7 objects in state a"));
+        assert!(!stood_still("since 1/7 objects in state a", "since 1/7 objects in state b"));
+        assert!(
+            !stood_still("since 1/7 objects in state a", "since 2/7 objects in state a"),
+            "it was restarted"
+        );
+        assert!(!stood_still("/7 objects in state a", "/7 objects in state a"));
+        assert!(!stood_still("7 objects in state a", "since 1/7 objects in state a"), "of an earlier build");
+    }
+}

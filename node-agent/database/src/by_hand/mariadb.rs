@@ -1,0 +1,186 @@
+//! MariaDB by hand, with its own programs. The `.cnf` that each line names holds the password, so that no line does.
+
+use super::shell::word;
+use crate::{
+    door::{captured::CapturedLogins, login::login_name},
+    mariadb::{FILES, LOADING, Lockout, sql},
+};
+use lockkeeper_core::{
+    cluster::DatabaseSpec,
+    ids::{DatabaseName, Token},
+};
+
+/// Where a person keeps the password while working by hand.
+const OPTIONS: &str = "$HOME/.lockkeeper.cnf";
+
+/// A program of the engine with everything it needs to log in.
+fn client(program: &str, spec: &DatabaseSpec) -> String {
+    let instance = spec.instances.first().map(String::as_str).unwrap_or_default();
+    let (host, port) = instance.rsplit_once(':').unwrap_or((instance, "3306"));
+    let host = host.trim_start_matches('[').trim_end_matches(']');
+    let user = spec.admin.as_ref().map(|admin| admin.user.as_str()).unwrap_or("root");
+    format!("{program} --defaults-file=\"{OPTIONS}\" -h {} -P {} -u {}", word(host), word(port), word(user))
+}
+
+/// One statement.
+pub fn ask(spec: &DatabaseSpec, database: &str, statement: &str) -> String {
+    let database = if database.is_empty() { String::new() } else { format!(" -D {}", word(database)) };
+    format!("{}{database} -e {}", client("mariadb", spec), word(statement))
+}
+
+/// What to do before the first line.
+fn password(spec: &DatabaseSpec) -> Vec<String> {
+    let Some(admin) = &spec.admin else { return Vec::new() };
+    vec![
+        format!(
+            "# password of {}: {} on the executor's host. Write it into {OPTIONS}, mode 0600:",
+            admin.user, admin.password.0
+        ),
+        "# [client]".to_owned(),
+        "# password=\"PASSWORD\"".to_owned(),
+    ]
+}
+
+/// Who is in.
+pub fn sessions(spec: &DatabaseSpec) -> Vec<String> {
+    let mut lines = password(spec);
+    lines.push(ask(
+        spec,
+        "",
+        "select id, user, host, db, command, time from information_schema.processlist where id <> connection_id()",
+    ));
+    lines.push(ask(
+        spec,
+        "",
+        "select @@event_scheduler, event_schema, event_name, definer, status from information_schema.events",
+    ));
+    lines
+}
+
+/// A set of one's own, in `set`. In one file: by hand it is loaded into an empty database.
+pub fn backup(spec: &DatabaseSpec, set: &str) -> Vec<String> {
+    let mut lines = password(spec);
+    lines.push("# a dump writes six digits of a FLOAT; these columns need a copy of their own, as cast(... as double):".to_owned());
+    let floats = format!(
+        "select table_name, column_name from information_schema.columns where data_type = 'float' and table_schema = {}",
+        sql::literal(&spec.name)
+    );
+    lines.push(ask(spec, "", &floats));
+    lines.push(format!(
+        "{} --single-transaction --routines --triggers --events --result-file={} {}",
+        client("mariadb-dump", spec),
+        word(&format!("{set}/database.sql")),
+        word(&spec.name)
+    ));
+    lines
+}
+
+/// Everybody out.
+pub fn shut(spec: &DatabaseSpec) -> Vec<String> {
+    let mut lines = sessions(spec);
+    lines.push("# for every account of the application, then for every session of it:".to_owned());
+    lines.push(ask(spec, "", "alter user 'LOGIN'@'HOST' account lock"));
+    lines.push(ask(spec, "", "kill ID"));
+    lines
+}
+
+/// By hand the upgrader enters as itself.
+pub fn admit(spec: &DatabaseSpec) -> Vec<String> {
+    vec![
+        "# by hand the tool uses an account of its own, the only one that may enter:".to_owned(),
+        ask(spec, "", "alter user 'LOGIN'@'HOST' account unlock"),
+    ]
+}
+
+/// The accounts that were locked are given back, and read back.
+pub fn open(spec: &DatabaseSpec, name: &DatabaseName, captured: Option<&str>) -> Vec<String> {
+    let mut lines = password(spec);
+    match captured.map(CapturedLogins::parse) {
+        Some(Ok(captured)) => {
+            let locked = captured.logins.iter().map(|name| Lockout::of(name, &spec.name));
+            for (account, _) in locked.filter(|(_, way)| *way == Lockout::Lock) {
+                lines.push(ask(spec, "", &format!("alter user {} account unlock", sql::account(account))));
+            }
+            // What was taken from accounts that use other databases too, and what a restore dropped.
+            let taken = format!(
+                "select concat(statement, ';') from lockkeeper.taken_1 where name = {} order by id",
+                sql::literal(&spec.name)
+            );
+            let client = client("mariadb", spec);
+            lines.push(format!("{client} -N -r -e {} | {client} --force", word(&taken)));
+            lines.push(ask(
+                spec,
+                "",
+                "select user, host, json_value(priv, '$.account_locked') locked from mysql.global_priv",
+            ));
+        }
+        Some(Err(_)) => lines.push(format!("# the captured value is no list of accounts: {captured:?}")),
+        None => lines.push(format!("# the accounts that were locked stand under owed, {name}/door")),
+    }
+    lines
+}
+
+/// Takes the way in of a grant's holder away.
+pub fn holder_out(spec: &DatabaseSpec, name: &DatabaseName, token: Token) -> Vec<String> {
+    let mut lines = password(spec);
+    match login_name(name, token) {
+        Ok(login) => {
+            lines.push(ask(spec, "", &format!("alter user if exists {} account lock", sql::account(&login))));
+            // By this name, and not by the account's, whose host is a pattern, the server finds every session.
+            lines.push(ask(spec, "", &format!("kill user {}", sql::literal(&login))));
+            let left = format!(
+                "select id, host from information_schema.processlist where user = {}",
+                sql::literal(&login)
+            );
+            lines.push(format!("{}   # again until nobody is listed", ask(spec, "", &left)));
+        }
+        Err(refusal) => lines.push(format!("# {refusal}")),
+    }
+    lines
+}
+
+/// A database cannot be renamed: the failed tables move to another one, which is kept, and the set is loaded into what is
+/// empty then.
+pub fn restore(spec: &DatabaseSpec, set: &str) -> Vec<String> {
+    let mut lines = password(spec);
+    let (live, failed) = (&spec.name, format!("{}__failed", spec.name));
+    let literal = sql::literal(live);
+    lines.push(ask(spec, "", &format!("create database {}", sql::name(&failed))));
+    let made = [
+        format!(
+            "select concat('drop trigger `', trigger_name, '`;') from information_schema.triggers where trigger_schema = {literal}"
+        ),
+        format!(
+            "select concat('rename table `', table_name, '` to {}.`', table_name, '`;') from information_schema.tables \
+             where table_schema = {literal} and table_type <> 'VIEW'",
+            sql::name(&failed)
+        ),
+        format!(
+            "select concat('drop view `', table_name, '`;') from information_schema.views where table_schema = {literal} \
+             union all select concat('set sql_mode = oracle; drop ', routine_type, ' `', routine_name, '`;') from information_schema.routines \
+             where routine_schema = {literal} and routine_type <> 'PACKAGE BODY' \
+             union all select concat('drop event `', event_name, '`;') from information_schema.events where event_schema = {literal}"
+        ),
+    ];
+    let client = client("mariadb", spec);
+    for statements in made {
+        lines.push(format!("{client} -N -e {} | {client} -D {}", word(&statements), word(live)));
+    }
+    lines.push(
+        "# CHARSET, COLLATION: under \"make\" in the manifest; the migration may have changed them"
+            .to_owned(),
+    );
+    let made_like = format!("alter database {} character set 'CHARSET' collate 'COLLATION'", sql::name(live));
+    lines.push(ask(spec, "", &made_like));
+    lines.push(format!(
+        "cat {} | {client} {} -D {}",
+        FILES.map(|file| word(&format!("{set}/{file}"))).join(" "),
+        LOADING.map(word).join(" "),
+        word(live)
+    ));
+    lines.push(
+        "# when the door is open: each statement under \"properties\" in the manifest, with the database for {database}"
+            .to_owned(),
+    );
+    lines
+}

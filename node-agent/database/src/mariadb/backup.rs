@@ -1,0 +1,96 @@
+//! Backup sets of MariaDB: a dump.
+
+use super::{
+    Found, MariaDb,
+    dump::FILES,
+    privileges,
+    restore::{drop_database, made_with},
+    sql,
+};
+use crate::{
+    Answer, DatabaseCode,
+    acts::{Copies, Made, Proven},
+    backup::{manifest::Reprinted, set::BackupSet, space},
+};
+use async_trait::async_trait;
+use lockkeeper_core::ids::{ClusterId, Token};
+use std::path::Path;
+
+/// Bytes of a database, as far as the server knows.
+const SIZE: &str = "select cast(coalesce(sum(data_length + index_length), 0) as unsigned) from information_schema.tables \
+                    where table_schema = ";
+
+/// Under which name a set says that it holds the privileges that are dropped with what they are on. Sets of earlier builds do not.
+const HOLDS: &str = "holds";
+
+pub(super) fn holds_privileges(set: &BackupSet) -> bool {
+    set.manifest.make.contains_key(HOLDS)
+}
+
+/// Under which name a set says which sequences it has, if any.
+const SEQUENCES: &str = "sequences";
+
+pub(super) fn sequences(set: &BackupSet) -> Answer<Vec<String>> {
+    let Some(names) = set.manifest.make.get(SEQUENCES) else { return Ok(Vec::new()) };
+    serde_json::from_str(names).map_err(|error| {
+        DatabaseCode::BackupDamaged.refuse(format!("the set's names of sequences cannot be read: {error}"))
+    })
+}
+
+#[async_trait]
+impl Copies for MariaDb {
+    async fn room(&self, found: &Found) -> Answer<()> {
+        space::enough(&self.backups()?, self.size(found).await?)
+    }
+
+    async fn take(&self, found: &Found, directory: &Path, _group: &ClusterId, _token: Token) -> Answer<Made> {
+        self.dump(found, directory, &self.spec.name).await?;
+        let mut make = made_with(&found.server.session, &self.spec.name).await?;
+        make.insert(HOLDS.to_owned(), "privileges on routines".to_owned());
+        let names = format!(
+            "select table_name from information_schema.tables where table_type = 'SEQUENCE' and table_schema = {}",
+            sql::literal(&self.spec.name)
+        );
+        let names = found.server.session.column(&names).await?;
+        if !names.is_empty() {
+            make.insert(SEQUENCES.to_owned(), serde_json::json!(names).to_string());
+        }
+        // Privileges are the server's and outlive a restore, but those on routines.
+        Ok((make, privileges::on_routines(&found.server.session, &self.spec.name).await?))
+    }
+
+    async fn prove(
+        &self,
+        found: &Found,
+        set: &BackupSet,
+        scratch: &str,
+        group: &ClusterId,
+    ) -> Answer<Proven> {
+        // The copy may have events of the original, which the server would run.
+        self.prove_quiet(found, None, 1).await?;
+        if holds_privileges(set) {
+            let now = privileges::on_routines(&found.server.session, &self.spec.name).await?;
+            let missing: Vec<&String> =
+                now.iter().filter(|now| !set.manifest.properties.contains(now)).collect();
+            if !missing.is_empty() {
+                return Err(DatabaseCode::BackupDiffers.refuse(format!("the set does not hold {missing:?}")));
+            }
+        }
+        self.sweep_scratch(&found.server.session, group).await?;
+        self.restore_as(found, set, &FILES, scratch, group).await?;
+        let compared = self.compare(found, scratch).await;
+        drop_database(&found.server.session, scratch).await?;
+        let (compared, content) = compared?;
+        let told = format!("restored as {scratch} and dropped again, equal in {compared}");
+        Ok(Proven { told, content, reprinted: Reprinted::default() })
+    }
+}
+
+impl MariaDb {
+    pub(super) async fn size(&self, found: &Found) -> Answer<u64> {
+        let size = found.server.session.value(&format!("{SIZE}{}", sql::literal(&self.spec.name))).await?;
+        size.parse().map_err(|_| {
+            DatabaseCode::QueryShape.refuse(format!("a database's size that is no number: {size}"))
+        })
+    }
+}

@@ -1,0 +1,180 @@
+//! What a rollout will need of the server, tried by harmless real acts: the night is too late to learn that the
+//! administrator may not make logins, or that the programs are older than the server.
+
+use super::{
+    Found, MariaDb,
+    dump::FILES,
+    principals::{Lockout, harmed},
+    restore::drop_database,
+    session::Session,
+    sql,
+};
+use crate::{
+    Answer, DatabaseCode, Refusal,
+    acts::{Checks, Reach},
+    backup::space,
+    door::{captured::CapturedLogins, native, principals::no_superusers},
+    workspace::Workspace,
+};
+use async_trait::async_trait;
+use std::path::Path;
+
+/// Rows of the table that is dumped and restored.
+const ROWS: u32 = 100;
+
+/// What accounts and databases of a check are called before their random part.
+pub(super) const PREFIX: &str = "lk_check_";
+
+/// The server's answer to what one of its options forbids, and whether the one for passwords is on.
+const PREVENTED: u32 = 1290;
+const STRICT: &str = "select @@strict_password_validation";
+
+/// What a check that crashed left: databases of ours that are older than an hour. A check takes seconds.
+const LEFT: &str = "
+    select schema_name from information_schema.schemata where schema_name like 'lk\\\\_check\\\\_%'
+        and schema_comment like 'lockkeeper check %'
+        and cast(substring_index(schema_comment, ' ', -1) as unsigned) < unix_timestamp() - 3600";
+
+/// Tables of the whole server beside what the server keeps in mind of them. A partition counts like a table.
+const TABLES: &str = "
+    select greatest(
+        (select count(*) from information_schema.tables
+         where table_type = 'BASE TABLE' and table_schema not regexp '^lk_(check|trial)_'),
+        (select count(*) from information_schema.innodb_sys_tables where name not regexp '^lk_(check|trial)_')),
+        @@table_definition_cache";
+
+#[async_trait]
+impl Checks for MariaDb {
+    async fn try_out(&self, found: &Found, restores: bool) -> Vec<(&'static str, Answer<String>)> {
+        let mut acts = vec![
+            ("make and drop a login", self.make_login(found).await),
+            ("keep everybody out", self.keep_out(found).await),
+            ("end a session", self.end_session(found, "select connection_id()", "PROCESS").await),
+            ("see every write", see_writes(&found.server.session).await),
+            ("dump and restore a table", self.dump_and_restore(found).await),
+        ];
+        if restores {
+            acts.push(("dump and restore the structure", self.structure(found).await));
+        }
+        acts.push(("room for two copies", self.room(found).await));
+        acts
+    }
+}
+
+impl MariaDb {
+    /// Locked from its first moment to its last: nobody can use it. Its password is known to nobody.
+    async fn make_login(&self, found: &Found) -> Answer<String> {
+        let session = &found.server.session;
+        let account = sql::account(&format!("{PREFIX}{}", uuid::Uuid::now_v7().simple()));
+        let verifier = native::of_nobody();
+        let create = format!(
+            "create user {account} identified via mysql_native_password using {} account lock",
+            sql::literal(&verifier)
+        );
+        match session.try_rows(&create).await? {
+            Ok(_) => {}
+            Err(PREVENTED) if session.value(STRICT).await? != "0" => {
+                return Err(DatabaseCode::Unsupported.refuse(
+                    "the server has a plugin with rules for passwords, and strict_password_validation = ON: it takes no login \
+                     whose password it cannot read, and Lockkeeper never sends one. Set strict_password_validation to OFF; \
+                     passwords that people choose are checked as before",
+                ));
+            }
+            Err(_) => session.run(&create).await?,
+        }
+        let grant = format!("grant all privileges on {}.* to {account}", sql::pattern(&self.spec.name));
+        let granted = session.run(&grant).await;
+        session.run(&format!("drop user {account}")).await?;
+        granted.map(|()| "made locked, given the database's privileges, and dropped".to_owned())
+    }
+
+    /// Looks who the door would keep out, and how.
+    async fn keep_out(&self, found: &Found) -> Answer<String> {
+        let sorted = self.sorted(found, None).await?;
+        no_superusers(&sorted)?;
+        CapturedLogins { logins: sorted.disable.clone() }.to_text()?;
+        let apart = |name: &&String| Lockout::of(name, &self.spec.name).1 == Lockout::Take;
+        let apart = sorted.disable.iter().filter(apart).count();
+        let harmed = harmed(&found.server.session, &self.spec.name).await?;
+        let harmed: Vec<String> = harmed.into_iter().filter(|name| sorted.disable.contains(name)).collect();
+        let mut told = format!(
+            "{} accounts would be locked, {apart} that use other databases too would only lose what they have on this one",
+            sorted.disable.len() - apart
+        );
+        if !harmed.is_empty() {
+            told.push_str(&format!(
+                "; locked out of other databases as well, as views, routines, triggers or events here act as them: {}",
+                harmed.join(", ")
+            ));
+        }
+        Ok(told)
+    }
+
+    /// In two databases of its own, which are dropped again whatever happens.
+    async fn dump_and_restore(&self, found: &Found) -> Answer<String> {
+        let session = &found.server.session;
+        for name in session.column(LEFT).await? {
+            drop_database(session, &name).await?;
+        }
+        let from = format!("{PREFIX}{}", uuid::Uuid::now_v7().simple());
+        let to = format!("{from}_r");
+        let done = self.through(found, &from, &to).await;
+        for name in [&from, &to] {
+            drop_database(session, name).await?;
+        }
+        done
+    }
+
+    async fn through(&self, found: &Found, from: &str, to: &str) -> Answer<String> {
+        let session = &found.server.session;
+        let now = session.value("select unix_timestamp()").await?;
+        for name in [from, to] {
+            let comment = sql::literal(&format!("lockkeeper check {now}"));
+            session.run(&format!("create database {} comment {comment}", sql::name(name))).await?;
+        }
+        let table = |name: &str| format!("{}.lk_check", sql::name(name));
+        session
+            .run(&format!("create table {} (id integer primary key, text text, share float)", table(from)))
+            .await?;
+        let rows: Vec<String> = (0..ROWS).map(|n| format!("({n}, md5({n}), {n} / 7)")).collect();
+        session.run(&format!("insert into {} values {}", table(from), rows.join(", "))).await?;
+        let workspace = Workspace::below(&self.means.data)?;
+        let directory = workspace.path();
+        self.dump(found, directory, from).await?;
+        self.load(found, directory, &FILES, to).await?;
+        let sums = format!("checksum table {}, {} extended", table(from), table(to));
+        match session.texts::<2>(&sums).await?.as_slice() {
+            [[_, there], [_, here]] if there == here && !there.is_empty() => {
+                Ok(format!("{ROWS} rows came back as they were"))
+            }
+            other => Err(DatabaseCode::BackupDiffers.refuse(format!("the copy differs: {other:?}"))),
+        }
+    }
+
+    async fn room(&self, found: &Found) -> Answer<String> {
+        let bytes = self.size(found).await?;
+        let directory = self.backups()?;
+        space::enough(&directory, bytes.saturating_mul(2))?;
+        Ok(format!("{} holds twice {} MB", directory.display(), bytes.div_ceil(1_000_000)))
+    }
+}
+
+pub(super) fn place(act: &str, directory: &Path, error: &std::io::Error) -> Refusal {
+    DatabaseCode::BackupPlace.refuse(format!("cannot {act} {}: {error}", directory.display()))
+}
+
+/// When a table falls out of the cache, the server forgets when it was written, and a good backup is called stale.
+async fn see_writes(session: &Session) -> Answer<String> {
+    let found = session.texts::<2>(TABLES).await?;
+    let numbers = found.first().map(|row| row.each_ref().map(|text| text.parse::<u64>().unwrap_or_default()));
+    match numbers {
+        Some([tables, cache]) if tables < cache => {
+            Ok(format!("{tables} tables and partitions fit the server's table_definition_cache of {cache}"))
+        }
+        Some([tables, cache]) => Err(DatabaseCode::Unsupported.refuse(format!(
+            "the server has {tables} tables and partitions and a table_definition_cache of {cache}; it would forget when one was \
+             written, and a good backup would be refused: raise it"
+        ))),
+        None => Err(DatabaseCode::QueryShape.refuse("the server did not count its tables")),
+    }
+}

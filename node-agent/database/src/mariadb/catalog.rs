@@ -1,0 +1,137 @@
+//! What a database is and holds: every object as the server would make it again, and a digest of every table.
+//!
+//! Privileges are the server's and stay with the database's name, so a set does not hold them.
+
+use super::{
+    Maria,
+    programs::without_database,
+    session::Session,
+    sql,
+    tables::{self, exact_defaults},
+};
+use crate::{
+    Answer, DatabaseCode,
+    advisory::Catalog,
+    backup::compare::{Description, Rows},
+};
+use async_trait::async_trait;
+use std::collections::BTreeMap;
+
+/// Kind and name of everything in the session's database; the kind is what SHOW CREATE calls it.
+const OBJECTS: &str = "
+    select if(table_type = 'VIEW', 'view', 'table'), table_name from information_schema.tables where table_schema = database()
+    union all select lower(routine_type), routine_name from information_schema.routines where routine_schema = database()
+    union all select 'trigger', trigger_name from information_schema.triggers where trigger_schema = database()
+    union all select 'event', event_name from information_schema.events where event_schema = database()";
+
+/// What the database gives to new tables.
+const DEFAULTS: &str = "
+    select concat(default_character_set_name, ' ', default_collation_name) from information_schema.schemata
+    where schema_name = database()";
+
+/// What the server writes behind the type of a column from before MariaDB 10.1, whose moments are stored in another format. A copy
+/// has the present one.
+const OLD_FORMAT: &str = " /* mariadb-5.3 */";
+
+/// The error for what a session that only reads may not do.
+const READ_ONLY: u32 = 1792;
+
+#[async_trait]
+impl Catalog for Maria {
+    /// Reads what the session's database is made of.
+    async fn description(session: &Session) -> Answer<Description> {
+        let mut lines = Vec::new();
+        for [kind, name] in session.texts::<2>(OBJECTS).await? {
+            let show = format!("show create {kind} {}", sql::name(&name));
+            let rows = match session.try_rows(&show).await? {
+                Ok(rows) => rows,
+                // A view that counts by a sequence is opened for writing, although nothing is written.
+                Err(READ_ONLY) => session.rows(&format!("set statement tx_read_only = 0 for {show}")).await?,
+                Err(_) => session.rows(&show).await?,
+            };
+            let mut row = rows.into_iter().next().unwrap_or_default();
+            if kind == "trigger" {
+                // When it was made; a copy is younger.
+                row.pop();
+            }
+            let texts: Vec<String> = row.into_iter().flatten().collect();
+            lines.push(format!("{kind} {}", texts.join(" | ")));
+        }
+        let database = session.value("select database()").await?;
+        let tables = tables::all(session, &database).await?;
+        lines.extend(exact_defaults(session, &database, &tables).await?);
+        lines.sort_unstable();
+        let defaults = session.column(DEFAULTS).await?;
+        Ok(Description::new(BTreeMap::from([("defaults", defaults), ("object", lines)])))
+    }
+
+    /// Reads every row of the session's database. The server's own checksum does not depend on the rows' order; its 32 bits a
+    /// table find what went wrong by accident, and the set's BLAKE3 is against everything else.
+    async fn rows(session: &Session) -> Answer<Rows> {
+        let tables = "select table_name from information_schema.tables where table_schema = database() \
+                      and table_type <> 'VIEW' order by 1, binary table_name";
+        let mut all = Vec::new();
+        for table in session.column(tables).await? {
+            let quoted = sql::name(&table);
+            let count = session.value(&format!("select count(*) from {quoted}")).await?;
+            let sums = session.texts::<2>(&format!("checksum table {quoted} extended")).await?;
+            match sums.as_slice() {
+                [[_name, sum]] if !sum.is_empty() => all.push((table, format!("{count} rows, {sum}"))),
+                _ => {
+                    return Err(DatabaseCode::Statement
+                        .refuse(format!("table {table} cannot be read: it has no checksum")));
+                }
+            }
+        }
+        Ok(Rows::new(all))
+    }
+
+    fn meaning(line: String) -> String {
+        without_database(&line).split('\n').map(without_old_format).collect::<Vec<_>>().join("\n")
+    }
+
+    async fn values(session: &Session) -> Answer<Option<Rows>> {
+        let mut all = Vec::new();
+        let database = session.value("select database()").await?;
+        for table in tables::all(session, &database).await? {
+            let [count, sum] =
+                session.texts::<2>(&table.digest()).await?.into_iter().next().unwrap_or_default();
+            all.push((table.name, format!("{count} rows, {sum}")));
+        }
+        Ok(Some(Rows::new(all)))
+    }
+}
+
+/// A line of a table's description, in which only a type may have the mark: a comment is somebody's text.
+fn without_old_format(line: &str) -> String {
+    match line.split_once(OLD_FORMAT) {
+        Some((column, rest)) if column.starts_with("  `") => {
+            // Behind the column's name there is nothing but the type.
+            let kind = column.rsplit_once("` ").map_or("", |(_name, kind)| kind);
+            let kind = kind.split('(').next().unwrap_or_default();
+            if matches!(kind, "datetime" | "timestamp" | "time") {
+                format!("{column}{rest}")
+            } else {
+                line.to_owned()
+            }
+        }
+        Some(_) | None => line.to_owned(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_old_format_means_the_same_and_a_comment_is_kept() {
+        let (old, new) =
+            ("  `a` datetime(3) /* mariadb-5.3 */ DEFAULT NULL,", "  `a` datetime(3) DEFAULT NULL,");
+        assert_eq!(
+            Maria::meaning(format!("table t | CREATE TABLE `t` (\n{old}")),
+            format!("table t | CREATE TABLE `t` (\n{new}")
+        );
+        let comment = "  `a` int(11) DEFAULT NULL COMMENT 'was a time /* mariadb-5.3 */',";
+        assert_eq!(without_old_format(comment), comment);
+    }
+}

@@ -1,0 +1,318 @@
+//! A copy of the live database, made while its users work, and a login that is to it what an upgrade's login is at night.
+//!
+//! A statement may name any database of the server, so only privileges keep the tool apart: its login has them on the copy alone,
+//! and every trigger, routine, event and view of the copy acts as that login.
+
+use super::{
+    Found, Maria, MariaDb,
+    capable::place,
+    disks::server_room,
+    dump::{Content, FILES},
+    programs::acting_as,
+    relay::{asks_of, pass},
+    restore::{drop_database, made_as, made_with},
+    session::Session,
+    sql,
+    structure::by_day,
+    tables, writes,
+};
+use crate::{
+    Answer, Copied, Copier, DatabaseCode, Disks, TrialCopy,
+    acts::Reach,
+    advisory::{logins::Logins, session::Protocol},
+    backup::{durable, space},
+    door::native,
+    instance::Login,
+    purpose::Purpose,
+    relay::{self, Refused, Route},
+    throttle::{Rate, Throttle},
+    trial::{loaded, random},
+};
+use async_trait::async_trait;
+use lockkeeper_core::{cluster::DatabaseSpec, plan::trial::TrialPart};
+use secrecy::SecretString;
+use std::{collections::BTreeMap, sync::Arc};
+use tokio::net::UnixListener;
+
+/// Seconds for which a session of ours that was broken off may hold the lock of a trial.
+const LET_GO_WITHIN: u32 = 30;
+
+/// Seconds for which a copy is waited for while the server takes back what was broken off in it.
+const DROP_WITHIN: u32 = 3600;
+
+/// What would tie a copy to rows outside of it. Its foreign key would keep others from deleting their own rows, and a table of an
+/// engine such as FEDERATED or MERGE is the live one under another name.
+const TIES: &str = "
+    select concat('the foreign key ', constraint_name, ' refers to the database ', unique_constraint_schema)
+    from information_schema.referential_constraints
+    where constraint_schema = {database} and binary unique_constraint_schema <> constraint_schema
+    union all select concat('the table ', table_name, ' is of the engine ', engine) from information_schema.tables
+    where table_schema = {database}
+      and upper(engine) not in ('INNODB', 'ARIA', 'MYISAM', 'MEMORY', 'CSV', 'ARCHIVE', 'BLACKHOLE', 'ROCKSDB') order by 1";
+
+/// What acts as somebody else than `{account}`.
+const OTHERS: &str = "
+    select table_name from information_schema.views where table_schema = {database} and definer <> {account}
+    union all select routine_name from information_schema.routines where routine_schema = {database} and definer <> {account}
+    union all select trigger_name from information_schema.triggers where trigger_schema = {database} and definer <> {account}
+    union all select event_name from information_schema.events where event_schema = {database} and definer <> {account}";
+
+/// Columns that count by a sequence, which they name with its database.
+const COUNTED: &str = "
+    select c.table_name, c.column_name, c.column_default from information_schema.columns c
+    where c.table_schema = {database} and c.column_default not like '''%' and instr(c.column_default, {sequence}) > 0
+      and c.table_name not in (select table_name from information_schema.views where table_schema = {database})";
+
+/// Sessions at work, without ours and those of trials.
+const ACTIVE: &str = "
+    select count(*) from information_schema.processlist where command in ('Query', 'Execute')
+      and user not in (substring_index(current_user(), '@', 1), 'system user') and user not regexp '^lk_trial_'";
+
+/// See the module. Database and login have the same name.
+struct Copy {
+    route: Arc<Route>,
+    login: Login,
+    bytes: u64,
+    /// Keeps others from trying the same.
+    _alone: Found,
+}
+
+#[async_trait]
+impl TrialCopy for Copy {
+    fn bytes(&self) -> u64 {
+        self.bytes
+    }
+
+    /// With the copy's own name: tools put the one that they are told before their tables.
+    fn values(&self) -> BTreeMap<String, SecretString> {
+        self.login.values(&self.route.instance, &self.route.copy)
+    }
+
+    fn servers(&self) -> Vec<(String, u16)> {
+        vec![(self.route.instance.host.clone(), self.route.instance.port)]
+    }
+
+    async fn relay(&self, listener: UnixListener) {
+        relay::serve(listener, |tool| pass(tool, self.route.clone(), self.login.clone())).await;
+    }
+
+    fn refused(&self) -> Option<String> {
+        self.route.refused.why()
+    }
+
+    /// With the trial's login: a query that names the live database would else answer of that.
+    async fn value(&self, sql: &str) -> Answer<String> {
+        let Route { instance, live, copy, refused, .. } = self.route.as_ref();
+        let vanished =
+            || DatabaseCode::Statement.refuse(format!("{copy} vanished while an upgrade was tried on it"));
+        let session = Maria::open(instance, Some(copy), &self.login, Purpose::Value).await?;
+        let answer = session.ok_or_else(vanished)?.value(sql).await;
+        if asks_of(sql.as_bytes(), live)
+            || answer.as_ref().is_err_and(|denied| denied.code == DatabaseCode::Admin)
+        {
+            let why = "schema.query names a database, so it tells nothing of the copy";
+            refused.note(why);
+            return Err(DatabaseCode::Statement.refuse(why));
+        }
+        answer
+    }
+}
+
+#[async_trait]
+impl Copier for MariaDb {
+    async fn copy(&self, rate: Option<u32>, begins: &(dyn Fn(TrialPart) + Send + Sync)) -> Answer<Copied> {
+        let Some(found) = self.alone(0).await? else { return Ok(Copied::Elsewhere) };
+        self.sweep_trials(&found.server.session).await?;
+        let bytes = self.size(&found).await?;
+        if let Some(why) = self.obstacle(&found, rate).await? {
+            return Ok(Copied::NotApart(why));
+        }
+        space::enough(&self.backups()?, bytes)?;
+        server_room(&found.server.session, bytes).await?;
+        let login =
+            Login { user: format!("lk_trial_{}", random(6)), password: SecretString::from(random(32)) };
+        let copied = self.copy_live(&login, rate, begins).await;
+        self.forget_dump()?;
+        copied?;
+        if let Some(why) = self.hand_over(&found.server.session, &login.user).await? {
+            return Ok(Copied::NotApart(why));
+        }
+        let route = Arc::new(Route {
+            instance: found.server.instance.clone(),
+            live: self.spec.name.clone(),
+            copy: login.user.clone(),
+            login: login.user.clone(),
+            refused: Refused::default(),
+        });
+        Ok(Copied::Ready(Box::new(Copy { route, login, bytes, _alone: found })))
+    }
+
+    async fn disks(&self) -> Answer<Disks> {
+        self.trial_disks(self.find_for(Purpose::Inspect).await?).await
+    }
+
+    async fn loaded(&self, most: u32) -> Answer<u32> {
+        let found = self.find_for(Purpose::Inspect).await?;
+        loaded(most, || found.server.session.value(ACTIVE)).await
+    }
+
+    async fn clean(&self) -> Answer<()> {
+        // Then it is another host's to clean up.
+        let Some(found) = self.alone(LET_GO_WITHIN).await? else { return Ok(()) };
+        self.sweep_trials(&found.server.session).await
+    }
+}
+
+impl MariaDb {
+    /// The server, with a session beside which nobody else tries an upgrade of this database; none while somebody does.
+    async fn alone(&self, seconds: u32) -> Answer<Option<Found>> {
+        let found = self.find_for(Purpose::Restore).await?;
+        let lock = format!("select get_lock(md5({}), {seconds})", self.trial_mark());
+        Ok((found.server.session.value(&lock).await? == "1").then_some(found))
+    }
+
+    fn trial_mark(&self) -> String {
+        sql::literal(&format!("lockkeeper trial of {}", self.spec.name))
+    }
+
+    /// Why no copy can be kept apart from production.
+    async fn obstacle(&self, found: &Found, rate: Option<u32>) -> Answer<Option<String>> {
+        if rate.is_some() && found.server.instance.tls.is_some() {
+            return Ok(Some(
+                "MariaDB's programs cannot be held to a rate over TLS; try it without --rate".to_owned(),
+            ));
+        }
+        let ties = found.server.session.column(&sql::about(TIES, &self.spec.name)).await?;
+        Ok(ties
+            .first()
+            .map(|tie| format!("a copy would reach into production: {tie}; rehearse it on isolated clones")))
+    }
+
+    /// Removes what trials of this database left. An account has no comment, so its database stands for it and goes last.
+    async fn sweep_trials(&self, session: &Session) -> Answer<()> {
+        let left = format!(
+            "select schema_name from information_schema.schemata where schema_name regexp '^lk_trial_' and binary schema_comment = {}",
+            self.trial_mark()
+        );
+        session.run(&format!("set session lock_wait_timeout = {DROP_WITHIN}")).await?;
+        for name in session.column(&left).await? {
+            session.run(&format!("drop user if exists {}", sql::account(&name))).await?;
+            // The server goes on with a statement whose client is gone.
+            let at_work = "select id from information_schema.processlist where {database} in (user, db)";
+            for id in session.column(&sql::about(at_work, &name)).await? {
+                let _perhaps_gone = session.try_rows(&format!("kill connection {id}")).await?;
+            }
+            drop_database(session, &name).await?;
+        }
+        self.forget_dump()
+    }
+
+    fn forget_dump(&self) -> Answer<()> {
+        let directory = self.trial_directory()?;
+        durable::remove_dir_if_there(&directory).map_err(|error| place("remove", &directory, &error))
+    }
+
+    /// Dumps the live database, loads that beside under the name of `login`, and compares both.
+    async fn copy_live(
+        &self,
+        login: &Login,
+        rate: Option<u32>,
+        begins: &(dyn Fn(TrialPart) + Send + Sync),
+    ) -> Answer<()> {
+        let mut found = self.find_for(Purpose::Restore).await?;
+        let mut throttle = None;
+        if let Some(rate) = rate {
+            let instance = &mut found.server.instance;
+            let slow = throttle.insert(Throttle::before(instance, Rate::megabytes(rate)).await?).address;
+            (instance.host, instance.port) = (slow.ip().to_string(), slow.port());
+        }
+        let (session, live, copy) = (&found.server.session, self.spec.name.as_str(), login.user.as_str());
+        let directory = self.trial_directory()?;
+        durable::make_private_dir(&directory).map_err(|error| place("make", &directory, &error))?;
+        let (began, memory) = (session.value("select now()").await?, writes::memory(session).await?);
+        begins(TrialPart::Backup);
+        self.dump_content(&found, &directory, live, Content::InUse).await?;
+        begins(TrialPart::ProveBackup);
+        let made = made_as(&made_with(session, live).await?);
+        session
+            .run(&format!("create database {} {made} comment {}", sql::name(copy), self.trial_mark()))
+            .await?;
+        let spec = DatabaseSpec { name: copy.to_owned(), owner: String::new(), ..self.spec.clone() };
+        for statement in Maria::made(&spec, copy, &native::verifier(&login.password)) {
+            session.run(&statement).await?;
+        }
+        for file in FILES[1..].iter().map(|file| directory.join(file)) {
+            let text = std::fs::read(&file).map_err(|error| place("read", &file, &error))?;
+            durable::write_private(&file, &acting_as(&text, copy))
+                .map_err(|error| place("write", &file, &error))?;
+        }
+        self.load(&found, &directory, &FILES, copy).await?;
+        let alike =
+            |line| Some(String::from_utf8_lossy(&acting_as(by_day(line)?.as_bytes(), copy)).into_owned());
+        self.same_structure(&found, copy, alike).await?;
+        // The server would read them at full speed.
+        if rate.is_some() {
+            return Ok(());
+        }
+        let differing = self.differing(&found, copy, &began).await?;
+        if differing.is_empty() || memory.is_empty() || memory != writes::memory(session).await? {
+            return Ok(());
+        }
+        let tables = differing.join(", ");
+        Err(DatabaseCode::BackupDiffers
+            .refuse(format!("rows of {tables} do not come back from a dump as they are")))
+    }
+
+    /// Tables whose copy has other rows, although nobody wrote them since the dump `began`. Of the others nothing can be said: the
+    /// server lets no second session read as of the dump's moment.
+    async fn differing(&self, found: &Found, copy: &str, began: &str) -> Answer<Vec<String>> {
+        let (session, name) = (&found.server.session, self.spec.name.as_str());
+        let live = self.inside(found, name, Purpose::ReadAll).await?;
+        let beside = self.inside(found, copy, Purpose::ReadAll).await?;
+        let mut differing = Vec::new();
+        for table in tables::all(session, name).await?.into_iter().filter(|table| !table.is_rounded()) {
+            let digest = table.digest();
+            let (there, here) = futures::try_join!(live.texts::<2>(&digest), beside.texts::<2>(&digest))?;
+            if there != here && writes::is_older(session, name, &table.name, began).await? {
+                differing.push(table.name);
+            }
+        }
+        Ok(differing)
+    }
+
+    /// Cuts what still leads from the copy to the live database, and lets its login in; or tells why that would not be safe.
+    async fn hand_over(&self, session: &Session, copy: &str) -> Answer<Option<String>> {
+        let live = self.spec.name.as_str();
+        let others = sql::about(OTHERS, copy).replace("{account}", &sql::literal(&format!("{copy}@%")));
+        if let Some(other) = session.column(&others).await?.first() {
+            return Ok(Some(format!(
+                "{other} would act as another account in the copy, and could reach production"
+            )));
+        }
+        let events = "select event_name from information_schema.events where event_schema = {database}";
+        for event in session.column(&sql::about(events, copy)).await? {
+            let (account, event) = (sql::account(copy), sql::name(&event));
+            session
+                .run(&format!("alter definer = {account} event {}.{event} disable", sql::name(copy)))
+                .await?;
+        }
+        let [from, to] = [live, copy].map(|database| format!("val({}.", sql::name(database)));
+        let counted = sql::about(COUNTED, copy).replace("{sequence}", &sql::literal(&from));
+        for [table, column, default] in session.texts::<3>(&counted).await? {
+            let (table, column, default) =
+                (sql::name(&table), sql::name(&column), default.replace(&from, &to));
+            session
+                .run(&format!(
+                    "alter table {}.{table} alter column {column} set default ({default})",
+                    sql::name(copy)
+                ))
+                .await?;
+        }
+        // What everybody may do, by the role PUBLIC or an account without a name, this login may do too.
+        if Maria::accounts(session, live).await?.iter().any(|account| account.login == copy && account.enters)
+        {
+            return Ok(Some(format!("every account has privileges on {live}, so the tool could reach it")));
+        }
+        session.run(&Maria::on(copy)).await.map(|()| None)
+    }
+}

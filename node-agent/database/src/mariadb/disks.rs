@@ -1,0 +1,84 @@
+//! Where a trial takes room on a MariaDB server, and how much.
+
+use super::{Found, MariaDb, session::Session};
+use crate::{
+    Answer, DatabaseCode, Disks,
+    backup::space,
+    disks::{Gauge, Usage, numbers},
+};
+use async_trait::async_trait;
+use std::path::{Path, PathBuf};
+
+/// Where the server keeps data, sorted rows and its log; the last is empty without a log.
+const FILES_AT: &str = "select @@hostname, @@datadir, @@tmpdir, coalesce(@@log_bin_basename, '')";
+
+/// Replicas, and whoever else reads the log.
+const REPLICAS: &str =
+    "select count(*) from information_schema.processlist where command like 'Binlog Dump%'";
+
+/// See [`Usage`]. Statistics of tables come late, and files are known only of InnoDB's tables that have one each.
+const USAGE: &str = "
+    select cast(greatest(
+               (select coalesce(sum(data_length + index_length), 0) from information_schema.tables
+                where table_schema regexp '^lk_trial_'),
+               (select coalesce(sum(file_size), 0) from information_schema.innodb_sys_tablespaces
+                where name regexp '^lk_trial_')) as unsigned),
+           variable_value
+    from information_schema.global_status where variable_name = 'BINLOG_BYTES_WRITTEN'";
+
+/// The server's directories that grow, the one of its data first; none if they are not this host's.
+struct Files {
+    here: Vec<PathBuf>,
+    /// Whether it writes every row once more into its log.
+    logs: bool,
+}
+
+async fn files(session: &Session) -> Answer<Files> {
+    let Some([host, data, sorted, log]) = session.texts::<4>(FILES_AT).await?.pop() else {
+        return Err(DatabaseCode::QueryShape.refuse("the server does not say where its files are"));
+    };
+    let mut here = Vec::new();
+    if host.as_bytes() == rustix::system::uname().nodename().to_bytes() && Path::new(&data).is_dir() {
+        here.push(PathBuf::from(data));
+        here.extend(std::env::split_paths(&sorted));
+        here.extend(Path::new(&log).parent().map(Path::to_owned));
+    }
+    Ok(Files { here, logs: !log.is_empty() })
+}
+
+/// The directories that grow with a copy; none if they are not this host's.
+pub(super) async fn places(session: &Session) -> Answer<Vec<PathBuf>> {
+    Ok(files(session).await?.here)
+}
+
+/// Refuses where the server runs on this host and has no room for the copy. Of another host's disk it tells nothing.
+pub(super) async fn server_room(session: &Session, bytes: u64) -> Answer<()> {
+    let Files { here, logs } = files(session).await?;
+    here.first().map_or(Ok(()), |data| space::enough(data, bytes.saturating_mul(if logs { 2 } else { 1 })))
+}
+
+#[async_trait]
+impl Gauge for Found {
+    async fn usage(&self) -> Answer<Usage> {
+        let [copies, log] = numbers(self.server.session.texts::<2>(USAGE).await?.into_iter().flatten())?;
+        Ok(Usage { copies, log })
+    }
+}
+
+impl MariaDb {
+    /// Where a trial takes room. `found` is kept to ask how much.
+    pub(super) async fn trial_disks(&self, found: Found) -> Answer<Disks> {
+        let Files { here: mut seen, logs } = files(&found.server.session).await?;
+        let mut unseen = Vec::new();
+        if seen.is_empty() {
+            unseen.push(found.server.instance.to_string());
+        }
+        if found.server.session.value(REPLICAS).await? != "0" {
+            unseen.push("the server's replicas".to_owned());
+        }
+        seen.push(self.backups()?);
+        let bytes = self.size(&found).await?;
+        let before = found.usage().await.ok();
+        Ok(Disks { seen, unseen, bytes, log_max: (!logs).then_some(0), before, gauge: Box::new(found) })
+    }
+}

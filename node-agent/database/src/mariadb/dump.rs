@@ -1,0 +1,293 @@
+//! The engine's own programs: `mariadb-dump` and `mariadb`, told where and who by a file of options.
+//!
+//! The file has mode 0600 and is there only while a program runs; argument lists and environments hold no secret.
+
+use super::{
+    Found, MariaDb,
+    capable::place,
+    programs::for_any_database,
+    session::Session,
+    sql,
+    tables::{self, Table, exact_defaults, keeps_history},
+};
+use crate::{Answer, DatabaseCode, ProgramRun, Refusal, backup::durable, blocking, workspace::Workspace};
+use secrecy::ExposeSecret;
+use std::{
+    collections::BTreeMap,
+    fs::{File, OpenOptions},
+    io,
+    path::{Path, PathBuf},
+    time::Duration,
+};
+
+/// Limit of a dump or a restore: two days are more than any window. The step's own deadline is shorter, and dropping
+/// the future ends the program.
+const PROGRAM_LIMIT: Duration = Duration::from_secs(48 * 3600);
+
+/// What a dump is made of, in the order that it is loaded in: tables with their rows; triggers, routines and events; views.
+/// Tables can be moved to another database and the others cannot, so they are apart.
+pub const FILES: [&str; 3] = ["tables.sql", "programs.sql", "views.sql"];
+
+/// Arguments for what acts on tables and is no view. Nobody waits for a lock of a program that reads no rows.
+const PROGRAMS: [&str; 5] =
+    ["--no-data", "--no-create-info", "--routines", "--triggers", "--skip-lock-tables"];
+
+/// Arguments with which the client makes everything as it was. Without them it takes comments and carriage returns out of routines,
+/// and the server refuses tables and rows that it took while its checks were off; what it gives to new sessions may also lose
+/// the last rows, or end a long statement.
+pub const LOADING: [&str; 3] = [
+    "--binary-mode",
+    "--comments",
+    "--init-command=set session autocommit = 1, max_statement_time = 0, innodb_strict_mode = 0, check_constraint_checks = 0",
+];
+
+/// Ends a program's options: a table's name may begin with a hyphen.
+const NAMES: &str = "--";
+
+/// What is said of a view whose tables, columns or definer are gone.
+const BROKEN_VIEW: [&str; 2] = ["1356", "1449"];
+
+/// What is dumped.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Content {
+    /// Everything.
+    Whole,
+    /// Everything while users write: all rows as of one moment, and therefore only six digits of a FLOAT.
+    #[cfg_attr(windows, expect(dead_code, reason = "no trials there"))]
+    InUse,
+    /// Everything but rows and events.
+    Structure,
+}
+
+impl MariaDb {
+    /// Dumps the database `name` into three files of `directory`.
+    pub(super) async fn dump(&self, found: &Found, directory: &Path, name: &str) -> Answer<()> {
+        self.dump_content(found, directory, name, Content::Whole).await
+    }
+
+    /// The same, of all or of a part.
+    pub(super) async fn dump_content(
+        &self,
+        found: &Found,
+        directory: &Path,
+        name: &str,
+        content: Content,
+    ) -> Answer<()> {
+        let session = &found.server.session;
+        let views = format!(
+            "select table_name from information_schema.views where table_schema = {} order by 1",
+            sql::literal(name)
+        );
+        let views = session.column(&views).await?;
+        let all = tables::all(session, name).await?;
+        let whole = content == Content::Whole;
+        let rounded: Vec<&Table> = all.iter().filter(|table| whole && table.is_rounded()).collect();
+        let [tables, programs, looks] = FILES.map(|file| directory.join(file));
+        // One moment for all tables that know moments; for others, that nobody writes was proven before. A table whose column
+        // counts by a sequence cannot be filled under locks, which would have to name the sequence as well. Bytes are written as they
+        // are: in hexadecimal a row could be longer than the server takes, though it took the row itself.
+        let mut rows = vec!["--single-transaction", "--skip-triggers", "--skip-add-locks"];
+        if keeps_history(session, &all).await? {
+            rows.push("--dump-history");
+        }
+        let mut acting = PROGRAMS.to_vec();
+        match content {
+            Content::Whole | Content::InUse => acting.push("--events"),
+            Content::Structure => rows.push("--no-data"),
+        }
+        let without = views.iter().map(|view| format!("--ignore-table={name}.{view}"));
+        let later = rounded.iter().map(|table| format!("--ignore-table-data={name}.{}", table.name));
+        let without: Vec<String> = without.chain(later).chain([into(&tables)]).collect();
+        let arguments = rows.iter().copied().chain(without.iter().map(String::as_str)).chain([NAMES, name]);
+        self.program("mariadb-dump", &arguments.collect::<Vec<_>>(), found).await?;
+        for table in rounded {
+            let part = directory.join("rows.part");
+            let (result, every) = (into(&part), format!("--where={}", table.condition(name)));
+            let only = ["--no-create-info", "--skip-comments", &result, &every, NAMES, name, &table.name];
+            self.program("mariadb-dump", &[&rows[..], &only].concat(), found).await?;
+            append(&part, &tables).await?;
+        }
+        let defaults = exact_defaults(session, name, &all).await?;
+        if !defaults.is_empty() {
+            let part = directory.join("rows.part");
+            // A server may forbid the zero dates that such a table has elsewhere; the dump itself says the same before it begins.
+            let statements =
+                std::iter::once("SET SESSION sql_mode = ''").chain(defaults.iter().map(String::as_str));
+            let exact: String = statements.map(|statement| format!("{statement};\n")).collect();
+            durable::write_private(&part, exact.as_bytes()).map_err(|error| unwritten(&part, &error))?;
+            append(&part, &tables).await?;
+        }
+        self.program("mariadb-dump", &[&acting[..], &[&into(&programs), NAMES, name]].concat(), found)
+            .await?;
+        if views.is_empty() {
+            // Without names the program would dump every table.
+            return durable::write_private(&looks, b"").map_err(|error| unwritten(&looks, &error));
+        }
+        let looks = into(&looks);
+        let mut arguments = vec!["--no-data", "--skip-triggers", "--skip-lock-tables", &looks, NAMES, name];
+        arguments.extend(views.iter().map(String::as_str));
+        self.program("mariadb-dump", &arguments, found).await
+    }
+
+    /// Dumps everything of the database `name` but its rows into `directory`, for people. What broke it half-way may have left views
+    /// of tables that are gone; their definitions are noted, and nobody waits for more.
+    pub(super) async fn dump_structure(&self, found: &Found, directory: &Path, name: &str) -> Answer<()> {
+        let file = into(&directory.join("structure.sql"));
+        let kinds = [
+            "--no-data",
+            "--routines",
+            "--triggers",
+            "--events",
+            "--skip-lock-tables",
+            "--force",
+            &file,
+            NAMES,
+            name,
+        ];
+        match self.program("mariadb-dump", &kinds, found).await {
+            Err(refusal)
+                if refusal.text.lines().all(|line| BROKEN_VIEW.iter().any(|code| line.contains(code))) =>
+            {
+                tracing::warn!(database = name, %refusal, "some views of the failed database are broken");
+                Ok(())
+            }
+            dumped => dumped,
+        }
+    }
+
+    /// Runs the statements of these files of a dump in the database `name`; ends at the first that fails.
+    pub(super) async fn load(
+        &self,
+        found: &Found,
+        directory: &Path,
+        files: &[&str],
+        name: &str,
+    ) -> Answer<()> {
+        let workspace = Workspace::below(&self.means.data)?;
+        for file in files {
+            let is_elsewhere = *file == FILES[1] && name != self.spec.name;
+            let file = directory.join(file);
+            let file = &if is_elsewhere { programs_for_a_copy(&file, &workspace)? } else { file };
+            let database = format!("--database={name}");
+            let loaded = self.fed("mariadb", &[&LOADING[..], &[&database]].concat(), found, Some(file)).await;
+            if let Err(refusal) = loaded {
+                return Err(with_limit(&found.server.session, refusal).await);
+            }
+        }
+        Ok(())
+    }
+
+    async fn program(&self, program: &str, arguments: &[&str], found: &Found) -> Answer<()> {
+        self.fed(program, arguments, found, None).await
+    }
+
+    async fn fed(
+        &self,
+        program: &str,
+        arguments: &[&str],
+        found: &Found,
+        input: Option<&Path>,
+    ) -> Answer<()> {
+        let (_workspace, options) = Workspace::with_password(&self.means.data, &options(found))?;
+        let mut argv = vec![self.means.bin.join(program).to_string_lossy().into_owned()];
+        // This one must come first; files of the host's own are not read then.
+        argv.push(format!("--defaults-file={}", options.display()));
+        argv.extend(arguments.iter().map(|&argument| argument.to_owned()));
+        let env = BTreeMap::from([("LC_ALL".to_owned(), "C".to_owned())]);
+        let end = self
+            .means
+            .programs
+            .run(ProgramRun { argv, env, input: input.map(Path::to_owned), timeout: PROGRAM_LIMIT })
+            .await
+            .map_err(|why| DatabaseCode::Program.refuse(format!("{program} cannot be started: {why}")))?;
+        match end.status {
+            Some(0) => Ok(()),
+            status => {
+                let status =
+                    status.map_or("was ended by a signal or its limit".to_owned(), |n| format!("exit {n}"));
+                let reading = input.map(|file| format!(" < {}", file.display())).unwrap_or_default();
+                Err(DatabaseCode::Program
+                    .refuse(format!("{program}{reading}: {status}: {}", without_rows(&end.stderr))))
+            }
+        }
+    }
+}
+
+/// Where and as whom the programs connect.
+fn options(found: &Found) -> String {
+    let (instance, login) = (&found.server.instance, &found.login);
+    let quoted = |text: &str| format!("\"{}\"", text.replace('\\', "\\\\"));
+    let tls = match &instance.tls {
+        Some(authority) => {
+            format!("ssl-ca={}\nssl-verify-server-cert\n", quoted(&authority.to_string_lossy()))
+        }
+        None => "skip-ssl\n".to_owned(),
+    };
+    format!(
+        "[client]\nprotocol=tcp\nhost={}\nport={}\nuser={}\npassword={}\n{tls}default-character-set=utf8mb4\n\
+         max-allowed-packet=1G\n",
+        quoted(&instance.host),
+        instance.port,
+        quoted(&login.user),
+        quoted(login.password.expose_secret())
+    )
+}
+
+/// The programs of a dump for a database of another name; the dump itself stays as it is.
+fn programs_for_a_copy(dumped: &Path, workspace: &Workspace) -> Answer<PathBuf> {
+    let text = std::fs::read(dumped).map_err(|error| place("read", dumped, &error))?;
+    workspace.write(FILES[1], &for_any_database(&text))
+}
+
+/// The program's words without the statement that failed, which it says before them: that may hold somebody's rows.
+fn without_rows(said: &str) -> &str {
+    said.rsplit_once("--------------\n").map_or(said, |(_statement, error)| error).trim()
+}
+
+/// A server hangs up on a statement that is longer than it takes, and the program tells no more than that.
+async fn with_limit(session: &Session, refusal: Refusal) -> Refusal {
+    if !["ERROR 1153 ", "ERROR 2006 ", "ERROR 2013 "].iter().any(|code| refusal.text.contains(code)) {
+        return refusal;
+    }
+    match session.value("select @@global.max_allowed_packet").await {
+        Ok(most) => refusal.code.refuse(format!(
+            "{}. If a row is longer than the server's max_allowed_packet of {most} bytes, let it take more: set global \
+             max_allowed_packet = 1073741824",
+            refusal.text
+        )),
+        Err(_) => refusal,
+    }
+}
+
+/// Where the program writes.
+fn into(file: &Path) -> String {
+    format!("--result-file={}", file.display())
+}
+
+/// Moves a part of the dump to its end.
+async fn append(part: &Path, whole: &Path) -> Answer<()> {
+    let (from, to) = (part.to_owned(), whole.to_owned());
+    let moved = move || {
+        let mut end = OpenOptions::new().append(true).open(&to)?;
+        io::copy(&mut File::open(&from)?, &mut end)?;
+        std::fs::remove_file(&from)
+    };
+    let whole = whole.to_owned();
+    blocking(move || moved().map_err(|error| unwritten(&whole, &error))).await
+}
+
+fn unwritten(file: &Path, error: &io::Error) -> Refusal {
+    DatabaseCode::BackupPlace.refuse(format!("cannot write {}: {error}", file.display()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::without_rows;
+
+    #[test]
+    fn a_statement_that_failed_is_not_told() {
+        let said = "--------------\ninsert into t values ('secret\n--------------\n')\n--------------\n\nERROR 1136 (21S01): count\n";
+        assert_eq!(without_rows(said), "ERROR 1136 (21S01): count");
+        assert_eq!(without_rows("mariadb-dump: Got error: 1045\n"), "mariadb-dump: Got error: 1045");
+    }
+}

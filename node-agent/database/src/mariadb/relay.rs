@@ -1,0 +1,172 @@
+//! Takes the sessions of a tool on trial to the copy: who asks for the live database gets that, and who comes with another login
+//! than the trial's is refused. What the server denies is noted, for the night's login may be let do it.
+//!
+//! The tool talks without encryption and compression, on its own host; from here on the connection is what the cluster file says.
+
+mod packet;
+
+use super::{Maria, sql};
+use crate::{
+    advisory::session::Protocol as _,
+    instance::Login,
+    purpose::Purpose,
+    relay::{BEGIN_WITHIN, Route, Stream, UNENCRYPTED, encrypt},
+};
+use packet::{Hello, Packet};
+use std::{io, sync::Arc};
+use tokio::{
+    io::{AsyncRead, AsyncWrite, BufReader},
+    net::{TcpStream, UnixStream},
+    time::timeout,
+};
+
+/// Commands, by their first byte.
+const USE: u8 = 0x02;
+const QUERY: u8 = 0x03;
+const CHANGE_USER: u8 = 0x11;
+const PREPARE: u8 = 0x16;
+
+/// Errors for a database, table, column or routine that is denied, and for a view that reads one.
+const DENIED: [u16; 5] = [1044, 1142, 1143, 1370, 1356];
+
+/// One session, to its end.
+pub(super) async fn pass(mut tool: UnixStream, route: Arc<Route>, login: Login) -> io::Result<()> {
+    let server = match timeout(BEGIN_WITHIN, log_in(&mut tool, &route)).await {
+        Ok(Ok(server)) => server,
+        failed => {
+            // A server blocks a host after a hundred log-ins in a row that were broken off, and the application runs there too.
+            let _counts_anew = Maria::open(&route.instance, None, &login, Purpose::Inspect).await;
+            return failed?.map(drop);
+        }
+    };
+    let ((from_tool, to_tool), (from_server, to_server)) = (tool.split(), tokio::io::split(server));
+    tokio::select! {
+        ended = commands(BufReader::new(from_tool), to_server, &route) => ended,
+        ended = answers(BufReader::new(from_server), to_tool, &route) => ended,
+    }
+}
+
+/// Passes on what both say until the server has let the tool in.
+async fn log_in(tool: &mut UnixStream, route: &Route) -> io::Result<Box<dyn Stream>> {
+    let mut server = TcpStream::connect((route.instance.host.as_str(), route.instance.port)).await?;
+    server.set_nodelay(true)?;
+    let mut greeting = Packet::read(&mut server).await?;
+    let encrypts = greeting.hide_encryption();
+    greeting.write(tool).await?;
+    let said = Packet::read(tool).await.inspect_err(|_| {
+        if encrypts {
+            route.refused.note(UNENCRYPTED);
+        }
+    })?;
+    let mut hello = match redirected(&said.body, route) {
+        Ok(hello) => hello,
+        Err(why) => {
+            route.refused.note(&why);
+            said.refusal(&why).write(tool).await?;
+            return Err(io::Error::other(why));
+        }
+    };
+    // The wish for encryption is one packet more, and every packet of a log-in is counted.
+    let (mut server, ahead): (Box<dyn Stream>, u8) = match &route.instance.tls {
+        None => (Box::new(server), 0),
+        Some(authority) => {
+            Packet { number: said.number, body: hello.encrypted() }.write(&mut server).await?;
+            (encrypt(server, &route.instance, authority).await?, 1)
+        }
+    };
+    let mut next = Packet { number: said.number, body: hello.bytes() };
+    loop {
+        next.number = next.number.wrapping_add(ahead);
+        next.write(&mut server).await?;
+        let mut answer = Packet::read(&mut server).await?;
+        answer.number = answer.number.wrapping_sub(ahead);
+        answer.write(tool).await?;
+        if answer.is_ok() || answer.error().is_some() {
+            return Ok(server);
+        }
+        next = Packet::read(tool).await?;
+    }
+}
+
+/// The same log-in for the copy, or why not.
+fn redirected(said: &[u8], route: &Route) -> Result<Hello, String> {
+    let mut hello = Hello::read(said).ok_or(UNENCRYPTED)?;
+    route.is_login(&hello.user)?;
+    if let Some(database) =
+        hello.database.as_mut().filter(|name| !name.is_empty() && **name != route.copy.as_bytes())
+    {
+        route.is_live(database)?;
+        *database = route.copy.clone().into_bytes();
+    }
+    Ok(hello)
+}
+
+async fn commands(
+    mut tool: impl AsyncRead + Unpin,
+    mut server: impl AsyncWrite + Unpin,
+    route: &Route,
+) -> io::Result<()> {
+    let mut last = 0;
+    loop {
+        let mut packet = Packet::read(&mut tool).await?;
+        // Counting begins anew with each command, and also in the middle of a long file that is sent.
+        let is_command = packet.number == 0 && last != u8::MAX;
+        last = packet.number;
+        if is_command {
+            redirect(&mut packet.body, route).map_err(io::Error::other)?;
+        }
+        packet.write(&mut server).await?;
+    }
+}
+
+/// Turns a command for the live database into one for the copy.
+fn redirect(command: &mut Vec<u8>, route: &Route) -> Result<(), &'static str> {
+    match command.split_first() {
+        Some((&CHANGE_USER, _)) => {
+            let why = "it changes its login in the middle of a session";
+            route.refused.note(why);
+            return Err(why);
+        }
+        Some((&USE, name)) if name == route.live.as_bytes() => {
+            *command = [&[USE], route.copy.as_bytes()].concat()
+        }
+        Some((&(QUERY | PREPARE), text)) if asks_of(text, &route.live) => {
+            route.refused.note("it asks the server about the live database by its name, and is told nothing");
+        }
+        Some((&QUERY, text)) if uses(text, &route.live) => {
+            *command = [&[QUERY], format!("use {}", sql::name(&route.copy)).as_bytes()].concat();
+        }
+        Some(_) | None => {}
+    }
+    Ok(())
+}
+
+fn uses(statement: &[u8], database: &str) -> bool {
+    let Some((word, name)) = statement.trim_ascii().split_at_checked(4) else { return false };
+    let name = name.strip_suffix(b";").unwrap_or(name).trim_ascii();
+    word.eq_ignore_ascii_case(b"use ")
+        && (name == database.as_bytes() || name == sql::name(database).as_bytes())
+}
+
+/// The server's catalog has no rows of what is denied, and says no error: the tool would take its database for empty.
+pub(super) fn asks_of(statement: &[u8], database: &str) -> bool {
+    let holds =
+        |word: &str| statement.windows(word.len()).any(|part| part.eq_ignore_ascii_case(word.as_bytes()));
+    holds("information_schema") && holds(&sql::literal(database))
+}
+
+async fn answers(
+    mut server: impl AsyncRead + Unpin,
+    mut tool: impl AsyncWrite + Unpin,
+    route: &Route,
+) -> io::Result<()> {
+    let mut goes_on = false;
+    loop {
+        let packet = Packet::read(&mut server).await?;
+        if let Some((_, text)) = packet.error().filter(|(code, _)| !goes_on && DENIED.contains(code)) {
+            route.refused.note(&format!("it reaches for something outside of the copy ({text})"));
+        }
+        goes_on = packet.is_full();
+        packet.write(&mut tool).await?;
+    }
+}

@@ -1,0 +1,93 @@
+//! Restoring a set beside the live database: a new database of a new name, never over one that is there.
+
+use super::{Found, MariaDb, disks, session::Session, sql};
+use crate::{
+    Answer, DatabaseCode,
+    backup::{set::BackupSet, space},
+};
+use lockkeeper_core::ids::ClusterId;
+use std::collections::BTreeMap;
+
+/// Longest name of a database, in characters; all of ours are ASCII.
+pub(super) const NAME_MAX: usize = 64;
+
+/// What a database was made with.
+const MADE_WITH: &str = "
+    select default_character_set_name, default_collation_name from information_schema.schemata where schema_name = ";
+
+/// What a database must be made with to take its own dump.
+pub(super) async fn made_with(session: &Session, database: &str) -> Answer<BTreeMap<String, String>> {
+    let found = session.texts::<2>(&format!("{MADE_WITH}{}", sql::literal(database))).await?;
+    let Some([charset, collation]) = found.into_iter().next() else {
+        return Err(DatabaseCode::QueryShape.refuse("the database does not say what it was made with"));
+    };
+    Ok([("charset".to_owned(), charset), ("collation".to_owned(), collation)].into())
+}
+
+/// What a database must have to hold the set, as CREATE and ALTER take it.
+pub(super) fn made_like(set: &BackupSet) -> String {
+    made_as(&set.manifest.make)
+}
+
+/// The same, of what [`made_with`] told.
+pub(super) fn made_as(make: &BTreeMap<String, String>) -> String {
+    let made = |key: &str| sql::literal(make.get(key).map(String::as_str).unwrap_or_default());
+    format!("character set {} collate {}", made("charset"), made("collation"))
+}
+
+impl MariaDb {
+    /// Makes the database `name`, which must not be there, and loads these files of a set; when that fails it is dropped again.
+    pub(super) async fn restore_as(
+        &self,
+        found: &Found,
+        set: &BackupSet,
+        files: &[&str],
+        name: &str,
+        group: &ClusterId,
+    ) -> Answer<()> {
+        if name.len() > NAME_MAX {
+            return Err(DatabaseCode::LoginName.refuse(format!("{name} is too long for a database's name")));
+        }
+        let session = &found.server.session;
+        session
+            .run(&format!(
+                "create database {} {} comment {}",
+                sql::name(name),
+                made_like(set),
+                sql::literal(&self.scratch_mark(group))
+            ))
+            .await?;
+        // Asked first: a question that is given up would leave the session in the middle of an answer.
+        let places = std::future::ready(disks::places(session).await);
+        let filled =
+            space::unless_full(places, self.load(found, &set.directory, files, name)).await.flatten();
+        if filled.is_err() {
+            drop_database(session, name).await?;
+        }
+        filled
+    }
+
+    /// Drops what this group left of scratch databases of this database, whoever crashed over them.
+    pub(super) async fn sweep_scratch(&self, session: &Session, group: &ClusterId) -> Answer<()> {
+        let mine = format!(
+            "select schema_name from information_schema.schemata where schema_comment = {} and (schema_name like 'lk\\_scratch\\_%' \
+             or schema_name like 'lk\\_restore\\_%')",
+            sql::literal(&self.scratch_mark(group))
+        );
+        for name in session.column(&mine).await? {
+            drop_database(session, &name).await?;
+        }
+        Ok(())
+    }
+
+    /// What the scratch databases of this database say of themselves. Another database on the same server is proven at
+    /// the same time, by the same group: its copy is not ours to drop.
+    fn scratch_mark(&self, group: &ClusterId) -> String {
+        format!("restored by lockkeeper for group {group} from {}", self.name)
+    }
+}
+
+/// Drops a database of ours.
+pub(super) async fn drop_database(session: &Session, name: &str) -> Answer<()> {
+    session.run(&format!("drop database if exists {}", sql::name(name))).await
+}

@@ -1,0 +1,138 @@
+//! Connections to MariaDB.
+
+use super::Maria;
+use crate::{
+    Answer, DatabaseCode, Refusal,
+    advisory::session::{self, Failed, Protocol, Row},
+    door::sessions::PROGRAM,
+    instance::{Instance, Login},
+    purpose::{CONNECT_LIMIT, LONG_LIMIT, Purpose},
+};
+use async_trait::async_trait;
+use mysql_async::{Conn, Error, Opts, OptsBuilder, ServerError, SslOpts, Value, prelude::Queryable};
+use secrecy::ExposeSecret;
+use std::time::Duration;
+
+/// How much longer than the server's own limit an answer may take to arrive.
+const ANSWER_SLACK: Duration = Duration::from_secs(5);
+
+/// One logged-in connection.
+pub type Session = session::Session<Maria>;
+
+#[async_trait]
+impl Protocol for Maria {
+    type Connection = Conn;
+
+    async fn open(
+        instance: &Instance,
+        database: Option<&str>,
+        login: &Login,
+        purpose: Purpose,
+    ) -> Answer<Option<Session>> {
+        let opened =
+            tokio::time::timeout(CONNECT_LIMIT, Conn::new(options(instance, database, login, purpose)));
+        let error = match opened.await {
+            Err(_elapsed) => {
+                return Err(DatabaseCode::Unreachable
+                    .refuse(format!("{instance} did not answer within {} s", CONNECT_LIMIT.as_secs())));
+            }
+            Ok(Ok(conn)) => return Ok(Some(Session::new(conn, purpose.limit() + ANSWER_SLACK))),
+            Ok(Err(error)) => error,
+        };
+        match error {
+            Error::Server(error) if error.code == 1049 => Ok(None),
+            // Too many connections, of all or of this login; going down; too many errors from this host.
+            Error::Server(error) if matches!(error.code, 1040 | 1053 | 1129 | 1203 | 1226) => {
+                Err(DatabaseCode::Unreachable.refuse(format!("{instance} is not ready: {}", told(&error))))
+            }
+            // A setting that every MariaDB has, and MySQL has not.
+            Error::Server(error) if error.code == 1193 => Err(DatabaseCode::Unsupported.refuse(format!(
+                "{instance} is MySQL or a very old MariaDB ({}); Lockkeeper needs MariaDB 10.6 or newer",
+                told(&error)
+            ))),
+            Error::Server(error) => Err(DatabaseCode::Admin.refuse(format!(
+                "{instance} refused {}: {}",
+                login.user,
+                told(&error)
+            ))),
+            other => Err(DatabaseCode::Unreachable.refuse(format!("{instance} cannot be reached: {other}"))),
+        }
+    }
+
+    async fn ask(connection: &mut Conn, sql: &str) -> Result<Vec<Row>, Failed> {
+        match connection.query::<mysql_async::Row, _>(sql).await {
+            Ok(rows) => Ok(rows.into_iter().map(texts).collect()),
+            Err(Error::Server(error)) => Err(Failed::Server(error.code.into(), refused(&error))),
+            Err(other) => {
+                Err(Failed::Gone(DatabaseCode::Unreachable.refuse(format!("the connection ended: {other}"))))
+            }
+        }
+    }
+}
+
+/// One of the operator's queries is asked with the server's usual `sql_mode`.
+fn settings(purpose: Purpose) -> Vec<String> {
+    // The server's own idle limit may be shorter than a dump, while which the session waits.
+    let mut settings = vec![format!(
+        "set session autocommit = 1, sql_safe_updates = 0, time_zone = '+00:00', lock_wait_timeout = 10, innodb_lock_wait_timeout = 10, \
+         wait_timeout = {}, max_statement_time = {}",
+        LONG_LIMIT.as_secs(),
+        purpose.limit().as_secs()
+    )];
+    if purpose != Purpose::Value {
+        // Giving a privilege back must not make an account that was dropped.
+        settings.push(
+            "set session sql_mode = 'STRICT_ALL_TABLES,NO_ENGINE_SUBSTITUTION,NO_AUTO_CREATE_USER'"
+                .to_owned(),
+        );
+    }
+    if matches!(purpose, Purpose::Inspect | Purpose::Value | Purpose::ReadAll) {
+        settings.push("set session transaction read only".to_owned());
+    }
+    settings
+}
+
+fn options(instance: &Instance, database: Option<&str>, login: &Login, purpose: Purpose) -> Opts {
+    let tls = instance.tls.as_ref().map(|authority| {
+        SslOpts::default().with_root_certs(vec![authority.clone().into()]).with_disable_built_in_roots(true)
+    });
+    OptsBuilder::default()
+        .ip_or_hostname(&instance.host)
+        .tcp_port(instance.port)
+        .prefer_socket(false)
+        .user(Some(&login.user))
+        .pass(Some(login.password.expose_secret()))
+        .db_name(database)
+        .ssl_opts(tls)
+        .connect_attribute("program_name", PROGRAM)
+        .init(settings(purpose))
+        .into()
+}
+
+fn texts(row: mysql_async::Row) -> Row {
+    let text = |value| match value {
+        Value::NULL => None,
+        Value::Bytes(bytes) => Some(String::from_utf8_lossy(&bytes).into_owned()),
+        // Statements without parameters are answered in text alone.
+        other => Some(other.as_sql(true).trim_matches('\'').to_owned()),
+    };
+    row.unwrap().into_iter().map(text).collect()
+}
+
+fn refused(error: &ServerError) -> Refusal {
+    match error.code {
+        // Access denied, to a database, table, column, routine, or for want of a global privilege.
+        1044 | 1045 | 1142 | 1143 | 1227 | 1370 | 1410 | 1698 => {
+            DatabaseCode::Admin.refuse(format!("the administrator's login may not do this: {}", told(error)))
+        }
+        1205 | 1213 => DatabaseCode::Ledger.refuse(format!("somebody else holds a lock: {}", told(error))),
+        1053 | 1317 | 1927 => {
+            DatabaseCode::Unreachable.refuse(format!("the server ended the session: {}", told(error)))
+        }
+        _ => DatabaseCode::Statement.refuse(told(error)),
+    }
+}
+
+fn told(error: &ServerError) -> String {
+    format!("{} (error {})", error.message, error.code)
+}

@@ -1,0 +1,136 @@
+//! MariaDB's session list, and its event scheduler, which works in a database without a session.
+
+use super::{Maria, principals::Lockout, session::Session, writes};
+use crate::{
+    Answer, DatabaseCode,
+    advisory::{Activity, Place, logins::Account},
+    door::sessions::{DatabaseSession, PROGRAM},
+};
+use async_trait::async_trait;
+
+/// Everybody but us. A log-in that is under way shows its name as soon as the client said it, and is ended like a session:
+/// the server may have read its account before that was locked. Background threads of the server are no sessions; those
+/// that apply another server's log write, and have no name.
+///
+/// What a session calls itself is only known with `performance_schema`. Every session of the administrator's login counts as
+/// ours, also that of a dump: the cluster file refuses to share that login.
+const SESSIONS: &str = "
+    select p.id, if(p.user = 'system user', '', p.user), p.host,
+           if(p.user = substring_index(current_user(), '@', 1), '{PROGRAM}', coalesce(a.attr_value, '')),
+           p.command, p.time, coalesce(p.db, '')
+    from information_schema.processlist p
+    left join performance_schema.session_connect_attrs a on a.processlist_id = p.id and a.attr_name = 'program_name'
+    where p.id <> connection_id() and p.command not in ('Daemon', 'Binlog Dump')
+      and p.user not in ('unauthenticated user', 'event_scheduler') order by p.id";
+
+/// What the scheduler would run, with who it runs as.
+const EVENTS: &str = "
+    select concat(event_schema, '.', event_name), definer from information_schema.events
+    where status = 'ENABLED' and @@event_scheduler = 'ON' order by 1";
+
+/// Transactions that a later XA COMMIT makes real.
+const PREPARED: &str = "xa recover format = 'SQL'";
+
+/// What kind an event is; it cannot be ended like a session.
+const EVENT: &str = "event";
+
+#[async_trait]
+impl Activity for Maria {
+    async fn everybody(session: &Session) -> Answer<Vec<DatabaseSession>> {
+        Ok(Self::placed(session, "").await?.into_iter().map(|(seen, _place)| seen).collect())
+    }
+
+    async fn placed(session: &Session, database: &str) -> Answer<Vec<(DatabaseSession, Place)>> {
+        let mut all = Vec::new();
+        for [pid, login, host, program, command, seconds, place] in
+            session.texts(&SESSIONS.replace("{PROGRAM}", PROGRAM)).await?
+        {
+            let place = match place.as_str() {
+                // Who looks into the server's own tables may work anywhere.
+                "" | "information_schema" | "performance_schema" | "mysql" | "sys" => Place::Anywhere,
+                place if place == database => Place::Here,
+                _ => Place::Elsewhere,
+            };
+            let seen = DatabaseSession {
+                pid,
+                login,
+                address: address(&host).await,
+                program,
+                kind: "session".to_owned(),
+                // The server keeps how long a session is in its present state, not when it began.
+                since: String::new(),
+                state: format!("in {command} for {seconds} s"),
+            };
+            all.push((seen, place));
+        }
+        Ok(all)
+    }
+
+    async fn by_itself(
+        session: &Session,
+        database: &str,
+        accounts: &[Account],
+    ) -> Answer<Vec<DatabaseSession>> {
+        let is = |account: &Account, name: &str| Lockout::of(&account.name, database).0 == name;
+        let enters = |name: &str| accounts.iter().any(|account| is(account, name) && account.enters);
+        let events = session.texts::<2>(EVENTS).await?;
+        let events = events.into_iter().filter(|[_event, definer]| enters(definer));
+        let seen = events.map(|[event, definer]| DatabaseSession {
+            pid: String::new(),
+            login: definer.rsplit_once('@').map_or(definer.as_str(), |(login, _)| login).to_owned(),
+            address: "local".to_owned(),
+            program: format!("event {event}"),
+            kind: EVENT.to_owned(),
+            since: String::new(),
+            state: "enabled".to_owned(),
+        });
+        Ok(seen.collect())
+    }
+
+    async fn end(session: &Session, seen: &DatabaseSession) -> Answer<()> {
+        if seen.kind == EVENT {
+            return Err(DatabaseCode::ForgottenNode.refuse(format!(
+                "{} of {} cannot be ended: disable it, or set event_scheduler to OFF until the upgrade is over",
+                seen.program, seen.login
+            )));
+        }
+        match session.try_rows(&format!("kill hard connection {}", seen.pid)).await? {
+            // It is gone already.
+            Ok(_) | Err(1094) => Ok(()),
+            Err(code) => Err(DatabaseCode::Admin
+                .refuse(format!("session {} of {} cannot be ended: error {code}", seen.pid, seen.login))),
+        }
+    }
+
+    /// The server does not tell which database a prepared transaction changed, so each one counts.
+    async fn none_prepared(session: &Session, database: &str) -> Answer<()> {
+        let rows = session.rows(PREPARED).await?;
+        let prepared: Vec<String> = rows.into_iter().filter_map(|row| row.into_iter().next_back()?).collect();
+        if prepared.is_empty() {
+            return Ok(());
+        }
+        Err(DatabaseCode::PreparedTransaction.refuse(format!(
+            "the server of {database} has {}: XA COMMIT or XA ROLLBACK each",
+            prepared.join("; ")
+        )))
+    }
+
+    async fn counter(session: &Session, database: &str) -> Answer<String> {
+        writes::counter(session, database).await
+    }
+
+    async fn memory(session: &Session) -> Answer<String> {
+        writes::memory(session).await
+    }
+}
+
+/// Where a session comes from, as `exclude --address` takes it. A server that looks names up tells names.
+async fn address(host: &str) -> String {
+    let Some((host, _port)) = host.rsplit_once(':') else { return "local".to_owned() };
+    if host.parse::<std::net::IpAddr>().is_ok() {
+        return host.to_owned();
+    }
+    let Ok(found) = tokio::net::lookup_host((host, 0)).await else { return host.to_owned() };
+    // Where a name has both, servers listen by IPv4 more often.
+    found.map(|at| at.ip()).min_by_key(|ip| ip.is_ipv6()).map_or(host.to_owned(), |ip| ip.to_string())
+}

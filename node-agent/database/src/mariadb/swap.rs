@@ -1,0 +1,196 @@
+//! Letting a restored set take the live database's place: the server cannot rename a database, so the tables of both change
+//! places in one statement.
+//!
+//! The failed database keeps its tables. What acts on them (triggers, routines, events, views) cannot move: it is dumped
+//! into a directory beside the set, and made anew in the live database from the set.
+
+use super::{
+    Found, MariaDb,
+    backup::{holds_privileges, sequences},
+    dump::FILES,
+    privileges::{note_routines, on_routines},
+    references::lead_back,
+    restore::{NAME_MAX, drop_database, made_like},
+    session::Session,
+    sql,
+};
+use crate::{
+    Answer, DatabaseCode,
+    acts::{Acting, Restoring, Swaps},
+    backup::{durable, manifest::Proof, set::BackupSet},
+    door::sessions::SAMPLES,
+    kept::{sign, within},
+};
+use async_trait::async_trait;
+use lockkeeper_agent::host::Work;
+use lockkeeper_core::ids::ClusterId;
+
+/// Tables of a database, and sequences, which are tables too.
+const TABLES: &str = "
+    select table_name from information_schema.tables where table_type <> 'VIEW' and table_schema = ";
+
+/// What cannot move to another database, as DROP takes it. A package's body goes with it.
+const PROGRAMS: &str = "
+    select 'trigger', trigger_name from information_schema.triggers where trigger_schema = {database}
+    union all select 'view', table_name from information_schema.views where table_schema = {database}
+    union all select lower(routine_type), routine_name from information_schema.routines
+              where routine_schema = {database} and routine_type <> 'PACKAGE BODY'
+    union all select 'event', event_name from information_schema.events where event_schema = {database}";
+
+/// Where a set was restored beside, as far as foreign keys still refer to it: one whose table is missing has nothing to follow.
+const LEFT_BEHIND: &str = "
+    select distinct referenced_table_schema from information_schema.key_column_usage
+    where table_schema = {database} and referenced_table_schema regexp '^lk_restore_'";
+
+/// What stands between the name of a failed database and the number of its grant.
+const FAILED: &str = "__failed_";
+
+/// Whether a database is kept of a failed upgrade of `live`, as a condition.
+pub(super) fn is_kept_of(live: &str) -> String {
+    let [whole, cut] = [live, &sign(live)].map(|name| sql::literal(&format!("{name}{FAILED}")));
+    format!("(left(schema_name, char_length({whole})) = {whole} or instr(schema_name, {cut}) > 0)")
+}
+
+#[async_trait]
+impl Swaps for MariaDb {
+    async fn swap(&self, work: &Work, found: Found, set: &BackupSet, proof: Proof) -> Answer<()> {
+        self.prove_quiet(&found, None, SAMPLES).await?;
+        let live = self.spec.name.as_str();
+        let end = format!("{FAILED}{}_{}", work.token.generation.0, work.token.index.0);
+        let failed = format!("{}{end}", within(live, NAME_MAX.saturating_sub(end.len())));
+        // An earlier life may have crashed after the tables changed places.
+        if tables(&found.server.session, &failed).await?.is_empty() {
+            self.exchange(work, &found, set, &proof, &failed).await?;
+        }
+        lead_back(&found.server.session, &failed, live).await?;
+        for beside in found.server.session.column(&sql::about(LEFT_BEHIND, live)).await? {
+            lead_back(&found.server.session, &beside, live).await?;
+        }
+        // Only tables changed places: what the database gives to new ones may still be what the migration made of it.
+        let like = format!("alter database {} {}", sql::name(live), made_like(set));
+        found.server.session.run(&like).await?;
+        drop_programs(&found.server.session, live).await?;
+        self.load(&found, &set.directory, &FILES[1..], live).await?;
+        match Restoring::begin(self, work, &found).await? {
+            Some(restoring) => restoring.finish(work, &failed).await,
+            None => Ok(()),
+        }
+    }
+
+    async fn kept(&self, found: &Found) -> Answer<String> {
+        let kept = format!(
+            "select schema_name from information_schema.schemata where {} order by 1",
+            is_kept_of(&self.spec.name)
+        );
+        Ok(format!(
+            "tables of failed upgrades are kept in {}, what acted on them is dumped beside the set",
+            found.server.session.column(&kept).await?.join(", ")
+        ))
+    }
+}
+
+impl MariaDb {
+    /// Restores beside, proves that, and lets the tables change places.
+    async fn exchange(
+        &self,
+        work: &Work,
+        found: &Found,
+        set: &BackupSet,
+        proof: &Proof,
+        failed: &str,
+    ) -> Answer<()> {
+        let session = &found.server.session;
+        let live = self.spec.name.as_str();
+        let beside = format!("lk_restore_{}_{}_{}", self.name, work.token.generation.0, work.token.index.0);
+        self.sweep_scratch(session, &work.cluster).await?;
+        // A column that counts by a sequence names it with its database, so the copy needs that of the live one.
+        for name in sequences(set)? {
+            let place = format!("{}.{}", sql::name(live), sql::name(&name));
+            session.run(&format!("create sequence if not exists {place}")).await?;
+        }
+        self.restore_beside(found, set, proof, &beside, &work.cluster).await?;
+        let kept = set.directory.with_file_name(format!("{}.{failed}", set.manifest.set));
+        durable::make_private_dir(&kept).map_err(|error| {
+            DatabaseCode::BackupPlace.refuse(format!("cannot make {}: {error}", kept.display()))
+        })?;
+        self.dump_structure(found, &kept, live).await?;
+        let Some(Restoring { act, .. }) = Restoring::begin(self, work, found).await? else { return Ok(()) };
+        let about = format!("failed upgrade of rollout {}, kept by lockkeeper", work.rollout);
+        session
+            .run(&format!(
+                "create database if not exists {} comment {}",
+                sql::name(failed),
+                sql::literal(&about)
+            ))
+            .await?;
+        // Dropping a routine drops the privileges on it. Sets of earlier builds do not hold them.
+        let routines = if holds_privileges(set) {
+            set.manifest.properties.clone()
+        } else {
+            on_routines(session, live).await?
+        };
+        note_routines(session, &work.cluster, live, &routines).await?;
+        // A table with triggers does not move.
+        drop_programs(session, live).await?;
+        drop_programs(session, &beside).await?;
+        let mut moves = Vec::new();
+        for (from, to) in [(live, failed), (beside.as_str(), live)] {
+            for table in tables(session, from).await? {
+                let table = sql::name(&table);
+                moves.push(format!("{}.{table} to {}.{table}", sql::name(from), sql::name(to)));
+            }
+        }
+        act.still_ours().await?;
+        session.run(&format!("rename table {}", moves.join(", "))).await?;
+        drop_database(session, &beside).await?;
+        act.finish(work, "move-tables", &format!("{} tables, the failed ones to {failed}", moves.len())).await
+    }
+
+    /// Restores a set as `beside`, and compares that with what was proven.
+    async fn restore_beside(
+        &self,
+        found: &Found,
+        set: &BackupSet,
+        proof: &Proof,
+        beside: &str,
+        group: &ClusterId,
+    ) -> Answer<()> {
+        self.restore_as(found, set, &FILES[..2], beside, group).await?;
+        // A view may name its own database, and then needs what the upgrade has broken there. The live database is compared in any
+        // case when everything is back, and the failed tables are kept.
+        if let Err(refusal) = self.load(found, &set.directory, &FILES[2..], beside).await {
+            tracing::warn!(%refusal, "the set's views cannot be made beside; it is compared when it is in place");
+            return Ok(());
+        }
+        match self.content(found, beside, &proof.content).await {
+            Ok(content) if content == proof.content => Ok(()),
+            other => {
+                drop_database(&found.server.session, beside).await?;
+                Err(DatabaseCode::BackupDiffers.refuse(format!(
+                    "restored as {beside}, set {} gives content {}; it was proven to hold {}",
+                    set.manifest.set, other?, proof.content
+                )))
+            }
+        }
+    }
+}
+
+async fn tables(session: &Session, database: &str) -> Answer<Vec<String>> {
+    session.column(&format!("{TABLES}{} order by 1", sql::literal(database))).await
+}
+
+/// Drops what cannot move, of a database whose door is shut and which has a dump of it.
+async fn drop_programs(session: &Session, database: &str) -> Answer<()> {
+    for [kind, name] in session.texts::<2>(&sql::about(PROGRAMS, database)).await? {
+        let drop = format!("drop {kind} if exists {}.{}", sql::name(database), sql::name(&name));
+        if kind == "package" {
+            // Before MariaDB 11.4 only this mode knows the word.
+            session.run("set @mode = @@sql_mode, sql_mode = 'ORACLE'").await?;
+            session.run(&drop).await?;
+            session.run("set sql_mode = @mode").await?;
+        } else {
+            session.run(&drop).await?;
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,66 @@
+//! Whether anything was written in a database since an earlier reading.
+//!
+//! The server keeps for each table when it was last written, to the second. A reading waits until its own second is over
+//! for every table, so any later write shows. A restart of the server, or a table that fell out of its cache of
+//! definitions, forgets the time. Where it was known, that reads as a write; a table that was written for the first time and then
+//! forgotten reads as before, which [`memory`] shows.
+
+use super::{session::Session, sql};
+use crate::{Answer, DatabaseCode, door::sessions::SAMPLE_GAP};
+
+/// How often a reading is tried again until nothing was written in its own second.
+const READINGS: u32 = 50;
+
+/// Everything with what changes when it is written, and whether the second of that is over.
+const CHANGES: &str = "
+    select concat_ws(' ', kind, name, changed, text), coalesce(changed < now(), 1) from (
+        select table_type kind, table_name name, greatest(create_time, coalesce(update_time, create_time)) changed,
+               null text from information_schema.tables where table_schema = {database}
+        union all select 'definition', table_name, null, md5(view_definition) from information_schema.views
+            where table_schema = {database}
+        union all select routine_type, routine_name, last_altered, null from information_schema.routines
+            where routine_schema = {database}
+        union all select 'trigger', trigger_name, created, null from information_schema.triggers
+            where trigger_schema = {database}
+        union all select 'event', event_name, last_altered, null from information_schema.events
+            where event_schema = {database}
+    ) everything order by 1, binary name";
+
+/// Equal texts: nothing was written in between.
+pub async fn counter(session: &Session, database: &str) -> Answer<String> {
+    let query = sql::about(CHANGES, database);
+    for _reading in 0..READINGS {
+        let rows = session.texts::<2>(&query).await?;
+        if rows.iter().all(|[_line, over]| over != "0") {
+            let lines: Vec<&str> = rows.iter().map(|[line, _over]| line.as_str()).collect();
+            let digest = blake3::hash(lines.join("\n").as_bytes()).to_hex();
+            return Ok(format!("{} objects in state {}", lines.len(), &digest[..24]));
+        }
+        tokio::time::sleep(SAMPLE_GAP).await;
+    }
+    Err(DatabaseCode::WrittenSinceBackup
+        .refuse(format!("{database} is written all the time, so no moment can be told from another")))
+}
+
+/// When the server was started; nothing while it has more tables than it keeps in mind. The server counts its uptime from the same
+/// clock, so that the difference stays.
+const MEMORY: &str = "
+    select if((select count(*) from information_schema.innodb_sys_tables) > @@table_definition_cache, '',
+        concat('since ', unix_timestamp() - (select cast(variable_value as unsigned) from information_schema.global_status
+                                             where variable_name = 'UPTIME')))";
+
+/// Equal texts: the server forgot no time in between. Empty: it may forget one at any time.
+pub async fn memory(session: &Session) -> Answer<String> {
+    session.value(MEMORY).await
+}
+
+/// Whether the server knows that a table was last written before `moment`; only InnoDB notes every write.
+#[cfg(unix)]
+pub async fn is_older(session: &Session, database: &str, table: &str, moment: &str) -> Answer<bool> {
+    let [database, table, moment] = [database, table, moment].map(sql::literal);
+    let older = format!(
+        "select count(*) from information_schema.tables where table_schema = {database} and binary table_name = {table}
+           and engine = 'InnoDB' and table_type <> 'SEQUENCE' and greatest(create_time, coalesce(update_time, create_time)) < {moment}"
+    );
+    Ok(session.value(&older).await? == "1")
+}

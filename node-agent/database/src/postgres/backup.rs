@@ -1,0 +1,102 @@
+//! Backup sets of PostgreSQL: a dump, unless the cluster file chooses another kind.
+
+use super::{
+    Found, Postgres,
+    clone::copy_of,
+    dump::What,
+    equal::Compared,
+    ledger::Server,
+    restore::{DUMP, drop_database},
+    restore_point::RestorePoint,
+    session::Purpose,
+};
+use crate::{
+    Answer, DatabaseCode,
+    acts::{Copies, Made, Proven},
+    backup::{manifest::Reprinted, set::BackupSet, space},
+    door::login::LOGIN_MAX,
+};
+use async_trait::async_trait;
+use lockkeeper_core::{
+    cluster::WayBack,
+    ids::{ClusterId, Token},
+};
+use std::path::Path;
+
+impl Postgres {
+    /// Refuses when a dump may find no room on this host.
+    pub(super) async fn dump_room(&self, found: &Found) -> Answer<()> {
+        let target = self.inspector(found).await?;
+        let size = target.value("select pg_database_size(current_database())::text", &[]).await?;
+        space::enough(&self.backups()?, size.parse().unwrap_or(0))
+    }
+}
+
+#[async_trait]
+impl Copies for Postgres {
+    async fn room(&self, found: &Found) -> Answer<()> {
+        match self.spec.way_back {
+            WayBack::Dump | WayBack::Snapshot => self.dump_room(found).await,
+            WayBack::Copy => self.server_room(found).await.map(drop),
+            WayBack::Program(_) => Ok(()),
+        }
+    }
+
+    async fn take(&self, found: &Found, directory: &Path, group: &ClusterId, token: Token) -> Answer<Made> {
+        match self.spec.way_back {
+            WayBack::Dump | WayBack::Snapshot => {}
+            WayBack::Copy => return self.copy_files(found, group, token).await,
+            WayBack::Program(_) => return self.take_point(found).await,
+        }
+        let target = self.inspector(found).await?;
+        self.dump(&found.login, &directory.join(DUMP), &target, What::Everything).await?;
+        self.noted(found, &target).await
+    }
+
+    async fn prove(
+        &self,
+        found: &Found,
+        set: &BackupSet,
+        scratch: &str,
+        group: &ClusterId,
+    ) -> Answer<Proven> {
+        if let Some(copy) = copy_of(set) {
+            return self.prove_files(found, copy).await;
+        }
+        if let Some(point) = RestorePoint::of(set) {
+            return self.prove_point(found, &point).await;
+        }
+        if scratch.len() > LOGIN_MAX {
+            return Err(
+                DatabaseCode::LoginName.refuse(format!("{scratch} is too long for a database's name"))
+            );
+        }
+        let (instance, login) = (&found.primary.instance, &found.login);
+        let target = self.target(instance, login, Purpose::ReadAll).await?;
+        let server = Server::open(instance, login, Purpose::Restore).await?.session;
+        self.sweep_scratch(&server, group).await?;
+        // A full disk would stop the server for everybody on it.
+        self.server_room(found).await?;
+        let (dump, mark) = (set.directory.join(DUMP), self.scratch_mark(group));
+        let source = set.source(&dump);
+        let left_out = self.restore_within_room(found, &server, source, scratch, &mark).await?;
+        let copy = (scratch, source, left_out.as_slice(), mark.as_str());
+        let compared = self.compare(found, &server, &target, None, copy).await;
+        drop_database(&server, scratch).await?;
+        let Compared { told, held, live, otherwise } = compared?;
+        Ok(Proven {
+            told: format!("restored as {scratch} and dropped again, equal in {told}"),
+            content: held.content,
+            reprinted: Reprinted { copy: held.inside, live, otherwise },
+        })
+    }
+
+    async fn forget(&self, set: &BackupSet, group: &ClusterId) -> Answer<()> {
+        match (copy_of(set), RestorePoint::of(set), &self.spec.way_back) {
+            (Some(copy), _, _) => self.forget_files(group, copy).await,
+            (None, Some(point), WayBack::Program(_)) => self.forget_point(&point).await,
+            // Of a program that the cluster file names no longer nothing can be asked.
+            (None, _, _) => Ok(()),
+        }
+    }
+}

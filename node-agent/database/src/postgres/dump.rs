@@ -1,0 +1,241 @@
+//! The engine's own programs: `pg_dump` and `pg_restore`, told where and who by the environment.
+//!
+//! The password is in a file of mode 0600 while a program runs; argument lists and environments hold no secret.
+
+use super::{
+    Postgres,
+    session::{Instance, Login, Session, servers_limits},
+};
+use crate::{
+    Answer, DatabaseCode, ProgramRun, backup::durable, door::sessions::PROGRAM, purpose::KEEP_ALIVE,
+    throttle::Throttle, workspace::Workspace,
+};
+use secrecy::ExposeSecret;
+use std::{collections::BTreeMap, path::Path, time::Duration};
+
+/// Limit of a dump or a restore: two days are more than any window. The step's own deadline is shorter, and dropping
+/// the future ends the program.
+pub(super) const PROGRAM_LIMIT: Duration = Duration::from_secs(48 * 3600);
+
+/// Compression: the dump is read once more within the outage, so speed counts more than size.
+const COMPRESSION: &str = "--compress=1";
+
+/// Jobs of a restore, unless the cluster file says: more than one hides the building of an index behind the loading of another table.
+const RESTORE_JOBS: u32 = 2;
+
+/// No rate holds the server back while it builds an index. So that takes one process, and what it writes goes to the disk little by
+/// little instead of all at once before somebody's commit.
+const GENTLY: &str = " -c max_parallel_maintenance_workers=0 -c backend_flush_after=256kB";
+
+/// How long the structure's dump waits for somebody's lock, in milliseconds: it is taken in a running application, which
+/// would wait behind it.
+const PATIENCE: &str = "--lock-wait-timeout=2000";
+
+/// What is dumped.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum What<'a> {
+    /// All of it.
+    Everything,
+    /// All of it as of the moment that another session exported.
+    At(&'a str),
+    /// Everything but rows, large objects and the values of sequences.
+    Structure,
+    /// No object at all: only that the program understands this server and gets in.
+    Nothing,
+}
+
+/// The database `name` as an option; whoever waits there says that it lives, as [`KEEP_ALIVE`] tells.
+fn connection(name: &str) -> String {
+    let name = name.replace('\\', "\\\\").replace('\'', "\\'");
+    let idle = KEEP_ALIVE.as_secs();
+    format!("--dbname=dbname='{name}' keepalives_idle={idle} keepalives_interval={}", idle / 6)
+}
+
+impl Postgres {
+    /// Tables that are worked on at once, where the cluster file or a rate says it.
+    fn jobs(&self) -> Option<u32> {
+        if self.engine.rate.is_some() { Some(1) } else { self.spec.jobs }
+    }
+
+    /// Dumps the session's database into `file`, which is a directory if several jobs write: `pg_restore` reads both alike.
+    pub(super) async fn dump(
+        &self,
+        login: &Login,
+        file: &Path,
+        from: &Session,
+        what: What<'_>,
+    ) -> Answer<()> {
+        // Also for the structure alone, so that `check` finds a server that has too few sessions left.
+        let jobs = self.jobs().filter(|jobs| *jobs > 1 && what != What::Nothing);
+        let jobs = jobs.map(|jobs| format!("--jobs={jobs}"));
+        let format = if jobs.is_some() { "--format=directory" } else { "--format=custom" };
+        let mut arguments = vec![format, COMPRESSION, "--no-password"];
+        arguments.extend(jobs.as_deref());
+        // What an attempt left that broke off: `pg_dump` writes into no directory that holds anything.
+        durable::remove_if_there(file).map_err(|error| {
+            DatabaseCode::BackupPlace.refuse(format!("cannot remove {}: {error}", file.display()))
+        })?;
+        arguments.extend(match what {
+            What::Everything => ["--lock-wait-timeout=20000"].as_slice(),
+            What::At(_) => &[PATIENCE],
+            What::Structure => &[PATIENCE, "--schema-only"],
+            What::Nothing => &[PATIENCE, "--schema-only", "--exclude-schema=*"],
+        });
+        let moment = match what {
+            What::At(moment) => Some(format!("--snapshot={moment}")),
+            What::Everything | What::Structure | What::Nothing => None,
+        };
+        arguments.extend(moment.as_deref());
+        let name = from.value("select current_database()::text", &[]).await?;
+        let database = connection(&name);
+        arguments.extend([database.as_str(), "--file"]);
+        self.program("pg_dump", &arguments, file, &from.instance, login, without_limits(from.version)).await
+    }
+
+    /// Restores `file` into the session's database, which must be empty. Subscriptions are left out: a copy must not
+    /// take part in replication. With a `list`, only what it names is restored, and with `parts` only those.
+    pub(super) async fn load(
+        &self,
+        login: &Login,
+        file: &Path,
+        into: &Session,
+        list: Option<&Path>,
+        parts: &[&str],
+    ) -> Answer<()> {
+        let name = into.value("select current_database()::text", &[]).await?;
+        let database = connection(&name);
+        let list = list.map(|list| format!("--use-list={}", list.display()));
+        let jobs = format!("--jobs={}", self.jobs().unwrap_or(RESTORE_JOBS));
+        let mut arguments =
+            vec!["--exit-on-error", "--no-password", "--no-subscriptions", &jobs, database.as_str()];
+        arguments.extend(list.as_deref());
+        arguments.extend(parts);
+        // Event triggers are made before the last views are filled, and would note that.
+        let mut options = without_limits(into.version);
+        if into.without_event_triggers().await? {
+            options.push_str(" -c session_replication_role=replica");
+        }
+        if self.engine.rate.is_some() {
+            options.push_str(GENTLY);
+        }
+        self.program("pg_restore", &arguments, file, &into.instance, login, options).await
+    }
+
+    /// Writes what is in the dump `file` into `list`, one line for each object.
+    pub(super) async fn list(&self, login: &Login, file: &Path, list: &Path, beside: &Session) -> Answer<()> {
+        let list = format!("--file={}", list.display());
+        self.program(
+            "pg_restore",
+            &["--list", &list],
+            file,
+            &beside.instance,
+            login,
+            without_limits(beside.version),
+        )
+        .await
+    }
+
+    async fn program(
+        &self,
+        program: &str,
+        arguments: &[&str],
+        file: &Path,
+        instance: &Instance,
+        login: &Login,
+        options: String,
+    ) -> Answer<()> {
+        let (_workspace, password) = Workspace::with_password(&self.means.data, &password_line(login))?;
+        let mut argv = vec![self.means.bin.join(program).to_string_lossy().into_owned()];
+        argv.extend(arguments.iter().map(|&argument| argument.to_owned()));
+        argv.push(file.to_string_lossy().into_owned());
+        let mut env = BTreeMap::from([
+            ("PGHOST".to_owned(), instance.host.clone()),
+            ("PGPORT".to_owned(), instance.port.to_string()),
+            ("PGUSER".to_owned(), login.user.clone()),
+            ("PGOPTIONS".to_owned(), options),
+            ("PGPASSFILE".to_owned(), password.to_string_lossy().into_owned()),
+            ("PGAPPNAME".to_owned(), PROGRAM.to_owned()),
+            ("PGCONNECT_TIMEOUT".to_owned(), "5".to_owned()),
+            (
+                "PGSSLMODE".to_owned(),
+                if instance.tls.is_some() { "verify-full" } else { "disable" }.to_owned(),
+            ),
+            ("LC_ALL".to_owned(), "C".to_owned()),
+        ]);
+        if let Some(authority) = &instance.tls {
+            env.insert("PGSSLROOTCERT".to_owned(), authority.to_string_lossy().into_owned());
+        }
+        let throttle = match self.engine.rate {
+            Some(rate) => Some(Throttle::before(instance, rate).await?),
+            None => None,
+        };
+        // The host's name stays, for its certificate.
+        if let Some(throttle) = &throttle {
+            env.insert("PGHOSTADDR".to_owned(), throttle.address.ip().to_string());
+            env.insert("PGPORT".to_owned(), throttle.address.port().to_string());
+        }
+        self.ran(program, ProgramRun { argv, env, input: None, timeout: PROGRAM_LIMIT }).await.map(drop)
+    }
+
+    /// What a program printed that ended well. `program` is what people are told of it.
+    pub(super) async fn ran(&self, program: &str, run: ProgramRun) -> Answer<String> {
+        let end = self
+            .means
+            .programs
+            .run(run)
+            .await
+            .map_err(|why| DatabaseCode::Program.refuse(format!("{program} cannot be started: {why}")))?;
+        match end.status {
+            Some(0) => Ok(end.stdout),
+            status => {
+                let status =
+                    status.map_or("was ended by a signal or its limit".to_owned(), |n| format!("exit {n}"));
+                Err(DatabaseCode::Program
+                    .refuse(format!("{program}: {status}: {}", without_rows(&end.stderr))))
+            }
+        }
+    }
+}
+
+/// What a password file says of a login.
+fn password_line(login: &Login) -> String {
+    let escaped = |text: &str| text.replace('\\', "\\\\").replace(':', "\\:");
+    format!("*:*:*:{}:{}\n", escaped(&login.user), escaped(login.password.expose_secret()))
+}
+
+/// What a session of a program begins with: while one builds an index, the others wait.
+fn without_limits(version: u32) -> String {
+    servers_limits(version).map(|name| format!("-c {name}=0")).collect::<Vec<_>>().join(" ")
+}
+
+/// The program's words without what the server quotes of rows.
+fn without_rows(said: &str) -> String {
+    let mut quoting = false;
+    let told = said.trim().lines().filter(|line| {
+        // A value may have several lines, so the quote ends where something else begins.
+        quoting = if line.starts_with("DETAIL:") || line.starts_with("CONTEXT:  COPY ") {
+            true
+        } else {
+            quoting && !["pg_", "HINT:", "CONTEXT:", "Command was:"].iter().any(|word| line.starts_with(word))
+        };
+        !quoting
+    });
+    told.collect::<Vec<_>>().join("\n")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::without_rows;
+
+    #[test]
+    fn rows_that_the_server_quotes_are_not_told() {
+        let said = "pg_restore: error: COPY failed for table \"p\": ERROR:  new row violates check constraint\n\
+                    DETAIL:  Failing row contains (1, secret\nin two lines).\nCONTEXT:  COPY p, line 1: \"1\tsecret\"\n";
+        assert_eq!(
+            without_rows(said),
+            "pg_restore: error: COPY failed for table \"p\": ERROR:  new row violates check constraint"
+        );
+        let other = "pg_restore: error: could not execute query: ERROR:  no function\nHINT:  Add casts.\nCommand was: CREATE";
+        assert_eq!(without_rows(other), other);
+    }
+}

@@ -1,0 +1,281 @@
+//! Takes the sessions of a tool that knows the live database alone to a copy of it: the name of the database is the only thing that
+//! is changed. Whoever asks for another database, or comes with another login, is refused.
+//!
+//! The tool talks without encryption, on its own host; from here on the connection is what the cluster file says.
+
+use super::session::Instance;
+use crate::relay::{BEGIN_WITHIN, Refused, Route, Stream, UNENCRYPTED, encrypt};
+use bytes::{Buf, BufMut, BytesMut};
+use std::{io, sync::Arc};
+use tokio::{
+    io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, copy_bidirectional},
+    net::{TcpStream, UnixStream},
+};
+
+/// Requests that come before a session, by the number in the place of the protocol's version.
+const CANCEL: u32 = 80_877_102;
+const ENCRYPT: [u32; 2] = [80_877_103, 80_877_104];
+
+/// The longest beginning of a session that the server itself reads, in bytes.
+const BEGIN_MAX: u32 = 10_000;
+
+/// The longest message before a log-in that is looked at, in bytes.
+const MESSAGE_MAX: u32 = 64 * 1024;
+
+/// One session, to its end.
+pub(super) async fn pass(mut tool: UnixStream, way: Arc<Route>) -> io::Result<()> {
+    let begun = tokio::time::timeout(BEGIN_WITHIN, begin(&mut tool, &way.refused)).await??;
+    let wanted = match begun {
+        Begin::Cancel(request) => {
+            let mut server = connect(&way.instance).await?;
+            return server.write_all(&request).await;
+        }
+        Begin::Session(wanted) => wanted,
+    };
+    let request = match redirected(&wanted, &way) {
+        Ok(request) => request,
+        Err(why) => {
+            way.refused.note(&why);
+            return tool.write_all(&refusal(&why)).await;
+        }
+    };
+    let mut server = tokio::time::timeout(BEGIN_WITHIN, connect(&way.instance)).await??;
+    server.write_all(&request).await?;
+    greet(&mut server, &mut tool).await?;
+    copy_bidirectional(&mut tool, &mut server).await.map(drop)
+}
+
+/// What a client begins with.
+enum Begin {
+    /// A whole request to cancel a statement of another session.
+    Cancel(BytesMut),
+    /// What stands behind the length of a session's begin.
+    Session(BytesMut),
+}
+
+async fn begin(tool: &mut (impl AsyncRead + AsyncWrite + Unpin), refused: &Refused) -> io::Result<Begin> {
+    let mut asked = false;
+    loop {
+        let length = match tool.read_u32().await {
+            Err(error) if asked => {
+                refused.note(UNENCRYPTED);
+                return Err(error);
+            }
+            length => length?,
+        };
+        if !(8..=BEGIN_MAX).contains(&length) {
+            return Err(io::Error::other(format!("a begin of {length} bytes")));
+        }
+        let mut rest = BytesMut::zeroed(length as usize - 4);
+        tool.read_exact(&mut rest).await?;
+        match rest.clone().get_u32() {
+            code if ENCRYPT.contains(&code) => {
+                tool.write_all(b"N").await?;
+                asked = true;
+            }
+            CANCEL => {
+                let mut whole = BytesMut::new();
+                whole.put_u32(length);
+                whole.extend_from_slice(&rest);
+                return Ok(Begin::Cancel(whole));
+            }
+            _version => return Ok(Begin::Session(rest)),
+        }
+    }
+}
+
+/// The same begin for the copy, or why not.
+fn redirected(begin: &[u8], way: &Route) -> Result<BytesMut, String> {
+    let (version, rest) = begin.split_at_checked(4).ok_or("it says nothing")?;
+    let mut words = rest.split(|byte| *byte == 0);
+    let (mut user, mut database) = (None, None);
+    let mut kept: Vec<&[u8]> = Vec::new();
+    while let Some(name) = words.next().filter(|name| !name.is_empty()) {
+        let value = words.next().ok_or("a setting has no value")?;
+        match name {
+            b"database" => database = Some(value),
+            b"user" => {
+                user = Some(value);
+                kept.extend([name, value]);
+            }
+            _ => kept.extend([name, value]),
+        }
+    }
+    way.is_login(user.unwrap_or_default())?;
+    // Without a name the server takes the login's.
+    way.is_live(database.or(user).unwrap_or_default())?;
+    kept.extend([b"database".as_slice(), way.copy.as_bytes()]);
+    let mut request = BytesMut::new();
+    request.put_u32(0);
+    request.extend_from_slice(version);
+    for word in kept {
+        request.extend_from_slice(word);
+        request.put_u8(0);
+    }
+    request.put_u8(0);
+    let length = u32::try_from(request.len()).map_err(|_| "it is too long")?;
+    request.get_mut(..4).ok_or("it is empty")?.copy_from_slice(&length.to_be_bytes());
+    Ok(request)
+}
+
+/// An error as the server would send it.
+fn refusal(why: &str) -> BytesMut {
+    let text = format!("a trial of Lockkeeper refuses this session: {why}");
+    let fields = [("S", "FATAL"), ("V", "FATAL"), ("C", "28000"), ("M", text.as_str())];
+    let mut body = BytesMut::new();
+    for (kind, value) in fields {
+        body.extend_from_slice(kind.as_bytes());
+        body.extend_from_slice(value.as_bytes());
+        body.put_u8(0);
+    }
+    body.put_u8(0);
+    framed(b'E', &body)
+}
+
+fn framed(kind: u8, body: &[u8]) -> BytesMut {
+    let mut message = BytesMut::new();
+    message.put_u8(kind);
+    // Never longer than what was read or written here.
+    message.put_u32(u32::try_from(body.len() + 4).unwrap_or(u32::MAX));
+    message.extend_from_slice(body);
+    message
+}
+
+/// Passes the server's first answers on. Where it offers to bind the log-in to its encryption, which the tool does not see, that offer
+/// is left out: a client would take it for an attack.
+async fn greet(
+    server: &mut (impl AsyncRead + Unpin),
+    tool: &mut (impl AsyncWrite + Unpin),
+) -> io::Result<()> {
+    loop {
+        let kind = server.read_u8().await?;
+        let length = server.read_u32().await?;
+        if !(4..=MESSAGE_MAX).contains(&length) {
+            return Err(io::Error::other(format!("an answer of {length} bytes")));
+        }
+        let mut body = vec![0; length as usize - 4];
+        server.read_exact(&mut body).await?;
+        tool.write_all(&framed(kind, &unbound(kind, &body))).await?;
+        // Before it asks who is there, the server only says which protocol it knows.
+        if kind != b'v' {
+            return Ok(());
+        }
+    }
+}
+
+/// Ways to log in, without those that are bound to an encrypted channel.
+fn unbound(kind: u8, body: &[u8]) -> Vec<u8> {
+    /// The number of the message that lists them.
+    const WAYS: [u8; 4] = [0, 0, 0, 10];
+    let Some(ways) = body.strip_prefix(&WAYS).filter(|_| kind == b'R') else { return body.to_vec() };
+    let kept = ways.split(|byte| *byte == 0).filter(|way| !way.is_empty() && !way.ends_with(b"-PLUS"));
+    let mut left = WAYS.to_vec();
+    for way in kept {
+        left.extend_from_slice(way);
+        left.push(0);
+    }
+    left.push(0);
+    left
+}
+
+async fn connect(instance: &Instance) -> io::Result<Box<dyn Stream>> {
+    if instance.host.starts_with('/') {
+        let socket = format!("{}/.s.PGSQL.{}", instance.host, instance.port);
+        return Ok(Box::new(UnixStream::connect(socket).await?));
+    }
+    let mut server = TcpStream::connect((instance.host.as_str(), instance.port)).await?;
+    server.set_nodelay(true)?;
+    let Some(authority) = &instance.tls else { return Ok(Box::new(server)) };
+    server.write_all(&[0, 0, 0, 8]).await?;
+    server.write_u32(ENCRYPT[0]).await?;
+    if server.read_u8().await? != b'S' {
+        return Err(io::Error::other("the server does not encrypt"));
+    }
+    encrypt(server, instance, authority).await
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use proptest::prelude::*;
+
+    fn way() -> Route {
+        let instance = Instance::parse("127.0.0.1:5432").unwrap();
+        let refused = Refused::default();
+        Route { instance, live: "shop".into(), copy: "lk_trial_1".into(), login: "lk_1".into(), refused }
+    }
+
+    fn begin_of(words: &[&str]) -> Vec<u8> {
+        let mut begin = vec![0, 3, 0, 0];
+        for word in words {
+            begin.extend_from_slice(word.as_bytes());
+            begin.push(0);
+        }
+        begin.push(0);
+        begin
+    }
+
+    #[test]
+    fn only_the_name_of_the_database_is_another() {
+        let begin = begin_of(&["user", "lk_1", "database", "shop", "options", "-c x=y"]);
+        let request = redirected(&begin, &way()).unwrap();
+        let wanted = begin_of(&["user", "lk_1", "options", "-c x=y", "database", "lk_trial_1"]);
+        assert_eq!(request[..4], u32::try_from(wanted.len() + 4).unwrap().to_be_bytes());
+        assert_eq!(request[4..], wanted);
+        for (words, named) in [
+            (["user", "lk_1", "database", "postgres"].as_slice(), "postgres"),
+            (&["user", "shop", "database", "shop"], "shop"),
+            (&["user", "lk_1"], "only"),
+            (&["database", "shop"], "login"),
+            (&[], "login"),
+        ] {
+            let why = redirected(&begin_of(words), &way()).unwrap_err();
+            assert!(why.contains(named), "{why}");
+        }
+    }
+
+    /// Most clients go on without encryption where there is none; who does not is no proof of a bad night.
+    #[tokio::test]
+    async fn a_tool_that_insists_on_encryption_is_noted() {
+        for insists in [false, true] {
+            let (mut tool, mut relay) = tokio::io::duplex(256);
+            let refused = Refused::default();
+            let asks = async {
+                tool.write_all(&[0, 0, 0, 8]).await.unwrap();
+                tool.write_u32(ENCRYPT[0]).await.unwrap();
+                assert_eq!(tool.read_u8().await.unwrap(), b'N');
+                if !insists {
+                    let begin = begin_of(&["user", "lk_1"]);
+                    tool.write_u32(u32::try_from(begin.len() + 4).unwrap()).await.unwrap();
+                    tool.write_all(&begin).await.unwrap();
+                }
+                drop(tool);
+            };
+            let (begun, ()) = tokio::join!(begin(&mut relay, &refused), asks);
+            assert_eq!((begun.is_err(), refused.why().is_some()), (insists, insists));
+        }
+    }
+
+    #[test]
+    fn an_offer_that_a_client_would_take_for_an_attack_is_left_out() {
+        let offer = |ways: &[&str]| {
+            let mut body = vec![0, 0, 0, 10];
+            ways.iter().for_each(|way| body.extend_from_slice(format!("{way}\0").as_bytes()));
+            body.push(0);
+            body
+        };
+        let both = offer(&["SCRAM-SHA-256-PLUS", "SCRAM-SHA-256"]);
+        assert_eq!(unbound(b'R', &both), offer(&["SCRAM-SHA-256"]));
+        assert_eq!(unbound(b'E', &both), both);
+        assert_eq!(unbound(b'R', &[0, 0, 0, 5, 1, 2, 3, 4]), [0, 0, 0, 5, 1, 2, 3, 4]);
+    }
+
+    proptest! {
+        #[test]
+        fn whatever_a_client_begins_with_is_read_or_refused(begin: Vec<u8>) {
+            if let Ok(request) = redirected(&begin, &way()) {
+                prop_assert!(request.windows(10).any(|part| part == b"lk_trial_1"));
+            }
+        }
+    }
+}

@@ -1,0 +1,65 @@
+//! What an administrator's login lacks. It need not be superuser; then it gets by grants what a superuser has anyway.
+
+use super::{Postgres, session::Session, sql};
+use crate::{Answer, DatabaseCode};
+
+/// Attributes and memberships that the login lacks for the database `$1`; no row for a superuser.
+const LACKS: &str = "
+    select concat_ws(' ', case when not r.rolcreaterole then 'createrole' end, case when not r.rolcreatedb then 'createdb' end),
+           (select string_agg(quote_ident(m.rolname), ', ' order by m.rolname) from pg_roles m
+            where (m.rolname in ('pg_read_all_stats', 'pg_signal_backend') or m.oid = d.datdba)
+              and not pg_has_role(r.oid, m.oid, 'usage'))
+    from pg_roles r, pg_database d where r.rolname = current_user and d.datname = $1 and not r.rolsuper";
+
+/// What the login cannot read whole: tables that are closed to it or show it some rows only, sequences, large objects. Of
+/// an extension's tables a dump holds those alone that the extension names.
+const UNREADABLE: &str = "
+    select c.oid::regclass::text from pg_class c join pg_namespace n on n.oid = c.relnamespace
+    where c.relkind in ('r', 'p', 'S') and c.relpersistence <> 't' and n.nspname !~ '^pg_' and n.nspname <> 'information_schema'
+      and (not has_schema_privilege(n.oid, 'usage') or row_security_active(c.oid) or case when c.relkind = 'S'
+           then not has_sequence_privilege(c.oid, 'select') else not has_table_privilege(c.oid, 'select') end)
+      and (c.oid in (select unnest(x.extconfig) from pg_extension x) or not exists (select from pg_depend e
+           where e.classid = 'pg_class'::regclass and e.objid = c.oid and e.deptype = 'e'))
+    union all
+    select 'large object ' || m.oid from pg_largeobject_metadata m
+    where not (select r.rolsuper from pg_roles r where r.rolname = current_user) and not pg_has_role(m.lomowner, 'usage')
+      and not exists (select from aclexplode(m.lomacl) a where a.privilege_type = 'SELECT'
+                      and (a.grantee = 0 or pg_has_role(a.grantee, 'usage')))
+    order by 1 limit 6";
+
+impl Postgres {
+    /// Refuses a login that lacks a right, with the statement that gives it.
+    pub(super) async fn rights(&self, server: &Session, user: &str) -> Answer<String> {
+        let rows = server.rows(LACKS, &[&self.spec.name]).await?;
+        let Some([attributes, roles]) = rows.into_iter().next().and_then(|row| <[_; 2]>::try_from(row).ok())
+        else {
+            return Ok("it is superuser".to_owned());
+        };
+        let user = sql::name(user);
+        let attributes = attributes.filter(|attributes| !attributes.is_empty());
+        let give: Vec<String> = [
+            attributes.map(|attributes| format!("alter role {user} {attributes}")),
+            roles.map(|roles| format!("grant {roles} to {user}")),
+        ]
+        .into_iter()
+        .flatten()
+        .collect();
+        if give.is_empty() {
+            return Ok("it is no superuser and has what it needs".to_owned());
+        }
+        Err(DatabaseCode::Admin
+            .refuse(format!("it is no superuser and lacks rights; give it: {}", give.join("; "))))
+    }
+}
+
+/// Refuses a database that the session's login cannot read whole: its dump would end in the middle.
+pub(super) async fn readable(live: &Session) -> Answer<()> {
+    let closed = live.column(UNREADABLE, &[]).await?;
+    if closed.is_empty() {
+        return Ok(());
+    }
+    Err(DatabaseCode::Admin.refuse(format!(
+        "the login cannot read all of {}: make it a member of their owner, or take it from their policies (bypassrls)",
+        closed.join(", ")
+    )))
+}

@@ -1,0 +1,484 @@
+//! Connections to PostgreSQL: every one has a name, a purpose, a limit on connecting and a limit on every statement.
+
+use crate::{
+    Answer, DatabaseCode, Refusal,
+    door::sessions::PROGRAM,
+    purpose::{CONNECT_LIMIT, KEEP_ALIVE},
+};
+pub use crate::{
+    instance::{Instance, Login},
+    purpose::Purpose,
+};
+use secrecy::ExposeSecret;
+use std::{
+    sync::{
+        Arc,
+        atomic::{AtomicBool, AtomicUsize, Ordering},
+    },
+    time::Duration,
+};
+use tokio::task::JoinHandle;
+use tokio_postgres::{
+    Client, Config, NoTls,
+    config::SslMode,
+    error::SqlState,
+    types::{FromSql, ToSql, Type},
+};
+
+/// How long an act on the ledger may stand still: an executor that froze inside one holds the lock, and the server ends
+/// its session after this, so that the next executor can act and the frozen one, thawed, finds nothing done.
+const IDLE_ACT_LIMIT: Duration = Duration::from_secs(8);
+/// How much longer than the server's own limit an answer may take to arrive.
+const ANSWER_SLACK: Duration = Duration::from_secs(5);
+/// The oldest PostgreSQL that has all that is asked of it.
+const OLDEST: u32 = 13;
+/// Limits of the server on whole sessions and transactions, and since which version there are such. A backup lasts as long
+/// as it lasts; every statement has a limit of its own.
+const SERVERS_LIMITS: [(u32, &str); 2] = [(14, "idle_session_timeout"), (17, "transaction_timeout")];
+
+/// What a server says of itself at a log-in, as far as it matters: its version, and the encoding of the database.
+const TOLD: [&str; 2] = ["server_version", "server_encoding"];
+/// The encoding of a database that keeps whatever bytes it is given. Asked for letters, it refuses to tell others.
+const NO_ENCODING: &str = "SQL_ASCII";
+
+impl Purpose {
+    fn options(self) -> String {
+        let limit = self.limit().as_millis();
+        // Texts of values must be equal on both sides of a comparison, whatever the server's settings are.
+        let common = format!(
+            "-c statement_timeout={limit} -c lock_timeout=10s -c datestyle=ISO -c intervalstyle=postgres \
+             -c timezone=UTC -c bytea_output=hex -c extra_float_digits=3"
+        );
+        match self {
+            Purpose::Ledger => format!(
+                "{common} -c search_path=pg_catalog -c synchronous_commit=on -c idle_in_transaction_session_timeout={}",
+                IDLE_ACT_LIMIT.as_millis()
+            ),
+            Purpose::Restore => format!("{common} -c search_path=pg_catalog"),
+            // The catalog by its own names alone, an operator's query with the login's usual search path.
+            Purpose::Inspect => {
+                format!("{common} -c search_path=pg_catalog -c default_transaction_read_only=on")
+            }
+            // Where a policy hides rows, reading fails instead of leaving them out of a comparison.
+            Purpose::ReadAll => format!(
+                "{common} -c search_path=pg_catalog -c default_transaction_read_only=on -c row_security=off"
+            ),
+            Purpose::Value => format!("{common} -c default_transaction_read_only=on"),
+        }
+    }
+}
+
+/// A logged-in connection; it ends when nobody holds it any more.
+#[derive(Debug)]
+struct Connection {
+    client: Client,
+    driver: JoinHandle<()>,
+    limit: Duration,
+    /// Whether a [`Spare`] may hand it out.
+    idle: AtomicBool,
+}
+
+impl Drop for Connection {
+    fn drop(&mut self) {
+        self.driver.abort();
+    }
+}
+
+/// One use of a connection. Dropping it ends the connection, unless that is idle and has a [`Spare`]; what was not committed is
+/// undone by the server.
+#[derive(Debug)]
+pub struct Session {
+    connection: Arc<Connection>,
+    /// Statements that may still run, or have left a transaction broken.
+    unsettled: AtomicUsize,
+    /// Whether a transaction was begun and not ended.
+    begun: AtomicBool,
+    /// The server's major version.
+    pub version: u32,
+    /// The server.
+    pub instance: Instance,
+}
+
+impl Drop for Session {
+    fn drop(&mut self) {
+        if *self.begun.get_mut() || *self.unsettled.get_mut() > 0 {
+            self.connection.driver.abort();
+        } else {
+            self.connection.idle.store(true, Ordering::Release);
+        }
+    }
+}
+
+/// Keeps a session's connection for whoever comes after it.
+#[derive(Debug)]
+pub struct Spare {
+    connection: Arc<Connection>,
+    version: u32,
+    /// The server.
+    pub instance: Instance,
+}
+
+impl Spare {
+    /// The session, unless somebody has it, or left it in the middle of something.
+    pub fn take(&self) -> Option<Session> {
+        let idle = self.connection.idle.swap(false, Ordering::Acquire);
+        idle.then(|| Session::on(self.connection.clone(), self.version, &self.instance))
+    }
+}
+
+/// A row, all of whose columns are text.
+pub type Row = Vec<Option<String>>;
+
+/// A text of the server's. Without an encoding some of its bytes may be no letters.
+struct Text(String);
+
+impl<'r> FromSql<'r> for Text {
+    fn from_sql(_kind: &Type, raw: &'r [u8]) -> Result<Self, Box<dyn std::error::Error + Sync + Send>> {
+        let mut text = String::with_capacity(raw.len());
+        for chunk in raw.utf8_chunks() {
+            text.push_str(chunk.valid());
+            text.extend(chunk.invalid().iter().map(|byte| format!("\\x{byte:02x}")));
+        }
+        Ok(Self(text))
+    }
+
+    fn accepts(kind: &Type) -> bool {
+        <String as FromSql>::accepts(kind)
+    }
+}
+
+impl Session {
+    fn on(connection: Arc<Connection>, version: u32, instance: &Instance) -> Self {
+        let (unsettled, begun) = (AtomicUsize::new(0), AtomicBool::new(false));
+        Self { connection, unsettled, begun, version, instance: instance.clone() }
+    }
+
+    /// For a session whose users change no setting, take no lock that outlasts a transaction, and begin those by [`Session::begin`].
+    pub fn spare(&self) -> Spare {
+        Spare { connection: self.connection.clone(), version: self.version, instance: self.instance.clone() }
+    }
+
+    /// Logs in; `None` when the server has no such database.
+    pub async fn open(
+        instance: &Instance,
+        database: &str,
+        login: &Login,
+        purpose: Purpose,
+    ) -> Answer<Option<Self>> {
+        let mut config = Config::new();
+        config
+            .host(&instance.host)
+            .port(instance.port)
+            .user(&login.user)
+            .password(login.password.expose_secret())
+            .dbname(database)
+            .application_name(PROGRAM)
+            .connect_timeout(CONNECT_LIMIT)
+            .keepalives_idle(KEEP_ALIVE)
+            .keepalives_interval(KEEP_ALIVE / 6)
+            .options(purpose.options())
+            .ssl_mode(if instance.tls.is_some() { SslMode::Require } else { SslMode::Disable });
+        let opened = tokio::time::timeout(CONNECT_LIMIT, connect(&config, instance)).await;
+        match opened {
+            Err(_elapsed) => Err(DatabaseCode::Unreachable
+                .refuse(format!("{instance} did not answer within {} s", CONNECT_LIMIT.as_secs()))),
+            Ok(Ok((client, driver, version))) => {
+                let connection = Connection { client, driver, limit: purpose.limit(), idle: false.into() };
+                Ok(Some(Self::on(Arc::new(connection), version, instance)))
+            }
+            Ok(Err(Opening::Refused(refusal))) => Err(refusal),
+            Ok(Err(Opening::Failed(error))) => match error.code() {
+                Some(code) if *code == SqlState::INVALID_CATALOG_NAME => Ok(None),
+                // A server never finds fault with the form of what we begin with; a pooler does, as it cannot pass it on.
+                Some(code) if *code == SqlState::PROTOCOL_VIOLATION => {
+                    Err(pooler(instance, &format!("it answers {:?}", told(&error))))
+                }
+                // It does not know a setting that every version from 9.6 on has.
+                Some(code) if *code == SqlState::UNDEFINED_OBJECT => {
+                    Err(too_old(instance, &format!("an old version ({})", told(&error))))
+                }
+                // Classes 53 and 57: too many connections, starting up, shutting down.
+                Some(code) if matches!(code.code().get(..2), Some("53" | "57")) => {
+                    Err(DatabaseCode::Unreachable
+                        .refuse(format!("{instance} is not ready: {}", told(&error))))
+                }
+                Some(_) => Err(DatabaseCode::Admin.refuse(format!(
+                    "{instance} refused {} on {database}: {}",
+                    login.user,
+                    told(&error)
+                ))),
+                None => Err(DatabaseCode::Unreachable
+                    .refuse(format!("{instance} cannot be reached: {}", told(&error)))),
+            },
+        }
+    }
+
+    /// Whether the server replays another one. Refuses a pooler that lets us in and leaves out what we asked for: then no
+    /// limit holds, and no setting.
+    pub async fn is_standby(&self, instance: &Instance) -> Answer<bool> {
+        let limit =
+            self.value("select setting from pg_settings where name = 'statement_timeout'", &[]).await?;
+        if limit != self.connection.limit.as_millis().to_string() {
+            return Err(pooler(instance, "it leaves out the settings that a session begins with"));
+        }
+        self.is_in_recovery().await
+    }
+
+    /// The same of a session that is known to be no pooler's.
+    pub async fn is_in_recovery(&self) -> Answer<bool> {
+        Ok(self.value("select pg_is_in_recovery()::text", &[]).await? == "true")
+    }
+
+    /// Rows of a statement whose columns are all text.
+    pub async fn rows(&self, sql: &str, values: &[&(dyn ToSql + Sync)]) -> Answer<Vec<Row>> {
+        let rows = self.waited(self.connection.client.query(sql, values)).await?;
+        let rows = rows.map_err(|error| failed(&error))?;
+        rows.iter()
+            .map(|row| {
+                (0..row.len())
+                    .map(|column| match row.try_get::<_, Option<Text>>(column) {
+                        Ok(text) => Ok(text.map(|Text(text)| text)),
+                        Err(error) => Err(failed(&error)),
+                    })
+                    .collect()
+            })
+            .collect()
+    }
+
+    /// The first column of every row; a null is an empty text.
+    pub async fn column(&self, sql: &str, values: &[&(dyn ToSql + Sync)]) -> Answer<Vec<String>> {
+        let rows = self.rows(sql, values).await?;
+        Ok(rows.into_iter().map(|row| row.into_iter().next().flatten().unwrap_or_default()).collect())
+    }
+
+    /// The only value of a statement; a null is an empty text.
+    pub async fn value(&self, sql: &str, values: &[&(dyn ToSql + Sync)]) -> Answer<String> {
+        match self.column(sql, values).await?.as_mut_slice() {
+            [only] => Ok(std::mem::take(only)),
+            rows => {
+                Err(DatabaseCode::QueryShape.refuse(format!("{} rows where one was expected", rows.len())))
+            }
+        }
+    }
+
+    /// Runs statements that answer nothing.
+    pub async fn run(&self, sql: &str) -> Answer<()> {
+        self.batch(sql).await?.map_err(|error| failed(&error))
+    }
+
+    /// The same for any number of them. Few share a transaction, as each keeps its locks until that ends.
+    pub async fn run_many(&self, statements: &[String]) -> Answer<()> {
+        const AT_ONCE: usize = 100;
+        for some in statements.chunks(AT_ONCE) {
+            self.run(&some.join("; ")).await?;
+        }
+        Ok(())
+    }
+
+    /// Begins a transaction, which [`Session::commit`] ends.
+    pub async fn begin(&self) -> Answer<()> {
+        self.begun.store(true, Ordering::Relaxed);
+        self.run("begin").await
+    }
+
+    /// Makes real what was done since [`Session::begin`].
+    pub async fn commit(&self) -> Answer<()> {
+        self.run("commit").await?;
+        self.begun.store(false, Ordering::Relaxed);
+        Ok(())
+    }
+
+    /// Undoes what was begun, if anything was.
+    pub async fn rollback(&self) -> Answer<()> {
+        if self.begun.swap(false, Ordering::Relaxed) { self.run("rollback").await } else { Ok(()) }
+    }
+
+    /// Runs statements and keeps the SQL state of a failure.
+    pub async fn try_run(&self, sql: &str) -> Answer<Result<(), SqlState>> {
+        match self.batch(sql).await? {
+            Ok(()) => Ok(Ok(())),
+            Err(error) => error.code().cloned().map(Err).ok_or_else(|| failed(&error)),
+        }
+    }
+
+    /// In a copy, event triggers of the application would note what is done to it, or forbid it. Whoever may not switch them off
+    /// goes on with them; answers whether they are.
+    pub async fn without_event_triggers(&self) -> Answer<bool> {
+        Ok(self.try_run("set session_replication_role = replica").await?.is_ok())
+    }
+
+    /// One query of the operator's: exactly one row with one column, of any type, as text.
+    pub async fn operators_value(&self, sql: &str) -> Answer<String> {
+        use tokio_postgres::SimpleQueryMessage;
+        let mut found = None;
+        let messages = self.waited(self.connection.client.simple_query(sql)).await?;
+        for message in messages.map_err(|error| failed(&error))? {
+            if let SimpleQueryMessage::Row(row) = message {
+                if row.len() != 1 || found.is_some() {
+                    return Err(DatabaseCode::QueryShape.refuse(format!(
+                        "the query must answer one row with one column, found a row with {} columns{}",
+                        row.len(),
+                        if found.is_some() { " after another row" } else { "" }
+                    )));
+                }
+                let value = row.try_get(0).map_err(|error| failed(&error))?;
+                found = Some(value.unwrap_or_default().to_owned());
+            }
+        }
+        found.ok_or_else(|| DatabaseCode::QueryShape.refuse("the query answered no row"))
+    }
+
+    async fn batch(&self, sql: &str) -> Answer<Result<(), tokio_postgres::Error>> {
+        let ran = self.waited(self.connection.client.batch_execute(sql)).await?;
+        // Its own `begin` may have run, and its `commit` not.
+        self.unsettled.fetch_add(usize::from(ran.is_err()), Ordering::Relaxed);
+        Ok(ran)
+    }
+
+    async fn waited<T>(&self, asked: impl Future<Output = T>) -> Answer<T> {
+        self.unsettled.fetch_add(1, Ordering::Relaxed);
+        let answer = tokio::time::timeout(self.connection.limit + ANSWER_SLACK, asked).await;
+        let answer = answer.map_err(|_elapsed| silent())?;
+        self.unsettled.fetch_sub(1, Ordering::Relaxed);
+        Ok(answer)
+    }
+}
+
+/// The refusal of an instance that is no server.
+fn pooler(instance: &Instance, seen: &str) -> Refusal {
+    DatabaseCode::Unsupported.refuse(format!(
+        "{instance} is a connection pooler, such as PgBouncer, and not the server itself ({seen}): write the server's own address \
+         into `instances`; the application may go on using the pooler"
+    ))
+}
+
+enum Opening {
+    Refused(Refusal),
+    Failed(tokio_postgres::Error),
+}
+
+async fn connect(config: &Config, instance: &Instance) -> Result<(Client, JoinHandle<()>, u32), Opening> {
+    let (client, driver, [told, encoding]) = match &instance.tls {
+        None => {
+            let (client, connection) = config.connect(NoTls).await.map_err(Opening::Failed)?;
+            let told = TOLD.map(|name| connection.parameter(name).map(str::to_owned));
+            (client, drive(connection), told)
+        }
+        Some(authority) => {
+            let tls = super::tls::connector(authority).map_err(Opening::Refused)?;
+            let (client, connection) = config.connect(tls).await.map_err(Opening::Failed)?;
+            let told = TOLD.map(|name| connection.parameter(name).map(str::to_owned));
+            (client, drive(connection), told)
+        }
+    };
+    let told = told.unwrap_or_default();
+    let version = major(&told);
+    if version < OLDEST {
+        driver.abort();
+        return Err(Opening::Refused(too_old(instance, &format!("PostgreSQL {told}"))));
+    }
+    let mut first: Vec<String> = servers_limits(version).map(|name| format!("set {name} = 0")).collect();
+    if encoding.as_deref() == Some(NO_ENCODING) {
+        first.push(format!("set client_encoding = '{NO_ENCODING}'"));
+    }
+    if !first.is_empty() {
+        client.batch_execute(&first.join(";")).await.map_err(Opening::Failed)?;
+    }
+    Ok((client, driver, version))
+}
+
+/// The limits that a server of this version sets on whole sessions and transactions.
+pub(super) fn servers_limits(version: u32) -> impl Iterator<Item = &'static str> {
+    SERVERS_LIMITS.into_iter().filter(move |(since, _)| version >= *since).map(|(_, name)| name)
+}
+
+/// The major version in what a server says of itself, such as `15.13 (Debian 15.13-0+deb12u1)` or `18beta1`.
+fn major(told: &str) -> u32 {
+    let digits = told.find(|c: char| !c.is_ascii_digit()).unwrap_or(told.len());
+    told[..digits].parse().unwrap_or(0)
+}
+
+fn too_old(instance: &Instance, what: &str) -> Refusal {
+    DatabaseCode::Unsupported.refuse(format!(
+        "{instance} runs {what}; Lockkeeper needs PostgreSQL {OLDEST} or newer. Upgrade the server first"
+    ))
+}
+
+fn drive<F>(connection: F) -> JoinHandle<()>
+where
+    F: Future<Output = Result<(), tokio_postgres::Error>> + Send + 'static,
+{
+    tokio::spawn(async move {
+        // Whoever waits for an answer on this connection gets the error; here it is only worth a note.
+        if let Err(error) = connection.await {
+            tracing::debug!(error = %told(&error), "a database connection ended");
+        }
+    })
+}
+
+fn failed(error: &tokio_postgres::Error) -> Refusal {
+    match error.code() {
+        Some(code) if *code == SqlState::INSUFFICIENT_PRIVILEGE => {
+            DatabaseCode::Admin.refuse(format!("the administrator's login may not do this: {}", told(error)))
+        }
+        Some(code) if *code == SqlState::LOCK_NOT_AVAILABLE => DatabaseCode::Ledger
+            .refuse(format!("another act holds the lock, or somebody blocks it: {}", told(error))),
+        // 57P01 to 57P05, 25P03: the server ended the session, or is going down.
+        Some(code) if code.code().starts_with("57P") || code.code() == "25P03" => {
+            DatabaseCode::Unreachable.refuse(format!("the server ended the session: {}", told(error)))
+        }
+        Some(_) => DatabaseCode::Statement.refuse(told(error)),
+        None if error.is_closed() => {
+            DatabaseCode::Unreachable.refuse("the connection ended before the answer came")
+        }
+        None => DatabaseCode::Statement.refuse(told(error)),
+    }
+}
+
+fn silent() -> Refusal {
+    DatabaseCode::Unreachable.refuse("the server did not answer within the statement's limit")
+}
+
+/// The server's words, without the detail, which may hold row values.
+fn told(error: &tokio_postgres::Error) -> String {
+    match error.as_db_error() {
+        Some(db) => format!("{} (SQLSTATE {})", db.message(), db.code().code()),
+        None => {
+            let mut text = error.to_string();
+            let mut source = std::error::Error::source(error);
+            while let Some(cause) = source {
+                text = format!("{text}: {cause}");
+                source = cause.source();
+            }
+            text
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_major_version_is_read_from_whatever_a_server_says() {
+        let said = [
+            "15.13 (Debian 15.13-0+deb12u1)",
+            "18beta1",
+            "17.2",
+            "10.23",
+            "9.6.24",
+            "13",
+            "",
+            "EnterpriseDB",
+        ];
+        assert_eq!(said.map(major), [15, 18, 17, 10, 9, 13, 0, 0]);
+    }
+
+    #[test]
+    fn only_limits_that_a_version_knows_are_named() {
+        let of = |version| servers_limits(version).collect::<Vec<_>>();
+        assert!(of(13).is_empty());
+        assert_eq!(of(16), ["idle_session_timeout"]);
+        assert_eq!(of(17), ["idle_session_timeout", "transaction_timeout"]);
+    }
+}

@@ -1,0 +1,64 @@
+//! PostgreSQL's session list.
+
+use super::session::{Row, Session};
+use crate::{
+    Answer, DatabaseCode,
+    door::sessions::{DatabaseSession, Sessions},
+};
+use async_trait::async_trait;
+
+/// Everything that runs statements in the database `$1`. Helpers of a listed session and the server's own cleaning
+/// are no sessions.
+const SESSIONS: &str = "
+    select a.pid::text, coalesce(a.usename::text, ''), coalesce(host(a.client_addr), 'local'),
+           coalesce(a.application_name, ''), coalesce(a.backend_type, ''),
+           coalesce(to_char(a.backend_start at time zone 'UTC', 'YYYY-MM-DD\"T\"HH24:MI:SS\"Z\"'), ''),
+           coalesce(a.state, '')
+    from pg_stat_activity a
+    where a.datname = $1 and a.pid <> pg_backend_pid()
+      and coalesce(a.backend_type, '') not in ('autovacuum worker', 'parallel worker')
+    order by a.backend_start, a.pid";
+
+/// Sessions of the login `$1` in whatever database: the owner's rights on the database reach across.
+const HOLDERS: &str = "
+    select a.pid::text, coalesce(a.usename::text, ''), coalesce(host(a.client_addr), 'local'),
+           coalesce(a.application_name, ''), coalesce(a.backend_type, ''),
+           coalesce(to_char(a.backend_start at time zone 'UTC', 'YYYY-MM-DD\"T\"HH24:MI:SS\"Z\"'), ''),
+           coalesce(a.state, '')
+    from pg_stat_activity a where a.usename = $1 order by a.backend_start, a.pid";
+
+/// Prepared transactions of the database `$1`: they hold changes that a later COMMIT PREPARED makes real.
+const PREPARED: &str = "
+    select p.gid || ' of ' || p.owner || ' since '
+           || to_char(p.prepared at time zone 'UTC', 'YYYY-MM-DD\"T\"HH24:MI:SS\"Z\"')
+    from pg_prepared_xacts p where p.database = $1 order by 1";
+
+#[async_trait]
+impl Sessions for Session {
+    async fn inside(&self, database: &str) -> Answer<Vec<DatabaseSession>> {
+        self.rows(SESSIONS, &[&database]).await?.into_iter().map(seen).collect()
+    }
+
+    async fn of_login(&self, login: &str) -> Answer<Vec<DatabaseSession>> {
+        self.rows(HOLDERS, &[&login]).await?.into_iter().map(seen).collect()
+    }
+
+    async fn end(&self, seen: &DatabaseSession) -> Answer<()> {
+        self.rows("select pg_terminate_backend($1::text::int)::text", &[&seen.pid]).await.map(drop)
+    }
+
+    async fn none_prepared(&self, database: &str) -> Answer<()> {
+        let prepared = self.column(PREPARED, &[&database]).await?;
+        if prepared.is_empty() {
+            return Ok(());
+        }
+        Err(DatabaseCode::PreparedTransaction.refuse(format!("{database} has {}", prepared.join("; "))))
+    }
+}
+
+fn seen(row: Row) -> Answer<DatabaseSession> {
+    let [pid, login, address, program, kind, since, state] = <[Option<String>; 7]>::try_from(row)
+        .map_err(|_| DatabaseCode::QueryShape.refuse("the session list has another shape"))?
+        .map(Option::unwrap_or_default);
+    Ok(DatabaseSession { pid, login, address, program, kind, since, state })
+}

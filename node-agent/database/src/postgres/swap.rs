@@ -1,0 +1,210 @@
+//! Letting a restored set take the live database's place: names are swapped in one transaction with the ledger. The failed
+//! database is closed to everybody.
+
+use super::{
+    Found, Postgres,
+    clone::copy_of,
+    connect,
+    equal::Held,
+    ledger::Server,
+    restore::{DUMP, Source, drop_database},
+    restore_point::RestorePoint,
+    session::{Purpose, Session},
+    slots, sql,
+};
+use crate::{
+    Answer, DatabaseCode,
+    acts::{Acting, Reach, Restoring, Swaps},
+    backup::{
+        manifest::{Proof, Reprinted},
+        set::BackupSet,
+    },
+    blocking,
+    door::{
+        ledger::DoorRow,
+        sessions::{SAMPLE_GAP, SAMPLES, Sessions},
+    },
+    kept::{sign, within},
+};
+use async_trait::async_trait;
+use lockkeeper_agent::host::Work;
+
+/// PostgreSQL cuts longer names without a word.
+const NAME_MAX: usize = 63;
+
+/// What stands between the name of a failed database and that of the set which took its place.
+const FAILED: &str = "_failed_";
+
+/// What the live database keeps when its name goes to another: limit of connections and comment.
+const KEPT: &str = "select datconnlimit::text, coalesce(shobj_description(oid, 'pg_database'), '')
+    from pg_database where datname = $1";
+
+#[async_trait]
+impl Swaps for Postgres {
+    async fn swap(&self, work: &Work, found: Found, set: &BackupSet, proof: Proof) -> Answer<()> {
+        self.prove_quiet(&found, None, SAMPLES).await?;
+        // Whoever may not end the sessions that are tolerated learns it now, not after hours.
+        turn_out(&found.primary.session, &self.spec.name).await?;
+        let beside = format!("lk_restore_{}_{}_{}", self.name, work.token.generation.0, work.token.index.0);
+        fits(&beside)?;
+        let instance = &found.primary.instance;
+        let server = Server::open(instance, &found.login, Purpose::Restore).await?.session;
+        self.sweep_scratch(&server, &work.cluster).await?;
+        let (dump, mark) = (set.directory.join(DUMP), self.scratch_mark(&work.cluster));
+        let source = set.source(&dump);
+        if let Some(copy) = copy_of(set) {
+            let held = self.copy_back(&found, &server, (copy, source), &beside, &mark).await?;
+            if held != proof.content {
+                drop_database(&server, &beside).await?;
+                return Err(DatabaseCode::BackupDiffers
+                    .refuse(format!("{copy} is {held} and was proven to be {}", proof.content)));
+            }
+        } else if let Some(point) = RestorePoint::of(set) {
+            self.point_back(&found, &server, (set, &point, proof), &beside, &mark).await?;
+        } else {
+            self.dump_back(&found, &server, (set, source, proof), &beside, &mark).await?;
+        }
+        drop(server);
+        let found = Self::with_ledger(found).await?;
+        self.exchange(work, &set.manifest.set, &found, &beside).await
+    }
+
+    async fn kept(&self, found: &Found) -> Answer<String> {
+        let (session, name) = (&found.primary.session, &self.spec.name);
+        let kept = "select datname::text from pg_database where starts_with(datname::text, $1) or strpos(datname::text, $2) > 0
+                    order by 1";
+        let (whole, cut) = (format!("{name}{FAILED}"), format!("{}{FAILED}", sign(name)));
+        let kept = session.column(kept, &[&whole, &cut]).await?;
+        let slots = slots::left_behind(session, name, &kept).await?;
+        Ok(format!("kept and closed: {}{slots}", kept.join(", ")))
+    }
+}
+
+impl Postgres {
+    /// Restores a dump as `beside`, which must hold what the set was proven to hold.
+    async fn dump_back(
+        &self,
+        found: &Found,
+        server: &Session,
+        (set, source, proof): (&BackupSet, Source<'_>, Proof),
+        beside: &str,
+        mark: &str,
+    ) -> Answer<()> {
+        self.restore_within_room(found, server, source, beside, mark).await?;
+        match self.held(found, server, beside, Some(source)).await {
+            Ok(Held { content, inside })
+                if content == proof.content && [&inside, ""].contains(&proof.reprinted.copy.as_str()) =>
+            {
+                // A proof of the first builds does not say what is inside; the look after the swap asks for that.
+                if proof.reprinted.is_empty() {
+                    let reprinted = Reprinted { copy: inside, ..Reprinted::default() };
+                    let (set, proof) = (set.clone(), Proof { reprinted, ..proof });
+                    blocking(move || set.keep_proof(&proof)).await?;
+                }
+            }
+            Ok(Held { content, .. }) => {
+                drop_database(server, beside).await?;
+                return Err(DatabaseCode::BackupDiffers.refuse(format!(
+                    "restored as {beside}, set {} gives content {content}; it was proven to hold {}",
+                    set.manifest.set, proof.content
+                )));
+            }
+            Err(refusal) => {
+                drop_database(server, beside).await?;
+                return Err(refusal);
+            }
+        }
+        Ok(())
+    }
+
+    /// The names change hands in one transaction, in which the ledger goes on with the restored database.
+    async fn exchange(&self, work: &Work, set: &str, found: &Found, beside: &str) -> Answer<()> {
+        let other = Server::open(&found.primary.instance, &found.login, Purpose::Ledger).await?.session;
+        let Some(Restoring { act, door }) = Restoring::begin(self, work, found).await? else {
+            return Ok(());
+        };
+        let session = act.session();
+        let kept = session.rows(KEPT, &[&self.spec.name]).await?;
+        let Some([Some(limit), Some(comment)]) =
+            kept.into_iter().next().and_then(|row| <[Option<String>; 2]>::try_from(row).ok())
+        else {
+            return Err(DatabaseCode::QueryShape.refuse("the live database does not say how it is limited"));
+        };
+        let failed = failed_name(session, &self.spec.name, set).await?;
+        rename(session, &other, &self.spec.name, &failed).await?;
+        rename(session, &other, beside, &self.spec.name).await?;
+        let (live, aside) = (sql::name(&self.spec.name), sql::name(&failed));
+        let about = format!(
+            "failed upgrade of rollout {}, kept by lockkeeper; drop it after acceptance",
+            work.rollout
+        );
+        for statement in [
+            format!("alter database {live} connection limit {limit}"),
+            format!("comment on database {live} is {}", sql::literal(&comment)),
+            format!("alter database {aside} allow_connections false"),
+            format!("comment on database {aside} is {}", sql::literal(&about)),
+        ] {
+            session.run(&statement).await?;
+        }
+        let captured = connect::take_over(session, &self.spec.name, &failed, &door.captured).await?;
+        act.follow(&self.spec.name, &DoorRow { captured, ..door }).await?;
+        act.finish(work, "restore-database", &format!("{failed} is kept")).await
+    }
+}
+
+/// Gives a database another name within an act.
+async fn rename(act: &Session, other: &Session, from: &str, to: &str) -> Answer<()> {
+    let statement = format!("alter database {} rename to {}", sql::name(from), sql::name(to));
+    alone_in(act, other, from, &statement).await
+}
+
+/// Runs a `statement` that needs the database `from` for itself. PostgreSQL refuses that while anybody is in, but waits five seconds for
+/// them to leave, and lets nobody in from then on. So those that are tolerated are ended by an `other` session while it waits: ended
+/// before, a monitor would be back at once. If that cannot go on, hours of restoring are not given up: PostgreSQL's own limit decides.
+pub(super) async fn alone_in(act: &Session, other: &Session, from: &str, statement: &str) -> Answer<()> {
+    let emptying = async {
+        let refusal = loop {
+            if let Err(refusal) = turn_out(other, from).await {
+                break refusal;
+            }
+            tokio::time::sleep(SAMPLE_GAP).await;
+        };
+        tracing::warn!(database = from, %refusal, "nobody is turned out any more while it gets another name");
+        std::future::pending::<Answer<()>>().await
+    };
+    tokio::select! {
+        done = act.run(statement) => done,
+        never = emptying => never,
+    }
+}
+
+/// Ends whoever is in a database now.
+async fn turn_out(session: &Session, database: &str) -> Answer<()> {
+    for seen in session.inside(database).await? {
+        session.end(&seen).await?;
+        tracing::info!(database, session = %seen, "ended, as the database gets another name");
+    }
+    Ok(())
+}
+
+/// `NAME_failed_SET`, or with a number behind it when a set was restored before. By then nobody can choose a shorter name.
+async fn failed_name(session: &Session, name: &str, set: &str) -> Answer<String> {
+    let room = NAME_MAX.saturating_sub(FAILED.len() + set.len() + "_99".len());
+    let base = format!("{}{FAILED}{set}", within(name, room));
+    let mut failed = base.clone();
+    let taken = "select count(*)::text from pg_database where datname = $1";
+    let mut number = 1_u32;
+    while session.value(taken, &[&failed]).await? != "0" {
+        number += 1;
+        failed = format!("{base}_{number}");
+    }
+    fits(&failed)?;
+    Ok(failed)
+}
+
+fn fits(name: &str) -> Answer<()> {
+    if name.len() > NAME_MAX {
+        return Err(DatabaseCode::LoginName.refuse(format!("{name} is too long for a database's name")));
+    }
+    Ok(())
+}

@@ -1,0 +1,119 @@
+//! What the relays of all engines share. A relay takes the sessions of a tool on trial to the copy of its database.
+
+use super::{authority::roots, instance::Instance};
+use crate::authority::client;
+use rustls_pki_types::ServerName;
+use std::{
+    io,
+    path::Path,
+    sync::{Arc, Mutex, PoisonError},
+    time::Duration,
+};
+use tokio::{
+    io::{AsyncRead, AsyncWrite},
+    net::{TcpStream, UnixListener, UnixStream},
+};
+use tokio_rustls::TlsConnector;
+
+/// Why a tool left before it had said who it is.
+pub const UNENCRYPTED: &str = "it insists on an encrypted connection, which a trial does not have";
+
+/// For the tool to say what it wants, and for the server to be reached.
+pub const BEGIN_WITHIN: Duration = Duration::from_secs(30);
+
+/// From where to where.
+#[derive(Debug, Clone)]
+pub struct Route {
+    /// The server.
+    pub instance: Instance,
+    /// The database that the tool names.
+    pub live: String,
+    /// The one that it gets.
+    pub copy: String,
+    /// Who may come.
+    pub login: String,
+    /// Why a session was not let through, if one was not: then a tool that fails tells nothing.
+    pub refused: Refused,
+}
+
+impl Route {
+    /// Refuses whoever comes with another login: that one may get into the live database.
+    pub fn is_login(&self, login: &[u8]) -> Result<(), String> {
+        if login == self.login.as_bytes() {
+            return Ok(());
+        }
+        Err(format!(
+            "it comes as {:?}, and not with the login that it was given",
+            String::from_utf8_lossy(login)
+        ))
+    }
+
+    /// Refuses whoever asks for another database.
+    pub fn is_live(&self, database: &[u8]) -> Result<(), String> {
+        if database == self.live.as_bytes() {
+            return Ok(());
+        }
+        let asked = String::from_utf8_lossy(database);
+        Err(format!("it asks for the database {asked:?}, and only {:?} was copied", self.live))
+    }
+}
+
+/// See [`Route::refused`].
+#[derive(Debug, Clone, Default)]
+pub struct Refused(Arc<Mutex<Option<String>>>);
+
+impl Refused {
+    /// Keeps the first reason.
+    pub fn note(&self, why: &str) {
+        // One text, whole after every statement.
+        self.0.lock().unwrap_or_else(PoisonError::into_inner).get_or_insert_with(|| why.to_owned());
+    }
+
+    /// The first reason.
+    pub fn why(&self) -> Option<String> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+}
+
+/// Serves for as long as it is waited for.
+pub async fn serve<F>(listener: UnixListener, pass: impl Fn(UnixStream) -> F)
+where
+    F: Future<Output = io::Result<()>> + Send + 'static,
+{
+    let mut sessions = tokio::task::JoinSet::new();
+    loop {
+        tokio::select! {
+            arrived = listener.accept() => match arrived {
+                Ok((stream, _)) => {
+                    let session = pass(stream);
+                    sessions.spawn(async move {
+                        if let Err(error) = session.await {
+                            tracing::debug!(%error, "a session of a trial ended");
+                        }
+                    });
+                }
+                Err(error) => {
+                    tracing::warn!(%error, "a session of a trial could not be taken");
+                    tokio::time::sleep(Duration::from_millis(100)).await;
+                }
+            },
+            Some(_ended) = sessions.join_next() => {}
+        }
+    }
+}
+
+/// A connection to a server, encrypted or not.
+pub trait Stream: AsyncRead + AsyncWrite + Unpin + Send {}
+impl<T: AsyncRead + AsyncWrite + Unpin + Send> Stream for T {}
+
+/// Goes on encrypted with a server that expects it.
+pub async fn encrypt(
+    server: TcpStream,
+    instance: &Instance,
+    authority: &Path,
+) -> io::Result<Box<dyn Stream>> {
+    let roots = roots(authority).map_err(|refusal| io::Error::other(refusal.to_string()))?;
+    let connector = TlsConnector::from(Arc::new(client(roots).map_err(io::Error::other)?));
+    let name = ServerName::try_from(instance.host.clone()).map_err(io::Error::other)?;
+    Ok(Box::new(connector.connect(name, server).await?))
+}

@@ -1,0 +1,48 @@
+//! Whether a database is there, takes writes, and is of a kind that the adapter knows.
+
+use super::{
+    MsSql,
+    session::Session,
+    sql::{literal, name},
+};
+use crate::{Answer, DatabaseCode, advisory::ledger::Server};
+
+/// What stands against it: that it takes no writes now, or never will as this adapter needs it.
+const STATE: &str = "
+    select case when state <> 0 then N'is ' + state_desc when is_read_only = 1 then N'is read-only' else N'' end,
+           case when replica_id is not null then N'belongs to an availability group'
+                when exists (select 1 from sys.database_mirroring m where m.database_id = d.database_id and m.mirroring_guid is not null)
+                    then N'is mirrored, and would not take another name'
+                when is_cdc_enabled = 1 then N'has change data capture, which a restored copy would lose'
+                when containment <> 0 then N'has users of its own, without logins (containment)' else N'' end
+    from sys.databases d where name = ";
+
+/// Places for tables in memory, whose writes nobody counts. Only asked of a database that can be read.
+const IN_MEMORY: &str =
+    "select convert(nvarchar(10), count(*)) from {database}.sys.filegroups where type = 'FX'";
+
+/// Whether the server has a database of this name.
+pub async fn exists(session: &Session, database: &str) -> Answer<bool> {
+    let there = format!("select case when db_id({}) is null then N'0' else N'1' end", literal(database));
+    Ok(session.value(&there).await? == "1")
+}
+
+/// Refuses a database that cannot be worked.
+pub async fn fit(server: &Server<MsSql>) -> Answer<()> {
+    let (session, database) = (&server.session, &server.name);
+    let place = format!("{database} of {}", server.instance);
+    let state = session.texts::<2>(&format!("{STATE}{}", literal(database))).await?;
+    let Some([down, unfit]) = state.into_iter().next() else {
+        return Err(DatabaseCode::Statement.refuse(format!("there is no database {place}")));
+    };
+    if !down.is_empty() {
+        return Err(DatabaseCode::Primary.refuse(format!("{place} {down}")));
+    }
+    if !unfit.is_empty() {
+        return Err(DatabaseCode::Unsupported.refuse(format!("{place} {unfit}")));
+    }
+    if session.value(&IN_MEMORY.replace("{database}", &name(database))).await? != "0" {
+        return Err(DatabaseCode::Unsupported.refuse(format!("{place} has memory-optimised tables")));
+    }
+    Ok(())
+}

@@ -1,0 +1,18 @@
+//! The schema's version of a repository, as the profile `alfresco` asks a real server for it.
+
+use super::bed::*;
+use crate::alfresco::{UPGRADE, query, tables};
+use lockkeeper_database::DatabaseAdapter;
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_schema_of_alfresco_is_read_on_mariadb_too() {
+    let bed = Bed::new();
+    let (adapter, query) = (bed.adapter("n1"), query("mariadb"));
+    let act = |sql: &str| bed.server.sql("appdb", sql);
+    act(&tables("bit"));
+    assert_eq!(adapter.query_value(&query).await.unwrap(), "9016");
+    for (sql, answer) in UPGRADE {
+        act(sql);
+        assert_eq!(adapter.query_value(&query).await.unwrap(), answer, "{sql}");
+    }
+}

@@ -1,0 +1,281 @@
+//! The way back after the point of no return: the proven set is there again, the failed tables are kept, the ledger goes on,
+//! and nothing but the set of this rollout is ever restored. And the same way by hand.
+
+use super::{bed::*, cycle::upgrade};
+use lockkeeper_agent::host::{Postcheck, Precheck};
+use lockkeeper_core::plan::action::DatabaseAction;
+use lockkeeper_core::{cluster::DatabaseSpec, plan::Plan};
+use lockkeeper_database::DatabaseAdapter;
+use lockkeeper_database::by_hand;
+use serde_json::{Value, json};
+use std::{
+    path::PathBuf,
+    process::{Command, Stdio},
+};
+
+/// Everything the application holds, as one text, without our code.
+const CONTENT: &str = "
+    select md5(group_concat(concat_ws('|', r.id, r.body, r.at) order by r.id)), (select count(*) from recent), twice(4),
+           (select count(*) from part join record on part.record = record.id),
+           (select value from metadata where name = 'schema_version') from record r";
+
+/// A rollout whose migration broke half-way: grant open, door shut, schema touched.
+async fn half_way() -> (Bed, Rollout, PathBuf, String) {
+    let bed = Bed::new();
+    let before = bed.server.sql("appdb", CONTENT);
+    let executor = bed.adapter("n1");
+    let mut rollout = Rollout::new("c-1").granted("n2", token(20));
+    let done = rollout.step(&executor, "n1", Do::Backup, token(12)).await;
+    for (what, index) in [(Do::Prove, 13), (Do::Shut, 14)] {
+        rollout.step(&executor, "n1", what, token(index)).await;
+    }
+    rollout.step(&bed.adapter("n2"), "n2", Do::Mint, token(20)).await;
+    rollout.step(&executor, "n1", Do::Admit, token(20)).await;
+    bed.server.sql(
+        "appdb",
+        "update metadata set value = '24' where name = 'schema_version'; delete from part where id > 10;
+         create table added (n int); create view half as select * from added; drop view recent;
+         create table lost (n int); create view dangling as select * from lost; drop table lost;
+         alter database appdb character set latin1",
+    );
+    (bed, rollout, PathBuf::from(&done.outputs["backup.main.set"]), before)
+}
+
+/// The same, and the grant is closed.
+async fn touched() -> (Bed, Rollout, PathBuf, String) {
+    let (bed, mut rollout, set, before) = half_way().await;
+    rollout.step(&bed.adapter("n1"), "n1", Do::Close, token(20)).await;
+    rollout.grants.clear();
+    (bed, rollout, set, before)
+}
+
+fn tables(bed: &Bed, database: &str) -> String {
+    let tables = "select group_concat(table_name order by table_name) from information_schema.tables where table_schema = ";
+    bed.server.sql("", &format!("{tables}'{database}'"))
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_touched_database_is_what_it_was_and_the_failed_tables_are_kept() {
+    let (bed, mut rollout, set, before) = touched().await;
+    let executor = bed.adapter("n1");
+    rollout.step(&executor, "n1", Do::Quiet, token(31)).await;
+    rollout.step(&executor, "n1", Do::Shut, token(32)).await;
+    let done = rollout.step(&executor, "n1", Do::Restore, token(33)).await;
+    assert!(done.evidence.contains("kept in appdb__failed_1_33"), "{}", done.evidence);
+    assert_eq!(bed.server.sql("appdb", CONTENT), before);
+    assert_eq!(bed.server.sql("appdb", "select @@character_set_database"), "utf8mb4");
+    assert_eq!(tables(&bed, "appdb"), "metadata,part,recent,record,ticket");
+    assert_eq!(
+        bed.server
+            .sql("appdb", "insert into record (body) values (' a '); select body from record where id > 500"),
+        "a"
+    );
+    bed.server.sql("appdb", "delete from record where body = 'a'");
+    assert_eq!(bed.databases("appdb"), "appdb,appdb__failed_1_33");
+    assert_eq!(tables(&bed, "appdb__failed_1_33"), "added,metadata,part,record,ticket");
+    assert_eq!(bed.server.sql("appdb__failed_1_33", SCHEMA), "24");
+    let left = std::fs::read_to_string(set.with_file_name("set-7.appdb__failed_1_33").join("structure.sql"))
+        .unwrap();
+    for kept in ["VIEW `half`", "FUNCTION `twice`", "from `lost`"] {
+        assert!(left.contains(kept), "{kept}: {left}");
+    }
+    assert!(!bed.can_enter("app"), "the door is still shut");
+    // The ledger was raised: an executor that slept through it can neither open nor restore.
+    for what in [Do::Open, Do::Restore] {
+        let stale = act_refused(&executor, &rollout.work("n1", what, token(32))).await;
+        assert_eq!(stale.code, "LK5201", "{what:?}");
+    }
+    rollout.step(&executor, "n1", Do::Open, token(34)).await;
+    assert!(bed.can_enter("app") && bed.can_enter("reporting"));
+    assert_eq!(executor.facts(SCHEMA).await.unwrap().schema, "23");
+}
+
+/// A foreign key of another database follows a table that moves.
+#[tokio::test(flavor = "multi_thread")]
+async fn foreign_keys_of_other_databases_refer_to_what_was_restored() {
+    let (bed, mut rollout, _set, _before) = touched().await;
+    bed.server.sql(
+        "elsewhere",
+        "create table note (id int primary key, record bigint, part int, other bigint, foreign key (record) references appdb.record (id),
+             constraint of_part foreign key (part) references appdb.part (id) on delete cascade on update no action,
+             constraint both_of foreign key (other) references appdb.record (id) on delete set null);
+         insert into note values (1, 7, 7, 7)",
+    );
+    // The server makes indexes of keys anew, in another place of its list.
+    let described = || {
+        let text = bed.server.sql("elsewhere", "show create table note").replace(',', "");
+        let mut lines: Vec<String> = text.split("\\n").map(str::to_owned).collect();
+        lines.sort();
+        lines
+    };
+    let before = described();
+    let executor = bed.adapter("n1");
+    rollout.step(&executor, "n1", Do::Restore, token(33)).await;
+    assert_eq!(described(), before);
+    bed.server.sql("appdb", "delete from part where id = 7");
+    assert_eq!(bed.server.sql("elsewhere", "select count(*) from note"), "0");
+    bed.server.sql("", "drop database appdb__failed_1_33");
+}
+
+/// Between two grants: the set is back, and another holder upgrades it; the door is never open meanwhile.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_restored_database_is_upgraded_by_another_holder() {
+    let (bed, mut rollout, _set, _before) = touched().await;
+    let (executor, holder) = (bed.adapter("n1"), bed.adapter("n3"));
+    rollout.step(&executor, "n1", Do::Restore, token(33)).await;
+    rollout = rollout.granted("n3", token(40));
+    rollout.inputs.insert("schema.main.query".into(), SCHEMA.into());
+    rollout.step(&holder, "n3", Do::Mint, token(40)).await;
+    rollout.step(&executor, "n1", Do::Admit, token(40)).await;
+    upgrade(&holder, &rollout.work("n3", Do::Mint, token(40))).await;
+    let closed = rollout.step(&executor, "n1", Do::Close, token(40)).await;
+    assert_eq!(closed.outputs["judge.main"], "26");
+    assert!(!bed.can_enter("app"), "the door was shut all the time");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_restore_that_was_cut_anywhere_is_finished_by_its_repetition() {
+    let (bed, mut rollout, _set, before) = touched().await;
+    let executor = bed.adapter("n1");
+    let mut cut = 0;
+    for (at, polls) in (1..=12).map(|n| n * 8).enumerate() {
+        let at = token(50 + at as u64);
+        bed.server.sql("appdb", "update metadata set value = '25' where name = 'schema_version'");
+        cut += u32::from(!dies_after(&executor, &rollout.work("n1", Do::Restore, at), polls).await);
+        // What the dead agent had running ends with it.
+        wait_for("its sessions to end", || {
+            let ours = "select count(*) from information_schema.processlist where user = 'lockkeeper'";
+            bed.server.sql("", ours) == "0"
+        });
+        rollout.step(&executor, "n1", Do::Restore, at).await;
+        assert_eq!(bed.server.sql("appdb", CONTENT), before, "after {polls} polls");
+        assert_eq!(bed.databases("lk\\\\_"), "", "after {polls} polls");
+    }
+    assert!(cut > 8, "only {cut} restores were cut, so the test says little");
+}
+
+/// Whatever is wrong with the set, or the door, the failed database stays as it is and nothing is left beside it.
+#[tokio::test(flavor = "multi_thread")]
+async fn what_is_not_this_rollouts_proven_set_is_not_restored() {
+    let (bed, rollout, set, _before) = touched().await;
+    let executor = bed.adapter("n1");
+    let restore = rollout.work("n1", Do::Restore, token(33));
+    let (dump, proof) = (set.join("tables.sql"), set.join("proof.json"));
+    let (bytes, text) = (std::fs::read(&dump).unwrap(), std::fs::read_to_string(&proof).unwrap());
+    let mut flipped = bytes.clone();
+    flipped[bytes.len() / 2] ^= 1;
+    for (damaged, code) in [(bytes[..bytes.len() / 2].to_vec(), "LK5235"), (flipped, "LK5236")] {
+        std::fs::write(&dump, damaged).unwrap();
+        assert_eq!(act_refused(&executor, &restore).await.code, code);
+    }
+    std::fs::write(&dump, &bytes).unwrap();
+    let mut value: Value = serde_json::from_str(&text).unwrap();
+    for (found, code) in [("", "LK5238"), ("0123", "LK5222")] {
+        value["content"] = found.into();
+        std::fs::write(&proof, serde_json::to_vec(&value).unwrap()).unwrap();
+        assert_eq!(act_refused(&executor, &restore).await.code, code, "content {found:?}");
+    }
+    std::fs::write(&proof, &text).unwrap();
+    let mut open = rollout.clone().granted("n2", token(35));
+    open.step(&bed.adapter("n2"), "n2", Do::Mint, token(35)).await;
+    open.step(&executor, "n1", Do::Admit, token(35)).await;
+    assert_eq!(act_refused(&executor, &rollout.work("n1", Do::Restore, token(36))).await.code, "LK5206");
+    assert_eq!(bed.databases("appdb"), "appdb");
+    assert_eq!(bed.server.sql("appdb", SCHEMA), "24");
+}
+
+/// Whether the application wrote after the door was reopened is told when everybody is out again.
+#[tokio::test(flavor = "multi_thread")]
+async fn writes_since_the_door_was_reopened_are_noticed() {
+    let (bed, mut rollout, _set, _before) = touched().await;
+    let executor = bed.adapter("n1");
+    rollout.step(&executor, "n1", Do::Open, token(31)).await;
+    let none = rollout.clone().step(&executor, "n1", Do::Quiet, token(32)).await;
+    assert_eq!(none.outputs["loss.main"], "0");
+    bed.server.sql("appdb", "insert into record (body) values ('new')");
+    let some = rollout.step(&executor, "n1", Do::Quiet, token(33)).await;
+    assert_eq!(some.outputs["loss.main"], "uncounted");
+}
+
+/// A plan in which nothing but the connection to the database matters.
+pub fn plan(database: &DatabaseSpec) -> Plan {
+    let plan = json!({
+        "format": 1, "hash": "", "parent": null, "cluster": "library", "strategy": "offline",
+        "from": "1", "to": "2", "hops": [], "observed": 0, "steps": [], "undo": [], "restore": [],
+        "bound": {
+            "cluster_id": "c-1", "cluster_version": 1, "cluster_digest": "", "members": {}, "databases": {},
+            "profile": "generic", "profile_digest": ""
+        },
+        "targets": { "balancers": {}, "databases": { "main": database }, "members": {} },
+        "policy": {
+            "on_upgrader_loss": "halt", "lost_after": 10_000, "max_failures": 0, "approvals": 0,
+            "four_eyes": false, "upgraders": {}, "executors": []
+        }
+    });
+    serde_json::from_value(plan).unwrap()
+}
+
+/// Pastes a line of the sheet into a shell where the password is known. Those with `#` are for the reader.
+pub fn paste(bed: &Bed, line: &str) {
+    if line.starts_with('#') {
+        return;
+    }
+    let mut shell = Command::new("sh");
+    shell.args(["-c", line]).env_clear().env("PATH", "/usr/bin:/bin").env("HOME", bed.home());
+    let output = shell.stdin(Stdio::null()).output().unwrap();
+    assert!(output.status.success(), "{line}: {}", String::from_utf8_lossy(&output.stderr));
+}
+
+/// No adapter acts after the migration broke: what `breakglass show` prints is enough.
+#[tokio::test(flavor = "multi_thread")]
+async fn the_lines_of_the_sheet_alone_bring_a_touched_database_back() {
+    let (bed, rollout, set, before) = half_way().await;
+    // As the first lines say.
+    std::fs::write(bed.home().join(".lockkeeper.cnf"), "[client]\npassword=\"lockkeeper-secret\"\n").unwrap();
+    let plan = plan(&bed.spec);
+    for line in by_hand::holder_out(&plan, &main_database(), token(20)) {
+        paste(&bed, &line);
+    }
+    assert!(!bed.logins().contains("lk_"), "the holder is out");
+    let manifest: Value = serde_json::from_slice(&std::fs::read(set.join("manifest.json")).unwrap()).unwrap();
+    for mut line in by_hand::restore(&plan, &main_database(), set.to_str().unwrap()) {
+        // What the lines leave to the reader, from where they say.
+        for word in ["CHARSET", "COLLATION"] {
+            line = line.replace(word, manifest["make"][word.to_lowercase()].as_str().unwrap());
+        }
+        paste(&bed, &line);
+    }
+    assert_eq!(bed.server.sql("appdb", CONTENT), before);
+    assert_eq!(bed.server.sql("appdb", "select @@character_set_database"), "utf8mb4");
+    assert_eq!(tables(&bed, "appdb"), "metadata,part,recent,record,ticket");
+    assert_eq!(tables(&bed, "appdb__failed"), "added,metadata,part,record,ticket");
+    assert!(!bed.can_enter("app"), "the door is still shut");
+    for line in by_hand::open(&plan, &main_database(), rollout.captured.as_deref()) {
+        paste(&bed, &line);
+    }
+    assert!(bed.can_enter("app") && bed.can_enter("reporting"));
+    let name = main_database();
+    let backup = DatabaseAction { database: name.clone(), set: "set-7".into() };
+    for lines in
+        [by_hand::sessions(&plan, &name), by_hand::backup(&plan, &backup), by_hand::shut(&plan, &name)]
+    {
+        // What is left to the reader has a word in capitals.
+        let whole = lines.iter().filter(|line| !line.contains("LOGIN") && !line.contains("kill ID"));
+        assert!(whole.map(|line| paste(&bed, line)).count() > 3, "{lines:?}");
+    }
+    let own = std::fs::read_to_string(bed.home().join("backups/set-7-by-hand/database.sql")).unwrap();
+    assert!(own.contains("-- Dump completed"));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn said_again_a_restore_is_done_once() {
+    let (bed, mut rollout, _set, before) = touched().await;
+    let executor = bed.adapter("n1");
+    rollout.step(&executor, "n1", Do::Restore, token(33)).await;
+    let work = rollout.work("n1", Do::Restore, token(33));
+    executor.perform(&work).await.unwrap();
+    assert!(matches!(executor.precheck(&work).await, Precheck::AlreadyDone(_)));
+    assert!(matches!(executor.postcheck(&work).await, Postcheck::Proven(_)));
+    assert_eq!(bed.server.sql("appdb", CONTENT), before);
+    assert_eq!(bed.databases("appdb"), "appdb,appdb__failed_1_33");
+}

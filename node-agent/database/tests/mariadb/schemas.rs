@@ -1,0 +1,120 @@
+//! A schema goes all the way: copied for a trial, saved, proven, broken by an upgrade, and restored; the server's own dump reads the same before and
+//! after. `LOCKKEEPER_SCHEMAS=DIR tests/quick database/mariadb real_applications` does it with every `.sql` file of a directory.
+
+use super::bed::*;
+use crate::judge::{Judge, all_come_back, applications, schemas};
+use lockkeeper_database::{Copied, DatabaseAdapter};
+use regex::bytes::Regex;
+use secrecy::ExposeSecret;
+use std::{
+    fs::{self, File},
+    path::{Path, PathBuf},
+};
+
+/// What the first line of a statement for a superuser begins with; it is said before the others.
+const ADMIN: &str = "-- admin: ";
+
+/// Notes how the application's database reads.
+fn judge(bed: &Bed) -> Judge {
+    Judge::new("mariadb", bed.server.socket().display().to_string(), bed.home())
+}
+
+/// Fills the application's database with a file alone, by the application's account.
+pub fn fill(bed: &Bed, file: &Path) {
+    let text = fs::read_to_string(file).unwrap();
+    for statement in text.lines().filter_map(|line| line.strip_prefix(ADMIN)) {
+        bed.server.sql("", statement);
+    }
+    bed.server.sql("", "drop database appdb; create database appdb character set utf8mb4");
+    // A dump names whoever made its views and routines.
+    let own = Regex::new(r"DEFINER=`root`@`localhost`")
+        .unwrap()
+        .replace_all(&fs::read(file).unwrap(), b"")
+        .into_owned();
+    let loaded = bed.home().join("schema.sql");
+    fs::write(&loaded, own).unwrap();
+    let output = bed.server.client("app", "appdb").stdin(File::open(loaded).unwrap()).output().unwrap();
+    assert!(output.status.success(), "{}: {}", file.display(), String::from_utf8_lossy(&output.stderr));
+}
+
+/// Drops and changes whatever can be, as the holder of a grant.
+async fn vandalise(bed: &Bed, rollout: &Rollout) {
+    let values = bed.adapter("n2").holder_values(&rollout.work("n2", Do::Mint, token(20))).await.unwrap();
+    let everything = "
+        select concat('delete from `', replace(table_name, '`', '``'), '`;') from information_schema.tables
+            where table_schema = 'appdb' and table_type not in ('VIEW', 'SEQUENCE')
+        union all select concat('alter table `', replace(table_name, '`', '``'), '` add column broken int;') from information_schema.tables
+            where table_schema = 'appdb' and table_type not in ('VIEW', 'SEQUENCE')
+        union all select concat('drop view `', replace(table_name, '`', '``'), '`;') from information_schema.views where table_schema = 'appdb'
+        union all select concat('drop sequence `', table_name, '`;') from information_schema.tables
+            where table_schema = 'appdb' and table_type = 'SEQUENCE'
+        union all select concat('drop ', routine_type, ' `', routine_name, '`;') from information_schema.routines where routine_schema = 'appdb'";
+    let statements = format!(
+        "set foreign_key_checks = 0; create table half_done (n int);\n{}",
+        bed.server.sql("", everything)
+    );
+    let mut client = bed.server.client("lk_main_1_20", "appdb");
+    client.env("MYSQL_PWD", values["credential.password"].expose_secret());
+    // Not every kind of table takes every change.
+    client.args(["--force", "-e", &statements]).output().unwrap();
+    assert!(bed.server.sql("appdb", "show tables").contains("half_done"), "the upgrade did nothing");
+}
+
+/// Whether a schema comes back: the judge's word, or what was refused.
+async fn comes_back(file: PathBuf) -> Result<String, String> {
+    let bed = Bed::new();
+    fill(&bed, &file);
+    all_the_way(&bed).await
+}
+
+/// The same of what a bed holds.
+pub async fn all_the_way(bed: &Bed) -> Result<String, String> {
+    let judge = judge(bed);
+    let executor = bed.adapter("n1");
+    for (act, seen) in executor.capabilities().await {
+        seen.map_err(|failure| format!("check, {act}: {failure}"))?;
+    }
+    let copier = executor.copier().unwrap();
+    let copied = copier.copy(None, &|_| {}).await.map_err(|refusal| format!("trial: {refusal}"))?;
+    if let Copied::NotApart(why) = &copied {
+        return Err(format!("trial: {why}"));
+    }
+    drop(copied);
+    copier.clean().await.unwrap();
+    let mut rollout = Rollout::new("c-1").granted("n2", token(20));
+    for (what, index) in [(Do::Quiet, 11), (Do::Backup, 12), (Do::Prove, 13), (Do::Shut, 14)] {
+        rollout.try_step(&executor, "n1", what, token(index)).await?;
+    }
+    rollout.try_step(&bed.adapter("n2"), "n2", Do::Mint, token(20)).await?;
+    rollout.try_step(&executor, "n1", Do::Admit, token(20)).await?;
+    vandalise(bed, &rollout).await;
+    for (what, index) in [(Do::Close, 20), (Do::Restore, 33), (Do::Open, 34)] {
+        rollout.try_step(&executor, "n1", what, token(index)).await?;
+    }
+    judge.same()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn every_schema_comes_back_as_it_was() {
+    let ours = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/mariadb/schemas");
+    all_come_back(schemas(&ours), comes_back).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn real_applications_come_back_as_they_were() {
+    all_come_back(applications("mariadb"), comes_back).await;
+}
+
+#[test]
+fn the_judge_notices_every_damage() {
+    let bed = Bed::new();
+    bed.server.sql("appdb", super::damage::MORE);
+    let judge = judge(&bed);
+    assert_eq!(judge.same().map(|said| said[..4].to_owned()), Ok("same".into()));
+    let mut damages = vec!["revoke execute on procedure report from web@'%'"];
+    damages.extend(super::damage::DAMAGES.iter().map(|(damage, _)| damage));
+    let blind = judge.blind_to(&damages, |damage| {
+        bed.server.sql("appdb", &format!("set foreign_key_checks = 0; {damage}"));
+    });
+    assert!(blind.is_empty(), "not noticed: {blind:#?}");
+}

@@ -1,0 +1,249 @@
+//! A copy for a trial: the engine's own client gets it through the relay, and nothing that it does there reaches production.
+
+use super::bed::*;
+use crate::certificates::certificates;
+use lockkeeper_core::{cluster::DatabaseTls, plan::trial::TrialPart};
+use lockkeeper_database::{Arrivals, Copied, DatabaseAdapter, TrialCopy, mariadb::MariaDb};
+use secrecy::ExposeSecret as _;
+use std::{fs, os::unix::fs::PermissionsExt as _};
+
+/// All that could lead from a copy back to production, acting as an account that may write there.
+const TIES: &str = "
+    grant all on elsewhere.* to app@'%'; create table elsewhere.log (id int);
+    create table numbered (id bigint default nextval(ticket), note text);
+    create definer = app@'%' trigger appdb.noted after insert on appdb.part for each row insert into elsewhere.log values (1);
+    create definer = app@'%' procedure purge_all() delete from appdb.part;
+    create definer = app@'%' view logged as select * from elsewhere.log;
+    create definer = app@'%' event nightly on schedule every 1 day starts '2037-01-01' do delete from appdb.part";
+
+/// Everything on the server that is not the trial's.
+fn production(bed: &Bed) -> String {
+    let rows = "checksum table appdb.metadata, appdb.record, appdb.part, appdb.numbered, appdb.ticket, elsewhere.log";
+    let events =
+        "select event_name, definer, status from information_schema.events where event_schema = 'appdb'";
+    bed.server.sql("", &format!("{rows}; {events}; show create database appdb"))
+}
+
+async fn copied(adapter: &MariaDb, rate: Option<u32>) -> Result<Box<dyn TrialCopy>, String> {
+    match adapter.copier().unwrap().copy(rate, &|_| {}).await.unwrap() {
+        Copied::Ready(copy) => Ok(copy),
+        Copied::Elsewhere | Copied::Occupied(_) => Err("elsewhere".to_owned()),
+        Copied::NotApart(why) => Err(why),
+    }
+}
+
+/// The client with the trial's login, unless `words` say otherwise: what it printed, or its error.
+async fn tool(copy: &dyn TrialCopy, words: &[&str]) -> Result<String, String> {
+    let place = tempfile::tempdir().unwrap();
+    let (socket, values) = (place.path().join("relay"), copy.values());
+    let arrivals = Arrivals::bind(&socket).unwrap();
+    let mut client = tokio::process::Command::new("mariadb");
+    client
+        .args(["--no-defaults", "-N", "-B", "-u", values["credential.user"].expose_secret(), "-S"])
+        .arg(&socket);
+    let ran = client.args(words).env("MYSQL_PWD", values["credential.password"].expose_secret()).output();
+    let ran = tokio::select! {
+        ran = ran => ran.unwrap(),
+        () = copy.relay(arrivals) => unreachable!("it serves for good"),
+    };
+    let text = |bytes| String::from_utf8(bytes).unwrap().trim().to_owned();
+    if ran.status.success() { Ok(text(ran.stdout)) } else { Err(text(ran.stderr)) }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_tool_changes_the_copy_and_nothing_else() {
+    let bed = Bed::new();
+    bed.server.sql("appdb", TIES);
+    let (before, logins, adapter) = (production(&bed), bed.logins(), bed.adapter("n1"));
+    let copy = copied(&adapter, Some(50)).await.unwrap();
+    assert_eq!(copied(&bed.adapter("n2"), None).await.err().unwrap(), "elsewhere");
+
+    let upgrade = "alter table record add note text; insert into record (body) values (' new ');
+        insert into numbered (note) values ('counted'); update metadata set value = '26'; drop event nightly;
+        select body from recent order by id desc limit 1";
+    assert_eq!(tool(&*copy, &["--compress", "appdb", "-e", upgrade]).await.unwrap(), "new");
+    assert_eq!(copy.value(SCHEMA).await.unwrap(), "26");
+    let own = copy.values()["credential.database"].expose_secret().to_owned();
+    let count = format!("select count(*) from {own}.record");
+    assert_eq!(tool(&*copy, &[&own, "-e", &count]).await.unwrap(), "501");
+    for uses in ["use appdb", "/* as a statement */ do 1; USE `appdb`"] {
+        assert_eq!(tool(&*copy, &["-e", &format!("{uses}; select database()")]).await.unwrap(), own);
+    }
+    let long = "select length(repeat('x', 3)), repeat('x', 16777216) is not null; select repeat(char(255), 16777214)";
+    assert!(tool(&*copy, &["--max-allowed-packet=64M", "--binary-as-hex", "-e", long]).await.is_ok());
+    assert!(
+        tool(&*copy, &["appdb", "-e", "alter table record add note text"])
+            .await
+            .unwrap_err()
+            .contains("1060")
+    );
+    assert_eq!(copy.refused(), None, "that is a failure which the night would have too");
+
+    for reaching in [
+        "delete from appdb.part",
+        "insert into part values (99, 1)",
+        "call purge_all()",
+        "insert into logged values (2)",
+        "alter database appdb character set latin1",
+    ] {
+        assert!(tool(&*copy, &["appdb", "-e", reaching]).await.is_err(), "{reaching}");
+    }
+    assert!(copy.refused().unwrap().contains("outside of the copy"));
+    let as_app =
+        tool(&*copy, &["-u", "app", "-papp-secret", "-e", "delete from appdb.part"]).await.unwrap_err();
+    assert!(as_app.contains("not with the login that it was given"), "{as_app}");
+    assert!(tool(&*copy, &["elsewhere", "-e", "do 1"]).await.unwrap_err().contains("was copied"));
+    assert_eq!(production(&bed), before);
+
+    // As after a tool that was broken off in the middle of a statement.
+    let mut busy = bed
+        .server
+        .client("root", &own)
+        .stderr(std::process::Stdio::null())
+        .args(["-e", "lock tables record write; do sleep(600)"])
+        .spawn()
+        .unwrap();
+    let locked = "select count(*) from information_schema.processlist where info = 'do sleep(600)'";
+    wait_for("the copy is locked", || bed.server.sql("", locked) == "1");
+    drop(copy);
+    adapter.copier().unwrap().clean().await.unwrap();
+    assert!(!busy.wait().unwrap().success());
+    assert_eq!(
+        (bed.databases("lk\\_trial"), bed.logins(), production(&bed)),
+        (String::new(), logins, before)
+    );
+    assert_eq!(fs::read_dir(&bed.spec.backups).unwrap().count(), 0);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn what_cannot_be_kept_apart_is_not_tried() {
+    let bed = Bed::new();
+    let adapter = bed.adapter("n1");
+    for (tie, untie, named) in [
+        (
+            "create table elsewhere.parent (id int primary key);
+             create table child (id int, constraint across foreign key (id) references elsewhere.parent (id))",
+            "drop table child",
+            "foreign key across",
+        ),
+        (
+            "create table elsewhere.old (id int) engine = MyISAM; create table merged (id int) engine = MERGE union = (elsewhere.old)",
+            "drop table merged",
+            "table merged",
+        ),
+        ("grant delete on appdb.part to public", "revoke delete on appdb.part from public", "every account has privileges"),
+    ] {
+        bed.server.sql("appdb", tie);
+        let why = copied(&adapter, None).await.err().unwrap_or_else(|| panic!("copied after {tie}"));
+        assert!(why.contains(named), "{why}");
+        adapter.copier().unwrap().clean().await.unwrap();
+        assert_eq!(bed.databases("lk\\_trial"), "");
+        bed.server.sql("appdb", untie);
+    }
+    let copy = copied(&adapter, None).await.unwrap();
+    let tables = "select count(*) from information_schema.tables where table_schema = 'appdb'";
+    assert_eq!(tool(&*copy, &["appdb", "-e", tables]).await.unwrap(), "0");
+    assert!(copy.refused().unwrap().contains("by its name"));
+    for query in [tables, "select count(*) from appdb.record"] {
+        assert!(
+            copy.value(query).await.unwrap_err().text.contains("schema.query names a database"),
+            "{query}"
+        );
+    }
+
+    let _at_work = Session::open(&bed, "app");
+    assert_eq!(adapter.copier().unwrap().loaded(0).await.unwrap(), 1);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn rows_that_no_dump_gives_back_fail_by_day() {
+    let bed = Bed::new();
+    let odd = "set sql_mode = 'ALLOW_INVALID_DATES'; create table dated (day date); insert into dated values ('2020-02-31')";
+    bed.server.sql("appdb", odd);
+    let written = bed.server.sql("", "select now()");
+    wait_for("that second is over", || bed.server.sql("", "select now()") != written);
+    // What users write after the dump is no difference.
+    let writes = |part| {
+        if part == TrialPart::ProveBackup {
+            bed.server.sql("appdb", "delete from part; update metadata set value = '22'");
+        }
+    };
+    let adapter = bed.adapter("n1");
+    let refused = adapter.copier().unwrap().copy(None, &writes).await.err().unwrap().to_string();
+    assert!(refused.contains("LK5222") && refused.contains("rows of dated do not"), "{refused}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_way_to_the_server_is_encrypted_as_the_cluster_file_says() {
+    let place = tempfile::tempdir().unwrap();
+    // The server reads them as its own user.
+    fs::set_permissions(place.path(), fs::Permissions::from_mode(0o755)).unwrap();
+    let (authority, certificate, key) = certificates();
+    let [authority, certificate, key] =
+        [("ca", authority), ("crt", certificate), ("key", key)].map(|(name, text)| {
+            fs::write(place.path().join(name), text).unwrap();
+            place.path().join(name).display().to_string()
+        });
+    let mut bed = Bed::with(&[
+        &format!("--ssl-cert={certificate}"),
+        &format!("--ssl-key={key}"),
+        "--require-secure-transport=ON",
+    ]);
+    bed.spec.tls = Some(DatabaseTls { ca: authority });
+    let adapter = bed.adapter("n1");
+    assert!(copied(&adapter, Some(5)).await.err().unwrap().contains("without --rate"));
+    let copy = copied(&adapter, None).await.unwrap();
+    // The second begins with a way to log in that the server turns down, so that more packets are counted.
+    for more in ["--default-auth=mysql_native_password", "--default-auth=client_ed25519"] {
+        let cipher = tool(&*copy, &[more, "appdb", "-e", "show status like 'Ssl_version'"]).await.unwrap();
+        assert!(cipher.contains("TLS"), "{cipher}");
+    }
+    assert_eq!(copy.refused(), None);
+}
+
+#[tokio::test]
+async fn a_server_with_a_replica_gives_no_more_than_the_room_that_was_named() {
+    let bed = Bed::with(&["--log-bin=log", "--server-id=1"]);
+    bed.server.sql(
+        "appdb",
+        "create table bulk (id int primary key, body text); insert into bulk select seq, repeat(md5(seq), 31) from seq_1_to_20000;
+         analyze table bulk",
+    );
+    let adapter = bed.adapter("n1");
+    let copier = adapter.copier().unwrap();
+    let disks = copier.disks().await.unwrap();
+    assert_eq!(disks.too_small(Some(1_000_000)), None, "the server is this host's");
+    assert_eq!(disks.seen[0], std::path::Path::new(&bed.server.sql("", "select @@datadir")));
+
+    let mut reader = tokio::process::Command::new("mariadb-binlog");
+    reader.args([
+        "--no-defaults",
+        "--read-from-remote-server",
+        "--stop-never",
+        "--database=none",
+        "--host=127.0.0.1",
+    ]);
+    reader.args(["--user=lockkeeper", &format!("--port={}", bed.server.port), "log.000001"]);
+    let _reader = reader
+        .env("MYSQL_PWD", "lockkeeper-secret")
+        .stdout(std::process::Stdio::null())
+        .kill_on_drop(true)
+        .spawn()
+        .unwrap();
+    let reading = "select count(*) from information_schema.processlist where command = 'Binlog Dump'";
+    wait_for("the log is read", || bed.server.sql("", reading) == "1");
+    let disks = copier.disks().await.unwrap();
+    assert!(disks.too_small(Some(10_000_000)).unwrap().ends_with("on the server's replicas"));
+    // Neither the copy nor its log takes that much alone.
+    let tried = async {
+        let _copy = copied(&adapter, None).await.unwrap();
+        tokio::time::sleep(std::time::Duration::from_secs(120)).await;
+    };
+    let why = tokio::select! {
+        () = tried => panic!("it went on"),
+        why = disks.running_out(Some(40_000_000)) => why,
+    };
+    assert!(why.ends_with("more than nine tenths of the 40 MB of --room on the server's replicas"), "{why}");
+    copier.clean().await.unwrap();
+    assert_eq!(bed.databases("lk\\_trial"), "");
+}

@@ -1,0 +1,101 @@
+//! PgBouncer in front of the server: it is no server, and it keeps sessions for nobody.
+
+use super::bed::*;
+use lockkeeper_agent::host::Precheck;
+use lockkeeper_database::DatabaseAdapter;
+use std::{
+    path::Path,
+    process::{Child, Stdio},
+};
+use tempfile::TempDir;
+
+/// A pooler on a port of its own; ends with the test.
+struct Pooler {
+    process: Child,
+    _home: TempDir,
+    port: u16,
+}
+
+impl Pooler {
+    fn start(bed: &Bed, more: &str) -> Self {
+        let home = tempfile::Builder::new().prefix("lkpool").tempdir_in("/tmp").unwrap();
+        let port = std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port();
+        let at = |name: &str| home.path().join(name).display().to_string();
+        std::fs::write(at("users"), "\"app\" \"app-secret\"\n\"lockkeeper\" \"lockkeeper-secret\"\n")
+            .unwrap();
+        let server = format!("host=127.0.0.1 port={}", bed.server.port);
+        let settings = format!(
+            "[databases]\n* = {server}\n[pgbouncer]\nlisten_addr = 127.0.0.1\nlisten_port = {port}\nunix_socket_dir =\n\
+             auth_type = trust\nauth_file = {}\nlogfile = {}\n{more}\n",
+            at("users"),
+            at("log")
+        );
+        std::fs::write(at("settings"), settings).unwrap();
+        give_away(home.path());
+        let mut command = of_postgres(Path::new("/usr/sbin/pgbouncer"));
+        let process =
+            command.arg(at("settings")).stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap();
+        wait_for("the pooler listens", || std::net::TcpStream::connect(("127.0.0.1", port)).is_ok());
+        Self { process, _home: home, port }
+    }
+}
+
+impl Drop for Pooler {
+    fn drop(&mut self) {
+        // runuser hands a SIGTERM on, and nobody a SIGKILL.
+        let pid = rustix::process::Pid::from_raw(i32::try_from(self.process.id()).unwrap()).unwrap();
+        rustix::process::kill_process(pid, rustix::process::Signal::TERM).unwrap();
+        self.process.wait().unwrap();
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_pooler_in_the_place_of_the_server_is_named() {
+    let bed = Bed::new();
+    for more in ["", "ignore_startup_parameters = options"] {
+        let pooler = Pooler::start(&bed, more);
+        let mut spec = bed.spec.clone();
+        spec.instances = vec![format!("127.0.0.1:{}", pooler.port)];
+        let failure = bed.adapter_for("n1", spec).facts(SCHEMA).await.unwrap_err();
+        assert_eq!(failure.code, "LK5228", "{more}: {failure}");
+        assert!(failure.text.contains("pooler") && failure.text.contains("instances"), "{failure}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn what_a_declared_pooler_keeps_is_ended_when_it_is_idle() {
+    let bed = Bed::new();
+    let pooler = Pooler::start(&bed, "");
+    let client = |statement: &str| {
+        let mut psql = bed.server.psql("app", "appdb");
+        psql.args(["-h", "127.0.0.1", "-p", &pooler.port.to_string(), "-qc", statement])
+            .stdout(Stdio::null());
+        psql
+    };
+    assert!(client("select 1").status().unwrap().success());
+    // It tidies up after each client.
+    let kept = "select count(*) from pg_stat_activity where usename = 'app' and state = 'idle' and query = 'DISCARD ALL'";
+    wait_for("the pooler keeps the session", || bed.server.sql("postgres", kept) == "1");
+    let mut rollout = Rollout::new("c-1");
+    assert_eq!(refused(&bed.adapter("n1"), &rollout.work("n1", Do::Quiet, token(8))).await, "LK5202");
+
+    let mut spec = bed.spec.clone();
+    spec.access.poolers = ["127.0.0.1".parse().unwrap()].into();
+    let executor = bed.adapter_for("n1", spec);
+    // One that works has a client somewhere.
+    let mut busy = client("select pg_sleep(600)").spawn().unwrap();
+    let works = "select count(*) from pg_stat_activity where usename = 'app' and query like '%pg_sleep%' and state = 'active'";
+    wait_for("a client works", || bed.server.sql("postgres", works) == "1");
+    let Precheck::Blocked(blocked) = executor.precheck(&rollout.work("n1", Do::Quiet, token(8))).await else {
+        panic!("whoever works by the pooler was overlooked")
+    };
+    assert_eq!(blocked.code, "LK5202", "{}", blocked.text);
+    bed.server.sql(
+        "postgres",
+        "select pg_cancel_backend(pid) from pg_stat_activity where usename = 'app' and state = 'active'",
+    );
+    busy.wait().unwrap();
+    wait_for("the session is idle again", || bed.server.sql("postgres", kept) == "1");
+    rollout.step(&executor, "n1", Do::Quiet, token(8)).await;
+    assert_eq!(bed.server.sql("postgres", kept), "0");
+}

@@ -1,0 +1,92 @@
+//! Schemas as applications have them go through backup, proof, a broken upgrade and the restore. What counts is what
+//! PostgreSQL's own programs say before and after.
+//!
+//! `LOCKKEEPER_SCHEMAS=DIR tests/quick database/postgres real_applications` takes every `*.sql` of a directory. A file is loaded by the
+//! application's login; a line `-- admin: STATEMENT` is for a superuser, before.
+
+use super::bed::*;
+use crate::judge::{Judge, all_come_back, applications, schemas};
+use lockkeeper_database::{DatabaseAdapter, postgres::Postgres};
+use std::path::{Path, PathBuf};
+
+impl Bed {
+    /// Loads a file by the application's login, which acts as the owner of the database; its statements for a superuser before.
+    fn load(&self, file: &Path) {
+        let sql = std::fs::read_to_string(file).unwrap();
+        for statement in sql.lines().filter_map(|line| line.strip_prefix("-- admin: ")) {
+            self.server.sql("appdb", statement);
+        }
+        let mut psql = self.server.psql("app", "appdb");
+        psql.args(["-q", "-v", "ON_ERROR_STOP=1", "-c", "set role appowner", "-f", file.to_str().unwrap()]);
+        let output = psql.output().unwrap();
+        assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+        // What it wrote is in the server's counters afterwards.
+        self.server.sql("appdb", "select 1");
+    }
+
+    /// Notes how the application's database reads.
+    pub fn judge(&self) -> Judge {
+        Judge::new(
+            "postgres",
+            format!("{}:{}", self.server.sockets().display(), self.server.port),
+            self.home(),
+        )
+    }
+}
+
+/// A night that ends with a restore: what the proof and the restore told. Panics where anything is refused.
+pub async fn night(bed: &Bed, member: impl Fn(&str) -> Postgres) -> [String; 2] {
+    let executor = member("n1");
+    for (act, seen) in executor.capabilities().await {
+        assert!(seen.is_ok(), "check: {act}: {seen:?}");
+    }
+    let mut rollout = Rollout::new("c-1").granted("n2", token(20));
+    rollout.step(&executor, "n1", Do::Backup, token(12)).await;
+    let proven = rollout.step(&executor, "n1", Do::Prove, token(13)).await.evidence;
+    rollout.step(&executor, "n1", Do::Shut, token(14)).await;
+    rollout.step(&member("n2"), "n2", Do::Mint, token(20)).await;
+    rollout.step(&executor, "n1", Do::Admit, token(20)).await;
+    let broken = "create schema half_done create table done (id int); drop table if exists t cascade";
+    bed.server.sql(&bed.spec.name, broken);
+    rollout.step(&executor, "n1", Do::Close, token(20)).await;
+    rollout.grants.clear();
+    rollout.step(&executor, "n1", Do::Quiet, token(31)).await;
+    rollout.step(&executor, "n1", Do::Shut, token(32)).await;
+    let restored = rollout.step(&executor, "n1", Do::Restore, token(33)).await.evidence;
+    rollout.step(&executor, "n1", Do::Open, token(34)).await;
+    [proven, restored]
+}
+
+/// Takes one schema through a night that ends with a restore, and answers with the judge's word. Panics where anything is refused.
+async fn survives(file: PathBuf) -> Result<String, String> {
+    let bed = Bed::empty();
+    // Passwords are shown elsewhere. Here they would be half of the work of a build that is not optimised.
+    bed.server.admits("host all all 127.0.0.1/32 trust");
+    bed.load(&file);
+    let judge = bed.judge();
+    night(&bed, |member| bed.adapter(member)).await;
+    judge.same()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn every_schema_comes_back_from_a_broken_upgrade() {
+    let ours = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/postgres/schemas");
+    all_come_back(schemas(&ours), survives).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn real_applications_come_back_from_a_broken_upgrade() {
+    all_come_back(applications("postgres"), survives).await;
+}
+
+#[test]
+fn the_judge_notices_every_damage() {
+    let bed = Bed::new();
+    bed.server.sql("appdb", super::damage::MORE);
+    let judge = bed.judge();
+    assert_eq!(judge.same().map(|said| said[..4].to_owned()), Ok("same".into()));
+    let blind = judge.blind_to(&super::damage::DAMAGES, |damage| {
+        bed.server.sql("appdb", damage);
+    });
+    assert!(blind.is_empty(), "not noticed: {blind:#?}");
+}

@@ -1,0 +1,60 @@
+//! Microsoft's parsers take every statement that the adapter sends, and would not take a wrong one.
+
+use super::{backup, bed::Bed, door, holders, restore, snapshot, world::heard};
+use crate::tsql::faults;
+use lockkeeper_database::DatabaseAdapter as _;
+
+/// What an agent asks by day, and before the application starts.
+async fn by_day(bed: Bed) {
+    let own = ["57", "lockkeeper", "10.0.0.9", "lockkeeper", "2026-11-20T22:00:00", "sleeping"];
+    bed.world().sessions.push(own.map(String::from).to_vec());
+    let adapter = bed.adapter("n1");
+    for (what, said) in adapter.capabilities().await {
+        assert!(said.is_ok(), "{what}: {said:?}");
+    }
+    let schema = "select 23 -- of the site's";
+    assert_eq!(adapter.facts(schema).await.unwrap().schema, "23");
+    adapter.before_start(schema).await.unwrap();
+}
+
+/// Everything is heard here, whichever other tests run: a night with each kind of end.
+#[test]
+fn the_vendors_parsers_take_every_statement() {
+    door::one_holder_gets_in_and_everything_is_given_back();
+    door::what_the_tool_made_stays_usable_when_its_login_goes();
+    door::a_group_is_kept_out_without_its_members();
+    backup::a_backup_is_taken_and_restored_beside_as_the_manual_says();
+    restore::a_touched_database_is_what_it_was_and_the_failed_one_is_kept();
+    snapshot::a_touched_database_is_reverted_and_nothing_is_copied();
+    holders::only_the_account_of_the_elected_member_gets_in_and_it_is_kept();
+    for bed in [Bed::new(), snapshot::by_snapshot()] {
+        tokio::runtime::Builder::new_multi_thread().enable_all().build().unwrap().block_on(by_day(bed));
+    }
+    let heard = heard();
+    for words in [
+        "revoke connect sql",
+        "alter authorization on schema",
+        "dbcc checkdb",
+        "enable_broker",
+        ") kill 57",
+        "database_snapshot",
+    ] {
+        assert!(heard.iter().any(|batch| batch.contains(words)), "{words:?} was not heard");
+    }
+    assert_eq!(faults(&heard), None, "of {} batches", heard.len());
+}
+
+#[test]
+fn a_wrong_statement_is_found() {
+    for (wrong, said) in [
+        ("alter login [app] disabled", "Expected DISABLE but encountered disabled"),
+        ("select name + type_desc from sys.objects", "type_desc is joined to name without COLLATE"),
+        (
+            "select name from msdb.dbo.sysjobs union all select name from sys.tables",
+            "of several databases are united without COLLATE",
+        ),
+    ] {
+        let found = faults(&["select 1".to_owned(), wrong.to_owned()]).unwrap_or_default();
+        assert!(found.contains(said), "{wrong}: {found}");
+    }
+}

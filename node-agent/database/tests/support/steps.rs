@@ -1,0 +1,238 @@
+//! Works to give a database's adapter, and how an agent goes through them; the same for every engine with a server.
+
+use async_trait::async_trait;
+use lockkeeper_agent::host::{Done, Failure, Postcheck, Precheck, Work};
+use lockkeeper_core::{
+    cluster::SecretRef,
+    ids::{Attempt, ClusterId, DatabaseName, Generation, LogIndex, MemberName, RolloutId, StepId, Token},
+    plan::{
+        Action, Targets,
+        action::{DatabaseAction, SchemaJudge},
+    },
+    rollout::ClientAddress,
+};
+use lockkeeper_database::{DatabaseAdapter, ProgramEnd, ProgramRun, Programs, Secrets};
+use secrecy::SecretString;
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    pin::pin,
+    process::Stdio,
+    sync::Arc,
+    task::Poll,
+    time::{Duration, Instant},
+};
+
+/// What the application's schema says.
+pub const SCHEMA: &str = "select value from metadata where name = 'schema_version'";
+
+/// Starts programs for the adapter as the shipped runner does, as far as a test needs it.
+pub struct Direct;
+
+#[async_trait]
+impl Programs for Direct {
+    async fn run(&self, run: ProgramRun) -> Result<ProgramEnd, String> {
+        let (program, arguments) = run.argv.split_first().ok_or("no program")?;
+        let output = tokio::process::Command::new(program)
+            .args(arguments)
+            .envs(&run.env)
+            .stdin(run.input.map_or_else(Stdio::null, |file| std::fs::File::open(file).unwrap().into()))
+            .kill_on_drop(true)
+            .output();
+        let output = tokio::time::timeout(run.timeout, output).await.map_err(|e| e.to_string())?;
+        let output = output.map_err(|e| e.to_string())?;
+        Ok(ProgramEnd {
+            status: output.status.code(),
+            stdout: String::from_utf8_lossy(&output.stdout).into_owned(),
+            stderr: String::from_utf8_lossy(&output.stderr).into_owned(),
+        })
+    }
+}
+
+/// Every secret of the tests is the login's name with a suffix.
+pub struct Suffixed;
+
+#[async_trait]
+impl Secrets for Suffixed {
+    async fn resolve(&self, reference: &SecretRef) -> Result<SecretString, String> {
+        Ok(SecretString::from(reference.0.clone()))
+    }
+}
+
+pub fn main_database() -> DatabaseName {
+    DatabaseName::new("main").unwrap()
+}
+
+pub fn token(index: u64) -> Token {
+    Token { generation: Generation(1), index: LogIndex(index) }
+}
+
+/// The database action a test wants.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Do {
+    Quiet,
+    Backup,
+    Prove,
+    Shut,
+    Mint,
+    Admit,
+    Close,
+    Open,
+    Restore,
+}
+
+/// How long a condition is waited for: only what never comes takes as long, also on a machine that is busy.
+const WAIT: Duration = Duration::from_secs(120);
+
+/// Works of one rollout, with outputs handed on as the coordinator does.
+#[derive(Debug, Clone)]
+pub struct Rollout {
+    pub cluster: ClusterId,
+    pub id: RolloutId,
+    pub inputs: BTreeMap<String, String>,
+    pub grants: BTreeMap<DatabaseName, (MemberName, Token)>,
+    pub captured: Option<String>,
+    pub permitted: BTreeSet<ClientAddress>,
+}
+
+impl Rollout {
+    pub fn new(cluster: &str) -> Self {
+        Self {
+            cluster: ClusterId(cluster.into()),
+            id: RolloutId(7),
+            inputs: BTreeMap::new(),
+            grants: BTreeMap::new(),
+            captured: None,
+            permitted: BTreeSet::new(),
+        }
+    }
+
+    pub fn granted(mut self, member: &str, at: Token) -> Self {
+        self.grants.insert(main_database(), (MemberName::new(member).unwrap(), at));
+        self
+    }
+
+    pub fn work(&self, me: &str, what: Do, at: Token) -> Work {
+        let action = DatabaseAction { database: main_database(), set: "set-7".into() };
+        Work {
+            cluster: self.cluster.clone(),
+            me: MemberName::new(me).unwrap(),
+            rollout: self.id,
+            step: StepId(1),
+            attempt: Attempt(1),
+            token: at,
+            action: match what {
+                Do::Quiet => Action::ProveNoWriters(action),
+                Do::Backup => Action::Backup(action),
+                Do::Prove => Action::ProveBackup(action),
+                Do::Shut => Action::ShutDoor(action),
+                Do::Mint => Action::MintCredential(action),
+                Do::Admit => Action::AdmitHolder(action),
+                Do::Close => Action::CloseGrant(action),
+                Do::Open => Action::OpenDoor(action),
+                Do::Restore => Action::RestoreDatabase(action),
+            },
+            targets: Arc::new(Targets {
+                balancers: BTreeMap::new(),
+                databases: BTreeMap::new(),
+                members: BTreeMap::new(),
+            }),
+            inputs: self.inputs.clone(),
+            captured: if what == Do::Open { self.captured.clone() } else { None },
+            grants: self.grants.clone(),
+            owes: None,
+            permitted: self.permitted.clone(),
+            held: Vec::new(),
+            marks: Arc::default(),
+        }
+    }
+
+    /// Does one step as an agent does: look, act, look; outputs and the captured value are handed on.
+    pub async fn step(&mut self, adapter: &dyn DatabaseAdapter, me: &str, what: Do, at: Token) -> Done {
+        self.try_step(adapter, me, what, at).await.unwrap_or_else(|why| panic!("{why}"))
+    }
+
+    /// The same, for a step that may be refused.
+    pub async fn try_step(
+        &mut self,
+        adapter: &dyn DatabaseAdapter,
+        me: &str,
+        what: Do,
+        at: Token,
+    ) -> Result<Done, String> {
+        let work = self.work(me, what, at);
+        let done = match adapter.precheck(&work).await {
+            Precheck::AlreadyDone(done) => done,
+            Precheck::Ready { captured } => {
+                if what == Do::Shut {
+                    self.captured = Some(captured);
+                }
+                adapter.perform(&work).await.map_err(|failure| format!("{what:?}: {failure}"))?;
+                proven(adapter, &work).await
+            }
+            other => return Err(format!("{what:?}: {other:?}")),
+        };
+        self.inputs.extend(done.outputs.clone());
+        Ok(done)
+    }
+}
+
+/// Acts, and dies after so many steps of the future. Answers whether it got to the end.
+pub async fn dies_after(adapter: &dyn DatabaseAdapter, work: &Work, polls: u32) -> bool {
+    let mut act = pin!(adapter.perform(work));
+    let mut left = polls;
+    std::future::poll_fn(|context| {
+        if left == 0 {
+            return Poll::Ready(false);
+        }
+        left -= 1;
+        act.as_mut().poll(context).map(|ended| {
+            ended.unwrap();
+            true
+        })
+    })
+    .await
+}
+
+/// Looks as an agent does: what is not so yet, such as a standby that has not replayed, is looked at again.
+async fn proven(adapter: &dyn DatabaseAdapter, work: &Work) -> Done {
+    let begun = Instant::now();
+    loop {
+        match adapter.postcheck(work).await {
+            Postcheck::Proven(done) => return done,
+            Postcheck::NotYet(_) if begun.elapsed() < WAIT => {
+                tokio::time::sleep(Duration::from_millis(20)).await;
+            }
+            other => panic!("{:?}: {other:?}", work.action.kind()),
+        }
+    }
+}
+
+/// The code of a refusal, whichever of the three answers it is.
+pub async fn refused(adapter: &dyn DatabaseAdapter, work: &Work) -> String {
+    match adapter.precheck(work).await {
+        Precheck::Blocked(blocked) => blocked.code,
+        Precheck::Unknown(text) => text.split(' ').next().unwrap_or_default().to_owned(),
+        Precheck::Refused(failure) => failure.code,
+        Precheck::Ready { .. } => panic!("ready"),
+        other => panic!("{other:?}"),
+    }
+}
+
+/// The failure of acting without having looked.
+pub async fn act_refused(adapter: &dyn DatabaseAdapter, work: &Work) -> Failure {
+    adapter.perform(work).await.expect_err("the act was expected to be refused")
+}
+
+/// The probe of a rollout from 23 to 26.
+pub fn probe() -> SchemaJudge {
+    SchemaJudge { query: SCHEMA.into(), before: "23".into(), after: "26".into() }
+}
+
+/// Waits for a condition.
+pub fn wait_for(what: &str, mut condition: impl FnMut() -> bool) {
+    let begun = Instant::now();
+    while !condition() {
+        assert!(begun.elapsed() < WAIT, "waited in vain for: {what}");
+        std::thread::park_timeout(Duration::from_millis(20));
+    }
+}

@@ -1,0 +1,3 @@
+//! Never run: see `Cargo.toml` beside it.
+
+fn main() {}
