@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Makes one .sql file of each real application: its own schema, and rows in its tables. tests/schemas takes them through the cycle.
 
-Packages come from their registries by the ordinary clients; all that is made lies in target/schemas and is used again."""
+Packages come from their registries by the ordinary clients; all that is made lies in the cache and is used again."""
 from __future__ import annotations
 
 import argparse
@@ -14,6 +14,7 @@ import os
 import pathlib
 import shutil
 import signal
+import subprocess
 import sys
 import tomllib
 from typing import Any
@@ -156,7 +157,7 @@ def main() -> int:
         return 0
     if not options.into:
         parser.error("into which directory?")
-    cache = HERE.parent.parent / "target" / "schemas"
+    cache = pathlib.Path(subprocess.check_output([HERE.parent / "lib" / "cache-directory"], text=True).strip()) / "schemas"
     cache.mkdir(parents=True, exist_ok=True)
     wrong = []
     with (cache / "lock").open("w") as lock:

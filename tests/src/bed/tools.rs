@@ -4,6 +4,7 @@
 use std::fs::{self, File, Permissions};
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
+use std::process::Command;
 use std::thread;
 use std::time::Duration;
 
@@ -39,12 +40,12 @@ pub fn require_root() -> Result<()> {
     Ok(())
 }
 
-/// Installs both Kinto releases below `target/bed/venv`, or finds them there (a stamp file tells).
+/// Installs both Kinto releases in the cache, or finds them there (a stamp file tells).
 pub fn releases() -> Result<Releases> {
     Ok(Releases { root: installed("venv", "venvs.sh")? })
 }
 
-/// Builds both Keycloak releases below `target/bed/keycloak`, or finds them there; each is a directory named after its version.
+/// Builds both Keycloak releases in the cache, or finds them there; each is a directory named after its version.
 pub fn keycloaks() -> Result<PathBuf> {
     installed("keycloak", "keycloak/releases.sh")
 }
@@ -56,13 +57,13 @@ pub fn browser() -> Result<PathBuf> {
 
 /// Where pictures of pages are left for people.
 pub fn shots() -> Result<PathBuf> {
-    let directory = build_products().join("shots");
+    let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("../target/bed/shots");
     fs::create_dir_all(&directory)?;
     Ok(fs::canonicalize(directory)?)
 }
 
 fn installed(product: &str, script: &str) -> Result<PathBuf> {
-    let (root, program) = (build_products().join(product), scripts().join(script));
+    let (root, program) = (cache()?.join(product), scripts().join(script));
     process::run(INSTALL_WITHIN, &[path(&program)?, path(&root)?])?
         .ok()
         .with_context(|| format!("installing releases (tests/bed/{script})"))?;
@@ -89,7 +90,7 @@ impl Share {
 
 /// Holds a share of the machine, which has two places a core; waits for other tests' beds to end.
 pub fn hold(share: Share) -> Result<Vec<File>> {
-    let directory = build_products();
+    let directory = cache()?;
     fs::create_dir_all(&directory)?;
     let cores = thread::available_parallelism()?.get();
     let mut free = (0..2 * cores)
@@ -137,6 +138,9 @@ pub fn path(path: &Path) -> Result<&str> {
     path.to_str().with_context(|| format!("{} is no UTF-8", path.display()))
 }
 
-fn build_products() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("../target/bed")
+/// What the beds of all clones share.
+fn cache() -> Result<PathBuf> {
+    let asked = Command::new(scripts().join("../lib/cache-directory")).output()?;
+    ensure!(asked.status.success(), "no cache: {}", String::from_utf8_lossy(&asked.stderr));
+    Ok(Path::new(String::from_utf8(asked.stdout)?.trim_end()).join("bed"))
 }

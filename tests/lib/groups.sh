@@ -1,0 +1,85 @@
+# The groups of tests/run: which there are, whose turn it is, and how each is run. Sourced.
+# shellcheck shell=bash disable=SC2034,SC2154
+
+declare -A about=(
+  [lint]="rustfmt, clippy and ruff"
+  [unit]="all that starts no server: core, coordinator, agent, command line, rules of the repository"
+  [adapters]="databases, balancers, services and files on real servers"
+  [simulation]="a quarter of the simulation's seeds, and those that once failed"
+  [end-to-end]="about ten whole rollouts: Keycloak, Kinto, MariaDB, a trial, a clone, the console, earlier releases' files"
+  [agents]="real agents on loopback: certificates, windows, refusals, kills"
+  [postgres-versions]="check, trial, restore, upgrade and planted damages on other major versions; needs micromamba"
+  [kinto]="the other rollouts of Kinto, and upgrades by hand that the oracle must tell apart"
+  [demo]="the demo with every fault; recovery by hand; the boot guard"
+  [mixed-builds]="agents replaced by those of a next version during a rollout"
+  [clones]="copied hosts, and a rehearsal on them"
+  [simulation-long]="all seeds, kills at every place, the search through states, planted bugs"
+  [hosts]="what check must find, lockkeeper setup, a trial that is broken off"
+  [schemas]="schemas of real applications through backup and restore"
+  [products]="the profiles of Alfresco, Profisee, Prysm and UWM on their stand-ins"
+  [installing]="bare hosts with systemd: setup, the Ansible role, the guide's pages, the update from 0.1.0"
+  [samples]="the sample files of UWM, Prysm and Profisee on their stand-ins"
+  [windows]="an agent on Windows, under Wine"
+  [packages]="the packages on Debian 11 and 12; with UBUNTU_MIRROR also on Ubuntu 18.04"
+)
+default_groups=(lint unit adapters simulation end-to-end)
+other_groups=(agents postgres-versions kinto demo mixed-builds clones simulation-long hosts schemas products installing samples
+  windows packages)
+# These have no deadlines, and run beside the others.
+calculating_groups=(lint unit simulation simulation-long)
+postgres_versions=(13 16 17 18)
+
+list_groups() {
+  local group
+  for group in "${default_groups[@]}" '' "${other_groups[@]}"; do
+    if [ -z "$group" ]; then printf '\nBy name, with --all, and one in turn with --rotate:\n'; else printf '  %-18s %s\n' "$group" "${about[$group]}"; fi
+  done
+}
+
+# The turn moves on with every tenth commit, so a commit always gets the same group, and a small fix usually gets it again.
+group_in_turn() {
+  local turn group
+  turn=$(($(git rev-list --count HEAD 2>/dev/null || echo 0) / 10))
+  group=${other_groups[turn % ${#other_groups[@]}]}
+  if [ "$group" = postgres-versions ] && ! command -v micromamba >/dev/null; then
+    echo "tests/run: it is the turn of $group, but there is no micromamba; the next group runs" >&2
+    group=${other_groups[(turn + 1) % ${#other_groups[@]}]}
+  fi
+  echo "$group"
+}
+
+# each COMMAND...: runs every one, each a text of words, also after one has failed.
+each() {
+  local command code=0
+  for command in "$@"; do $command || code=1; done
+  return "$code"
+}
+
+on_postgres() { # VERSION
+  local prefix=$cache/postgresql/$1
+  say "PostgreSQL $1"
+  if [ ! -e "$prefix/installed" ]; then
+    rm -rf "$prefix"
+    micromamba create --quiet --yes --prefix "$prefix" --override-channels --channel conda-forge "postgresql=$1" || return 1
+    touch "$prefix/installed"
+  fi
+  LOCKKEEPER_POSTGRES=$prefix/bin run_tests tests adapters '^database/postgres::(versions|differences|damage|schemas)::'
+}
+
+run_group() {
+  case $1 in
+  lint) tests/lint ;;
+  simulation)
+    # The long group plays these seeds too.
+    wants simulation-long || { build_simulation && LOCKKEEPER_SHORT_RUN=1 run_tests simulation simulation; }
+    ;;
+  simulation-long) build_simulation && run_tests simulation 'simulation|simulation-long' ;;
+  postgres-versions) each "${postgres_versions[@]/#/on_postgres }" ;;
+  installing) each tests/installing 'tests/installing guide' 'tests/installing update' ;;
+  windows) each tests/windows 'tests/windows products' ;;
+  # With the program that ships, which is built for old distributions.
+  packages) env -u LOCKKEEPER_BIN tests/packages ;;
+  mixed-builds | schemas) "tests/$1" ;;
+  *) run_tests tests "$1" ;;
+  esac
+}

@@ -1,0 +1,55 @@
+# Builds the test programs, sorts their tests into groups by tests/groups.txt, and runs those of one group. Sourced by tests/run.
+# shellcheck shell=bash disable=SC2154
+
+# build_programs PROFILE CARGO-ARGUMENT...: builds, and writes a line for each test to $work/PROFILE.tests:
+# group, PACKAGE/PROGRAM, the package's directory, the executable, the test.
+build_programs() {
+  local profile=$1 name directory program
+  shift
+  cargo test --profile "$profile" "${features[@]}" "$@" --tests --no-run --message-format=json-render-diagnostics |
+    jq -r 'select(.executable and .profile.test)
+      | (.package_id | capture("[#/]lockkeeper-(?<name>[a-z]+)[@#]").name // "cli") as $package
+      | [$package + "/" + (if .target.kind == ["lib"] then "lib" else .target.name end),
+         (.manifest_path | rtrimstr("/Cargo.toml")), .executable] | @tsv' | sort >"$work/$profile.programs" || return 1
+  while IFS=$'\t' read -r name directory program; do
+    "$program" --list --format terse | awk -v before="$name\t$directory\t$program\t" 'sub(/: test$/, "") {print before $0}' || return 1
+  done <"$work/$profile.programs" >"$work/$profile.names"
+  awk -F'\t' -v simulated="$([ "$profile" = simulation ] && echo 1)" '
+    NR == FNR { if (split($0, word, " ") == 2 && $0 !~ /^#/) { group[++lines] = word[1]; pattern[lines] = word[2] }; next }
+    { for (line = 1; line < lines && ($1 "::" $4) !~ "^" pattern[line]; line++); used[line] = 1; print group[line] "\t" $0 }
+    END {
+      for (line = 1; line <= lines; line++)
+        if (!used[line] && (group[line] ~ /^simulation/) == (simulated == 1)) {
+          print "tests/groups.txt: no test is left for " pattern[line] >"/dev/stderr"
+          stale = 1
+        }
+      exit stale
+    }' tests/groups.txt "$work/$profile.names" >"$work/$profile.tests"
+}
+
+build_tests() {
+  build_programs tests --workspace --exclude lockkeeper-chaos
+  save_dependencies tests
+}
+
+build_simulation() {
+  [ ! -s "$work/simulation.tests" ] || return 0
+  restore_dependencies tests "$target/simulation"
+  build_programs simulation --package lockkeeper-chaos
+}
+
+# run_tests PROFILE GROUP [PATTERN]: the tests of a group, or those of them whose PACKAGE/PROGRAM::TEST matches; program by program.
+run_tests() {
+  local found name directory program threads names code=0
+  found=$(awk -F'\t' -v group="^($2)$" -v pattern="${3:-.}" '$1 ~ group && ($2 "::" $5) ~ pattern' "$work/$1.tests")
+  [ -n "$found" ] || { echo "tests/run: group $2 has no test"; return 1; }
+  while IFS=$'\t' read -r name directory program; do
+    mapfile -t names < <(awk -F'\t' -v name="$name" '$2 == name {print $5}' <<<"$found")
+    # A bed keeps a processor busy with its load and its checks as long as it stands: more of them at once cost more in all.
+    threads=$RUST_TEST_THREADS
+    [ "$name" != tests/beds ] || threads=$(nproc)
+    printf '\n     Running %s at %(%T)T\n' "$name"
+    (cd "$directory" && CARGO_MANIFEST_DIR=$directory RUST_TEST_THREADS=$threads "$program" --exact "${names[@]}" </dev/null) || code=1
+  done < <(cut -f2-4 <<<"$found" | uniq)
+  return "$code"
+}
