@@ -51,3 +51,8 @@ build_program() {
   cargo build --profile tests "${features[@]}" --package lockkeeper --bin lockkeeper "$@"
   export LOCKKEEPER_BIN=$target/tests/lockkeeper
 }
+
+# Builds the program under which the tests of the adapters run commands.
+build_step_runner() {
+  cargo build --profile tests "${features[@]}" --package lockkeeper-adapters --example step-runner
+}

@@ -80,6 +80,13 @@ run_group() {
   # With the program that ships, which is built for old distributions.
   packages) env -u LOCKKEEPER_BIN tests/packages ;;
   mixed-builds | schemas) "tests/$1" ;;
+  named)
+    if cut -f5 "$work/tests.tests" | grep -F "$text" >/dev/null; then
+      run_tests tests '.*' "$text"
+    else
+      build_simulation && run_tests simulation '.*' "$text"
+    fi
+    ;;
   *) run_tests tests "$1" ;;
   esac
 }

@@ -29,6 +29,7 @@ build_programs() {
 
 build_tests() {
   build_programs tests --workspace --exclude lockkeeper-chaos
+  build_step_runner
   save_dependencies tests
 }
 
@@ -42,7 +43,7 @@ build_simulation() {
 run_tests() {
   local found name directory program threads names code=0
   found=$(awk -F'\t' -v group="^($2)$" -v pattern="${3:-.}" '$1 ~ group && ($2 "::" $5) ~ pattern' "$work/$1.tests")
-  [ -n "$found" ] || { echo "tests/run: group $2 has no test"; return 1; }
+  [ -n "$found" ] || { echo "tests/run: no test matches ${3:-$2}"; return 1; }
   while IFS=$'\t' read -r name directory program; do
     mapfile -t names < <(awk -F'\t' -v name="$name" '$2 == name {print $5}' <<<"$found")
     # A bed keeps a processor busy with its load and its checks as long as it stands: more of them at once cost more in all.

@@ -1,4 +1,4 @@
-//! The sweeps in a short run, for a machine that has a time limit: `LOCKKEEPER_SHORT_RUN=1`.
+//! The sweeps as the group `simulation` of `tests/run` plays them: `LOCKKEEPER_SHORT_RUN=1`.
 
 fn is_short() -> bool {
     std::env::var_os("LOCKKEEPER_SHORT_RUN").is_some_and(|value| value == "1")

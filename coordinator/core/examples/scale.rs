@@ -1,5 +1,5 @@
 //! Prints how planning, the linter and one tick of the leader grow with the members:
-//! `cargo run --profile tests -p lockkeeper-core --example scale`.
+//! `cargo run --release -p lockkeeper-core --example scale`.
 
 #![allow(clippy::unwrap_used, reason = "a measurement that cannot go on says so")]
 #![allow(clippy::print_stdout, reason = "its output is what it is for")]

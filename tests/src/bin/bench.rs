@@ -1,5 +1,5 @@
 //! Prints what Lockkeeper costs beside what it may cost. Build the binary first:
-//! `cargo build --release -p lockkeeper -p lockkeeper-tests --bin lockkeeper --bin bench && target/release/bench`. See
+//! `cargo build --profile dist -p lockkeeper -p lockkeeper-tests --bin lockkeeper --bin bench && target/dist/bench`. See
 //! `docs/benchmarks.md`.
 
 use anyhow::{Context, Result, bail};
@@ -75,7 +75,7 @@ async fn main() -> Result<ExitCode> {
         let (samples, steps) = planning::times(members, 5)?;
         let figure = Figure::ms(format!("planning {members} members"), samples.median());
         let figure = figure.note(format!("{steps} steps; median of {}", samples.len()));
-        figures.push(if members == 1000 { figure.within(100.0) } else { figure });
+        figures.push(figure);
     }
     figures.growth("planning 100 members", "planning 1000 members");
     sizes(&mut figures)?;

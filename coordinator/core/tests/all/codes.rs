@@ -89,7 +89,7 @@ fn the_table_of_codes_is_current() {
     }
     assert!(
         fs::read_to_string(&path).is_ok_and(|text| text == table),
-        "docs/errors.md is not current: INSTA_UPDATE=always cargo test -p lockkeeper-core --test all codes"
+        "docs/errors.md is not current: INSTA_UPDATE=always tests/quick core/all codes"
     );
 }
 

@@ -112,7 +112,7 @@ fn tests() -> BTreeSet<String> {
 fn the_steps_that_name_a_fact_stand_in_its_row() {
     assert!(
         *PAGE == with_steps(&PAGE),
-        "docs/facts.md is not current: INSTA_UPDATE=always cargo test -p lockkeeper-core --test all facts"
+        "docs/facts.md is not current: INSTA_UPDATE=always tests/quick core/all facts"
     );
     for fact in steps().keys() {
         assert!(

@@ -30,11 +30,7 @@ const PATIENCE: Duration = Duration::from_secs(30);
 pub fn program() -> PathBuf {
     let test = std::env::current_exe().unwrap();
     let program = test.parent().unwrap().parent().unwrap().join("examples/step-runner");
-    assert!(
-        program.exists(),
-        "{} is missing: `cargo test -p lockkeeper-adapters` builds it; with `--test` do `cargo build -p lockkeeper-adapters --example step-runner` first",
-        program.display()
-    );
+    assert!(program.exists(), "{} is missing: `tests/quick adapters` builds it", program.display());
     program
 }
 
