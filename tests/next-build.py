@@ -12,11 +12,11 @@ import sys
 CORE = "coordinator/core/src/"
 EDITS = {
     CORE + "rollout/trust.rs": [
-        ("pub const FEATURE: u32 = 6;", "pub const FEATURE: u32 = 7;"),
+        ("pub const FEATURE: u32 = 7;", "pub const FEATURE: u32 = 8;"),
         ("    /// Commands up to this feature", "    /// Next.\n    #[serde(default)]\n    pub next_notes: u32,\n    /// Commands up to this feature"),
         ("    /// The leader says that every node knows a feature.", "    /// Next.\n    NextNote,\n    /// The leader says that every node knows a feature."),
         ("            TrustCommand::CaFinish => CommandKind::CaFinish,", "            TrustCommand::CaFinish => CommandKind::CaFinish,\n            TrustCommand::NextNote => CommandKind::NextNote,"),
-        ("            TrustCommand::CaRotate { .. } | TrustCommand::CaAdvance", "            TrustCommand::NextNote => 7,\n            TrustCommand::CaRotate { .. } | TrustCommand::CaAdvance"),
+        ("            TrustCommand::CaRotate { .. } | TrustCommand::CaAdvance", "            TrustCommand::NextNote => 8,\n            TrustCommand::CaRotate { .. } | TrustCommand::CaAdvance"),
         ("        // Never during a rollout: what", "        if self.trust.next_notes == 0 {\n            commands.push(TrustCommand::NextNote);\n        }\n        // Never during a rollout: what"),
     ],
     CORE + "rollout/kind.rs": [

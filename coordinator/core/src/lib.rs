@@ -11,6 +11,7 @@ pub mod fault;
 pub mod guard;
 pub mod identity;
 pub mod ids;
+pub mod inventory;
 pub mod leave;
 pub mod lint;
 pub mod observe;

@@ -42,9 +42,16 @@ pub struct Login {
     pub user: String,
     /// Password.
     pub password: SecretString,
+    /// PostgreSQL: whether its sessions begin with event triggers switched off.
+    pub without_event_triggers: bool,
 }
 
 impl Login {
+    /// One that logs in as anybody does.
+    pub const fn new(user: String, password: SecretString) -> Self {
+        Self { user, password, without_event_triggers: false }
+    }
+
     /// What is filled into an upgrade tool's templates.
     pub fn values(&self, instance: &Instance, database: &str) -> BTreeMap<String, SecretString> {
         let value = |text: &str| SecretString::from(text.to_owned());

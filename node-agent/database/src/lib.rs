@@ -182,7 +182,7 @@ pub struct Means {
     pub secrets: Arc<dyn Secrets>,
     /// Starts programs.
     pub programs: Arc<dyn Programs>,
-    /// Directory of the engine's programs, empty to take them from the search path.
+    /// Directory of the engine's programs, empty to take those of the server's version, or else those of the search path.
     pub bin: PathBuf,
     /// Sessions of a moment ago; none where each look has to log in.
     pub recent: Option<postgres::RecentSessions>,
@@ -277,7 +277,7 @@ async fn login_of(admin: &AdminLogin, means: &Means) -> Answer<Login> {
     let password = means.secrets.resolve(&admin.password).await.map_err(|why| {
         DatabaseCode::Secret.refuse(format!("the password of {} cannot be had: {why}", admin.user))
     })?;
-    Ok(Login { user: admin.user.clone(), password })
+    Ok(Login::new(admin.user.clone(), password))
 }
 
 /// What the attempt of a grant left: the schema's version as the output `judge.NAME`, and a sentence for the evidence.

@@ -24,6 +24,7 @@ mod mariadb {
     mod crash;
     mod cycle;
     mod damage;
+    mod differences;
     mod disks;
     mod drill;
     mod fence;

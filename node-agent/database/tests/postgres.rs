@@ -25,6 +25,7 @@ mod postgres {
     mod crash;
     mod cycle;
     mod damage;
+    mod differences;
     mod disks;
     mod drill;
     mod failover;
@@ -49,4 +50,5 @@ mod postgres {
     mod trial;
     mod trial_server;
     mod upgrader;
+    mod versions;
 }

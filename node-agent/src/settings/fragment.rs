@@ -25,6 +25,8 @@ pub struct Fragment {
     pub advertise: Option<String>,
     /// See [`super::Settings::data`].
     pub data: Option<PathBuf>,
+    /// See [`super::Settings::database_programs`].
+    pub database_programs: Option<PathBuf>,
     /// See [`super::Socket::path`].
     pub socket_path: Option<PathBuf>,
     /// See [`super::Socket::group`]; empty: root only.
@@ -58,6 +60,7 @@ impl Fragment {
             listen: over.listen.or(self.listen),
             advertise: over.advertise.or(self.advertise),
             data: over.data.or(self.data),
+            database_programs: over.database_programs.or(self.database_programs),
             socket_path: over.socket_path.or(self.socket_path),
             socket_group: over.socket_group.or(self.socket_group),
             metrics: over.metrics.or(self.metrics),
@@ -95,6 +98,7 @@ fn fragment(top: &Section<'_>) -> Fragment {
         listen: value(top, "listen", &mut faulty, socket_address),
         advertise: value(top, "advertise", &mut faulty, |item| item.address()),
         data: value(top, "data", &mut faulty, absolute),
+        database_programs: value(top, "database_programs", &mut faulty, absolute),
         ..Fragment::default()
     };
     fragment.faulty = faulty;

@@ -25,6 +25,8 @@ pub struct Settings {
     pub advertise: String,
     /// Everything it keeps.
     pub data: PathBuf,
+    /// Where the client programs of databases are; empty: those of the server's version, or else those of the search path.
+    pub database_programs: PathBuf,
     /// The operators' socket on this host.
     pub socket: Socket,
     /// Where metrics are served.

@@ -83,6 +83,7 @@ pub fn settings(input: &Fragment, document: &Document<'_>) -> Option<Settings> {
         listen,
         advertise: advertise?,
         data: input.data.clone().unwrap_or_else(|| PathBuf::from(DATA)),
+        database_programs: input.database_programs.clone().unwrap_or_default(),
         socket: Socket { path: input.socket_path.clone().unwrap_or_else(|| PathBuf::from(SOCKET)), group },
         metrics,
         traces: input.otlp.clone().map_or(Traces::Off, Traces::Otlp),

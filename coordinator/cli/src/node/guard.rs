@@ -325,7 +325,7 @@ pub fn host_settings(settings: &Settings) -> lockkeeper_adapters::Settings {
         data_dir: settings.data.clone(),
         member: settings.name.clone(),
         program: PathBuf::new(),
-        database_programs: PathBuf::new(),
+        database_programs: settings.database_programs.clone(),
         isolation: settings.isolation.clone(),
     }
 }

@@ -111,7 +111,7 @@ async fn serve(settings: &Settings, telemetry: &mut Telemetry) -> Result<(), Nod
         data_dir: settings.data.clone(),
         member: settings.name.clone(),
         program: std::env::current_exe().map_err(NodeError::Program)?,
-        database_programs: std::path::PathBuf::new(),
+        database_programs: settings.database_programs.clone(),
         isolation: settings.isolation.clone(),
     });
     let ended_trials = host.ended_trials();

@@ -383,7 +383,9 @@ impl Plan {
     pub fn feature(&self) -> u32 {
         let mut serial = self.steps.iter().filter_map(|step| step.serial.as_ref());
         // Older agents would drop these words, find another hash, and not begin what the others begin.
-        if self.targets.balancers.values().any(|balancer| balancer.admit_at_once) {
+        if self.targets.databases.values().any(|database| !database.accept_differences.is_empty()) {
+            7
+        } else if self.targets.balancers.values().any(|balancer| balancer.admit_at_once) {
             6
         } else if self.steps.iter().any(|step| step.ends_stay) {
             5
@@ -406,6 +408,11 @@ impl Command {
         match self {
             Command::Trust(command) => command.feature(),
             Command::Apply { plan } => plan.feature(),
+            Command::SetCluster { spec, .. }
+                if spec.databases.values().any(|d| !d.accept_differences.is_empty()) =>
+            {
+                7
+            }
             Command::SetCluster { spec, .. } if spec.balancers.values().any(|b| b.admit_at_once) => 6,
             Command::SetCluster { spec, .. } if spec.databases.values().any(|d| d.trial_server.is_some()) => {
                 6

@@ -181,6 +181,9 @@ pub struct DatabaseSpec {
     /// PostgreSQL: where a trial makes its copy; absent: on the live server.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub trial_server: Option<TrialServer>,
+    /// Unclassified differences between the database and its restored copy that do not fail a backup; see `core::inventory`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub accept_differences: Vec<String>,
     /// Who may act on it, in this order; empty: every voter.
     pub executors: Vec<MemberName>,
     /// Who accepts that nothing was proven on a real server of this engine, and why; empty for engines that were.

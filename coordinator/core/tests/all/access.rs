@@ -79,6 +79,23 @@ fn several_jobs_are_for_agents_that_read_such_a_dump() {
 }
 
 #[test]
+fn accepted_differences_are_named_as_check_prints_them_and_need_agents_that_know_of_them() {
+    let text = file("accept_differences = [\"column public.note.id: option x\", \"view *: definition\"]");
+    let spec = Box::new(cluster(&text));
+    assert_eq!(spec.databases.values().next().unwrap().accept_differences.len(), 2);
+    assert_eq!(
+        lockkeeper_core::rollout::Command::SetCluster { text, profile: String::new(), spec }.feature(),
+        7
+    );
+    let too_many = format!("{:?}", ["column *: option x"; 51]);
+    for list in ["[\"*\"]", "[\"*: *\"]", "[\"column public.note.id\"]", "[\"\"]", &too_many] {
+        let text = file(&format!("accept_differences = {list}"));
+        let refused = read_cluster("cluster.toml", &text, &ProfileCatalog::built_in()).unwrap_err().text();
+        assert!(refused.contains(FaultCode::BadText.as_str()), "{list}: {refused}");
+    }
+}
+
+#[test]
 fn a_trial_server_is_another_server_and_for_agents_that_know_of_it() {
     let admin = "admin = { user = \"tester\", password = \"file:/etc/tester\" }";
     let program = "way_back = \"program\"\nbackup_command = [\"/bin/backup\"]";

@@ -416,6 +416,7 @@ async fn a_copy_of_the_whole_group_drains_and_admits_nothing() {
         way_back: lockkeeper_core::cluster::WayBack::Dump,
         jobs: None,
         trial_server: None,
+        accept_differences: Vec::new(),
         unproven: String::new(),
     };
     let of_group = |work: Work, nonces: &[u64]| {

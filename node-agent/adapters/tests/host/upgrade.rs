@@ -88,6 +88,7 @@ impl Bed {
             way_back: lockkeeper_core::cluster::WayBack::Dump,
             jobs: None,
             trial_server: None,
+            accept_differences: Vec::new(),
             unproven: String::new(),
         };
         let databases = BTreeMap::from([(main_database(), spec)]);

@@ -171,7 +171,7 @@ where
             Some(_) => SecretString::from(""),
             None => self.secrets.secret(&self.name, work.token)?,
         };
-        let login = Login { user: self.login_of(work.token, work.me.as_str())?, password };
+        let login = Login::new(self.login_of(work.token, work.me.as_str())?, password);
         let instance = self.instance_for(&login).await?;
         Ok(login.values(&instance, &self.spec.name))
     }

@@ -7,9 +7,16 @@ use super::{
 use crate::{
     Answer, DatabaseCode,
     acts::LoginAdapter,
-    backup::compare::{self, Description, Rows},
+    acts::Proven,
+    backup::{
+        compare::{self, Description, Rows},
+        manifest::Reprinted,
+        verify,
+    },
 };
 use async_trait::async_trait;
+use lockkeeper_core::inventory::{Fingerprinter, Inventory};
+use std::convert::identity;
 
 /// How an engine tells what a database is and holds.
 #[async_trait]
@@ -17,10 +24,15 @@ pub trait Catalog: Protocol {
     /// What the session's database is made of.
     async fn description(session: &Session<Self>) -> Answer<Description>;
 
+    /// The same, classified. A copy of the database's pages has all of it as it is.
+    async fn inventory(session: &Session<Self>) -> Answer<Inventory> {
+        Ok(Self::description(session).await?.into_inventory())
+    }
+
     /// Every row of the session's database, summed up by table.
     async fn rows(session: &Session<Self>) -> Answer<Rows>;
 
-    /// A line of a description without what a copy may rightly have in another way.
+    /// A line of a description as 0.2.0 hashed it when rows were compared by value.
     fn meaning(line: String) -> String {
         line
     }
@@ -34,57 +46,65 @@ pub trait Catalog: Protocol {
 /// Begins the content of a database whose copy is equal and stored in another way.
 const BY_VALUE: &str = "values ";
 
-fn by_value<E: Catalog>(description: Description, rows: &Rows) -> String {
-    format!("{BY_VALUE}{}", compare::content(&meant::<E>(description), rows))
-}
-
-fn meant<E: Catalog>(description: Description) -> Description {
-    description.filter_map(|line| Some(E::meaning(line)))
-}
-
-fn equal(differences: Vec<String>) -> Answer<()> {
-    if differences.is_empty() {
-        return Ok(());
-    }
-    Err(DatabaseCode::BackupDiffers.refuse(differences.join("; ")))
-}
+/// Undoes in a copy's inventory what was changed on purpose when the copy was made.
+pub type Undo<'a> = &'a (dyn Fn(Inventory) -> Inventory + Sync);
 
 impl<E: Engine> LoginAdapter<E> {
-    /// Objects and rows of the live database and of the restored one: what was compared, and its content as one text.
-    pub(crate) async fn compare(&self, found: &Found<E>, scratch: &str) -> Answer<(String, String)> {
+    /// Compares objects and rows of the live database with those of the restored one.
+    pub(crate) async fn compare(&self, found: &Found<E>, scratch: &str, undo: Undo<'_>) -> Answer<Proven> {
         let live = self.inside(found, &self.spec.name, Purpose::ReadAll).await?;
         let restored = self.inside(found, scratch, Purpose::ReadAll).await?;
-        let (there, beside) = futures::try_join!(E::description(&live), E::description(&restored))?;
-        let told = |rows: &Rows| format!("{} objects, {}", there.lines(), rows.told());
-        let stored_alike = there.differences(&beside).is_empty();
-        if !stored_alike {
-            let (there, beside) = (meant::<E>(there.clone()), meant::<E>(beside));
-            equal(there.differences(&beside))?;
+        let (there, beside) = futures::try_join!(E::inventory(&live), E::inventory(&restored))?;
+        let beside = undo(beside);
+        let otherwise = verify::same(&there, &beside, &self.name, &self.spec)?;
+        let (mut rows, mut copied) = futures::try_join!(E::rows(&live), E::rows(&restored))?;
+        let (mut prefix, mut how) = ("", "");
+        if rows != copied
+            && let (Some(values), Some(others)) = futures::try_join!(E::values(&live), E::values(&restored))?
+        {
+            (rows, copied, prefix, how) = (values, others, BY_VALUE, ", by value");
         }
-        let mut differences = Vec::new();
-        if stored_alike {
-            let (rows, restored) = futures::try_join!(E::rows(&live), E::rows(&restored))?;
-            differences = rows.differences(&restored);
-            if differences.is_empty() {
-                return Ok((told(&rows), compare::content(&there, &rows)));
-            }
-        }
-        let (Some(rows), Some(restored)) = futures::try_join!(E::values(&live), E::values(&restored))? else {
+        let differences = rows.differences(&copied);
+        if !differences.is_empty() {
             return Err(DatabaseCode::BackupDiffers.refuse(differences.join("; ")));
-        };
-        equal(rows.differences(&restored))?;
-        Ok((format!("{}, by value", told(&rows)), by_value::<E>(there, &rows)))
+        }
+        let take = |by: &Fingerprinter, of| format!("{prefix}{}", compare::fingerprint(by, of, &rows));
+        let content = take(&Fingerprinter::accepting(&self.spec.accept_differences), &beside);
+        let live = take(&Fingerprinter::default(), &there);
+        Ok(Proven {
+            told: format!("{} lines of catalog, {}{how}", there.lines(), rows.told()),
+            reprinted: Reprinted { copy: content.clone(), live, otherwise },
+            content,
+        })
     }
 
     /// Objects and rows of a database, as one text: read in the way in which `proven`, another such text, was read.
     pub(crate) async fn content(&self, found: &Found<E>, name: &str, proven: &str) -> Answer<String> {
+        Ok(self.contents(found, name, proven, &identity).await?.0)
+    }
+
+    /// The same, and a second text that leaves no accepted difference out.
+    pub(crate) async fn contents(
+        &self,
+        found: &Found<E>,
+        name: &str,
+        proven: &str,
+        undo: Undo<'_>,
+    ) -> Answer<(String, String)> {
         let session = self.inside(found, name, Purpose::ReadAll).await?;
-        let description = E::description(&session).await?;
-        if proven.starts_with(BY_VALUE)
-            && let Some(rows) = E::values(&session).await?
-        {
-            return Ok(by_value::<E>(description, &rows));
-        }
-        Ok(compare::content(&description, &E::rows(&session).await?))
+        let values = if proven.starts_with(BY_VALUE) { E::values(&session).await? } else { None };
+        let (prefix, rows) = match values {
+            Some(values) => (BY_VALUE, values),
+            None => ("", E::rows(&session).await?),
+        };
+        let Some(by) = Fingerprinter::of(proven) else {
+            let meant = |line| Some(if prefix == BY_VALUE { E::meaning(line) } else { line });
+            let description = E::description(&session).await?.filter_map(meant);
+            let content = format!("{prefix}{}", compare::content(&description, &rows));
+            return Ok((content.clone(), content));
+        };
+        let inventory = undo(E::inventory(&session).await?);
+        let take = |by: &Fingerprinter| format!("{prefix}{}", compare::fingerprint(by, &inventory, &rows));
+        Ok((take(&by), take(&Fingerprinter::default())))
     }
 }

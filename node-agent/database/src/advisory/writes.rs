@@ -38,8 +38,9 @@ impl<E: Engine> Writes for LoginAdapter<E> {
     }
 
     async fn holds(&self, found: &Found<E>, proof: &Proof) -> Answer<(String, String, String)> {
-        let content = self.content(found, &self.spec.name, &proof.content).await?;
-        Ok((content.clone(), proof.content.clone(), content))
+        let (content, whole) =
+            self.contents(found, &self.spec.name, &proof.content, &std::convert::identity).await?;
+        Ok((content, proof.content.clone(), whole))
     }
 
     async fn written(&self, work: &Work, found: &Found<E>, held: Option<&str>) -> Answer<Written> {

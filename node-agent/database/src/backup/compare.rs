@@ -1,5 +1,6 @@
 //! What a database is and holds, as an engine read it, compared with what a restored copy is and holds.
 
+use lockkeeper_core::inventory::{Fingerprinter, Inventory};
 use std::collections::BTreeMap;
 
 /// How many differences are told; more would not help anybody.
@@ -30,28 +31,13 @@ impl Description {
         self.0.values().map(Vec::len).sum()
     }
 
-    /// The first differences, as seen from `self`; empty when both are equal.
-    pub fn differences(&self, other: &Self) -> Vec<String> {
-        let mut told = Vec::new();
-        let nothing = Vec::new();
-        for (section, mine) in &self.0 {
-            let theirs = other.0.get(section).unwrap_or(&nothing);
-            let only = |a: &[String], b: &[String]| -> Vec<String> {
-                a.iter().filter(|line| b.binary_search(line).is_err()).cloned().collect()
-            };
-            told.extend(only(mine, theirs).into_iter().map(|line| format!("{section}: only live: {line}")));
-            told.extend(
-                only(theirs, mine).into_iter().map(|line| format!("{section}: only restored: {line}")),
-            );
-            if told.is_empty() && mine.len() != theirs.len() {
-                told.push(format!("{section}: {} lines live, {} restored", mine.len(), theirs.len()));
-            }
-            if told.len() >= TOLD {
-                break;
-            }
+    /// With every line as content.
+    pub fn into_inventory(self) -> Inventory {
+        let mut inventory = Inventory::default();
+        for (section, lines) in self.0 {
+            lines.into_iter().for_each(|line| inventory.add_content(section, line));
         }
-        told.truncate(TOLD);
-        told
+        inventory
     }
 }
 
@@ -67,20 +53,19 @@ impl Rows {
 
     /// The first differences, as seen from `self`; empty when both are equal.
     pub fn differences(&self, other: &Self) -> Vec<String> {
-        let find = |rows: &Self, what: &str| {
-            rows.0.iter().find(|(name, _)| name == what).map(|(_, value)| value.clone())
-        };
+        let [mine, theirs]: [BTreeMap<_, _>; 2] =
+            [self, other].map(|rows| rows.0.iter().map(|(what, value)| (what, value)).collect());
         let mut told = Vec::new();
         for (what, there) in &self.0 {
-            match find(other, what) {
-                Some(beside) if beside == *there => {}
+            match theirs.get(what) {
+                Some(beside) if *beside == there => {}
                 Some(beside) => {
                     told.push(format!("{what}: live has {there}, the restored copy has {beside}"));
                 }
                 None => told.push(format!("{what} is not in the restored copy")),
             }
         }
-        let only = other.0.iter().filter(|(what, _)| find(self, what).is_none());
+        let only = other.0.iter().filter(|(what, _)| !mine.contains_key(what));
         told.extend(only.map(|(what, _)| format!("{what} is only in the restored copy")));
         told.truncate(TOLD);
         told
@@ -96,6 +81,13 @@ impl Rows {
 }
 
 /// One text for everything a database is and holds; equal for equal databases, whatever they are called.
+pub fn fingerprint(by: &Fingerprinter, inventory: &Inventory, rows: &Rows) -> String {
+    let lines: Vec<String> =
+        rows.0.iter().map(|(what, value)| format!("{}:{what}{value}", what.len())).collect();
+    by.take(inventory, &lines.join("\n"))
+}
+
+/// The same as 0.1.0 and 0.2.0 took it, for the backups that they verified.
 pub fn content(catalog: &Description, rows: &Rows) -> String {
     blake3::hash(format!("{catalog:?}{rows:?}").as_bytes()).to_hex()[..32].to_owned()
 }

@@ -106,7 +106,7 @@ pub struct Proof {
     /// Everything the database was and held, as one text (PostgreSQL: catalog and rows); a restore must give it again.
     #[serde(default)]
     pub content: String,
-    /// What only PostgreSQL's copies have to say; the first builds did not.
+    /// What the copy has in another way; 0.1.0 did not say.
     #[serde(default, skip_serializing_if = "Reprinted::is_empty")]
     pub reprinted: Reprinted,
     /// What was compared, for people.
@@ -133,6 +133,6 @@ impl Reprinted {
 
     /// What a restore will not give back as it was, for the end of a sentence.
     pub fn told(&self) -> String {
-        if self.otherwise.is_empty() { String::new() } else { format!("; but {}", self.otherwise.join("; ")) }
+        super::verify::but(&self.otherwise)
     }
 }

@@ -7,3 +7,4 @@ pub mod durable;
 pub mod manifest;
 pub mod set;
 pub mod space;
+pub mod verify;

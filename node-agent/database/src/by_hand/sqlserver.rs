@@ -214,6 +214,7 @@ mod tests {
             way_back: WayBack::Dump,
             jobs: None,
             trial_server: None,
+            accept_differences: Vec::new(),
             unproven: "a test".into(),
         };
         let main = DatabaseName::new("main").unwrap();

@@ -2,7 +2,8 @@
 
 use super::{
     Found, MariaDb,
-    dump::FILES,
+    definers::{Definers, can_be_made_again},
+    dump::{ActingAs, FILES},
     privileges,
     restore::{drop_database, made_with},
     sql,
@@ -10,7 +11,7 @@ use super::{
 use crate::{
     Answer, DatabaseCode,
     acts::{Copies, Made, Proven},
-    backup::{manifest::Reprinted, set::BackupSet, space},
+    backup::{set::BackupSet, space},
 };
 use async_trait::async_trait;
 use lockkeeper_core::ids::{ClusterId, Token};
@@ -76,13 +77,17 @@ impl Copies for MariaDb {
                 return Err(DatabaseCode::BackupDiffers.refuse(format!("the set does not hold {missing:?}")));
             }
         }
+        can_be_made_again(&found.server.session, &self.spec.name).await?;
+        let definers = Definers::of(&found.server.session, &set.directory).await?;
         self.sweep_scratch(&found.server.session, group).await?;
-        self.restore_as(found, set, &FILES, scratch, group).await?;
-        let compared = self.compare(found, scratch).await;
+        self.restore_as(found, set, (&FILES, ActingAs::Administrator), scratch, group).await?;
+        let compared = self.compare(found, scratch, &|copy| definers.put_back(copy)).await;
         drop_database(&found.server.session, scratch).await?;
-        let (compared, content) = compared?;
-        let told = format!("restored as {scratch} and dropped again, equal in {compared}");
-        Ok(Proven { told, content, reprinted: Reprinted::default() })
+        let proven = compared?;
+        Ok(Proven {
+            told: format!("restored as {scratch} and dropped again, equal in {}", proven.told),
+            ..proven
+        })
     }
 }
 

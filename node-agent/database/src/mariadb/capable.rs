@@ -3,7 +3,7 @@
 
 use super::{
     Found, MariaDb,
-    dump::FILES,
+    dump::{ActingAs, FILES},
     principals::{Lockout, harmed},
     restore::drop_database,
     session::Session,
@@ -141,7 +141,7 @@ impl MariaDb {
         let workspace = Workspace::below(&self.means.data)?;
         let directory = workspace.path();
         self.dump(found, directory, from).await?;
-        self.load(found, directory, &FILES, to).await?;
+        self.load(found, directory, &FILES, to, ActingAs::Dumped).await?;
         let sums = format!("checksum table {}, {} extended", table(from), table(to));
         match session.texts::<2>(&sums).await?.as_slice() {
             [[_, there], [_, here]] if there == here && !there.is_empty() => {

@@ -4,6 +4,7 @@
 
 use super::{
     Maria,
+    inventory::Shown,
     programs::without_database,
     session::Session,
     sql,
@@ -15,6 +16,7 @@ use crate::{
     backup::compare::{Description, Rows},
 };
 use async_trait::async_trait;
+use lockkeeper_core::inventory::Inventory;
 use std::collections::BTreeMap;
 
 /// Kind and name of everything in the session's database; the kind is what SHOW CREATE calls it.
@@ -36,33 +38,47 @@ const OLD_FORMAT: &str = " /* mariadb-5.3 */";
 /// The error for what a session that only reads may not do.
 const READ_ONLY: u32 = 1792;
 
+/// Every object of the session's database, and statements for the defaults that the server prints with too few digits.
+async fn shown(session: &Session) -> Answer<(Vec<Shown>, Vec<String>)> {
+    let mut objects = Vec::new();
+    for [kind, name] in session.texts::<2>(OBJECTS).await? {
+        let show = format!("show create {kind} {}", sql::name(&name));
+        let rows = match session.try_rows(&show).await? {
+            Ok(rows) => rows,
+            // A view that counts by a sequence is opened for writing, although nothing is written.
+            Err(READ_ONLY) => session.rows(&format!("set statement tx_read_only = 0 for {show}")).await?,
+            Err(_) => session.rows(&show).await?,
+        };
+        let mut row = rows.into_iter().next().unwrap_or_default();
+        if kind == "trigger" {
+            // When it was made; a copy is younger.
+            row.pop();
+        }
+        objects.push(Shown { kind, columns: row.into_iter().flatten().collect() });
+    }
+    let database = session.value("select database()").await?;
+    let tables = tables::all(session, &database).await?;
+    Ok((objects, exact_defaults(session, &database, &tables).await?))
+}
+
 #[async_trait]
 impl Catalog for Maria {
     /// Reads what the session's database is made of.
     async fn description(session: &Session) -> Answer<Description> {
-        let mut lines = Vec::new();
-        for [kind, name] in session.texts::<2>(OBJECTS).await? {
-            let show = format!("show create {kind} {}", sql::name(&name));
-            let rows = match session.try_rows(&show).await? {
-                Ok(rows) => rows,
-                // A view that counts by a sequence is opened for writing, although nothing is written.
-                Err(READ_ONLY) => session.rows(&format!("set statement tx_read_only = 0 for {show}")).await?,
-                Err(_) => session.rows(&show).await?,
-            };
-            let mut row = rows.into_iter().next().unwrap_or_default();
-            if kind == "trigger" {
-                // When it was made; a copy is younger.
-                row.pop();
-            }
-            let texts: Vec<String> = row.into_iter().flatten().collect();
-            lines.push(format!("{kind} {}", texts.join(" | ")));
-        }
-        let database = session.value("select database()").await?;
-        let tables = tables::all(session, &database).await?;
-        lines.extend(exact_defaults(session, &database, &tables).await?);
+        let (objects, mut lines) = shown(session).await?;
+        lines.extend(objects.iter().map(Shown::line));
         lines.sort_unstable();
         let defaults = session.column(DEFAULTS).await?;
         Ok(Description::new(BTreeMap::from([("defaults", defaults), ("object", lines)])))
+    }
+
+    async fn inventory(session: &Session) -> Answer<Inventory> {
+        let (objects, exact) = shown(session).await?;
+        let mut inventory = Inventory::default();
+        objects.iter().for_each(|object| object.add_to(&mut inventory));
+        exact.into_iter().for_each(|line| inventory.add_content("object", line));
+        inventory.add_content("defaults", session.value(DEFAULTS).await?);
+        Ok(inventory)
     }
 
     /// Reads every row of the session's database. The server's own checksum does not depend on the rows' order; its 32 bits a

@@ -7,20 +7,19 @@ use super::{
     Found, Maria, MariaDb,
     capable::place,
     disks::server_room,
-    dump::{Content, FILES},
+    dump::{ActingAs, Content, FILES},
+    inventory::DEFINER,
     programs::acting_as,
     relay::{asks_of, pass},
     restore::{drop_database, made_as, made_with},
     session::Session,
-    sql,
-    structure::by_day,
-    tables, writes,
+    sql, tables, writes,
 };
 use crate::{
     Answer, Copied, Copier, DatabaseCode, Disks, TrialCopy,
     acts::Reach,
     advisory::{logins::Logins, session::Protocol},
-    backup::{durable, space},
+    backup::{durable, space, verify},
     door::native,
     instance::Login,
     purpose::Purpose,
@@ -29,7 +28,7 @@ use crate::{
     trial::{loaded, random},
 };
 use async_trait::async_trait;
-use lockkeeper_core::{cluster::DatabaseSpec, plan::trial::TrialPart};
+use lockkeeper_core::{cluster::DatabaseSpec, inventory::Inventory, plan::trial::TrialPart};
 use secrecy::SecretString;
 use std::{collections::BTreeMap, sync::Arc};
 use tokio::net::UnixListener;
@@ -129,8 +128,7 @@ impl Copier for MariaDb {
         }
         space::enough(&self.backups()?, bytes)?;
         server_room(&found.server.session, bytes).await?;
-        let login =
-            Login { user: format!("lk_trial_{}", random(6)), password: SecretString::from(random(32)) };
+        let login = Login::new(format!("lk_trial_{}", random(6)), SecretString::from(random(32)));
         let copied = self.copy_live(&login, rate, begins).await;
         self.forget_dump()?;
         copied?;
@@ -246,10 +244,13 @@ impl MariaDb {
             durable::write_private(&file, &acting_as(&text, copy))
                 .map_err(|error| place("write", &file, &error))?;
         }
-        self.load(&found, &directory, &FILES, copy).await?;
+        self.load(&found, &directory, &FILES, copy, ActingAs::Dumped).await?;
+        // Everything in the copy acts as the trial's login.
+        let own = |text: String| String::from_utf8_lossy(&acting_as(text.as_bytes(), copy)).into_owned();
         let alike =
-            |line| Some(String::from_utf8_lossy(&acting_as(by_day(line)?.as_bytes(), copy)).into_owned());
-        self.same_structure(&found, copy, alike).await?;
+            |of: Inventory| of.map_content(|kind, line| (kind != DEFINER).then(|| own(line))).map_values(own);
+        let (there, here) = self.structures(&found, copy).await?;
+        verify::same(&alike(there), &alike(here), &self.name, &self.spec)?;
         // The server would read them at full speed.
         if rate.is_some() {
             return Ok(());

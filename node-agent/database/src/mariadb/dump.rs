@@ -5,6 +5,7 @@
 use super::{
     Found, MariaDb,
     capable::place,
+    definers,
     programs::for_any_database,
     session::Session,
     sql,
@@ -16,7 +17,7 @@ use std::{
     collections::BTreeMap,
     fs::{File, OpenOptions},
     io,
-    path::{Path, PathBuf},
+    path::Path,
     time::Duration,
 };
 
@@ -27,6 +28,15 @@ const PROGRAM_LIMIT: Duration = Duration::from_secs(48 * 3600);
 /// What a dump is made of, in the order that it is loaded in: tables with their rows; triggers, routines and events; views.
 /// Tables can be moved to another database and the others cannot, so they are apart.
 pub const FILES: [&str; 3] = ["tables.sql", "programs.sql", "views.sql"];
+
+/// As whom the views and functions of a copy act.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum ActingAs {
+    /// Those whom the dump names.
+    Dumped,
+    /// See [`definers`].
+    Administrator,
+}
 
 /// Arguments for what acts on tables and is no view. Nobody waits for a lock of a program that reads no rows.
 const PROGRAMS: [&str; 5] =
@@ -162,12 +172,20 @@ impl MariaDb {
         directory: &Path,
         files: &[&str],
         name: &str,
+        acting: ActingAs,
     ) -> Answer<()> {
         let workspace = Workspace::below(&self.means.data)?;
         for file in files {
-            let is_elsewhere = *file == FILES[1] && name != self.spec.name;
-            let file = directory.join(file);
-            let file = &if is_elsewhere { programs_for_a_copy(&file, &workspace)? } else { file };
+            let dumped = directory.join(file);
+            // The dump itself stays as it is.
+            let file = &if name == self.spec.name || *file == FILES[0] {
+                dumped
+            } else {
+                let text = std::fs::read(&dumped).map_err(|error| place("read", &dumped, &error))?;
+                let text = if *file == FILES[1] { for_any_database(&text) } else { text };
+                let text = if acting == ActingAs::Administrator { definers::for_a_copy(&text) } else { text };
+                workspace.write(file, &text)?
+            };
             let database = format!("--database={name}");
             let loaded = self.fed("mariadb", &[&LOADING[..], &[&database]].concat(), found, Some(file)).await;
             if let Err(refusal) = loaded {
@@ -231,12 +249,6 @@ fn options(found: &Found) -> String {
         quoted(&login.user),
         quoted(login.password.expose_secret())
     )
-}
-
-/// The programs of a dump for a database of another name; the dump itself stays as it is.
-fn programs_for_a_copy(dumped: &Path, workspace: &Workspace) -> Answer<PathBuf> {
-    let text = std::fs::read(dumped).map_err(|error| place("read", dumped, &error))?;
-    workspace.write(FILES[1], &for_any_database(&text))
 }
 
 /// The program's words without the statement that failed, which it says before them: that may hold somebody's rows.

@@ -9,10 +9,12 @@ mod capable;
 mod catalog;
 #[cfg(unix)]
 mod copy;
+mod definers;
 #[cfg(unix)]
 mod disks;
 mod dump;
 mod foreign;
+mod inventory;
 mod ledger;
 mod logins;
 mod principals;
@@ -28,6 +30,8 @@ mod strangers;
 mod structure;
 mod swap;
 mod tables;
+mod tokens;
+
 mod writes;
 
 pub(crate) use dump::{FILES, LOADING};

@@ -10,7 +10,8 @@ use std::sync::LazyLock;
 /// A name, with either kind of quotes or without.
 const NAME: &str = r#"(?:`(?:[^`]|``)+`|"(?:[^"]|"")+"|[\w$\x80-\xff]+)"#;
 
-fn regex(pattern: &str) -> Regex {
+/// A fixed pattern in which `NAME` stands for a name.
+pub(super) fn regex(pattern: &str) -> Regex {
     Regex::new(&format!("(?im-u){}", pattern.replace("NAME", NAME))).expect("a fixed pattern")
 }
 

@@ -1,6 +1,6 @@
 //! Restoring a set beside the live database: a new database of a new name, never over one that is there.
 
-use super::{Found, MariaDb, disks, session::Session, sql};
+use super::{Found, MariaDb, disks, dump::ActingAs, session::Session, sql};
 use crate::{
     Answer, DatabaseCode,
     backup::{set::BackupSet, space},
@@ -41,7 +41,7 @@ impl MariaDb {
         &self,
         found: &Found,
         set: &BackupSet,
-        files: &[&str],
+        (files, acting): (&[&str], ActingAs),
         name: &str,
         group: &ClusterId,
     ) -> Answer<()> {
@@ -60,7 +60,7 @@ impl MariaDb {
         // Asked first: a question that is given up would leave the session in the middle of an answer.
         let places = std::future::ready(disks::places(session).await);
         let filled =
-            space::unless_full(places, self.load(found, &set.directory, files, name)).await.flatten();
+            space::unless_full(places, self.load(found, &set.directory, files, name, acting)).await.flatten();
         if filled.is_err() {
             drop_database(session, name).await?;
         }

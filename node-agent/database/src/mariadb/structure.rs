@@ -3,7 +3,9 @@
 use super::{
     Found, Maria, MariaDb,
     capable::PREFIX,
-    dump::{Content, FILES},
+    definers::{Definers, can_be_made_again},
+    dump::{ActingAs, Content, FILES},
+    inventory::COUNTER,
     restore::{drop_database, made_as, made_with},
     sql,
     tables::EXACT_DEFAULT,
@@ -11,8 +13,10 @@ use super::{
 use crate::{
     Answer, DatabaseCode,
     advisory::{Catalog, session::Purpose},
+    backup::verify,
     workspace::Workspace,
 };
+use lockkeeper_core::inventory::Inventory;
 
 /// Views that act as an account which was dropped. Nobody can use them, and the server describes them in words that it does not take
 /// back; so the error of a restore would name a column instead.
@@ -51,6 +55,7 @@ impl MariaDb {
                 orphans.join(", ")
             )));
         }
+        can_be_made_again(session, &self.spec.name).await?;
         let now = session.value("select unix_timestamp()").await?;
         let made = made_as(&made_with(session, &self.spec.name).await?);
         let comment = sql::literal(&format!("lockkeeper check {now}"));
@@ -58,53 +63,23 @@ impl MariaDb {
         let workspace = Workspace::below(&self.means.data)?;
         let directory = workspace.path();
         self.dump_content(found, directory, &self.spec.name, Content::Structure).await?;
-        self.load(found, directory, &FILES, copy).await?;
-        self.same_structure(found, copy, by_day).await
+        self.load(found, directory, &FILES, copy, ActingAs::Administrator).await?;
+        let definers = Definers::of(session, directory).await?;
+        let (live, restored) = self.structures(found, copy).await?;
+        let accepted = verify::same(&live, &definers.put_back(restored), &self.name, &self.spec)?;
+        Ok(format!("{} lines of catalog came back as they are{}", live.lines(), verify::but(&accepted)))
     }
 
-    /// Compares what the live database and a copy are made of, each line as `meaning` has it.
-    pub(super) async fn same_structure(
-        &self,
-        found: &Found,
-        copy: &str,
-        meaning: impl Fn(String) -> Option<String>,
-    ) -> Answer<String> {
-        let live = self.inside(found, &self.spec.name, Purpose::Inspect).await?;
-        let beside = self.inside(found, copy, Purpose::Inspect).await?;
-        let (there, here) = futures::try_join!(Maria::description(&live), Maria::description(&beside))?;
-        let (there, here) = (there.filter_map(&meaning), here.filter_map(&meaning));
-        match there.differences(&here).as_slice() {
-            [] => Ok(format!("{} objects came back as they are", there.lines())),
-            differences => Err(DatabaseCode::BackupDiffers.refuse(differences.join("; "))),
-        }
-    }
-}
-
-/// A line of a description without what changes while the application works. Events are left out of the copy, where the server
-/// would run them, and without rows not every column tells its exact default.
-pub(super) fn by_day(line: String) -> Option<String> {
-    if line.starts_with("event ") || line.starts_with(EXACT_DEFAULT) {
-        return None;
-    }
-    let counted = |line: &str| match line.split_once(" AUTO_INCREMENT=") {
-        Some((before, after)) if line.starts_with(") ENGINE=") => {
-            format!("{before}{}", after.trim_start_matches(|letter: char| letter.is_ascii_digit()))
-        }
-        Some(_) | None => line.to_owned(),
-    };
-    Some(Maria::meaning(line).split('\n').map(counted).collect::<Vec<_>>().join("\n"))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn what_changes_by_itself_is_no_difference() {
-        let line = |next: &str| {
-            format!("table t | CREATE TABLE `t` (\n  `id` int\n) ENGINE=InnoDB{next} DEFAULT CHARSET=utf8mb4")
+    /// What the live database and a copy are made of, without what changes while the application works. Events are left out of a
+    /// copy, where the server would run them, and without rows not every column tells its exact default.
+    pub(super) async fn structures(&self, found: &Found, copy: &str) -> Answer<(Inventory, Inventory)> {
+        let read = async |name: &str| {
+            let inventory = Maria::inventory(&self.inside(found, name, Purpose::Inspect).await?).await?;
+            Ok(inventory.map_content(|kind, line| {
+                let is_object = |start| kind == "object" && line.starts_with(start);
+                (kind != COUNTER && !is_object("event ") && !is_object(EXACT_DEFAULT)).then_some(line)
+            }))
         };
-        assert_eq!(by_day(line(" AUTO_INCREMENT=57")), by_day(line("")));
-        assert_eq!(by_day("event e | ...".to_owned()), None);
+        futures::try_join!(read(&self.spec.name), read(copy))
     }
 }

@@ -7,7 +7,8 @@
 use super::{
     Found, MariaDb,
     backup::{holds_privileges, sequences},
-    dump::FILES,
+    definers::Definers,
+    dump::{ActingAs, FILES},
     privileges::{note_routines, on_routines},
     references::lead_back,
     restore::{NAME_MAX, drop_database, made_like},
@@ -23,7 +24,7 @@ use crate::{
 };
 use async_trait::async_trait;
 use lockkeeper_agent::host::Work;
-use lockkeeper_core::ids::ClusterId;
+use lockkeeper_core::{ids::ClusterId, inventory::Fingerprinter};
 
 /// Tables of a database, and sequences, which are tables too.
 const TABLES: &str = "
@@ -70,7 +71,7 @@ impl Swaps for MariaDb {
         let like = format!("alter database {} {}", sql::name(live), made_like(set));
         found.server.session.run(&like).await?;
         drop_programs(&found.server.session, live).await?;
-        self.load(&found, &set.directory, &FILES[1..], live).await?;
+        self.load(&found, &set.directory, &FILES[1..], live, ActingAs::Dumped).await?;
         match Restoring::begin(self, work, &found).await? {
             Some(restoring) => restoring.finish(work, &failed).await,
             None => Ok(()),
@@ -155,14 +156,25 @@ impl MariaDb {
         beside: &str,
         group: &ClusterId,
     ) -> Answer<()> {
-        self.restore_as(found, set, &FILES[..2], beside, group).await?;
+        // 0.2.0 verified its sets with the definers of the dump.
+        let acting = if Fingerprinter::of(&proof.content).is_some() {
+            ActingAs::Administrator
+        } else {
+            ActingAs::Dumped
+        };
+        self.restore_as(found, set, (&FILES[..2], acting), beside, group).await?;
         // A view may name its own database, and then needs what the upgrade has broken there. The live database is compared in any
         // case when everything is back, and the failed tables are kept.
-        if let Err(refusal) = self.load(found, &set.directory, &FILES[2..], beside).await {
+        if let Err(refusal) = self.load(found, &set.directory, &FILES[2..], beside, acting).await {
             tracing::warn!(%refusal, "the set's views cannot be made beside; it is compared when it is in place");
             return Ok(());
         }
-        match self.content(found, beside, &proof.content).await {
+        let definers = Definers::of(&found.server.session, &set.directory).await?;
+        match self
+            .contents(found, beside, &proof.content, &|copy| definers.put_back(copy))
+            .await
+            .map(|(content, _)| content)
+        {
             Ok(content) if content == proof.content => Ok(()),
             other => {
                 drop_database(&found.server.session, beside).await?;

@@ -4,14 +4,19 @@
 use super::{
     Found, Postgres, catalog,
     dump::What,
-    equal::{otherwise, refuse},
+    equal::otherwise,
     ledger::Server,
     restore::drop_database,
     rights::readable,
     session::{Purpose, Session},
     slots, sql,
 };
-use crate::{Answer, DatabaseCode, acts::Checks, backup::space, workspace::Workspace};
+use crate::{
+    Answer, DatabaseCode,
+    acts::Checks,
+    backup::{space, verify},
+    workspace::Workspace,
+};
 use async_trait::async_trait;
 use lockkeeper_core::cluster::WayBack;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -99,6 +104,7 @@ impl Postgres {
         let live = self.target(instance, login, Purpose::Inspect).await?;
         let workspace = Workspace::below(&self.means.data)?;
         let [dump, list] = ["nothing.dump", "nothing.list"].map(|name| workspace.path().join(name));
+        self.can_restore_into(live.version).await?;
         self.dump(login, &dump, &live, What::Nothing).await?;
         self.list(login, &dump, &list, &live).await?;
         Ok(format!("pg_dump and pg_restore understand PostgreSQL {}", live.version))
@@ -140,14 +146,12 @@ impl Postgres {
                 before = after;
                 continue;
             }
-            let otherwise = otherwise(&live, &after, &copied.inside, &copied.left_out).await?;
+            let mut otherwise = otherwise(&live, &after, &copied.inside, &copied.left_out).await?;
             after.forget(&copied.left_out.iter().map(|extension| extension.name.clone()).collect::<Vec<_>>());
-            refuse(&after.outline(), &copied.inside.outline())?;
-            refuse(&catalog::frame(server, &self.spec.name).await?.facts(), &copied.frame.facts())?;
+            otherwise.extend(self.same(&after.outline(), &copied.inside.outline())?);
+            self.same(&catalog::frame(server, &self.spec.name).await?.facts(), &copied.frame.facts())?;
             self.rows_fit(found).await?;
-            let but =
-                if otherwise.is_empty() { String::new() } else { format!("; but {}", otherwise.join("; ")) };
-            return Ok(Tried::Whole(format!("{after} came back{but}")));
+            return Ok(Tried::Whole(format!("{after} came back{}", verify::but(&otherwise))));
         }
         Ok(Tried::Open("not compared, as somebody changes it all the time: ask again later".to_owned()))
     }

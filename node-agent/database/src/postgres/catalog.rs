@@ -2,11 +2,11 @@
 //! gaps, privileges written out. Objects of extensions are the extension's business.
 //!
 //! Without the parts that are marked as later ones, every line reads as it did in the first builds: their proofs hold a
-//! hash of them.
+//! hash of them. With those parts it reads as in 0.2.0, for the same reason. Marks and labels change neither.
 
 use super::{
     further::{self, sorted},
-    marked::{Catalog, later, printed, state},
+    marked::{Catalog, generated, later, object, options, printed, printed_of, property, state},
     session::Session,
     trial::lasts,
 };
@@ -140,9 +140,11 @@ fn relations() -> Vec<(&'static str, String)> {
     );
     let default = printed("pg_get_expr(f.adbin, f.adrelid)");
     let more = later(&format!(
-        "format(' has default %s stored %s packed %s target %s options %s %s', f.oid is not null, a.attstorage, \
-         to_jsonb(a)->>'attcompression', a.attstattarget, {}, {})",
-        sorted("a.attoptions"),
+        "format(' has default %s stored %s packed %s target %s options %s %s', f.oid is not null, {}, {}, {}, {}, {})",
+        property("storage", "a.attstorage"),
+        property("compression", "to_jsonb(a)->>'attcompression'"),
+        property("statistics target", "a.attstattarget"),
+        options("", "a.attoptions"),
         sorted("a.attfdwoptions")
     ));
     // A type that an extension brought is the extension's, whose owner no dump keeps; the server lists it as a relation of its own.
@@ -150,37 +152,46 @@ fn relations() -> Vec<(&'static str, String)> {
                         and e.deptype = 'e')";
     let unless_extensions =
         |value: &str| format!("case when {of_extension} then {} else {value}::text end", printed(value));
-    // What a partition has of its parent's constraints gets its names anew.
-    let constraint = format!(
-        "case when k.conparentid = 0 then format('%I', k.conname) else {} end",
-        printed("format('%I', k.conname)")
-    );
+    // What a partition has of its parent's constraints gets its names anew, and so does a NOT NULL that nobody named.
+    let is_generated =
+        "k.conparentid <> 0 or k.contype = 'n' and (not k.conislocal or k.conname ~ '_not_null[0-9]*$')";
+    let name = "format('%I', k.conname)";
+    let constraint = format!("case when {is_generated} then {} else {name} end", generated(name));
+    let constrained =
+        "case when k.conrelid <> 0 then k.conrelid::regclass::text else k.contypid::regtype::text end";
+    let of_constraint = object(&format!(
+        "case when {is_generated} then 'without a name' else {name} end || ' on ' || {constrained}"
+    ));
+    let of_relation = object("format('%I.%I', n.nspname, c.relname)");
+    let of_column = object("format('%I.%I.%I', n.nspname, c.relname, a.attname)");
+    let of_index = object("i.indexrelid::regclass");
     vec![
         (
             "relation",
             format!(
                 "select format('%s %I.%I owner %s privileges %s persistence %s options %s security %s%s bound %s of %s \
                  populated %s identity %s definition %s', c.relkind, n.nspname, c.relname, {}, \
-                 {}, c.relpersistence, (select string_agg(o, ',' order by o) from unnest(c.reloptions) o), \
+                 {}, c.relpersistence, {}, \
                  c.relrowsecurity, c.relforcerowsecurity, {}, \
                  (select string_agg(i.inhparent::regclass::text, ',' order by i.inhseqno) from pg_inherits i \
-                 where i.inhrelid = c.oid), {}, c.relreplident, {}) || {} \
+                 where i.inhrelid = c.oid), {}, c.relreplident, {}) || {} || {of_relation} \
                  from pg_class c join pg_namespace n on n.oid = c.relnamespace where {kinds} and {USER_SCHEMA} and {own_relation}",
                 unless_extensions("pg_get_userbyid(c.relowner)"),
                 unless_extensions(&acl("c.relacl", 'r', "c.relowner")),
+                options("", "c.reloptions"),
                 printed("pg_get_expr(c.relpartbound, c.oid)"),
                 state("c.relispopulated"),
                 printed(
                     "case when c.relkind in ('v', 'm') then pg_get_viewdef(c.oid) \
                      when c.relkind = 'p' then pg_get_partkeydef(c.oid) end"
                 ),
-                later(
+                later(&format!(
                     "format(' kept by %s in %s, of type %s, beside it %s', \
                      (select m.amname from pg_am m where m.oid = c.relam), \
                      (select s.spcname from pg_tablespace s where s.oid = c.reltablespace), \
-                     nullif(c.reloftype, 0)::regtype, (select string_agg(o, ',' order by o) from pg_class b, \
-                     unnest(b.reloptions) o where b.oid = c.reltoastrelid))"
-                )
+                     nullif(c.reloftype, 0)::regtype, {})",
+                    options("toast ", "(select b.reloptions from pg_class b where b.oid = c.reltoastrelid)")
+                ))
             ),
         ),
         (
@@ -193,7 +204,7 @@ fn relations() -> Vec<(&'static str, String)> {
                  (select l.collname from pg_collation l where l.oid = a.attcollation), \
                  (select string_agg(line, ',' order by line) from (select case grantee when 0 then 'public' \
                  else pg_get_userbyid(grantee)::text end || '=' || privilege_type as line from aclexplode(a.attacl)) p)) \
-                 || {more} from pg_attribute a join pg_class c on c.oid = a.attrelid join pg_namespace n on n.oid = c.relnamespace \
+                 || {more} || {of_column} from pg_attribute a join pg_class c on c.oid = a.attrelid join pg_namespace n on n.oid = c.relnamespace \
                  left join pg_attrdef f on f.adrelid = a.attrelid and f.adnum = a.attnum \
                  where a.attnum > 0 and not a.attisdropped and {kinds} and {USER_SCHEMA} and {own_relation}"
             ),
@@ -201,8 +212,8 @@ fn relations() -> Vec<(&'static str, String)> {
         (
             "constraint",
             format!(
-                "select format('%s on %s: %s validated %s', {constraint}, case when k.conrelid <> 0 \
-                 then k.conrelid::regclass::text else k.contypid::regtype::text end, {}, k.convalidated) || {} \
+                "select format('%s on %s: %s validated %s', {constraint}, {constrained}, {}, k.convalidated) \
+                 || {} || {of_constraint} \
                  from pg_constraint k join pg_namespace n on n.oid = k.connamespace \
                  where {USER_SCHEMA} and {} and {} and {}",
                 printed("pg_get_constraintdef(k.oid)"),
@@ -221,7 +232,7 @@ fn relations() -> Vec<(&'static str, String)> {
             // An index that is not valid is not dumped, and the engine does not use it.
             "index",
             format!(
-                "select format('%s clustered %s identity %s', {}, i.indisclustered, i.indisreplident) || {} \
+                "select format('%s clustered %s identity %s', {}, i.indisclustered, i.indisreplident) || {} || {of_index} \
                  from pg_index i join pg_class c on c.oid = i.indrelid join pg_class x on x.oid = i.indexrelid \
                  join pg_namespace n on n.oid = c.relnamespace where i.indisvalid and {USER_SCHEMA} and {own_relation}",
                 printed("pg_get_indexdef(i.indexrelid)"),
@@ -230,7 +241,7 @@ fn relations() -> Vec<(&'static str, String)> {
                      i.indrelid::regclass, (select m.amname from pg_am m where m.oid = x.relam), i.indisunique, \
                      i.indisprimary, i.indnkeyatts, {}, \
                      (select s.spcname from pg_tablespace s where s.oid = x.reltablespace))",
-                    sorted("x.reloptions")
+                    options("", "x.reloptions")
                 ))
             ),
         ),
@@ -268,7 +279,7 @@ fn programs() -> Vec<(&'static str, String)> {
                  g.agginitval) from pg_aggregate g where g.aggfnoid = p.oid) else {} end) || {} \
                  from pg_proc p join pg_namespace n on n.oid = p.pronamespace where {USER_SCHEMA} and {}",
                 acl("p.proacl", 'f', "p.proowner"),
-                printed("pg_get_functiondef(p.oid)"),
+                printed_of("p.oid::regprocedure", "pg_get_functiondef(p.oid)"),
                 later(
                     "format(' in %s %s%s%s%s%s settings %s body %s', (select l.lanname from pg_language l \
                      where l.oid = p.prolang), p.prokind, p.provolatile, p.proparallel, p.proisstrict, p.prosecdef, \
@@ -283,7 +294,7 @@ fn programs() -> Vec<(&'static str, String)> {
                 "select format('%s enabled %s', {}, t.tgenabled) || {} from pg_trigger t \
                  join pg_class c on c.oid = t.tgrelid join pg_namespace n on n.oid = c.relnamespace \
                  where not t.tgisinternal and {USER_SCHEMA} and {}",
-                printed("pg_get_triggerdef(t.oid)"),
+                printed_of("format('%I on %s', t.tgname, t.tgrelid::regclass)", "pg_get_triggerdef(t.oid)"),
                 later(
                     "format(' named %I on %s runs %s at %s with %s', t.tgname, t.tgrelid::regclass, \
                      t.tgfoid::regprocedure, t.tgtype, encode(t.tgargs, 'hex'))"
@@ -297,7 +308,7 @@ fn programs() -> Vec<(&'static str, String)> {
                 "select format('%s enabled %s', {}, r.ev_enabled) || {} from pg_rewrite r \
                  join pg_class c on c.oid = r.ev_class join pg_namespace n on n.oid = c.relnamespace \
                  where r.rulename <> '_RETURN' and {USER_SCHEMA} and {}",
-                printed("pg_get_ruledef(r.oid)"),
+                printed_of("format('%I on %s', r.rulename, r.ev_class::regclass)", "pg_get_ruledef(r.oid)"),
                 later(
                     "format(' named %I on %s for %s instead %s', r.rulename, r.ev_class::regclass, r.ev_type, r.is_instead)"
                 ),
@@ -311,7 +322,10 @@ fn programs() -> Vec<(&'static str, String)> {
                  p.polrelid::regclass, p.polcmd, {}, p.polpermissive, {}, {}) || {} from pg_policy p where {}",
                 // A dump names them in another order.
                 printed(&roles("1")),
-                printed("pg_get_expr(p.polqual, p.polrelid)"),
+                printed_of(
+                    "format('%I on %s', p.polname, p.polrelid::regclass)",
+                    "pg_get_expr(p.polqual, p.polrelid)"
+                ),
                 printed("pg_get_expr(p.polwithcheck, p.polrelid)"),
                 later(&format!("' of ' || {}", roles(role))),
                 own("pg_class", "p.polrelid")
@@ -364,7 +378,7 @@ fn rest() -> Vec<(&'static str, String)> {
                  from pg_type t join pg_namespace n on n.oid = t.typnamespace \
                  where t.typtype in ('e', 'd', 'r') and {USER_SCHEMA} and {}",
                 acl("t.typacl", 'T', "t.typowner"),
-                printed("t.typdefault"),
+                printed_of("format('%I.%I', n.nspname, t.typname)", "t.typdefault"),
                 own("pg_type", "t.oid")
             ),
         ),
@@ -373,7 +387,7 @@ fn rest() -> Vec<(&'static str, String)> {
             format!(
                 "select {} || {} from pg_statistic_ext x \
                  join pg_namespace n on n.oid = x.stxnamespace where {USER_SCHEMA}",
-                printed("pg_get_statisticsobjdef(x.oid)"),
+                printed_of("format('%I.%I', n.nspname, x.stxname)", "pg_get_statisticsobjdef(x.oid)"),
                 later(
                     "format(' named %I.%I on %s owner %s target %s', n.nspname, x.stxname, x.stxrelid::regclass, \
                      pg_get_userbyid(x.stxowner), x.stxstattarget)"

@@ -7,11 +7,11 @@
 
 use super::{
     Found, Postgres, catalog,
-    equal::{refuse, subscriptions},
+    equal::subscriptions,
     ledger::Server,
-    restore::{Source, drop_database, properties, settle},
+    restore::{Source, drop_database, give_settings, properties, settle},
     session::{Purpose, Session},
-    sql,
+    shared, sql,
     swap::alone_in,
 };
 use crate::{
@@ -86,11 +86,22 @@ impl Postgres {
         )
     }
 
-    /// By day nobody can copy it; but who may is known.
+    /// By day nobody can copy it; but who may is known, and whether a restore could give it its settings back.
     pub(super) async fn may_copy(&self, found: &Found) -> Answer<String> {
         let (session, name) = (&found.primary.session, &self.spec.name);
         match session.value(MAY_COPY, &[name]).await?.as_str() {
-            "true" => Ok(format!("{} may copy it", found.login.user)),
+            "true" => {
+                let (_, properties) = properties(&self.inspector(found).await?).await?;
+                // They are set to what they are, and even that is taken back.
+                session.begin().await?;
+                let tried = async {
+                    shared::lock(session).await?;
+                    give_settings(session, &found.login, &properties, name).await
+                };
+                let tried = tried.await;
+                session.rollback().await?;
+                tried.map(|()| format!("{} may copy it", found.login.user))
+            }
             _ => Err(DatabaseCode::Admin.refuse(format!(
                 "{0} may not copy {name}: grant it the role that owns the database, and alter role {0} createdb",
                 found.login.user
@@ -162,7 +173,7 @@ impl Postgres {
             let beside = self.in_copy(found, copy).await?;
             let live = self.target(instance, login, Purpose::ReadAll).await?;
             let (there, here) = futures::try_join!(catalog::read(&live), catalog::read(&beside))?;
-            refuse(&there.whole(), &here.whole())?;
+            self.same(&there.whole().into_inventory(), &here.whole().into_inventory())?;
             let written = beside.value(WRITTEN, &[]).await?;
             if written != "0" {
                 return Err(DatabaseCode::BackupDiffers
@@ -195,7 +206,7 @@ impl Postgres {
             let session = self.in_copy(found, beside).await?;
             let held = outline(&session).await?;
             drop(session);
-            source.give_back(server, beside).await?;
+            source.give_back(server, &found.login, beside).await?;
             settle(server, &found.login, source, beside).await?;
             Ok(held)
         };

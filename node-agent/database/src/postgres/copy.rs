@@ -7,6 +7,7 @@ use super::{
     Found, Postgres, digest,
     dump::What,
     ledger::Server,
+    login_triggers,
     relay::pass,
     restore::{DUMP, Source, drop_database, settle},
     restore_point::RestorePoint,
@@ -301,7 +302,12 @@ async fn swept(there: &Session, within: Duration) -> Answer<bool> {
 impl Postgres {
     /// The servers, with the one that is to hold the copy.
     async fn find_to_try(&self, purpose: Purpose) -> Answer<Found> {
-        Ok(Found { trial_server: self.trial_server().await?, ..self.find_for(purpose).await? })
+        let (trial_server, found) = (self.trial_server().await?, self.find_for(purpose).await?);
+        // A trial server has the same major version, and its login is a superuser.
+        let without_event_triggers = found.primary.session.version >= login_triggers::SINCE;
+        let trial_server =
+            trial_server.map(|(instance, login)| (instance, Login { without_event_triggers, ..login }));
+        Ok(Found { trial_server, ..found })
     }
 
     /// A session on the server beside which nobody else tries an upgrade of this database; none while somebody does.
@@ -417,7 +423,7 @@ impl Postgres {
         let (live, server, (instance, admin)) = (&locks.live, locks.copies(), found.copies());
         let owner = self.owner(live).await?;
         let ours = format!("lk_trial_owner_{id}");
-        let login = Login { user: format!("lk_trial_{id}"), password: SecretString::from(random(32)) };
+        let login = Login::new(format!("lk_trial_{id}"), SecretString::from(random(32)));
         let path = self.usual_path(found).await?;
         let settings =
             Settings::of_application(live, &self.spec, &found.login.user, &owner, &path, &BTreeSet::new())

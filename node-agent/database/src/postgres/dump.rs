@@ -4,7 +4,8 @@
 
 use super::{
     Postgres,
-    session::{Instance, Login, Session, servers_limits},
+    clients::oldest_reader,
+    session::{Login, Session, login_options, servers_limits},
 };
 use crate::{
     Answer, DatabaseCode, ProgramRun, backup::durable, door::sessions::PROGRAM, purpose::KEEP_ALIVE,
@@ -89,7 +90,9 @@ impl Postgres {
         let name = from.value("select current_database()::text", &[]).await?;
         let database = connection(&name);
         arguments.extend([database.as_str(), "--file"]);
-        self.program("pg_dump", &arguments, file, &from.instance, login, without_limits(from.version)).await
+        // Whatever the database runs at a login must not write to it.
+        let options = without_limits(from.version) + " -c default_transaction_read_only=on";
+        self.program("pg_dump", &arguments, file, from, login, options).await
     }
 
     /// Restores `file` into the session's database, which must be empty. Subscriptions are left out: a copy must not
@@ -118,21 +121,14 @@ impl Postgres {
         if self.engine.rate.is_some() {
             options.push_str(GENTLY);
         }
-        self.program("pg_restore", &arguments, file, &into.instance, login, options).await
+        self.program("pg_restore", &arguments, file, into, login, options).await
     }
 
     /// Writes what is in the dump `file` into `list`, one line for each object.
     pub(super) async fn list(&self, login: &Login, file: &Path, list: &Path, beside: &Session) -> Answer<()> {
         let list = format!("--file={}", list.display());
-        self.program(
-            "pg_restore",
-            &["--list", &list],
-            file,
-            &beside.instance,
-            login,
-            without_limits(beside.version),
-        )
-        .await
+        self.program("pg_restore", &["--list", &list], file, beside, login, without_limits(beside.version))
+            .await
     }
 
     async fn program(
@@ -140,12 +136,15 @@ impl Postgres {
         program: &str,
         arguments: &[&str],
         file: &Path,
-        instance: &Instance,
+        server: &Session,
         login: &Login,
         options: String,
     ) -> Answer<()> {
+        let (instance, options) = (&server.instance, options + login_options(login));
+        // 0.2.0 dumped with whatever the search path led to, and an older program cannot read that.
+        let major = server.version.max(oldest_reader(file));
         let (_workspace, password) = Workspace::with_password(&self.means.data, &password_line(login))?;
-        let mut argv = vec![self.means.bin.join(program).to_string_lossy().into_owned()];
+        let mut argv = vec![self.client(program, major)];
         argv.extend(arguments.iter().map(|&argument| argument.to_owned()));
         argv.push(file.to_string_lossy().into_owned());
         let mut env = BTreeMap::from([

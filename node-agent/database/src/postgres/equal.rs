@@ -9,9 +9,10 @@ use super::{
 };
 use crate::{
     Answer, DatabaseCode,
-    backup::compare::{self, Description},
+    backup::{compare, verify},
     throttle::Rate,
 };
+use lockkeeper_core::inventory::{Fingerprinter, Inventory};
 
 /// Subscriptions of the database: no copy gets one.
 const SUBSCRIPTIONS: &str = "
@@ -26,7 +27,7 @@ const HIDDEN_MAPPINGS: &str = "
 /// What a database is and holds, as hashes.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Held {
-    /// As the first builds read it, with what the server keeps outside.
+    /// With what the server keeps outside.
     pub content: String,
     /// Everything in the database, whatever its privileges and its name are.
     pub inside: String,
@@ -43,14 +44,6 @@ pub(super) struct Compared {
     pub live: String,
     /// What is not as it was once the set is restored.
     pub otherwise: Vec<String>,
-}
-
-/// Refuses differences between the live database and its copy.
-pub(super) fn refuse(live: &Description, copy: &Description) -> Answer<()> {
-    match live.differences(copy) {
-        none if none.is_empty() => Ok(()),
-        differences => Err(DatabaseCode::BackupDiffers.refuse(differences.join("; "))),
-    }
 }
 
 /// Subscriptions that a copy rightly lacks.
@@ -87,12 +80,24 @@ pub(super) async fn otherwise(
 }
 
 /// Everything in the session's database as one text, whatever its name and the privileges on it are.
-pub(super) async fn inside(session: &Session) -> Answer<String> {
+/// It is taken in the way in which `proven` was; a second text leaves no accepted difference out.
+pub(super) async fn inside(session: &Session, proven: &str) -> Answer<(String, String)> {
     let (catalog, rows) = (catalog::read(session).await?, digest::read(session).await?);
-    Ok(compare::content(&catalog.whole(), &rows.compared))
+    let Some(by) = Fingerprinter::of(proven) else {
+        let content = compare::content(&catalog.released(), &rows.compared);
+        return Ok((content.clone(), content));
+    };
+    let inventory = catalog.inventory();
+    let take = |by| compare::fingerprint(by, &inventory, &rows.compared);
+    Ok((take(&by), take(&Fingerprinter::default())))
 }
 
 impl Postgres {
+    /// Refuses differences between the live database and its copy; answers those that the cluster file accepts.
+    pub(super) fn same(&self, live: &Inventory, copy: &Inventory) -> Answer<Vec<String>> {
+        verify::same(live, copy, &self.name, &self.spec)
+    }
+
     /// Compares the live database with its restored copy `scratch`, which gets its privileges meanwhile. While users work it is
     /// compared with its rows as they were `then`, when it was dumped; where sequences stand is of no moment, and not compared then.
     pub(super) async fn compare(
@@ -104,21 +109,23 @@ impl Postgres {
         copy: (&str, Source<'_>, &[LeftOut], &str),
     ) -> Answer<Compared> {
         let read = |of: &Catalog| match then {
-            None => (of.facts(), of.whole()),
+            None => (of.facts(), of.inventory()),
             Some(_) => (of.outline(), of.structure()),
         };
         let (scratch, source, left_out, mark) = copy;
         let restored = self.in_copy(found, scratch).await?;
         let (mut there, beside) = futures::try_join!(catalog::read(live), catalog::read(&restored))?;
-        let otherwise = otherwise(live, &there, &beside, left_out).await?;
+        let mut otherwise = otherwise(live, &there, &beside, left_out).await?;
         let untouched = there.clone();
         there.forget(&left_out.iter().map(|extension| extension.name.clone()).collect::<Vec<_>>());
         let ((facts, words), (copied_facts, copied_words)) = (read(&there), read(&beside));
-        refuse(&facts, &copied_facts)?;
+        otherwise.extend(self.same(&facts, &copied_facts)?);
         if words != copied_words {
             // Only words differ. Those of a copy are right when another one, made from the live structure, has the same.
             let again = self.copy_structure(found, server, live, &format!("{scratch}_s"), mark).await?;
-            refuse(&again.inside.structure(), &beside.structure())?;
+            let accepted = self.same(&again.inside.structure(), &beside.structure())?;
+            let new: Vec<String> = accepted.into_iter().filter(|line| !otherwise.contains(line)).collect();
+            otherwise.extend(new);
         }
         let (rows, copied) = if let Some(rows) = then {
             (rows, digest::read_at(&restored, None, self.engine.rate).await?)
@@ -133,11 +140,11 @@ impl Postgres {
         drop(restored);
         settle(server, found.copies().1, source, scratch).await?;
         let frame = catalog::frame(server, scratch).await?;
-        refuse(&catalog::frame(live, &self.spec.name).await?.facts(), &frame.facts())?;
+        self.same(&catalog::frame(live, &self.spec.name).await?.facts(), &frame.facts())?;
         Ok(Compared {
             told: format!("{there}, {}", rows.compared.told()),
-            live: compare::content(&untouched.whole(), &rows.compared),
-            held: held(beside, frame, &copied),
+            live: compare::fingerprint(&Fingerprinter::default(), &untouched.inventory(), &rows.compared),
+            held: held(beside, frame, &copied, Some(Fingerprinter::accepting(&self.spec.accept_differences))),
             otherwise,
         })
     }
@@ -150,13 +157,15 @@ impl Postgres {
             .ok_or_else(|| DatabaseCode::BackupDiffers.refuse(format!("{name} vanished while it was read")))
     }
 
-    /// Everything that the database `name` is and holds; a `source` is given for a copy that has not its privileges yet.
+    /// Everything that the database `name` is and holds, read in the way in which `proven` was; a `source` is given
+    /// for a copy that has not its privileges yet.
     pub(super) async fn held(
         &self,
         found: &Found,
         server: &Session,
         name: &str,
         source: Option<Source<'_>>,
+        proven: &str,
     ) -> Answer<Held> {
         let session = self.in_copy(found, name).await?;
         let (inside, rows) = (catalog::read(&session).await?, digest::read(&session).await?);
@@ -164,13 +173,20 @@ impl Postgres {
         if let Some(source) = source {
             settle(server, &found.login, source, name).await?;
         }
-        Ok(held(inside, catalog::frame(server, name).await?, &rows))
+        Ok(held(inside, catalog::frame(server, name).await?, &rows, Fingerprinter::of(proven)))
     }
 }
 
-fn held(inside: Catalog, frame: Catalog, rows: &digest::Digests) -> Held {
-    Held {
-        inside: compare::content(&inside.whole(), &rows.compared),
-        content: compare::content(&inside.with(frame).first(), &rows.first),
+/// Without `by`, as 0.1.0 and 0.2.0 took them.
+fn held(inside: Catalog, frame: Catalog, rows: &digest::Digests, by: Option<Fingerprinter>) -> Held {
+    match by {
+        Some(by) => Held {
+            inside: compare::fingerprint(&by, &inside.inventory(), &rows.compared),
+            content: compare::fingerprint(&by, &inside.with(frame).inventory(), &rows.compared),
+        },
+        None => Held {
+            inside: compare::content(&inside.released(), &rows.compared),
+            content: compare::content(&inside.with(frame).first(), &rows.first),
+        },
     }
 }

@@ -1,10 +1,11 @@
-//! A catalog whose lines know their own parts: what the server prints of an object, what came with its data, and what
-//! only newer builds read.
+//! A catalog whose lines know their own parts. What is not marked is content in the sense of `core::inventory`.
 //!
 //! PostgreSQL prints an expression anew after each dump and restore, and not always in the same words. Such a text is no
 //! property of the object, so it is never compared with the live database's, but with that of another copy.
 
 use crate::backup::compare::Description;
+use lockkeeper_core::inventory::{DEFINITION, Inventory};
+use regex::Regex;
 use std::{collections::BTreeMap, fmt};
 
 /// Lines by section, as the queries marked them.
@@ -19,7 +20,34 @@ enum Part {
     State = 3,
     /// What the first builds did not read; their proofs do not hold it.
     Later = 5,
+    /// The name of the line's object, or of the property that it begins. No part of the line.
+    Label = 14,
+    /// A property that is not known to hold data or decide behaviour.
+    Property = 16,
+    /// A name that the server generates.
+    Generated = 18,
 }
+
+impl Part {
+    fn begun_by(c: char) -> Option<Self> {
+        let all = [Self::Printed, Self::State, Self::Later, Self::Label, Self::Property, Self::Generated];
+        all.into_iter().find(|part| *part as u32 == u32::from(c))
+    }
+
+    fn end(self) -> char {
+        char::from(self as u8 + 1)
+    }
+}
+
+/// Ends the label of a property that is a list of `NAME=VALUE`.
+const OPTIONS: &str = "option";
+
+/// Options that decide what a query may see or do. Others tune the server, belong to an extension, or are new.
+const CONTENT_OPTIONS: [&str; 4] =
+    ["check_option", "security_barrier", "security_invoker", "user_catalog_table"];
+
+/// Begins the names that the server reserves for itself. No dump holds such an option, and a copy gets its own.
+const RESERVED: &str = "pg_";
 
 /// `expression` of a query, marked.
 fn mark(part: Part, expression: &str) -> String {
@@ -42,23 +70,106 @@ pub(super) fn later(expression: &str) -> String {
     mark(Part::Later, expression)
 }
 
-/// The line without such parts, and without marks.
-fn without(line: &str, dropped: &[Part]) -> String {
-    let mut kept = String::with_capacity(line.len());
-    let mut inside: Option<char> = None;
-    for c in line.chars() {
-        match (inside, u32::from(c)) {
-            (Some(end), _) if c == end => inside = None,
-            (Some(_), _) | (None, 2 | 4 | 6) => {}
-            (None, 1 | 3 | 5) => {
-                let part =
-                    [Part::Printed, Part::State, Part::Later].into_iter().find(|p| *p as u32 == u32::from(c));
-                inside = part.filter(|part| dropped.contains(part)).map(|part| char::from(part as u8 + 1));
-            }
-            (None, _) => kept.push(c),
+/// Names the object of a line, for whoever is told of a difference.
+pub(super) fn object(expression: &str) -> String {
+    mark(Part::Label, expression)
+}
+
+/// Marks what the server prints of an object, and names that.
+pub(super) fn printed_of(name: &str, expression: &str) -> String {
+    format!("{} || {}", object(name), printed(expression))
+}
+
+/// Marks an unclassified property.
+pub(super) fn property(name: &str, expression: &str) -> String {
+    mark(
+        Part::Property,
+        &format!("{} || format('%s', {expression})", mark(Part::Label, &format!("'{name}'"))),
+    )
+}
+
+/// Marks an array of options, each of which is classified by its name. `of` says whose they are, unless they are the object's.
+pub(super) fn options(of: &str, array: &str) -> String {
+    property(&format!("{of}{OPTIONS}"), &super::further::sorted(array))
+}
+
+/// Marks a name that the server generates.
+pub(super) fn generated(expression: &str) -> String {
+    mark(Part::Generated, expression)
+}
+
+/// The line without such parts and without marks, and the text of each part that was taken out.
+fn apart<'l>(line: &'l str, taken: &[Part]) -> (String, Vec<(Part, &'l str)>) {
+    let (mut kept, mut parts, mut rest) = (String::with_capacity(line.len()), Vec::new(), line);
+    while let Some(at) = rest.find(|c| matches!(u32::from(c), 1..=6 | 14..=19)) {
+        kept.push_str(&rest[..at]);
+        let part = Part::begun_by(char::from(rest.as_bytes()[at]));
+        rest = &rest[at + 1..];
+        if let Some(part) = part.filter(|part| *part == Part::Label || taken.contains(part)) {
+            let (text, behind) = rest.split_once(part.end()).unwrap_or((rest, ""));
+            parts.push((part, text));
+            rest = behind;
         }
     }
-    kept
+    kept.push_str(rest);
+    (kept, parts)
+}
+
+fn without(line: &str, dropped: &[Part]) -> String {
+    apart(line, dropped).0
+}
+
+/// Adds a line to an inventory, without such parts.
+fn classify(inventory: &mut Inventory, kind: &'static str, line: &str, dropped: &[Part]) {
+    let (content, parts) =
+        apart(line, &[dropped, &[Part::Printed, Part::Property, Part::Generated]].concat());
+    let texts = |wanted| {
+        parts
+            .iter()
+            .filter(move |(part, _)| *part == wanted && !dropped.contains(part))
+            .map(|(_, text)| *text)
+    };
+    let object = texts(Part::Label).next().unwrap_or(&content);
+    let printed: Vec<String> =
+        texts(Part::Printed).filter(|text| !text.is_empty()).map(|text| without(text, &[])).collect();
+    if !printed.is_empty() {
+        inventory.add_unclassified(kind, object, DEFINITION, printed.join(" "));
+    }
+    for (value, labels) in
+        texts(Part::Property).map(|text| apart(text, &[])).filter(|(value, _)| !value.is_empty())
+    {
+        let name = labels.first().map_or("", |(_, name)| name);
+        if !name.ends_with(OPTIONS) {
+            inventory.add_unclassified(kind, object, name, value);
+            continue;
+        }
+        for (key, value) in each_option(&value).filter(|(key, _)| !key.starts_with(RESERVED)) {
+            if CONTENT_OPTIONS.contains(&key) {
+                inventory.add_content(kind, format!("{object} has {key}={value}"));
+            } else {
+                inventory.add_unclassified(kind, object, &format!("{name} {key}"), value.to_owned());
+            }
+        }
+    }
+    // A line that is nothing but what was dropped says nothing.
+    if !content.is_empty() || line.is_empty() {
+        inventory.add_content(kind, content);
+    }
+}
+
+/// Name and value of each option in a list with commas. A value may hold commas too.
+fn each_option(list: &str) -> impl Iterator<Item = (&str, &str)> {
+    let begins_option = |rest: &str| {
+        rest.trim_start_matches(|c: char| c.is_ascii_alphanumeric() || "_.".contains(c)).starts_with('=')
+    };
+    let mut rest = Some(list);
+    std::iter::from_fn(move || {
+        let all = rest?;
+        let end = all.match_indices(',').map(|(at, _)| at).find(|at| begins_option(&all[at + 1..]));
+        rest = end.map(|end| &all[end + 1..]);
+        let option = &all[..end.unwrap_or(all.len())];
+        Some(option.split_once('=').unwrap_or((option, "")))
+    })
 }
 
 /// What a database is made of.
@@ -71,24 +182,43 @@ pub(super) struct Catalog {
 }
 
 impl Catalog {
-    /// All of it; equal when everything is, to the last word that the server prints.
+    /// All of it with the server's bookkeeping: what a copy of the files has in common with the live database.
     pub fn whole(&self) -> Description {
         self.project(&[], true)
     }
 
+    /// What 0.2.0 hashed of a restored dump. It verified none on a server that writes `pg_attver`, but the server may have been updated since.
+    pub fn released(&self) -> Description {
+        let bookkeeping = Regex::new(",?pg_attver=[0-9]+").expect("a fixed pattern");
+        self.whole().filter_map(|line| Some(bookkeeping.replace_all(&line, "").into_owned()))
+    }
+
+    /// All that counts, to the last word that the server prints: what each restore of one dump gives.
+    pub fn inventory(&self) -> Inventory {
+        self.classified(&[])
+    }
+
     /// Without the server's words: what a copy must have in common with the live database.
-    pub fn facts(&self) -> Description {
-        self.project(&[Part::Printed], true)
+    pub fn facts(&self) -> Inventory {
+        self.classified(&[Part::Printed])
     }
 
     /// Without what the data brings: what two copies of one structure have in common.
-    pub fn structure(&self) -> Description {
-        self.project(&[Part::State], true)
+    pub fn structure(&self) -> Inventory {
+        self.classified(&[Part::State])
     }
 
     /// Neither words nor data: what a copy of the structure has in common with the live database.
-    pub fn outline(&self) -> Description {
-        self.project(&[Part::Printed, Part::State], true)
+    pub fn outline(&self) -> Inventory {
+        self.classified(&[Part::Printed, Part::State])
+    }
+
+    fn classified(&self, dropped: &[Part]) -> Inventory {
+        let mut inventory = Inventory::default();
+        for (section, lines) in self.first.iter().chain(&self.later) {
+            lines.iter().for_each(|line| classify(&mut inventory, section, line, dropped));
+        }
+        inventory
     }
 
     /// What the first builds read, as they read it: their proofs hold its hash.
@@ -164,9 +294,28 @@ mod tests {
     fn words_alone_are_no_difference_from_the_live_database() {
         let [live, copy] =
             ["c on t: \u{1}in ('a')\u{2}", "c on t: \u{1}= any ('{a}')\u{2}"].map(|line| catalog(&[line]));
-        assert!(live.facts().differences(&copy.facts()).is_empty());
-        assert!(!live.structure().differences(&copy.structure()).is_empty());
+        assert_eq!(live.facts(), copy.facts());
+        assert_ne!(live.structure(), copy.structure());
         assert_ne!(live, copy);
+    }
+
+    #[test]
+    fn an_option_is_bookkeeping_content_or_unclassified_by_its_name() {
+        use lockkeeper_core::inventory::Verdict;
+        let line = |options: &str| {
+            format!("t\u{5} with \u{10}\u{e}option\u{f}{options}\u{11}\u{6}\u{e}public.t\u{f}")
+        };
+        let verdict = |options| {
+            catalog(&[&line("pg_attver=1")]).facts().compare(&catalog(&[&line(options)]).facts(), &[])
+        };
+        assert_eq!(verdict("pg_attver=2,pg_next=3"), Verdict::Same(Vec::new()));
+        assert_eq!(verdict(""), Verdict::Same(Vec::new()));
+        assert!(matches!(verdict("security_barrier=true"), Verdict::Differs(_)));
+        let Verdict::Unclassified(found) = verdict("list=a,b,pg_attver=2") else { panic!() };
+        let found: Vec<_> =
+            found.iter().map(|difference| (difference.entry(), difference.restored.as_deref())).collect();
+        assert_eq!(found, [("section public.t: option list".to_owned(), Some("a,b"))]);
+        assert_eq!(without(&line("a=1"), &[]), "t with a=1", "as 0.2.0 read it");
     }
 
     #[test]

@@ -7,6 +7,7 @@ mod admit;
 mod backup;
 mod capable;
 mod catalog;
+mod clients;
 mod clone;
 mod close;
 mod connect;
@@ -22,6 +23,7 @@ mod foreign;
 mod functions;
 mod further;
 mod ledger;
+mod login_triggers;
 mod loss;
 mod marked;
 mod moved;
@@ -199,6 +201,7 @@ impl Reach for Postgres {
             }
         };
         let place = primary.place(&self.spec.name, &instances).await?;
+        let login = login_triggers::avoided_by(login, &primary.session).await?;
         Ok((Found { primary, standbys, place, login, trial_server: None }, silent))
     }
 
@@ -210,6 +213,7 @@ impl Reach for Postgres {
                 Ok(server) if server.standby => {}
                 Ok(primary) => {
                     let place = primary.place(&self.spec.name, &instances).await?;
+                    let login = login_triggers::avoided_by(login, &primary.session).await?;
                     return Ok(Found { primary, standbys: Vec::new(), place, login, trial_server: None });
                 }
                 Err(refusal) if refusal.code == DatabaseCode::Unreachable => silent = Some(refusal),

@@ -135,20 +135,39 @@ impl Source<'_> {
         )
     }
 
-    /// Gives a copy the settings of the database.
-    async fn give_settings(&self, server: &Session, name: &str) -> Answer<()> {
-        for statement in self.properties.iter().filter(|statement| !is_privilege(statement)) {
-            server.run(&statement.replace("{database}", &sql::name(name))).await?;
-        }
-        Ok(())
-    }
-
-    /// The same for a copy of files, whose owner is whoever made it.
-    pub(super) async fn give_back(&self, server: &Session, name: &str) -> Answer<()> {
-        self.give_settings(server, name).await?;
+    /// Gives a copy of files its settings and its owner: it belongs to whoever made it.
+    pub(super) async fn give_back(&self, server: &Session, admin: &Login, name: &str) -> Answer<()> {
+        give_settings(server, admin, self.properties, name).await?;
         let owner = format!("alter database {} owner to {}", sql::name(name), sql::name(self.made("owner")));
         server.run(&owner).await
     }
+}
+
+/// Gives the database `name` the settings among these properties.
+pub(super) async fn give_settings(
+    server: &Session,
+    admin: &Login,
+    properties: &[String],
+    name: &str,
+) -> Answer<()> {
+    for statement in properties.iter().filter(|statement| !is_privilege(statement)) {
+        let Err(refusal) = server.run(&statement.replace("{database}", &sql::name(name))).await else {
+            continue;
+        };
+        let role =
+            statement.strip_prefix("alter role ").and_then(|rest| rest.split_once(" in database {database}"));
+        return Err(match role {
+            // From 16 on CREATEROLE reaches only the roles that the login administers.
+            Some((role, _)) if refusal.code == DatabaseCode::Admin && server.version >= 16 => refusal.code.refuse(format!(
+                "a restore cannot give role {role} its settings in this database back: {}. Reset them; or, unless they or the role \
+                 are a superuser's, give it: grant {role} to {} with admin true, inherit false, set false",
+                refusal.text,
+                sql::name(&admin.user)
+            )),
+            Some(_) | None => refusal,
+        });
+    }
+    Ok(())
 }
 
 /// Whether a statement of the properties is about privileges on the database. They come last: until then nobody but
@@ -242,7 +261,7 @@ impl Postgres {
         let list = self.shortened(login, source.dump, &copy, &left_out, &workspace).await?;
         self.load_in_parts(login, source, &copy, list.as_deref()).await?;
         drop(copy);
-        source.give_settings(session, new_name).await?;
+        give_settings(session, login, source.properties, new_name).await?;
         Ok(left_out)
     }
 

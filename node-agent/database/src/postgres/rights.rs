@@ -3,12 +3,15 @@
 use super::{Postgres, session::Session, sql};
 use crate::{Answer, DatabaseCode};
 
-/// Attributes and memberships that the login lacks for the database `$1`; no row for a superuser.
+/// Attributes and memberships that the login lacks for the database `$1`, whose objects the role `$2` owns, or its owner if that is empty; no
+/// row for a superuser. From 16 on only who administers a role can give it to the login of an upgrade.
 const LACKS: &str = "
     select concat_ws(' ', case when not r.rolcreaterole then 'createrole' end, case when not r.rolcreatedb then 'createdb' end),
            (select string_agg(quote_ident(m.rolname), ', ' order by m.rolname) from pg_roles m
             where (m.rolname in ('pg_read_all_stats', 'pg_signal_backend') or m.oid = d.datdba)
-              and not pg_has_role(r.oid, m.oid, 'usage'))
+              and not pg_has_role(r.oid, m.oid, 'usage')
+               or m.rolname = coalesce(nullif($2::text, ''), pg_get_userbyid(d.datdba)) and not m.rolsuper
+              and current_setting('server_version_num')::int >= 160000 and not pg_has_role(r.oid, m.oid, 'usage with admin option'))
     from pg_roles r, pg_database d where r.rolname = current_user and d.datname = $1 and not r.rolsuper";
 
 /// What the login cannot read whole: tables that are closed to it or show it some rows only, sequences, large objects. Of
@@ -30,16 +33,17 @@ const UNREADABLE: &str = "
 impl Postgres {
     /// Refuses a login that lacks a right, with the statement that gives it.
     pub(super) async fn rights(&self, server: &Session, user: &str) -> Answer<String> {
-        let rows = server.rows(LACKS, &[&self.spec.name]).await?;
+        let rows = server.rows(LACKS, &[&self.spec.name, &self.spec.owner]).await?;
         let Some([attributes, roles]) = rows.into_iter().next().and_then(|row| <[_; 2]>::try_from(row).ok())
         else {
             return Ok("it is superuser".to_owned());
         };
         let user = sql::name(user);
         let attributes = attributes.filter(|attributes| !attributes.is_empty());
+        let option = if server.version >= 16 { " with admin option" } else { "" };
         let give: Vec<String> = [
             attributes.map(|attributes| format!("alter role {user} {attributes}")),
-            roles.map(|roles| format!("grant {roles} to {user}")),
+            roles.map(|roles| format!("grant {roles} to {user}{option}")),
         ]
         .into_iter()
         .flatten()

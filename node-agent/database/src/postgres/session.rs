@@ -1,5 +1,6 @@
 //! Connections to PostgreSQL: every one has a name, a purpose, a limit on connecting and a limit on every statement.
 
+use super::login_triggers;
 use crate::{
     Answer, DatabaseCode, Refusal,
     door::sessions::PROGRAM,
@@ -66,6 +67,11 @@ impl Purpose {
             Purpose::Value => format!("{common} -c default_transaction_read_only=on"),
         }
     }
+}
+
+/// What a login adds to the options of each of its sessions.
+pub(super) fn login_options(login: &Login) -> &'static str {
+    if login.without_event_triggers { " -c event_triggers=off" } else { "" }
 }
 
 /// A logged-in connection; it ends when nobody holds it any more.
@@ -176,7 +182,7 @@ impl Session {
             .connect_timeout(CONNECT_LIMIT)
             .keepalives_idle(KEEP_ALIVE)
             .keepalives_interval(KEEP_ALIVE / 6)
-            .options(purpose.options())
+            .options(purpose.options() + login_options(login))
             .ssl_mode(if instance.tls.is_some() { SslMode::Require } else { SslMode::Disable });
         let opened = tokio::time::timeout(CONNECT_LIMIT, connect(&config, instance)).await;
         match opened {
@@ -201,6 +207,9 @@ impl Session {
                 Some(code) if matches!(code.code().get(..2), Some("53" | "57")) => {
                     Err(DatabaseCode::Unreachable
                         .refuse(format!("{instance} is not ready: {}", told(&error))))
+                }
+                Some(code) if *code == SqlState::READ_ONLY_SQL_TRANSACTION => {
+                    Err(login_triggers::writes(database, login, &told(&error)))
                 }
                 Some(_) => Err(DatabaseCode::Admin.refuse(format!(
                     "{instance} refused {} on {database}: {}",
@@ -393,7 +402,7 @@ pub(super) fn servers_limits(version: u32) -> impl Iterator<Item = &'static str>
 }
 
 /// The major version in what a server says of itself, such as `15.13 (Debian 15.13-0+deb12u1)` or `18beta1`.
-fn major(told: &str) -> u32 {
+pub(super) fn major(told: &str) -> u32 {
     let digits = told.find(|c: char| !c.is_ascii_digit()).unwrap_or(told.len());
     told[..digits].parse().unwrap_or(0)
 }

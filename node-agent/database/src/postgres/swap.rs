@@ -91,7 +91,7 @@ impl Postgres {
         mark: &str,
     ) -> Answer<()> {
         self.restore_within_room(found, server, source, beside, mark).await?;
-        match self.held(found, server, beside, Some(source)).await {
+        match self.held(found, server, beside, Some(source), &proof.content).await {
             Ok(Held { content, inside })
                 if content == proof.content && [&inside, ""].contains(&proof.reprinted.copy.as_str()) =>
             {

@@ -4,6 +4,7 @@
 use super::{
     Found, Postgres,
     admit::role_of,
+    login_triggers,
     session::{Instance, Login, Purpose, Session},
     settings::Settings,
     shared, sql,
@@ -63,7 +64,7 @@ impl Postgres {
         // No grant has such a token, and `pg_hba.conf` may tell logins by how their names begin.
         let token = Token { generation: Generation(0), index: LogIndex(rand::random::<u32>().into()) };
         let user = login_name(&self.name, token)?;
-        let login = Login { user, password: SecretString::from(random(32)) };
+        let login = Login::new(user, SecretString::from(random(32)));
         let session = &found.primary.session;
         sweep(session, &self.spec.name).await?;
         let tried = match self.make(session, &found, &login).await {
@@ -92,6 +93,9 @@ impl Postgres {
                 &settings.statements(&login.user, &self.spec.name),
             )
         );
+        if let Some(statement) = login_triggers::avoided_for(&login.user, &found.login) {
+            statements.push_str(&format!("; {statement}"));
+        }
         // A database with the default privileges keeps them: where everybody may connect, nothing is granted.
         if session.value(OPEN_TO_ALL, &[&self.spec.name]).await? != "true" {
             statements.push_str(&format!("; grant connect on database {database} to {role}"));

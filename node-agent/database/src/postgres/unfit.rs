@@ -20,7 +20,8 @@ const NOT_FOUND: [&str; 4] = ["42883", "42P01", "42703", "42704"];
 
 /// Each check and each foreign key, with the query that counts a row which it would refuse. Where the other table has partitions, it
 /// has further entries for each of them, which mean nothing by themselves. Columns and indexes that are made by a function refuse no
-/// row, but the function must find what it names.
+/// row, but the function must find what it names. Keys are compared by their own operators; that of a period says that two overlap, and
+/// the periods that do must cover the row's.
 fn questions() -> String {
     let own = own("pg_class", "c.oid");
     let of_table = format!(
@@ -33,10 +34,11 @@ fn questions() -> String {
          format('select count(*)::text from (select from only %s where not (%s) limit 1) t', k.conrelid::regclass, \
          pg_get_expr(k.conbin, k.conrelid)) as question {of_table} and k.contype = 'c' \
          union all select c.relpages, format('foreign key %I of %s', k.conname, k.conrelid::regclass), \
-         (select format('select count(*)::text from (select from only %s c where %s and not exists (select from %s p where %s) limit 1) t', \
+         (select format('select count(*)::text from (select from only %s c where %s and not exists (select from %s p where %s %s) limit 1) t', \
          k.conrelid::regclass, string_agg(format('c.%I is not null', a.attname), ' and '), k.confrelid::regclass, \
-         string_agg(format('p.%I = c.%I', b.attname, a.attname), ' and ')) \
-         from unnest(k.conkey, k.confkey) as pair (here, there) \
+         string_agg(format('p.%I operator(%s.%s) c.%I', b.attname, o.oprnamespace::regnamespace, o.oprname, a.attname), ' and '), \
+         max(format('having range_agg(p.%I) @> c.%I', b.attname, a.attname)) filter (where o.oprname = '&&')) \
+         from unnest(k.conkey, k.confkey, k.conpfeqop) as pair (here, there, equal) join pg_operator o on o.oid = pair.equal \
          join pg_attribute a on a.attrelid = k.conrelid and a.attnum = pair.here \
          join pg_attribute b on b.attrelid = k.confrelid and b.attnum = pair.there) {of_table} and k.contype = 'f' \
          and not exists (select from pg_constraint u where u.oid = k.conparentid and u.conrelid = k.conrelid) \

@@ -167,13 +167,18 @@ impl Writes for Postgres {
     /// Who may enter is the door's business by now. A set that an earlier build put back has no other proof.
     async fn holds(&self, found: &Found, proof: &Proof) -> Answer<(String, String, String)> {
         if proof.reprinted.is_empty() {
-            let held = self.held(found, &found.primary.session, &self.spec.name, None).await?;
+            let held =
+                self.held(found, &found.primary.session, &self.spec.name, None, &proof.content).await?;
             return Ok((held.content, proof.content.clone(), held.inside));
         }
         let live = self.target(&found.primary.instance, &found.login, Purpose::ReadAll).await?;
-        let exact = is_exact(&proof.reprinted.copy);
-        let within = if exact { outline(&live).await? } else { inside(&live).await? };
-        Ok((within.clone(), proof.reprinted.copy.clone(), within))
+        let proven = &proof.reprinted.copy;
+        let (within, whole) = if is_exact(proven) {
+            outline(&live).await.map(|text| (text.clone(), text))?
+        } else {
+            inside(&live, proven).await?
+        };
+        Ok((within, proven.clone(), whole))
     }
 
     async fn written(&self, work: &Work, found: &Found, held: Option<&str>) -> Answer<Written> {
@@ -200,7 +205,7 @@ impl Writes for Postgres {
         }
         // The server gives up as well: nobody waits for the answer any more.
         target.run(&format!("set statement_timeout = {}", COMPARE_LIMIT.as_millis())).await?;
-        Ok(Written::compared(&held.content, &inside(&target).await?))
+        Ok(Written::compared(&held.content, &inside(&target, &held.content).await?.0))
     }
 }
 

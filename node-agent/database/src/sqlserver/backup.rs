@@ -9,7 +9,7 @@ use super::{
 use crate::{
     Answer, DatabaseCode,
     acts::{Copies, Made, Proven, Reach as _},
-    backup::{durable, manifest::Reprinted, set::BackupSet},
+    backup::{durable, set::BackupSet},
     purpose::Purpose,
 };
 use async_trait::async_trait;
@@ -17,6 +17,7 @@ use lockkeeper_core::{
     cluster::WayBack,
     ids::{ClusterId, Token},
 };
+use std::convert::identity;
 use std::path::Path;
 
 /// Name of the receipt in a set.
@@ -64,22 +65,25 @@ impl Copies for SqlServer {
         self.prove_quiet(found, None, 1).await?;
         if let Some(snapshot) = snapshot::of(set) {
             self.only_snapshot(found, snapshot).await?;
-            let (compared, content) = self.compare(found, snapshot).await?;
-            let told = format!("{snapshot} is the only snapshot, equal in {compared}");
-            return Ok(Proven { told, content, reprinted: Reprinted::default() });
+            let proven = self.compare(found, snapshot, &identity).await?;
+            return Ok(Proven {
+                told: format!("{snapshot} is the only snapshot, equal in {}", proven.told),
+                ..proven
+            });
         }
         self.sweep_scratch(found, group).await?;
         self.restore_as(found, set, scratch, group).await?;
         let compared = match check_pages(&found.server.session, scratch).await {
-            Ok(()) => self.compare(found, scratch).await,
+            Ok(()) => self.compare(found, scratch, &identity).await,
             Err(refusal) => Err(refusal),
         };
         let dropped = self.drop_beside(found, scratch, group).await;
         // Why it proves nothing matters more than a copy that is left, which the next attempt sweeps.
-        let (compared, content) = compared?;
+        let proven = compared?;
         dropped?;
-        let told = format!("restored as {scratch}, checked by DBCC and dropped again, equal in {compared}");
-        Ok(Proven { told, content, reprinted: Reprinted::default() })
+        let told =
+            format!("restored as {scratch}, checked by DBCC and dropped again, equal in {}", proven.told);
+        Ok(Proven { told, ..proven })
     }
 
     async fn forget(&self, set: &BackupSet, group: &ClusterId) -> Answer<()> {

@@ -75,6 +75,7 @@ impl Bed {
             way_back: lockkeeper_core::cluster::WayBack::Dump,
             jobs: None,
             trial_server: None,
+            accept_differences: Vec::new(),
             unproven: String::new(),
         };
         Self { server, spec, home }

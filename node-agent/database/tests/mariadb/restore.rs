@@ -3,10 +3,11 @@
 
 use super::{bed::*, cycle::upgrade};
 use lockkeeper_agent::host::{Postcheck, Precheck};
-use lockkeeper_core::plan::action::DatabaseAction;
-use lockkeeper_core::{cluster::DatabaseSpec, plan::Plan};
-use lockkeeper_database::DatabaseAdapter;
-use lockkeeper_database::by_hand;
+use lockkeeper_core::{
+    cluster::DatabaseSpec,
+    plan::{Plan, action::DatabaseAction},
+};
+use lockkeeper_database::{DatabaseAdapter, by_hand};
 use serde_json::{Value, json};
 use std::{
     path::PathBuf,
@@ -278,4 +279,24 @@ async fn said_again_a_restore_is_done_once() {
     assert!(matches!(executor.postcheck(&work).await, Postcheck::Proven(_)));
     assert_eq!(bed.server.sql("appdb", CONTENT), before);
     assert_eq!(bed.databases("appdb"), "appdb,appdb__failed_1_33");
+}
+
+/// Agents are updated while a rollout is under way.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_proof_of_0_2_0_still_leads_back() {
+    let bed = Bed::new();
+    let executor = bed.adapter("n1");
+    let mut rollout = Rollout::new("c-1");
+    let done = rollout.step(&executor, "n1", Do::Backup, token(12)).await;
+    rollout.step(&executor, "n1", Do::Prove, token(13)).await;
+    let file = PathBuf::from(&done.outputs["backup.main.set"]).join("proof.json");
+    let mut proof: Value = serde_json::from_slice(&std::fs::read(&file).unwrap()).unwrap();
+    // What that release wrote for this very database.
+    proof["content"] = "6d0278c894d7fdf0c5835f2df55d5871".into();
+    assert!(proof.as_object_mut().unwrap().remove("reprinted").is_some());
+    std::fs::write(&file, serde_json::to_vec(&proof).unwrap()).unwrap();
+    rollout.step(&executor, "n1", Do::Shut, token(14)).await;
+    bed.server.sql("appdb", "delete from part");
+    rollout.step(&executor, "n1", Do::Restore, token(33)).await;
+    assert_eq!(bed.server.sql("appdb", "select count(*) from part"), "50");
 }

@@ -14,6 +14,9 @@ use std::{
 /// What the first line of a statement for a superuser begins with; it is said before the others.
 const ADMIN: &str = "-- admin: ";
 
+/// The same for one that is said after the others.
+const ADMIN_LAST: &str = "-- admin, last: ";
+
 /// Notes how the application's database reads.
 fn judge(bed: &Bed) -> Judge {
     Judge::new("mariadb", bed.server.socket().display().to_string(), bed.home())
@@ -35,6 +38,9 @@ pub fn fill(bed: &Bed, file: &Path) {
     fs::write(&loaded, own).unwrap();
     let output = bed.server.client("app", "appdb").stdin(File::open(loaded).unwrap()).output().unwrap();
     assert!(output.status.success(), "{}: {}", file.display(), String::from_utf8_lossy(&output.stderr));
+    for statement in text.lines().filter_map(|line| line.strip_prefix(ADMIN_LAST)) {
+        bed.server.sql("appdb", statement);
+    }
 }
 
 /// Drops and changes whatever can be, as the holder of a grant.

@@ -4,8 +4,7 @@ use super::{
     bed::*,
     restore::{paste, plan},
 };
-use lockkeeper_database::DatabaseAdapter;
-use lockkeeper_database::by_hand;
+use lockkeeper_database::{DatabaseAdapter, by_hand};
 use std::process::Stdio;
 
 impl Bed {

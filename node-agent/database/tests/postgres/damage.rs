@@ -6,9 +6,20 @@ use lockkeeper_database::{DatabaseAdapter, ProgramEnd, ProgramRun, Programs};
 use std::sync::{Arc, Mutex};
 
 /// Runs programs, and damages every copy that was restored from a whole set.
-struct Planting {
+pub struct Planting {
     server: Vec<String>,
-    damage: Mutex<&'static str>,
+    pub damage: Mutex<&'static str>,
+    /// Whether it damages every copy of any kind.
+    everywhere: bool,
+}
+
+impl Planting {
+    pub fn new(bed: &Bed, everywhere: bool) -> Arc<Self> {
+        let server = ["-X", "-w", "-U", "postgres", "-h"].map(str::to_owned).into_iter();
+        let server =
+            server.chain([bed.server.sockets().to_str().unwrap().into(), format!("-p{}", bed.server.port)]);
+        Arc::new(Self { server: server.collect(), damage: Mutex::new("select 1"), everywhere })
+    }
 }
 
 #[async_trait]
@@ -18,7 +29,12 @@ impl Programs for Planting {
         let copy = copy.and_then(|rest| rest.split('\'').next()).unwrap_or_default().to_owned();
         let end = Direct.run(run.clone()).await?;
         // The copy made from the structure alone is what the damaged one is compared with.
-        if run.argv[0].ends_with("pg_restore") && copy.starts_with("lk_scratch_") && !copy.ends_with("_s") {
+        let is_chosen = if self.everywhere {
+            copy.starts_with("lk_") && !copy.ends_with("_r")
+        } else {
+            copy.starts_with("lk_scratch_") && !copy.ends_with("_s")
+        };
+        if run.argv[0].ends_with("pg_restore") && is_chosen {
             let damage = *self.damage.lock().unwrap();
             let planted = tokio::process::Command::new(bin().join("psql"))
                 .args(&self.server)
@@ -74,10 +90,7 @@ pub const DAMAGES: [&str; 22] = [
 async fn every_damage_of_a_copy_is_found() {
     let bed = Bed::new();
     bed.server.sql("appdb", MORE);
-    let server = ["-X", "-w", "-U", "postgres", "-h"].map(str::to_owned).into_iter();
-    let server =
-        server.chain([bed.server.sockets().to_str().unwrap().into(), format!("-p{}", bed.server.port)]);
-    let planting = Arc::new(Planting { server: server.collect(), damage: Mutex::new("select 1") });
+    let planting = Planting::new(&bed, false);
     let executor = bed.adapter_by("n1", bed.spec.clone(), planting.clone());
     let mut rollout = Rollout::new("c-1");
     rollout.step(&executor, "n1", Do::Backup, token(12)).await;

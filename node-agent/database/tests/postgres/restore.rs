@@ -4,8 +4,7 @@
 use super::{bed::*, cycle::upgrade};
 use lockkeeper_agent::host::{Postcheck, Precheck};
 use lockkeeper_core::{cluster::DatabaseSpec, plan::Plan};
-use lockkeeper_database::DatabaseAdapter;
-use lockkeeper_database::by_hand;
+use lockkeeper_database::{DatabaseAdapter, by_hand};
 use secrecy::ExposeSecret;
 use serde_json::{Value, json};
 use std::{
@@ -312,6 +311,16 @@ const STEADY: &str = "
 /// Agents are upgraded while a rollout is under way: the set and its proof were made by the build before.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_proof_of_the_first_builds_still_leads_back() {
+    leads_back(None).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_proof_of_0_2_0_still_leads_back() {
+    leads_back(Some("dafd9c0e58a4e405392874ae51fe2d2d")).await;
+}
+
+/// With what those releases wrote for this very database. Only 0.2.0 said what is `inside`.
+async fn leads_back(inside: Option<&str>) {
     let bed = Bed::empty();
     for sql in ["drop database appdb", "create database appdb owner appowner"] {
         bed.server.sql("postgres", sql);
@@ -323,9 +332,11 @@ async fn a_proof_of_the_first_builds_still_leads_back() {
     rollout.step(&executor, "n1", Do::Prove, token(13)).await;
     let file = PathBuf::from(&done.outputs["backup.main.set"]).join("proof.json");
     let mut proof: Value = serde_json::from_slice(&std::fs::read(&file).unwrap()).unwrap();
-    // What the first release wrote for this very database.
-    assert_eq!(proof["content"], "106dde50e02afdfd4c85952bea191dba");
+    proof["content"] = "106dde50e02afdfd4c85952bea191dba".into();
     assert!(proof.as_object_mut().unwrap().remove("reprinted").is_some());
+    if let Some(inside) = inside {
+        proof["reprinted"] = serde_json::json!({ "copy": inside, "live": inside });
+    }
     std::fs::write(&file, serde_json::to_vec(&proof).unwrap()).unwrap();
     rollout.step(&executor, "n1", Do::Shut, token(14)).await;
     bed.server.sql("appdb", "delete from record");

@@ -61,7 +61,7 @@ pub async fn night(bed: &Bed, member: impl Fn(&str) -> Postgres) -> [String; 2] 
 async fn survives(file: PathBuf) -> Result<String, String> {
     let bed = Bed::empty();
     // Passwords are shown elsewhere. Here they would be half of the work of a build that is not optimised.
-    bed.server.admits("host all all 127.0.0.1/32 trust");
+    bed.server.admits("local all all trust\nhost all all 127.0.0.1/32 trust");
     bed.load(&file);
     let judge = bed.judge();
     night(&bed, |member| bed.adapter(member)).await;

@@ -90,6 +90,7 @@ impl Bed {
             way_back: lockkeeper_core::cluster::WayBack::Dump,
             jobs: None,
             trial_server: None,
+            accept_differences: Vec::new(),
             unproven: String::new(),
         }
     }

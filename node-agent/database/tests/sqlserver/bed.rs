@@ -56,6 +56,7 @@ impl Bed {
             way_back: lockkeeper_core::cluster::WayBack::Dump,
             jobs: None,
             trial_server: None,
+            accept_differences: Vec::new(),
             unproven: "a test".into(),
         };
         Self { spec, world, home }

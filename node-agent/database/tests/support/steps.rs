@@ -223,6 +223,13 @@ pub async fn act_refused(adapter: &dyn DatabaseAdapter, work: &Work) -> Failure 
     adapter.perform(work).await.expect_err("the act was expected to be refused")
 }
 
+/// The entries of `accept_differences` that a refusal offers.
+pub fn offered(refusal: &Failure) -> Vec<String> {
+    assert_eq!(refusal.code, "LK5222", "{refusal}");
+    let list = refusal.text.split_once("accept_differences = ").map_or("[]", |(_, list)| list);
+    serde_json::from_str(list).unwrap()
+}
+
 /// The probe of a rollout from 23 to 26.
 pub fn probe() -> SchemaJudge {
     SchemaJudge { query: SCHEMA.into(), before: "23".into(), after: "26".into() }

@@ -10,6 +10,7 @@ use crate::{
     document::{Item, Section, bad_name, canonical_host, split_address},
     fault::{Fault, FaultCode},
     ids::{DatabaseName, MemberName},
+    inventory::{ACCEPTED_MAX, names_a_difference},
     spec::{BackupMethod, Capabilities, Instances},
 };
 use std::{collections::BTreeMap, ops::Range};
@@ -83,6 +84,9 @@ fn database(item: &Item<'_>, name_at: Range<usize>) -> Option<ReadDatabase> {
         key_if(&table, engine, |can| can.parallel_dump, "jobs").and_then(|item| item.number(1..=JOBS_MAX));
     let trial_server = key_if(&table, engine, |can| can.trial_server, "trial_server")
         .and_then(|item| trial_server(&item, instances.as_deref().unwrap_or_default(), &way_back));
+    let accept_differences = key_if(&table, engine, |can| can.unclassified_differences, "accept_differences")
+        .and_then(|item| accepted(&item))
+        .unwrap_or_default();
     let door_item = table.get("door");
     let door = door_item.as_ref().map_or(engine.map(|engine| engine.capabilities().lockout), |item| {
         item.word(&[("login", Door::Login), ("path-per-epoch", Door::PathPerEpoch)])
@@ -119,6 +123,7 @@ fn database(item: &Item<'_>, name_at: Range<usize>) -> Option<ReadDatabase> {
         way_back,
         jobs,
         trial_server,
+        accept_differences,
         unproven: unproven.unwrap_or_default().to_owned(),
     };
     Some(ReadDatabase { spec, name_at, door_at, admin_at, executors })
@@ -143,6 +148,29 @@ fn way_back(table: &Section<'_>, engine: Option<Engine>) -> Option<WayBack> {
             None
         }
     }
+}
+
+fn accepted(item: &Item<'_>) -> Option<Vec<String>> {
+    let entries = item.list()?;
+    if entries.len() > ACCEPTED_MAX {
+        item.fault(
+            Fault::new(FaultCode::BadText, format!("{:?} has {} entries", item.path(), entries.len()))
+                .allowed(format!("at most {ACCEPTED_MAX}"))
+                .help("one entry can stand for all objects of a kind: \"column *: option NAME\""),
+        );
+    }
+    let entry = |item: &Item<'_>| {
+        let text = item.filled()?;
+        if !names_a_difference(text) {
+            item.fault(
+                Fault::new(FaultCode::BadText, format!("{:?} names no difference", item.path()))
+                    .found(format!("{text:?}"))
+                    .allowed("\"KIND OBJECT: PROPERTY\", as lockkeeper check prints it"),
+            );
+        }
+        Some(text.to_owned())
+    };
+    Some(entries.iter().filter_map(entry).collect())
 }
 
 /// A server that is none of the `live` ones.

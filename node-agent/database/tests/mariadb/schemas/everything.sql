@@ -81,8 +81,8 @@ delete from told where id = 1;
 -- What acts on tables, as others.
 create view young as select id, v from zero where id > 0 with check option;
 create algorithm = temptable definer = app@'%' sql security invoker view `of it` as select young.id, one.x from young join (select 1 x) one;
-create definer = app@localhost trigger first before insert on zero for each row set new.v = new.v + 0;
-create trigger before_it before insert on zero for each row precedes first set @x = 1;
+-- admin, last: create definer = app@localhost trigger first before insert on zero for each row set new.v = new.v + 0
+-- admin, last: create trigger before_it before insert on zero for each row precedes first set @x = 1
 delimiter //
 create definer = app@'%' procedure report(in a int, out b varchar(10) character set latin1) sql security invoker comment 'x' begin set b = '''é'; end //
 create function half(n float) returns float deterministic return n / 2 //
