@@ -12,7 +12,7 @@ target=$(cargo metadata --format-version 1 --no-deps | sed 's/.*"target_director
 features=(--package lockkeeper-features --features lockkeeper-features/plant)
 
 # restore_dependencies NAME [DIRECTORY]: fills a profile's build directory (default: target/NAME) from the cache, unless it is
-# there. Cargo decides as always what is still good. Our own crates are never cached, so no clone runs another one's code.
+# there; its last name must be the profile's. Cargo decides as always what is still good. Our own crates are never cached, so no clone runs another one's code.
 restore_dependencies() {
   local from=$cache/dependencies/$1 to=${2:-$target/$1}
   [ ! -e "$to/.fingerprint" ] && [ -d "$from" ] || return 0

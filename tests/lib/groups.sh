@@ -14,6 +14,7 @@ declare -A about=(
   [mixed-builds]="agents replaced by those of a next version during a rollout"
   [clones]="copied hosts, and a rehearsal on them"
   [simulation-long]="all seeds, kills at every place, the search through states, planted bugs"
+  [exhaustive]="the agent's journal cut at every byte; a thousand recorded rollouts replayed"
   [hosts]="what check must find, lockkeeper setup, a trial that is broken off"
   [schemas]="schemas of real applications through backup and restore"
   [products]="the profiles of Alfresco, Profisee, Prysm and UWM on their stand-ins"
@@ -24,9 +25,9 @@ declare -A about=(
 )
 default_groups=(lint unit adapters simulation end-to-end)
 other_groups=(agents postgres-versions kinto demo mixed-builds clones simulation-long hosts schemas products installing samples
-  windows packages)
+  windows exhaustive packages)
 # These have no deadlines, and run beside the others.
-calculating_groups=(lint unit simulation simulation-long)
+calculating_groups=(lint unit simulation simulation-long exhaustive)
 postgres_versions=(13 16 17 18)
 
 list_groups() {

@@ -35,8 +35,8 @@ build_tests() {
 
 build_simulation() {
   [ ! -s "$work/simulation.tests" ] || return 0
-  restore_dependencies tests "$target/simulation"
-  build_programs simulation --package lockkeeper-chaos
+  restore_dependencies simulation
+  build_programs simulation --package lockkeeper-chaos && save_dependencies simulation
 }
 
 # run_tests PROFILE GROUP [PATTERN]: the tests of a group, or those of them whose PACKAGE/PROGRAM::TEST matches; program by program.

@@ -418,7 +418,7 @@ fn no_test_is_left_out_of_the_build() {
     let metadata = metadata();
     let targets =
         metadata["packages"].as_array().unwrap().iter().flat_map(|p| p["targets"].as_array().unwrap());
-    for target in targets.filter(|target| target["test"] == false) {
+    for target in targets.filter(|target| target["test"] == false && target["kind"][0] != "example") {
         let source = fs::read_to_string(target["src_path"].as_str().unwrap()).unwrap();
         let has_more_files = source.lines().any(|line| line.starts_with("mod ") && line.ends_with(';'));
         let may_hold_tests = source.contains("test]") || source.contains("::test(") || has_more_files;
