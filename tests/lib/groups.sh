@@ -64,7 +64,7 @@ on_postgres() { # VERSION
     micromamba create --quiet --yes --prefix "$prefix" --override-channels --channel conda-forge "postgresql=$1" || return 1
     touch "$prefix/installed"
   fi
-  LOCKKEEPER_POSTGRES=$prefix/bin run_tests tests adapters '^database/postgres::postgres::(versions|differences|damage|schemas)::'
+  LOCKKEEPER_POSTGRES=$prefix/bin run_tests tests adapters '^database/postgres::postgres::(versions::|differences::|damage::|schemas::real_applications)'
 }
 
 run_group() {

@@ -86,7 +86,7 @@ impl Server {
     fn configure(data: &Path, sockets: &Path) {
         let settings = format!(
             "\nunix_socket_directories='{}'\nfsync=off\nmax_prepared_transactions=5\nmax_connections=40\n\
-             wal_level=logical\nshared_buffers=16MB\n",
+             wal_level=logical\nshared_buffers=16MB\npassword_encryption=scram-sha-256\n",
             sockets.display()
         );
         let file = data.join("postgresql.conf");

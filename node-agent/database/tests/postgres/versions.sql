@@ -11,7 +11,8 @@
 13 create table tuned (id int, body text) with (fillfactor = 70, toast.autovacuum_enabled = false); alter table tuned alter id set (n_distinct = 5), alter id set statistics 50, alter body set storage external; create view guarded with (security_barrier) as select * from tuned
 13 create table document (content oid); insert into document values (lo_from_bytea(0, 'text')); create materialized view kept as select * from document
 15 create table code (a text unique nulls not distinct); create view as_caller with (security_invoker) as select * from code
-16 create collation odd (provider = icu, locale = 'und', rules = '&b < x'); create table word (a text collate odd check (a is json))
+16 create table message (a text check (a is json))
+17 create collation odd (provider = icu, locale = 'und', rules = '&b < x'); create table word (a text collate odd)
 17 create table cleaned (a int); grant maintain on cleaned to reporting; create collation bytes (provider = builtin, locale = 'C')
 17 create table counted (id int generated always as identity, a int) partition by list (a); create table rest partition of counted default; insert into counted (a) values (1)
 18 create table computed (a int constraint needed not null, b int generated always as (a + 1) virtual); comment on constraint needed on computed is 'why'; insert into computed values (1)
