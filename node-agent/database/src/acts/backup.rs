@@ -37,6 +37,9 @@ pub trait Copies: Writes {
     /// Refuses when there is no room for a copy.
     async fn room(&self, found: &Self::Found) -> Answer<()>;
 
+    /// Waits until the server's counters hold what the sessions that are gone have written.
+    async fn counted(&self, _found: &Self::Found) {}
+
     /// Takes a copy, of which `directory` gets the files.
     async fn take(
         &self,
@@ -92,6 +95,7 @@ where
             }
         }
         self.prove_quiet(&found, None, 1).await?;
+        self.counted(&found).await;
         let (before, standing) = (self.mark(&found).await?, self.unwritten(&found).await?);
         let taken_at = found.ask(E::NOW).await?;
         let (backups, name) = (self.backups()?, action.set.clone());

@@ -21,7 +21,11 @@ use lockkeeper_core::{
     cluster::WayBack,
     ids::{ClusterId, Token},
 };
-use std::path::Path;
+use std::{path::Path, time::Duration};
+
+/// Before PostgreSQL 15 counters are read from a file that may be half a second old. The last writes of the application would
+/// seem to come during the backup.
+const COUNTERS_LAG: Duration = Duration::from_millis(600);
 
 impl Postgres {
     /// Refuses when a dump may find no room on this host.
@@ -39,6 +43,12 @@ impl Copies for Postgres {
             WayBack::Dump | WayBack::Snapshot => self.dump_room(found).await,
             WayBack::Copy => self.server_room(found).await.map(drop),
             WayBack::Program(_) => Ok(()),
+        }
+    }
+
+    async fn counted(&self, found: &Found) {
+        if found.primary.session.version < 15 {
+            tokio::time::sleep(COUNTERS_LAG).await;
         }
     }
 
