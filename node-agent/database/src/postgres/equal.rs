@@ -157,8 +157,8 @@ impl Postgres {
             .ok_or_else(|| DatabaseCode::BackupDiffers.refuse(format!("{name} vanished while it was read")))
     }
 
-    /// Everything that the database `name` is and holds, read in the way in which `proven` was; a `source` is given
-    /// for a copy that has not its privileges yet.
+    /// Everything that the database `name` is and holds, read in the way in which `proven` was. A `source` is given for a
+    /// copy that has not its privileges yet.
     pub(super) async fn held(
         &self,
         found: &Found,
