@@ -10,7 +10,7 @@ mod catalog;
 #[cfg(unix)]
 mod copy;
 mod definers;
-#[cfg(unix)]
+#[cfg_attr(windows, path = "disks/windows.rs")]
 mod disks;
 mod dump;
 mod foreign;

@@ -1,0 +1,10 @@
+//! An agent on Windows runs no trials, and does not look for the server's directories on its own host.
+
+use super::session::Session;
+use crate::Answer;
+use std::path::PathBuf;
+
+/// The directories that grow with a copy: none is known, as with a server on another host.
+pub(super) async fn places(_session: &Session) -> Answer<Vec<PathBuf>> {
+    Ok(Vec::new())
+}
