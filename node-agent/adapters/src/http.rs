@@ -5,7 +5,8 @@ use bytes::Bytes;
 use http_body_util::{BodyExt, Full, Limited};
 use hyper::{Method, Request, StatusCode, Uri, header};
 use hyper_util::rt::TokioIo;
-use rustls::{ClientConfig, RootCertStore};
+pub use lockkeeper_database::tls_client as client;
+use rustls::RootCertStore;
 use rustls_pki_types::ServerName;
 use std::sync::Arc;
 use tokio::{
@@ -61,13 +62,6 @@ async fn exchange_tls(uri: &Uri, ask: Ask<'_>, roots: RootCertStore) -> Result<A
     let connector = TlsConnector::from(Arc::new(client(roots).map_err(|error| error.to_string())?));
     let stream = connector.connect(name, connect(uri, 443).await?).await.map_err(|e| format!("TLS: {e}"))?;
     talk(stream, uri, ask).await
-}
-
-/// A TLS client that accepts servers certified by `roots` and shows no certificate itself.
-pub fn client(roots: RootCertStore) -> Result<ClientConfig, rustls::Error> {
-    let provider = Arc::new(rustls::crypto::ring::default_provider());
-    let builder = ClientConfig::builder_with_provider(provider).with_safe_default_protocol_versions()?;
-    Ok(builder.with_root_certificates(roots).with_no_client_auth())
 }
 
 /// The authorities that this host trusts.

@@ -30,6 +30,7 @@ mod trial;
 mod workspace;
 
 pub use crate::refusal::{Answer, DatabaseCode, Refusal};
+pub use authority::client as tls_client;
 pub use disks::Disks;
 pub use trial::{Arrivals, Copied, Copier, TrialCopy};
 
