@@ -86,8 +86,12 @@ impl Api {
     }
 
     /// What a person reads before approving or starting a plan: what it does, the question, and who signed it already.
-    pub(crate) fn explain(&self, plan: &str) -> Result<serde_json::Value, String> {
-        let plan = self.read_plan(plan)?;
+    pub(crate) async fn explain(&self, by: &Actor, plan: &str) -> Result<serde_json::Value, String> {
+        let plan = match self.submitted(by, plan).await {
+            Ok(Ok(plan)) => plan,
+            Ok(Err(refusal)) => return Err(told(Ok(refusal)).err().unwrap_or_default()),
+            Err(status) => return Err(status.message().to_owned()),
+        };
         let state = self.group.follow().borrow().state.clone();
         let signed = state.approvals.get(&plan.hash).into_iter().flatten();
         let signed: Vec<&str> = signed.map(|approval| approval.actor.name.as_str()).collect();

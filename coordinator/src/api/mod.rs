@@ -14,6 +14,7 @@ mod quarantine;
 mod records;
 mod renewal;
 mod rights;
+mod submitted;
 mod trial;
 mod trust;
 mod views;

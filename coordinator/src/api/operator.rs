@@ -233,9 +233,9 @@ impl Operator for OperatorApi {
         if !role.may(Right::Approve) {
             return Err(bad("role", format!("{role} cannot approve; allowed: approver, admin")));
         }
-        let plan = match self.0.read_plan(&r.plan) {
+        let plan = match self.0.submitted(&actor, &r.plan).await? {
             Ok(plan) => plan,
-            Err(faults) => return Ok(faulty(faults)),
+            Err(refusal) => return Ok(Response::new(refusal)),
         };
         rights::counts(&actor, &plan)?;
         // Nobody shall put a name under what can't be applied any more.
@@ -250,9 +250,9 @@ impl Operator for OperatorApi {
         let actor = self.actor(&request, Right::Operate)?;
         let span = span(&request, "apply");
         let r = request.into_inner();
-        let plan = match self.0.read_plan(&r.plan) {
+        let plan = match self.0.submitted(&actor, &r.plan).await? {
             Ok(plan) => plan,
-            Err(faults) => return Ok(faulty(faults)),
+            Err(refusal) => return Ok(Response::new(refusal)),
         };
         let looked = if r.anyway || self.0.refuses_start(&actor, &plan) {
             self.0.check_fresh(&plan).await?

@@ -12,7 +12,6 @@ use lockkeeper_core::{
     fault::{FaultCode, Report},
     identity::Actor,
     ids::{ClusterId, DatabaseName, LogIndex, RequestId, StepId},
-    lint::lint,
     plan::{self, Glyphs, Plan, PlanReport, Strategy, check_fresh, read_timings},
     profile::{Profile, ProfileCatalog},
     rollout::{
@@ -32,10 +31,7 @@ use lockkeeper_proto::{
 use std::{collections::BTreeSet, fmt::Write as _, sync::Arc};
 use tonic::{Code, Status};
 
-/// The name faults of a plan sent to us carry; the client knows the file's own.
-const PLAN_FILE: &str = "the plan";
-
-/// The same of timings.
+/// The name that faults of submitted timings carry; the client knows the file's own.
 const TIMINGS_FILE: &str = "the file of --timings";
 
 pub(super) fn precondition(code: &'static str, text: String) -> Status {
@@ -43,7 +39,7 @@ pub(super) fn precondition(code: &'static str, text: String) -> Status {
 }
 
 /// The cluster file in force, and the profile it names.
-fn in_force(state: &State) -> Result<(Arc<Config>, Profile), Status> {
+pub(super) fn in_force(state: &State) -> Result<(Arc<Config>, Profile), Status> {
     let none = || precondition("LK3108", "no cluster file is in force; lockkeeper cluster apply FILE".into());
     let config = state.config.clone().ok_or_else(none)?;
     let name = &config.spec.profile;
@@ -53,13 +49,6 @@ fn in_force(state: &State) -> Result<(Arc<Config>, Profile), Status> {
 }
 
 impl Api {
-    /// A plan file's plan, or its rendered faults.
-    pub(super) fn read_plan(&self, text: &str) -> Result<Plan, String> {
-        let plan = plan::read_plan(PLAN_FILE, text).map_err(|report| report.text())?;
-        let linted = lint(&plan);
-        if linted.errors() > 0 { Err(linted.text()) } else { Ok(plan) }
-    }
-
     /// Whether what the plan rests on is still so; what nobody can look at is not known to differ.
     pub(super) async fn check_fresh(&self, plan: &Plan) -> Result<Result<(), String>, Status> {
         self.look_before(plan, false).await

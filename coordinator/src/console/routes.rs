@@ -106,14 +106,12 @@ fn refused(why: &str) -> Response {
 
 /// What a plan file says.
 async fn plan(State(console): State<Console>, headers: HeaderMap, body: Body) -> Response {
-    if console.by_header(&headers).is_none() {
-        return nobody();
-    }
+    let Some(pass) = console.by_header(&headers) else { return nobody() };
     let text = to_bytes(body, BODY_MAX).await.ok().and_then(|body| String::from_utf8(body.into()).ok());
-    match text.map(|text| console.api.explain(&text)) {
-        Some(Ok(told)) => json(StatusCode::OK, &told),
-        Some(Err(why)) => refused(&why),
-        None => refused("this is no plan file"),
+    let Some(text) = text else { return refused("this is no plan file") };
+    match console.api.explain(&pass.actor(console.api.me.as_str()), &text).await {
+        Ok(told) => json(StatusCode::OK, &told),
+        Err(why) => refused(&why),
     }
 }
 

@@ -188,6 +188,36 @@ fn a_plan_that_was_altered_or_has_become_stale_is_refused() -> Result<()> {
     Ok(())
 }
 
+#[test]
+fn an_edited_plan_with_a_correct_hash_is_neither_approved_nor_started() -> Result<()> {
+    use lockkeeper_core::plan::{Action, Plan, hash, render};
+    let site = SmallSite::start(&["n1", "n2"], &[])?;
+    let text = site.group.run(&["plan", "--to", NEW, "-o", "-"])?.stdout;
+    let edits: [fn(&mut Plan); 2] = [
+        |plan| plan.policy.approvals = 0,
+        |plan| {
+            for step in &mut plan.steps {
+                if let Action::UpgradeDatabase(upgrade) = &mut step.action {
+                    upgrade.command.argv[0] = "/bin/false".to_owned();
+                }
+            }
+        },
+    ];
+    for edit in edits {
+        let mut plan = read_plan("plan", &text).map_err(|report| anyhow::anyhow!("{report}"))?;
+        edit(&mut plan);
+        plan.hash = hash(&plan);
+        let file = site.write("edited.plan", &render(&plan))?.display().to_string();
+        refused(&site, &site.group.run(&["approve", &file, "--as", "admin"])?, 4, "LK2030")?;
+        refused(&site, &site.group.run(&["apply", &file, "--yes", "--anyway"])?, 4, "LK2030")?;
+    }
+    ensure!(seen(&site)?.1.is_null());
+    let file = site.group.path().join("edited.plan").display().to_string();
+    let listed = site.group.json(&["plan", "show", &file, "--commands", "--json"])?;
+    ensure!(listed["commands"].as_array().context("commands")?.iter().any(|c| c["argv"][0] == "/bin/false"));
+    Ok(())
+}
+
 /// What blocks `check` blocks the night: a migration waits for the lock of the dead with users out, and gives up.
 #[test]
 fn a_lock_of_the_dead_refuses_the_plan_and_its_start() -> Result<()> {

@@ -64,12 +64,15 @@ pub struct Args {
 enum Command {
     /// Show what a plan file says. Needs no cluster.
     ///
-    /// Refuses a file that is not, to the byte, what Lockkeeper wrote.
+    /// Refuses a file whose content does not have its hash. Whether the cluster file allows it is checked by approve and apply.
     #[command(after_long_help = SHOW_HELP)]
     Show {
         /// The plan file.
         #[arg(value_name = "FILE")]
         file: PathBuf,
+        /// List every command that the plan runs, also in a rollback, with its host and user.
+        #[arg(long)]
+        commands: bool,
         /// Print the report as JSON.
         #[arg(long)]
         json: bool,
@@ -117,7 +120,8 @@ Changes: nothing.
 Ctrl-C: ends this command only.
 Exit codes: 0 shown; 1 not a plan, altered (LK2020), or of another format.
 Example:
-  lockkeeper plan show night.plan";
+  lockkeeper plan show night.plan
+  lockkeeper plan show night.plan --commands";
 
 const DIFF_HELP: &str = "\
 Changes: nothing.
@@ -128,7 +132,7 @@ Example:
 
 pub async fn run(scene: &Scene, args: Args) -> Result<Exit, CliError> {
     match args.command {
-        Some(Command::Show { file, json }) => show(scene, &file, json),
+        Some(Command::Show { file, commands, json }) => show(scene, &file, commands, json),
         Some(Command::Simulate(args)) => super::simulate::run(scene, &args),
         Some(Command::Diff { first, second, json }) => diff(scene, &first, &second, json),
         None => make(scene, args).await,
@@ -198,11 +202,20 @@ fn glyphs(scene: &Scene) -> Glyphs {
     if scene.style.terminal { Glyphs::Unicode } else { Glyphs::Ascii }
 }
 
-fn show(scene: &Scene, path: &Path, as_json: bool) -> Result<Exit, CliError> {
+fn show(scene: &Scene, path: &Path, commands: bool, as_json: bool) -> Result<Exit, CliError> {
     let (plan, _) = match read(scene, path)? {
         Ok(read) => read,
         Err(exit) => return Ok(exit),
     };
+    if commands {
+        let commands = plan::commands(&plan);
+        out::data(&if as_json {
+            format!("{:#}", serde_json::json!({ "plan": plan.hash, "commands": commands }))
+        } else {
+            render::commands::text(&commands)
+        })?;
+        return Ok(Exit::Done);
+    }
     let report = PlanReport::new(&plan, None, Vec::new());
     if as_json {
         let text = serde_json::to_string(&report);

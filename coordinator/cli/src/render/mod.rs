@@ -4,6 +4,7 @@
 pub mod audit;
 pub mod breakglass;
 pub mod changes;
+pub mod commands;
 pub mod doctor;
 pub mod failure;
 pub mod faults;

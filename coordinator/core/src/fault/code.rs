@@ -203,6 +203,8 @@ codes! {
     PlanUnreadable = "LK2022", Error;
     /// The world is no longer as the plan says (`stale plan`).
     StalePlan = "LK2023", Error;
+    /// The cluster file and profile in force do not lead to this plan.
+    PlanNotDerived = "LK2030", Error;
     /// A timings file that holds none, or of another format.
     TimingsUnreadable = "LK2025", Error;
     /// Timings of another profile, version or strategy.

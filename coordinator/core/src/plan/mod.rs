@@ -7,6 +7,7 @@ mod adopt;
 mod ahead;
 mod build;
 mod canonical;
+mod commands;
 pub mod diff;
 mod expand;
 mod file;
@@ -34,6 +35,7 @@ pub use crate::{
 };
 pub use adopt::Adoption;
 pub use build::{ready_of, service_of};
+pub use commands::{PlannedCommand, commands};
 pub use diff::{Difference, bound_differences, check_fresh, diff};
 pub use file::read_plan;
 pub(crate) use fill::unfilled;

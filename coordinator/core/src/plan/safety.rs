@@ -170,7 +170,8 @@ fn candidates(
     faults: &mut Vec<Fault>,
 ) -> Vec<MemberName> {
     let seen = |m: &&MemberName| input.observed.members.get(*m);
-    let able = |m: &&MemberName| seen(m).is_none_or(|s| !s.reachable || lacks(s, kinds).is_empty());
+    // By what it announced, also while it is away: the plan must be the same when it is derived again.
+    let able = |m: &&MemberName| seen(m).is_none_or(|s| lacks(s, kinds).is_empty());
     let in_order = |m: &&MemberName| seen(m).is_some_and(|s| s.reachable && lacks(s, kinds).is_empty());
     let stays = |m: &&MemberName| !input.observed.excluded.contains(*m);
     let candidates: Vec<MemberName> = named.iter().filter(stays).filter(able).cloned().collect();

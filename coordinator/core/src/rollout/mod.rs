@@ -7,6 +7,7 @@ pub mod amend;
 pub mod apply;
 pub mod assignment;
 mod audited;
+pub mod authorise;
 pub mod clean_up;
 pub mod command;
 pub mod excluded;

@@ -19,7 +19,7 @@ use lockkeeper_core::{
 use std::sync::Arc;
 
 /// A group that stages its releases itself, after one rollout for each of these versions.
-fn after(versions: &[&str]) -> Group {
+pub fn after(versions: &[&str]) -> Group {
     let staged = "release = { directory = \"/opt/kinto\"";
     assert!(SAMPLE.contains(staged));
     let mut group = Group::new(&SAMPLE.replace(staged, &format!("{staged}, source = \"/srv/new\"")));
@@ -37,7 +37,7 @@ fn ends(group: &mut Group, state: &str) {
     assert_eq!(group.state.history.back().unwrap().status().word(), state);
 }
 
-fn made(group: &Group) -> Result<(Plan, PlanReport), Report> {
+pub fn made(group: &Group) -> Result<(Plan, PlanReport), Report> {
     let (state, catalog) = (&group.state, ProfileCatalog::built_in());
     let config = state.config.as_deref().unwrap();
     let profile = catalog.get(&config.spec.profile).unwrap();

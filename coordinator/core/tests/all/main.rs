@@ -7,6 +7,7 @@ mod adopt;
 mod alfresco;
 mod amend;
 mod audit;
+mod authorise;
 mod balancers;
 mod clean_up;
 mod cluster;

@@ -55,6 +55,16 @@ impl TrialHistory {
         self
     }
 
+    /// The trials that had ended at `moment`.
+    #[must_use]
+    pub fn ended_by(&self, moment: LogTime) -> Self {
+        let mut ended = self.clone();
+        for trials in ended.0.values_mut() {
+            trials.retain(|trial| trial.end.as_ref().is_some_and(|end| end.at <= moment));
+        }
+        ended
+    }
+
     /// Forgets the trials of all other databases.
     pub fn retain(&mut self, is_kept: impl Fn(&DatabaseName) -> bool) {
         self.0.retain(|database, _| is_kept(database));

@@ -42,6 +42,7 @@ pub(super) use exclude::may_exclude;
 pub(super) use finish::may_finish;
 pub use grant::judge;
 pub(super) use grant::{first_step as grant_first_step, upgrade_step};
+pub(super) use plans::check_config;
 pub(super) use takeover::{Takeover, may_regrant, may_restore_first, may_take_over};
 
 /// Where in the log and when a command takes effect, and who is behind it.

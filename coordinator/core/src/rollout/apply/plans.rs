@@ -183,7 +183,7 @@ fn check_bound(state: &State, plan: &Plan) -> Result<(), Rejection> {
 }
 
 /// It rests on the cluster file in force.
-pub(super) fn check_config(state: &State, plan: &Plan) -> Result<(), Rejection> {
+pub(in crate::rollout) fn check_config(state: &State, plan: &Plan) -> Result<(), Rejection> {
     let stale = |text: String| Err(Rejection::StalePlan(text));
     let bound = &plan.bound;
     let Some(config) = &state.config else { return stale("no cluster file is in force".into()) };

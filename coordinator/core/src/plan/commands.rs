@@ -1,0 +1,160 @@
+//! Every program that a plan names, with the hosts on which it may run.
+
+use super::{
+    Action, Direction, Plan, SharedTarget, Step, Who,
+    action::{CommandSpec, Probe, ServiceSpec, Until},
+};
+use crate::{
+    ids::{MemberName, StepId},
+    spec::{BalancerKind, WayBack},
+};
+use serde::Serialize;
+use std::collections::BTreeMap;
+
+/// One entry of `plan show --commands`.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
+pub struct PlannedCommand {
+    /// None for the program of a balancer or database, which several steps call.
+    pub step: Option<StepId>,
+    /// Whether that step belongs to the upgrade or to a rollback.
+    pub direction: Option<Direction>,
+    /// What it is run for.
+    pub purpose: String,
+    /// It runs on one of these.
+    pub hosts: Vec<MemberName>,
+    /// The account that starts it. Always `agent`, the account of the host's agent: only a command itself can change to another.
+    pub user: &'static str,
+    /// Program and arguments.
+    pub argv: Vec<String>,
+    /// Whether a shell interprets it.
+    pub shell: bool,
+    /// Additional environment.
+    pub env: BTreeMap<String, String>,
+    /// Working directory, empty for the root.
+    pub dir: String,
+}
+
+impl PlannedCommand {
+    fn program(purpose: &str, argv: &[String]) -> Self {
+        Self { purpose: purpose.to_owned(), user: "agent", argv: argv.to_vec(), ..Self::default() }
+    }
+
+    fn of(purpose: &str, spec: &CommandSpec) -> Self {
+        Self {
+            shell: spec.shell,
+            env: spec.env.clone(),
+            dir: spec.dir.clone(),
+            ..Self::program(purpose, &spec.argv)
+        }
+    }
+}
+
+/// The commands of the steps in their order, then the programs of balancers and databases.
+pub fn commands(plan: &Plan) -> Vec<PlannedCommand> {
+    let mut all = Vec::new();
+    for direction in [Direction::Forward, Direction::Undo, Direction::Restore] {
+        for step in plan.way(direction) {
+            all.extend(of_action(&step.action).into_iter().map(|command| PlannedCommand {
+                step: Some(step.id),
+                direction: Some(direction),
+                hosts: hosts(plan, step),
+                ..command
+            }));
+        }
+    }
+    let mut add = |hosts, purpose: String, argv: &[String]| {
+        all.push(PlannedCommand { hosts, ..PlannedCommand::program(&purpose, argv) });
+    };
+    for (name, balancer) in &plan.targets.balancers {
+        if let BalancerKind::Program { command } = &balancer.kind {
+            add(executors(plan, &SharedTarget::Balancer(name.clone())), format!("balancer {name}"), command);
+        }
+    }
+    for (name, database) in &plan.targets.databases {
+        if let WayBack::Program(command) = &database.way_back {
+            add(executors(plan, &SharedTarget::Database(name.clone())), format!("backup of {name}"), command);
+        }
+        if let Some(command) = database.admin.as_ref().and_then(|admin| admin.password.0.strip_prefix("cmd:"))
+        {
+            let argv: Vec<String> = command.split_whitespace().map(str::to_owned).collect();
+            add(plan.targets.members.keys().cloned().collect(), format!("password of {name}"), &argv);
+        }
+    }
+    all
+}
+
+fn executors(plan: &Plan, target: &SharedTarget) -> Vec<MemberName> {
+    plan.policy.executors.iter().filter(|(of, _)| of == target).flat_map(|(_, who)| who.clone()).collect()
+}
+
+fn hosts(plan: &Plan, step: &Step) -> Vec<MemberName> {
+    match &step.who {
+        Who::Member(member) => vec![member.clone()],
+        Who::Holder(database) => plan.policy.upgraders.get(database).cloned().unwrap_or_default(),
+        Who::Executor | Who::ExecutorNotHolder => {
+            step.target.shared().map(|target| executors(plan, &target)).unwrap_or_default()
+        }
+    }
+}
+
+fn of_action(action: &Action) -> Vec<PlannedCommand> {
+    let one = |purpose, spec| vec![PlannedCommand::of(purpose, spec)];
+    let until = |until: &Option<Until>| until.iter().flat_map(|until| of_probes(&until.probes)).collect();
+    match action {
+        Action::StopService(stop) => of_service(&stop.service, false),
+        Action::StartService(start) => of_service(&start.service, true),
+        Action::UpgradeDatabase(upgrade) => {
+            [one("migrate", &upgrade.command), until(&upgrade.until)].concat()
+        }
+        Action::Run(run) => [one("run", &run.command), of_probes(&run.done), until(&run.until)].concat(),
+        Action::Prove(prove) => of_probes(&prove.probes),
+        Action::ChangeSetting(setting) | Action::RestoreSetting(setting) | Action::KeepSetting(setting) => {
+            [one("read setting", &setting.read), one("write setting", &setting.write)].concat()
+        }
+        Action::StageRelease(_)
+        | Action::SwitchRelease(_)
+        | Action::Drain(_)
+        | Action::Admit(_)
+        | Action::ProveNoWriters(_)
+        | Action::Backup(_)
+        | Action::ProveBackup(_)
+        | Action::ShutDoor(_)
+        | Action::MintCredential(_)
+        | Action::AdmitHolder(_)
+        | Action::CloseGrant(_)
+        | Action::OpenDoor(_)
+        | Action::RestoreDatabase(_)
+        | Action::JudgeSchema(_)
+        | Action::MaintenanceOn(_)
+        | Action::MaintenanceOff(_)
+        | Action::CopyFiles(_)
+        | Action::CleanUp(_) => Vec::new(),
+    }
+}
+
+fn of_service(service: &ServiceSpec, starts: bool) -> Vec<PlannedCommand> {
+    match service {
+        ServiceSpec::Process { command, .. } => {
+            starts.then(|| PlannedCommand::of("start", command)).into_iter().collect()
+        }
+        ServiceSpec::Command { start, stop, status, .. } => {
+            let change =
+                if starts { PlannedCommand::of("start", start) } else { PlannedCommand::of("stop", stop) };
+            vec![change, PlannedCommand::of("status", status)]
+        }
+        ServiceSpec::Windows(windows) => {
+            vec![
+                PlannedCommand::program("services", &windows.sc),
+                PlannedCommand::program("sites", &windows.appcmd),
+            ]
+        }
+    }
+}
+
+fn of_probes(probes: &[Probe]) -> Vec<PlannedCommand> {
+    let commands = probes.iter().filter_map(|probe| match probe {
+        Probe::Command { command, .. } => Some(PlannedCommand::of("check", command)),
+        _ => None,
+    });
+    commands.collect()
+}
