@@ -83,10 +83,10 @@ impl LocalGroup {
 
     /// Commits on this node, which must lead. The time of the envelope is this node's.
     pub async fn propose_here(&self, proposal: Proposal) -> Result<Reply, ConsensusError> {
-        if self.state.borrow().known_to_all(&proposal.command).is_err() {
+        if stored::check_readable(&self.state.borrow(), &proposal.command).is_err() {
             // The floor may have been raised by an entry that was not applied here yet.
             self.read_here().await?;
-            if let Err(rejection) = self.state.borrow().known_to_all(&proposal.command) {
+            if let Err(rejection) = stored::check_readable(&self.state.borrow(), &proposal.command) {
                 return Ok(Reply::Rejected(rejection));
             }
         }
@@ -189,6 +189,13 @@ impl Group for LocalGroup {
     }
 
     async fn propose(&self, proposal: Proposal) -> Result<Reply, GroupError> {
+        // Here too, because an older leader would drop the field before it looks.
+        let readable = stored::check_readable(&self.state.borrow(), &proposal.command);
+        if readable.is_err()
+            && let Err(rejection) = stored::check_readable(&self.read().await?.state, &proposal.command)
+        {
+            return Ok(Reply::Rejected(rejection));
+        }
         let envelope = Envelope {
             id: proposal.id.clone(),
             time: LogTime(0),

@@ -447,6 +447,11 @@ fn one_feature_set_serves_every_package() {
 
 /// `tests/mixed-builds` makes a next build of this source by the words it finds in it.
 #[test]
+fn every_field_in_the_log_has_a_feature() {
+    assert!(Command::new(root().join("tests/stored-fields.py")).arg("--check").status().unwrap().success());
+}
+
+#[test]
 fn a_next_build_can_be_made() {
     let tool = root().join("tests/next-build.py");
     let out = Command::new("python3").arg(tool).arg("--check").arg(root()).output().unwrap();

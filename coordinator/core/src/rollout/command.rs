@@ -379,13 +379,11 @@ pub enum Reply {
 }
 
 impl Plan {
-    /// The feature an agent must know to carry it out.
+    /// The feature that `apply` demands of it. Frozen as release 0.2.0 had it; `stored::fields_feature` covers every field.
     pub fn feature(&self) -> u32 {
         let mut serial = self.steps.iter().filter_map(|step| step.serial.as_ref());
         // Older agents would drop these words, find another hash, and not begin what the others begin.
-        if self.targets.databases.values().any(|database| !database.accept_differences.is_empty()) {
-            7
-        } else if self.targets.balancers.values().any(|balancer| balancer.admit_at_once) {
+        if self.targets.balancers.values().any(|balancer| balancer.admit_at_once) {
             6
         } else if self.steps.iter().any(|step| step.ends_stay) {
             5
@@ -403,16 +401,12 @@ impl Plan {
 }
 
 impl Command {
-    /// The feature an agent must know to apply it; see [`super::trust::FEATURE`].
+    /// The feature an agent must know to apply it; see [`super::trust::FEATURE`]. Only a new kind of command gets a line here:
+    /// fields are covered by `stored::fields_feature`, and those named below stay so that old entries apply as they did.
     pub fn feature(&self) -> u32 {
         match self {
             Command::Trust(command) => command.feature(),
             Command::Apply { plan } => plan.feature(),
-            Command::SetCluster { spec, .. }
-                if spec.databases.values().any(|d| !d.accept_differences.is_empty()) =>
-            {
-                7
-            }
             Command::SetCluster { spec, .. } if spec.balancers.values().any(|b| b.admit_at_once) => 6,
             Command::SetCluster { spec, .. } if spec.databases.values().any(|d| d.trial_server.is_some()) => {
                 6

@@ -3,8 +3,10 @@
 //! Each format is a module of its own structs that are never edited after release; a new format is a new module.
 //! The bytes are pinned by tests. This module knows nothing about where the bytes are kept.
 
+mod fields;
 pub mod v1;
 
+pub use fields::{check_readable, fields_feature};
 pub use v1::{
     decode_envelope, decode_reply, decode_snapshot, decode_state, encode_envelope, encode_reply,
     encode_snapshot, encode_state,

@@ -84,8 +84,12 @@ fn accepted_differences_are_named_as_check_prints_them_and_need_agents_that_know
     let spec = Box::new(cluster(&text));
     assert_eq!(spec.databases.values().next().unwrap().accept_differences.len(), 2);
     assert_eq!(
-        lockkeeper_core::rollout::Command::SetCluster { text, profile: String::new(), spec }.feature(),
-        7
+        lockkeeper_core::stored::fields_feature(&lockkeeper_core::rollout::Command::SetCluster {
+            text,
+            profile: String::new(),
+            spec
+        }),
+        lockkeeper_core::rollout::trust::FEATURE
     );
     let too_many = format!("{:?}", ["column *: option x"; 51]);
     for list in ["[\"*\"]", "[\"*: *\"]", "[\"column public.note.id\"]", "[\"\"]", &too_many] {

@@ -39,6 +39,7 @@ mod shipped;
 mod slips;
 mod stay;
 mod stored;
+mod stored_fields;
 mod stored_rollout;
 mod stories;
 mod strayed;
