@@ -12,16 +12,16 @@ import sys
 CORE = "coordinator/core/src/"
 EDITS = {
     CORE + "rollout/trust.rs": [
-        ("pub const FEATURE: u32 = 7;", "pub const FEATURE: u32 = 8;"),
+        ("pub const FEATURE: u32 = 8;", "pub const FEATURE: u32 = 9;"),
         ("    /// Commands up to this feature", "    /// Next.\n    #[serde(default)]\n    pub next_notes: u32,\n    /// Commands up to this feature"),
         ("    /// The leader says that every node knows a feature.", "    /// Next.\n    NextNote,\n    /// The leader says that every node knows a feature."),
         ("            TrustCommand::CaFinish => CommandKind::CaFinish,", "            TrustCommand::CaFinish => CommandKind::CaFinish,\n            TrustCommand::NextNote => CommandKind::NextNote,"),
-        ("            TrustCommand::CaRotate { .. } | TrustCommand::CaAdvance", "            TrustCommand::NextNote => 8,\n            TrustCommand::CaRotate { .. } | TrustCommand::CaAdvance"),
+        ("            TrustCommand::CaRotate { .. } | TrustCommand::CaAdvance", "            TrustCommand::NextNote => 9,\n            TrustCommand::CaRotate { .. } | TrustCommand::CaAdvance"),
         ("        // Never during a rollout: what", "        if self.trust.next_notes == 0 {\n            commands.push(TrustCommand::NextNote);\n        }\n        // Never during a rollout: what"),
     ],
     CORE + "rollout/kind.rs": [
         ("    CaFinish,\n    RaiseFloor,", "    CaFinish,\n    NextNote,\n    RaiseFloor,"),
-        ("CommandKind; 42]", "CommandKind; 43]"),
+        ("CommandKind; 45]", "CommandKind; 46]"),
         ("        CommandKind::CaFinish,", "        CommandKind::CaFinish,\n        CommandKind::NextNote,"),
     ],
     CORE + "rollout/apply/legal.rs": [("            | C::CaFinish,", "            | C::CaFinish\n            | C::NextNote,")],
@@ -30,7 +30,7 @@ EDITS = {
     ],
     CORE + "rollout/audited.rs": [("        TrustCommand::CaFinish =>", "        TrustCommand::NextNote | TrustCommand::CaFinish =>")],
     CORE + "stored/v1/trust.rs": [
-        ("    RaiseFloor {\n        feature: u32,\n    },", "    RaiseFloor {\n        feature: u32,\n    },\n    NextNote,"),
+        ("    People(PeopleV1),", "    People(PeopleV1),\n    NextNote,"),
         ("            TrustCommand::CaFinish =>", "            TrustCommand::NextNote => TrustV1::NextNote,\n            TrustCommand::CaFinish =>"),
         ("            TrustV1::CaFinish =>", "            TrustV1::NextNote => TrustCommand::NextNote,\n            TrustV1::CaFinish =>"),
     ],

@@ -84,7 +84,7 @@ pub fn start() -> Result<(Vec<MemberName>, State), String> {
     let to = Version::new(cluster.story.target().to_owned()).map_err(|error| error.to_string())?;
     let made = planning::made(group, config, profile, &observed, &PlanRequest::new(&to));
     let (plan, _) = made.map_err(|report| report.text())?;
-    let approve = Command::Approve { plan: plan.hash.clone(), reference: "CHG-1".into() };
+    let approve = Command::Approve { plan: plan.hash.clone(), reference: "CHG-1".into(), credential: None };
     commit(&mut state, person("ada", Role::Admin), approve);
     match commit(&mut state, person("ola", Role::Operator), Command::Apply { plan: Box::new(plan) }) {
         Reply::Applied { .. } => Ok((cluster.members, state)),

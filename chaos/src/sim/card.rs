@@ -133,7 +133,7 @@ impl Card {
         };
         let Ok(Ok(caller)) = tokio::time::timeout(HELLO_TIMEOUT, greeting).await else { return };
         let (near, far) = tokio::io::duplex(SOCKET_BUFFER);
-        let info = PeerInfo { identity: caller.0, address: Some(address) };
+        let info = PeerInfo { identity: caller.0, address: Some(address), certificate: None };
         let sent = self.state().process.as_ref().is_some_and(|p| p.send(PeerIo::new(far, info)).is_ok());
         if sent {
             pump(stream, near, None).await;

@@ -1,17 +1,7 @@
 //! Ways to an agent: which context or socket, which addresses in which order, and what it means when one fails.
 
-use crate::{
-    error::CliError,
-    out,
-    render::{
-        failure::without_code,
-        moment::{Moment, span},
-    },
-};
-use lockkeeper_coordinator::{
-    limits::MESSAGE_MAX,
-    pki::{OperatorContext, keeper::WARN_BELOW},
-};
+use crate::{error::CliError, expiry, out, render::failure::without_code};
+use lockkeeper_coordinator::{limits::MESSAGE_MAX, pki::OperatorContext};
 use lockkeeper_platform::fs::is_served;
 use lockkeeper_proto::{
     client::operator::{OperatorClient, ViewKind},
@@ -111,7 +101,8 @@ impl Where {
                     patient: OperatorClient::new(patient_local_channel(path.to_owned()), MESSAGE_MAX),
                 }];
                 // Another identity may have other rights, so only reading falls back on the context.
-                let others = self.only().ok().and_then(|path| Session::of_context(&path).ok());
+                let others =
+                    self.only().ok().and_then(|path| Session::of(OperatorContext::read(&path).ok()?).ok());
                 let (others, dialer) = others.map_or((Vec::new(), None), |s| (s.read, s.dialer));
                 let read = change.iter().cloned().chain(others).collect();
                 Ok(Session { change, read, dialer })
@@ -219,9 +210,11 @@ impl Way {
 
 impl Session {
     fn of_context(path: &Path) -> Result<Self, CliError> {
-        let context = OperatorContext::read(path)?;
+        Self::of(expiry::valid_context(path)?)
+    }
+
+    fn of(context: OperatorContext) -> Result<Self, CliError> {
         let tls = Tls::new(context.credentials, Revocations::none())?;
-        warn_of_end(&tls);
         let dialer = TlsDialer::new(tls);
         let ways: Vec<Way> = context.addresses.iter().map(|address| Way::to(&dialer, address)).collect();
         Ok(Self { change: ways.clone(), read: ways, dialer: Some(dialer) })
@@ -297,19 +290,6 @@ impl Session {
             }
             other => other,
         })
-    }
-}
-
-/// Says on stderr that the own certificate ends soon: nobody renews an operator's by itself.
-fn warn_of_end(tls: &Tls) {
-    let left = tls.lifetime().not_after_ms.saturating_sub(Moment::system().now);
-    if left < WARN_BELOW.0 {
-        let who = tls.subject().identity;
-        let text = format!(
-            "warning: the certificate of {who} ends in {}; an admin makes the next one with: lockkeeper operator create",
-            span(left)
-        );
-        out::say(&text);
     }
 }
 

@@ -22,6 +22,21 @@ pub enum CliError {
         /// Where contexts would be.
         contexts: PathBuf,
     },
+    /// The context's certificate has ended, and was not renewed.
+    #[error(
+        "the certificate of {name} expired {ago} ago ({why}); as root on any node, run: lockkeeper operator renew {name}"
+    )]
+    Expired {
+        /// Whose.
+        name: String,
+        /// For people.
+        ago: String,
+        /// Why it was not renewed.
+        why: String,
+    },
+    /// The log has no such person, certificate or link.
+    #[error("{0}")]
+    NotListed(String),
     /// More than one context, and none was named.
     #[error("{} holds contexts of several clusters: {names}", contexts.display())]
     Ambiguous {
@@ -284,6 +299,8 @@ impl CliError {
     pub fn code(&self) -> Cow<'_, str> {
         Cow::Borrowed(match self {
             CliError::NoWay { .. } => "LK7001",
+            CliError::Expired { .. } => "LK7024",
+            CliError::NotListed(_) => "LK7025",
             CliError::Ambiguous { .. } => "LK7002",
             CliError::NoContext { .. } => "LK7003",
             CliError::NoAnswer { .. } => "LK7004",

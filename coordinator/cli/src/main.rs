@@ -7,6 +7,7 @@ mod connect;
 mod dialog;
 mod error;
 mod exit;
+mod expiry;
 mod files;
 mod node;
 mod offline;

@@ -46,6 +46,16 @@ impl Role {
         }
     }
 
+    /// The role with the rights that both have.
+    #[must_use]
+    pub fn shared_with(self, other: Role) -> Role {
+        match (self, other) {
+            (Role::Admin, role) | (role, Role::Admin) => role,
+            _ if self == other => self,
+            _ => Role::Viewer,
+        }
+    }
+
     /// The word used in certificates, files and on the command line.
     pub const fn as_str(self) -> &'static str {
         match self {

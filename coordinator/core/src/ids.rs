@@ -148,6 +148,10 @@ pub struct Digest(pub String);
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct RequestId(pub String);
 
+/// The serial number of a person's certificate, or the id of a console link: 32 lower-case hex digits.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct CredentialId(pub String);
+
 impl Digest {
     /// The digest of `bytes`.
     pub fn of(bytes: &[u8]) -> Self {
@@ -184,5 +188,6 @@ show_inner!(
     Attempt,
     PlanHash,
     Digest,
+    CredentialId,
     RequestId
 );

@@ -1,5 +1,6 @@
 //! How a call is refused.
 
+use lockkeeper_core::rollout::Reply;
 use lockkeeper_proto::{pb::OperatorReply, port::GroupError, transport::coded_status};
 use tonic::{Code, Response, Status};
 
@@ -22,4 +23,14 @@ pub(super) fn bad(field: &str, error: impl std::fmt::Display) -> Status {
 /// A refused file: nothing was proposed.
 pub(super) fn faulty(faults: String) -> Response<OperatorReply> {
     Response::new(OperatorReply { reply: Vec::new(), faults })
+}
+
+/// For calls whose answer has no place for a rejection.
+pub(super) fn applied(reply: Reply) -> Result<(), Status> {
+    let Reply::Rejected(rejection) = reply else { return Ok(()) };
+    Err(coded_status(
+        Code::FailedPrecondition,
+        rejection.code(),
+        format!("{}: {rejection}", rejection.code()),
+    ))
 }

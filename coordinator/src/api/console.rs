@@ -1,12 +1,19 @@
 //! What the console does for people: lets them in, and asks on their behalf what the command line asks by gRPC.
 
-use super::{Api, answer::bad, operator::OperatorApi, plans::precondition};
+use super::{
+    Api,
+    answer::{applied, bad},
+    operator::OperatorApi,
+    plans::precondition,
+};
 use crate::console::Pass;
 use lockkeeper_core::{
-    identity::{Actor, Role},
+    identity::{Actor, Right, Role},
+    ids::CredentialId,
     plan::{Glyphs, PlanReport},
-    rollout::Reply,
+    rollout::{Command, Reply, TrustCommand, people::PeopleCommand, state::Approval},
     stored,
+    time::LogTime,
 };
 use lockkeeper_proto::{
     pb::{
@@ -51,12 +58,17 @@ pub enum Ask {
 
 impl Api {
     /// A pass for browsers, and the addresses to open with it. From now on they are let in without a certificate.
-    pub(super) fn let_in(&self, actor: Actor, role: &str) -> Result<OperatorConsoleReply, Status> {
+    pub(super) async fn let_in(
+        &self,
+        actor: Actor,
+        certificate: Option<CredentialId>,
+        role: &str,
+    ) -> Result<OperatorConsoleReply, Status> {
         let role = match role {
             "" => actor.role,
             role => role.parse::<Role>().map_err(|e| bad("role", e))?,
         };
-        if role != actor.role && role != Role::Viewer && actor.role != Role::Admin {
+        if actor.role.shared_with(role) != role {
             let text = format!(
                 "LK3027: {} has the role {}, and can lend no other but viewer",
                 actor.name, actor.role
@@ -69,12 +81,37 @@ impl Api {
             addresses.retain(|address| *address != mine);
             addresses.insert(0, mine);
         }
-        let pass = Pass::made(actor.name, role, self.clock.wall_ms());
+        self.issues()?;
+        let id = CredentialId(format!("{:032x}", rand::random::<u128>()));
+        let mut pass = Pass::made(actor.name.clone(), role, self.clock.wall_ms());
+        pass.credentials = std::iter::once(id.clone()).chain(certificate.clone()).collect();
+        let mut unlisted = "";
+        if self.lists_credentials() {
+            let link = PeopleCommand::Link {
+                id: id.clone(),
+                role,
+                expires: LogTime(pass.ends),
+                parent: certificate,
+            };
+            let command = Command::Trust(TrustCommand::People(link));
+            match self.change(id.to_string(), actor, tracing::Span::current(), command).await {
+                Ok(reply) => applied(reply)?,
+                // People need to see most when the group cannot decide.
+                Err(_) => {
+                    (pass.role, unlisted) =
+                        (Role::Viewer, "this agent reaches no quorum, so the link can only view")
+                }
+            }
+        } else {
+            unlisted = "the group does not use the commands of this release yet";
+        }
         let signed = pass.signed(&self.keys);
         let signed =
             signed.ok_or_else(|| precondition("LK3107", "this node holds no issuing key".to_owned()))?;
         self.guests.welcome(pass.ends);
         Ok(OperatorConsoleReply {
+            id: id.0,
+            unlisted: unlisted.to_owned(),
             pass: signed,
             name: pass.name,
             role: pass.role.to_string(),
@@ -94,26 +131,38 @@ impl Api {
         };
         let state = self.group.follow().borrow().state.clone();
         let signed = state.approvals.get(&plan.hash).into_iter().flatten();
-        let signed: Vec<&str> = signed.map(|approval| approval.actor.name.as_str()).collect();
+        let counts = |by: &Actor| {
+            state.trust.role_within(&by.name, by.role).is_some_and(|role| role.may(Right::Approve))
+        };
+        let signed: Vec<&Approval> = signed.filter(|approval| counts(&approval.actor)).collect();
+        let issuers: Vec<_> =
+            signed.iter().map(|approval| Some(&approval.certificate.as_ref()?.issued_by)).collect();
+        let signed: Vec<&str> = signed.iter().map(|approval| approval.actor.name.as_str()).collect();
         let report = PlanReport::new(&plan, None, Vec::new());
         Ok(serde_json::json!({
             "text": report.text(Glyphs::Unicode),
             "question": plan.question(),
             "needs": report.needs,
             "signed": signed,
+            "issuers": issuers,
         }))
     }
 
     /// Does what the same call of the command line does, with its rights and its refusals. Answers what was committed, or why
     /// nothing was.
-    pub(crate) async fn ask(&self, actor: Actor, request_id: String, ask: Ask) -> Result<String, String> {
+    pub(crate) async fn ask(&self, pass: &Pass, request_id: String, ask: Ask) -> Result<String, String> {
         let service = OperatorApi(self.clone());
+        let actor = pass.actor(self.me.as_str());
         let role = actor.role.to_string();
         let reason = |reason: String| OperatorReasonRequest { request_id: request_id.clone(), reason };
         let answer = match ask {
             Ask::Approve { plan, reference } => {
                 let message = OperatorApproveRequest { request_id, plan, reference, role };
-                service.approve(by(actor, message)).await
+                let mut request = by(actor, message);
+                if let Some(credential) = pass.credentials.first() {
+                    request.extensions_mut().insert(credential.clone());
+                }
+                service.approve(request).await
             }
             Ask::Apply { plan } => {
                 let message = OperatorApplyRequest { request_id, plan, anyway: false };

@@ -207,6 +207,7 @@ fn speaks(from: &lockkeeper_core::ids::MemberName, command: &TrustCommand, role:
         | TrustCommand::MemberRemove { .. }
         | TrustCommand::AddVoter { .. }
         | TrustCommand::CaRotate { .. }
+        | TrustCommand::People(_)
         | TrustCommand::CaFinish => role.is_some(),
         TrustCommand::MemberGone { .. }
         | TrustCommand::CaAdvance { .. }

@@ -9,6 +9,7 @@ mod exclude;
 mod group;
 mod leave;
 mod operator;
+mod people;
 mod plans;
 mod quarantine;
 mod records;

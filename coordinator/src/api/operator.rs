@@ -3,10 +3,10 @@
 
 use super::{
     Api,
-    answer::{bad, faulty, group_status},
+    answer::{applied, bad, faulty, group_status},
     asked::{reasoned, span},
     exclude::exclusion,
-    records, rights,
+    people, records, rights,
 };
 use crate::{
     limits,
@@ -15,7 +15,7 @@ use crate::{
 use futures::Stream;
 use lockkeeper_core::{
     identity::{Actor, Right, Role},
-    ids::{ActorName, DatabaseName, MemberName, RequestId, StepId},
+    ids::{ActorName, DatabaseName, MemberName, StepId},
     plan::OwedKey,
     rollout::{Command, Reply, TrustCommand},
     stored,
@@ -26,18 +26,17 @@ use lockkeeper_proto::{
         OperatorAcceptOwedRequest, OperatorApplyRequest, OperatorApproveRequest, OperatorCaRotateRequest,
         OperatorCheckReply, OperatorClusterApplyRequest, OperatorConsoleReply, OperatorConsoleRequest,
         OperatorExcludeRequest, OperatorIssueReply, OperatorIssueRequest, OperatorLeaveReply,
-        OperatorLeaveRequest, OperatorNameRequest, OperatorPlanReply, OperatorPlanRequest,
-        OperatorReasonRequest, OperatorReply, OperatorRestoreRequest, OperatorRetryRequest,
-        OperatorTakeoverRequest, OperatorTokenCreateReply, OperatorTokenCreateRequest, OperatorTrialReply,
-        OperatorTrialRequest, OperatorView, OperatorViewRequest,
+        OperatorLeaveRequest, OperatorNameRequest, OperatorPermitRenewalRequest, OperatorPlanReply,
+        OperatorPlanRequest, OperatorReasonRequest, OperatorReply, OperatorRestoreRequest,
+        OperatorRetryRequest, OperatorRevokeCredentialRequest, OperatorTakeoverRequest,
+        OperatorTokenCreateReply, OperatorTokenCreateRequest, OperatorTrialReply, OperatorTrialRequest,
+        OperatorView, OperatorViewRequest,
         operator_server::{Operator, OperatorServer},
     },
-    port::{Group as _, Proposal},
-    transport::{TraceParent, coded_status},
+    port::Group as _,
 };
 use std::{pin::Pin, sync::Arc};
-use tonic::{Code, Request, Response, Status};
-use tracing::Instrument as _;
+use tonic::{Request, Response, Status};
 
 /// The service for this node's API.
 pub fn operator_service(api: Api) -> OperatorServer<OperatorApi> {
@@ -51,7 +50,8 @@ pub struct OperatorApi(pub(super) Api);
 
 impl OperatorApi {
     fn actor<T>(&self, request: &Request<T>, right: Right) -> Result<Actor, Status> {
-        rights::actor(request, right, &self.0.local, self.0.me.as_str())
+        let view = self.0.group.follow().borrow().clone();
+        rights::actor(request, right, &view.state.trust, &self.0.local, self.0.me.as_str())
     }
 
     async fn shown(
@@ -72,22 +72,6 @@ impl OperatorApi {
         self.0.view(request.get_ref().linearizable).await.map_err(|e| group_status(&e))
     }
 
-    /// Proposes in a span of its own, so that the caller's trace goes on into the log.
-    async fn change(
-        &self,
-        id: String,
-        actor: Actor,
-        span: tracing::Span,
-        command: Command,
-    ) -> Result<Reply, Status> {
-        if id.is_empty() || id.len() > 128 {
-            return Err(bad("request_id", "1 to 128 characters are needed"));
-        }
-        let trace = TraceParent::of(&span).map(|t| t.as_str().to_owned()).unwrap_or_default();
-        let proposal = Proposal { id: RequestId(id), actor: Some(actor), trace, command };
-        self.0.group.propose(proposal).instrument(span).await.map_err(|e| group_status(&e))
-    }
-
     async fn changed(
         &self,
         id: String,
@@ -95,7 +79,7 @@ impl OperatorApi {
         span: tracing::Span,
         command: Command,
     ) -> Result<Response<OperatorReply>, Status> {
-        Ok(answered(&self.change(id, actor, span, command).await?))
+        Ok(answered(&self.0.change(id, actor, span, command).await?))
     }
 }
 
@@ -219,7 +203,7 @@ impl Operator for OperatorApi {
         request: Request<OperatorConsoleRequest>,
     ) -> Result<Response<OperatorConsoleReply>, Status> {
         let actor = self.actor(&request, Right::Read)?;
-        self.0.let_in(actor, &request.get_ref().role).map(Response::new)
+        self.0.let_in(actor, rights::credential(&request), &request.get_ref().role).await.map(Response::new)
     }
 
     async fn approve(
@@ -228,6 +212,7 @@ impl Operator for OperatorApi {
     ) -> Result<Response<OperatorReply>, Status> {
         let actor = self.actor(&request, Right::Approve)?;
         let span = span(&request, "approve");
+        let credential = rights::credential(&request);
         let r = request.into_inner();
         let role: Role = r.role.parse().map_err(|e| bad("role", e))?;
         if !role.may(Right::Approve) {
@@ -242,7 +227,8 @@ impl Operator for OperatorApi {
         if let Err(faults) = self.0.check_fresh(&plan).await? {
             return Ok(faulty(faults));
         }
-        let command = Command::Approve { plan: plan.hash, reference: r.reference };
+        let credential = credential.filter(|_| self.0.lists_credentials());
+        let command = Command::Approve { plan: plan.hash, reference: r.reference, credential };
         self.changed(r.request_id, actor, span, command).await
     }
 
@@ -395,13 +381,7 @@ impl Operator for OperatorApi {
         let secret = TokenSecret::generate();
         let token = JoinToken { cluster, addresses, authority, member: member.clone(), secret, expires };
         let command = Command::TokenCreate { hash: token.token_hash(), member, expires };
-        match self.change(r.request_id, actor, span, command).await? {
-            Reply::Applied { .. } => {}
-            Reply::Rejected(rejection) => {
-                let text = format!("{}: {rejection}", rejection.code());
-                return Err(coded_status(Code::FailedPrecondition, rejection.code(), text));
-            }
-        }
+        applied(self.0.change(r.request_id, actor, span, command).await?)?;
         let token = token.to_text().map_err(|e| bad("token", e))?;
         Ok(Response::new(OperatorTokenCreateReply { token, expires_ms: expires.0 }))
     }
@@ -412,21 +392,25 @@ impl Operator for OperatorApi {
     ) -> Result<Response<OperatorIssueReply>, Status> {
         let actor = self.actor(&request, Right::Administer)?;
         let span = span(&request, "issue");
-        let r = request.into_inner();
-        let name: ActorName = r.name.parse().map_err(|e| bad("name", e))?;
-        let role: Role = r.role.parse().map_err(|e| bad("role", e))?;
-        let by = actor.name.clone();
-        let (command, reply) = self.0.operator_certificate(&name, role, &r.csr)?;
-        // Committed first: a certificate nobody knows of could not be found in the audit.
-        match self.change(r.request_id, actor, span, command).await? {
-            Reply::Applied { .. } => {}
-            Reply::Rejected(rejection) => {
-                let text = format!("{}: {rejection}", rejection.code());
-                return Err(coded_status(Code::FailedPrecondition, rejection.code(), text));
-            }
-        }
-        tracing::info!(%by, operator = %name, %role, "operator certificate issued");
-        Ok(Response::new(reply))
+        self.0.issue(actor, span, request.into_inner()).await.map(Response::new)
+    }
+
+    async fn revoke_credential(
+        &self,
+        request: Request<OperatorRevokeCredentialRequest>,
+    ) -> Result<Response<OperatorReply>, Status> {
+        let actor = self.actor(&request, Right::Read)?;
+        let (span, r) = (span(&request, "revoke-credential"), request.into_inner());
+        self.changed(r.request_id.clone(), actor, span, people::revocation(r)?).await
+    }
+
+    async fn permit_renewal(
+        &self,
+        request: Request<OperatorPermitRenewalRequest>,
+    ) -> Result<Response<OperatorReply>, Status> {
+        let actor = self.actor(&request, Right::Administer)?;
+        let (span, r) = (span(&request, "permit-renewal"), request.into_inner());
+        self.changed(r.request_id.clone(), actor, span, people::renewal_permit(&r)?).await
     }
 
     async fn trust(&self, request: Request<OperatorViewRequest>) -> Result<Response<OperatorView>, Status> {

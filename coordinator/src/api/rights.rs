@@ -2,10 +2,11 @@
 
 use lockkeeper_core::{
     identity::{Actor, Right, Role},
+    ids::CredentialId,
     plan::Plan,
-    rollout::Rejection,
+    rollout::{Rejection, trust::Trust},
 };
-use lockkeeper_proto::transport::{PeerIdentity, coded_status, peer};
+use lockkeeper_proto::transport::{PeerIdentity, coded_status, peer, peer_info};
 use tonic::{Code, Request, Status};
 
 /// Who is who on the local socket, by the kernel's word.
@@ -18,13 +19,24 @@ pub struct LocalRights {
 }
 
 /// The actor behind a request, if its role carries `right`.
-pub fn actor<T>(request: &Request<T>, right: Right, local: &LocalRights, via: &str) -> Result<Actor, Status> {
+pub fn actor<T>(
+    request: &Request<T>,
+    right: Right,
+    trust: &Trust,
+    local: &LocalRights,
+    via: &str,
+) -> Result<Actor, Status> {
     // Put there by the console of this agent, which has looked at the person's pass. No caller can.
     if let Some(actor) = request.extensions().get::<Actor>() {
         return allowed(actor.clone(), right);
     }
     let (name, role) = match peer(request)? {
-        PeerIdentity::Operator { name, role, .. } => (name.to_string(), *role),
+        PeerIdentity::Operator { name, role, .. } => {
+            let role = trust
+                .role_of(name.as_str(), *role)
+                .ok_or_else(|| refused(name.as_str(), "no role", right))?;
+            (name.to_string(), role)
+        }
         PeerIdentity::Unix { uid, .. } if local.admins.contains(uid) => (format!("uid:{uid}"), Role::Admin),
         // The socket lets in root, its owner and its group, so this one is in the group. The caller's `gid`
         // would not tell: it is the primary group, which `usermod -aG` leaves as it was.
@@ -36,6 +48,12 @@ pub fn actor<T>(request: &Request<T>, right: Right, local: &LocalRights, via: &s
         PeerIdentity::Guest => return Err(refused("a browser without certificate", "no role", right)),
     };
     allowed(Actor { name, role, via: via.to_owned() }, right)
+}
+
+/// The link or certificate behind a request; none on the local socket.
+pub fn credential<T>(request: &Request<T>) -> Option<CredentialId> {
+    let certificate = || Some(peer_info(request).ok()?.certificate.as_ref()?.0.id());
+    request.extensions().get::<CredentialId>().cloned().or_else(certificate)
 }
 
 fn allowed(actor: Actor, right: Right) -> Result<Actor, Status> {
@@ -54,12 +72,12 @@ pub fn counts(actor: &Actor, plan: &Plan) -> Result<(), Status> {
 
 fn refused(who: &str, role: &str, right: Right) -> Status {
     let needs = match right {
-        Right::Read => "viewer",
-        Right::Operate => "operator",
-        Right::Approve => "approver",
+        Right::Read => "viewer or admin",
+        Right::Operate => "operator or admin",
+        Right::Approve => "approver or admin",
         Right::Administer => "admin",
     };
-    let text = format!("LK3027: {who} has the role {role}; this call needs {needs} or admin");
+    let text = format!("LK3027: {who} has the role {role}; this call needs {needs}");
     coded_status(Code::PermissionDenied, "LK3027", text)
 }
 
@@ -71,9 +89,9 @@ mod tests {
     fn role(uid: u32, operators: Option<u32>) -> Option<Role> {
         let mut request = Request::new(());
         let identity = PeerIdentity::Unix { uid, gid: 1000, pid: None };
-        request.extensions_mut().insert(PeerInfo { identity, address: None });
+        request.extensions_mut().insert(PeerInfo { identity, address: None, certificate: None });
         let local = LocalRights { admins: vec![0], operators };
-        actor(&request, Right::Read, &local, "n1").ok().map(|actor| actor.role)
+        actor(&request, Right::Read, &Trust::default(), &local, "n1").ok().map(|actor| actor.role)
     }
 
     #[test]

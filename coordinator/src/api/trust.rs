@@ -1,16 +1,14 @@
-//! Operators, members and the authority at the API: what is proposed for a call, and the certificate it asks for.
+//! The authority at the API: what is shown of it, how it is replaced, and who gets its key.
 
 use super::{Api, answer::bad};
-use crate::pki::{CertificateRequest, IssuingCa, Validity, introduced};
+use crate::pki::{IssuingCa, introduced};
 use lockkeeper_core::{
-    identity::Role,
-    ids::ActorName,
     rollout::{Command, TrustCommand, trust::Authority},
     time::LogTime,
     view,
 };
 use lockkeeper_proto::{
-    pb::{GroupIssuingRequest, IssuingAuthority, OperatorCaRotateRequest, OperatorIssueReply},
+    pb::{GroupIssuingRequest, IssuingAuthority, OperatorCaRotateRequest},
     port::{Group as _, View},
     transport::{NodePeer, coded_status},
 };
@@ -27,30 +25,11 @@ impl Api {
         shown.to_string()
     }
 
-    fn issues(&self) -> Result<Arc<IssuingCa>, Status> {
+    pub(super) fn issues(&self) -> Result<Arc<IssuingCa>, Status> {
         self.keys.issuing().ok_or_else(|| {
             let text = format!("LK3107: {} holds no issuing key; ask a voter", self.me);
             coded_status(Code::FailedPrecondition, "LK3107", text)
         })
-    }
-
-    /// An operator's certificate, and the command that has to be committed before it is given out.
-    pub(super) fn operator_certificate(
-        &self,
-        name: &ActorName,
-        role: Role,
-        csr: &[u8],
-    ) -> Result<(Command, OperatorIssueReply), Status> {
-        let csr = CertificateRequest::from_der(csr).map_err(|e| bad("csr", e))?;
-        let issuing = self.issues()?;
-        let validity = Validity::leaf(LogTime(self.clock.wall_ms()));
-        let issued = issuing.issue_operator(&csr, name, role, validity).map_err(|e| bad("csr", e))?;
-        let expires = issued.validity.not_after;
-        let command =
-            TrustCommand::OperatorIssue { name: name.clone(), role, expires, issuer: issuing.digest() };
-        let (_, addresses) = self.token_parts()?;
-        let reply = OperatorIssueReply { chain: issued.chain, roots: self.keys.roots(), addresses };
-        Ok((Command::Trust(command), reply))
     }
 
     /// Files the new issuing key here, from where the other agents fetch it, and makes the command.

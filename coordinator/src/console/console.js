@@ -228,7 +228,8 @@ async function read(file) {
   const plan = await file.text();
   const told = await post("/plan", plan);
   if (told.refused) return open({ asked: file.name, explained: told.refused, choices: [] });
-  const signed = told.signed.length ? `approved by ${told.signed.join(", ")}` : "not approved yet";
+  const names = told.signed.map((name, n) => (told.issuers?.[n] ? `${name} (certificate issued by ${told.issuers[n]})` : name));
+  const signed = names.length ? `approved by ${names.join(", ")}` : "not approved yet";
   const choices = [];
   if (me.may.approve) choices.push(["Approve", () => ({ what: "approve", plan, reference: at("reason").value })]);
   if (me.may.operate) choices.push(["Start", () => ({ what: "apply", plan })]);

@@ -5,6 +5,7 @@ use crate::pki::Keys;
 use base64::{Engine as _, engine::general_purpose::URL_SAFE_NO_PAD};
 use lockkeeper_core::{
     identity::{Actor, Role},
+    ids::CredentialId,
     rollout::State,
 };
 use serde::{Deserialize, Serialize};
@@ -13,7 +14,7 @@ use serde::{Deserialize, Serialize};
 const OPEN_MS: u64 = 10 * 60 * 1000;
 /// How long a console that was opened with it lasts: a night with its evening and its morning.
 const NIGHT_MS: u64 = 12 * 60 * 60 * 1000;
-/// Longest text that is looked at. Ours have some 200 characters.
+/// Longest text that is looked at. Ours have some 300 characters.
 const TEXT_MAX: usize = 1024;
 /// What the signing key is for, so that it signs nothing else.
 const PURPOSE: &str = "lockkeeper 2026-12 pass for the console";
@@ -29,12 +30,15 @@ pub struct Pass {
     pub until: u64,
     /// When the console that was opened with it ends.
     pub ends: u64,
+    /// The link's id, if it is one, then the certificate behind it. Revoking either ends the pass.
+    #[serde(default)]
+    pub credentials: Vec<CredentialId>,
 }
 
 impl Pass {
     /// For a link.
     pub const fn made(name: String, role: Role, now: u64) -> Self {
-        Self { name, role, until: now + OPEN_MS, ends: now + NIGHT_MS }
+        Self { name, role, until: now + OPEN_MS, ends: now + NIGHT_MS, credentials: Vec::new() }
     }
 
     /// The same for the page that was opened with it.
@@ -63,17 +67,15 @@ impl Pass {
             return None;
         }
         let pass: Self = serde_json::from_slice(&URL_SAFE_NO_PAD.decode(content).ok()?).ok()?;
+        let pass = Self { role: state.trust.role_within(&pass.name, pass.role)?, ..pass };
         pass.counts(state, now).then_some(pass)
     }
 
-    /// Whether it has not ended, and nobody revoked the person.
+    /// Whether it has neither ended nor been revoked, and the person still has its role.
     pub fn counts(&self, state: &State, now: u64) -> bool {
-        let revoked = state
-            .trust
-            .operators
-            .iter()
-            .any(|(name, operator)| name.as_str() == self.name && operator.revoked.is_some());
-        now < self.until && !revoked
+        now < self.until
+            && state.trust.role_within(&self.name, self.role) == Some(self.role)
+            && !self.credentials.iter().any(|id| state.trust.is_revoked(id))
     }
 
     /// Who acts with it, through this agent.

@@ -123,7 +123,7 @@ async fn ask(State(console): State<Console>, headers: HeaderMap, body: Body) -> 
         Ok(asked) => asked,
         Err(error) => return refused(&error.to_string()),
     };
-    match console.api.ask(pass.actor(console.api.me.as_str()), asked.id, asked.ask).await {
+    match console.api.ask(&pass, asked.id, asked.ask).await {
         Ok(done) => json(StatusCode::OK, &json!({ "done": done })),
         Err(why) => refused(&why),
     }

@@ -2,7 +2,6 @@
 
 use super::{Console, Pass};
 use axum::http::{HeaderMap, header::AUTHORIZATION};
-use lockkeeper_core::{ids::ActorName, rollout::State};
 use lockkeeper_proto::{
     port::Group as _,
     transport::{PeerIdentity, PeerInfo},
@@ -27,15 +26,9 @@ impl Console {
     /// Whoever's certificate the connection showed; as a pass, with which the page goes on elsewhere.
     pub(super) fn by_certificate(&self, info: &PeerInfo) -> Option<Pass> {
         let PeerIdentity::Operator { name, role, .. } = &info.identity else { return None };
-        let now = self.api.clock.wall_ms();
-        let mut pass = Pass::made(name.to_string(), *role, now);
-        pass.ends = pass.ends.min(certificate_ends(&self.api.group.follow().borrow().state, name, now));
-        Some(pass)
+        let (serial, lifetime) = info.certificate.as_ref()?;
+        let role = self.api.group.follow().borrow().state.trust.role_of(name.as_str(), *role)?;
+        let pass = Pass::made(name.to_string(), role, self.api.clock.wall_ms());
+        Some(Pass { ends: pass.ends.min(lifetime.not_after_ms), credentials: vec![serial.id()], ..pass })
     }
-}
-
-/// When the person's newest certificate ends; the first admin's, which no agent issued, is not known.
-fn certificate_ends(state: &State, name: &ActorName, now: u64) -> u64 {
-    let known = state.trust.operators.get(name).map(|operator| operator.expires.0);
-    known.filter(|expires| *expires > now).unwrap_or(u64::MAX)
 }

@@ -71,7 +71,8 @@ impl Validity {
         Self::days(now, LEAF_DAYS)
     }
 
-    const fn days(now: LogTime, days: u64) -> Self {
+    /// Of a certificate made `now` for so many days.
+    pub const fn days(now: LogTime, days: u64) -> Self {
         Self {
             not_before: LogTime(now.0.saturating_sub(BACKDATE_MS)),
             not_after: LogTime(now.0.saturating_add(days * DAY_MS)),

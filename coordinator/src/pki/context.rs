@@ -10,10 +10,14 @@ use std::path::{Path, PathBuf};
 
 use super::error::PkiError;
 use super::pem;
+use super::request::PrivateKey;
 use super::store::{Pair, missing, read_key, read_pair, read_roots, write};
 
 /// The format this build writes and reads.
 const FORMAT: u32 = 1;
+
+/// Beside the contexts: the key of a person who keeps it to themselves.
+const OWN_KEY: &str = "operator.key";
 
 /// The largest context file that is read.
 const CONTEXT_BYTES_MAX: u64 = 64 * 1024;
@@ -52,13 +56,10 @@ impl OperatorContext {
     }
 
     /// Writes context, roots, certificate and key into `directory`; the context last, so that it never names a file
-    /// that is not there. Certificate and key share a file, so that they are replaced in one step.
+    /// that is not there. Certificate and key share a file, so that they are replaced in one step. With an empty key
+    /// the context names the file of [`Self::own_key`] instead.
     pub fn write(&self, directory: &Path) -> Result<PathBuf, PkiError> {
-        std::fs::create_dir_all(directory).map_err(|source| PkiError::File {
-            action: "make",
-            path: directory.to_owned(),
-            source,
-        })?;
+        make_directory(directory)?;
         let file = ContextFile {
             format: FORMAT,
             cluster: self.credentials.cluster.clone(),
@@ -66,7 +67,11 @@ impl OperatorContext {
             addresses: self.addresses.clone(),
             ca: format!("{}.ca.pem", self.name).into(),
             certificate: format!("{}.pem", self.name).into(),
-            key: format!("{}.pem", self.name).into(),
+            key: if self.credentials.key.is_empty() {
+                OWN_KEY.into()
+            } else {
+                format!("{}.pem", self.name).into()
+            },
         };
         let path = Self::path(directory, &self.name);
         let bad =
@@ -74,15 +79,53 @@ impl OperatorContext {
         let text = toml::to_string(&file).map_err(bad)?;
         let roots: String = self.credentials.roots.iter().map(|der| pem::certificate(der)).collect();
         write(&directory.join(&file.ca), roots.as_bytes())?;
-        let mut pair = pem::key(&self.credentials.key);
-        self.credentials.chain.iter().for_each(|der| pair.push_str(&pem::certificate(der)));
-        write(&directory.join(&file.certificate), pair.as_bytes())?;
+        file.write_certificate(directory, &self.credentials)?;
         write(&path, text.as_bytes())?;
         Ok(path)
     }
 
+    /// The key in `directory` that is never handed over. It is made on first use.
+    pub fn own_key(directory: &Path) -> Result<(PrivateKey, PathBuf), PkiError> {
+        let path = directory.join(OWN_KEY);
+        if !path.exists() {
+            make_directory(directory)?;
+            write(&path, pem::key(&PrivateKey::generate()?.to_der()).as_bytes())?;
+        }
+        Ok((PrivateKey::from_der(&read_key(&path)?)?, path))
+    }
+
+    /// Replaces only the certificate of the context at `path`, by one for the same key.
+    pub fn replace_certificate(path: &Path, renewed: &Credentials) -> Result<(), PkiError> {
+        ContextFile::read(path)?.write_certificate(path.parent().unwrap_or(Path::new(".")), renewed)
+    }
+
+    /// The certificate of the context at `path` with its issuers, also where its key is elsewhere.
+    pub fn chain(path: &Path) -> Result<Vec<Vec<u8>>, PkiError> {
+        let file = ContextFile::read(path)?;
+        if file.key == file.certificate {
+            return Ok(Self::read(path)?.credentials.chain);
+        }
+        read_roots(&path.parent().unwrap_or(Path::new(".")).join(file.certificate))
+    }
+
     /// Reads a context and the files it names.
     pub fn read(path: &Path) -> Result<Self, PkiError> {
+        let file = ContextFile::read(path)?;
+        let beside = |name: &Path| path.parent().unwrap_or(Path::new(".")).join(name);
+        let roots = read_roots(&beside(&file.ca))?;
+        let key_path = beside(&file.key);
+        let Pair { chain, key } = if file.key == file.certificate {
+            read_pair(&key_path)?.ok_or_else(|| missing(&key_path))?
+        } else {
+            Pair { chain: read_roots(&beside(&file.certificate))?, key: read_key(&key_path)? }
+        };
+        let credentials = Credentials { cluster: file.cluster, chain, key, roots };
+        Ok(Self { name: file.name, addresses: file.addresses, credentials })
+    }
+}
+
+impl ContextFile {
+    fn read(path: &Path) -> Result<Self, PkiError> {
         let bad = |reason: String| PkiError::BadFile { path: path.to_owned(), reason };
         let fail = |source: io::Error| PkiError::File { action: "read", path: path.to_owned(), source };
         if std::fs::metadata(path).map_err(fail)?.len() > CONTEXT_BYTES_MAX {
@@ -97,15 +140,20 @@ impl OperatorContext {
         if file.addresses.is_empty() {
             return Err(bad("it names no address".to_owned()));
         }
-        let beside = |name: &Path| path.parent().unwrap_or(Path::new(".")).join(name);
-        let roots = read_roots(&beside(&file.ca))?;
-        let key_path = beside(&file.key);
-        let Pair { chain, key } = if file.key == file.certificate {
-            read_pair(&key_path)?.ok_or_else(|| missing(&key_path))?
-        } else {
-            Pair { chain: read_roots(&beside(&file.certificate))?, key: read_key(&key_path)? }
-        };
-        let credentials = Credentials { cluster: file.cluster, chain, key, roots };
-        Ok(Self { name: file.name, addresses: file.addresses, credentials })
+        Ok(file)
     }
+
+    fn write_certificate(&self, directory: &Path, credentials: &Credentials) -> Result<(), PkiError> {
+        let mut text = if self.key == self.certificate { pem::key(&credentials.key) } else { String::new() };
+        credentials.chain.iter().for_each(|der| text.push_str(&pem::certificate(der)));
+        write(&directory.join(&self.certificate), text.as_bytes())
+    }
+}
+
+fn make_directory(path: &Path) -> Result<(), PkiError> {
+    std::fs::create_dir_all(path).map_err(|source| PkiError::File {
+        action: "make",
+        path: path.to_owned(),
+        source,
+    })
 }

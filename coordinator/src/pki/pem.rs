@@ -48,7 +48,7 @@ pub(super) fn read(bytes: &[u8]) -> Result<Contents, String> {
     if contents.certificates.is_empty() && contents.key.is_none() { Err(unread()) } else { Ok(contents) }
 }
 
-fn block(label: &str, der: &[u8]) -> String {
+pub(super) fn block(label: &str, der: &[u8]) -> String {
     let encoded = STANDARD.encode(der);
     let mut text = format!("-----BEGIN {label}-----\n");
     let mut rest = encoded.as_str();

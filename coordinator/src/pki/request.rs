@@ -64,6 +64,20 @@ impl CertificateRequest {
         Ok(Self { der: der.to_vec(), key: parsed.public_key })
     }
 
+    /// Reads and checks a request as people send it.
+    pub fn from_pem(text: &str) -> Result<Self, PkiError> {
+        use rustls_pki_types::pem::PemObject as _;
+        let reason =
+            "it holds no whole CERTIFICATE REQUEST; lockkeeper operator request makes one".to_owned();
+        let der = CertificateSigningRequestDer::from_pem_slice(text.as_bytes());
+        Self::from_der(&der.map_err(|_| PkiError::BadRequest { reason })?)
+    }
+
+    /// The request as people send it.
+    pub fn pem(&self) -> String {
+        super::pem::block("CERTIFICATE REQUEST", &self.der)
+    }
+
     /// The request as it travels.
     pub fn der(&self) -> &[u8] {
         &self.der

@@ -89,7 +89,15 @@ struct Other {
     asked: AtomicU64,
 }
 
+#[tonic::async_trait]
 impl Renewal for Other {
+    async fn renew_person(
+        &self,
+        _: lockkeeper_coordinator::pki::renew::PersonAsk,
+    ) -> Result<Vec<Vec<u8>>, RenewError> {
+        Err(RenewError::NotPermitted("these tests are about nodes"))
+    }
+
     fn renew(&self, ask: &RenewAsk) -> Result<Vec<Vec<u8>>, RenewError> {
         self.asked.fetch_add(1, Ordering::SeqCst);
         issue(&self.state, &self.keys, ask, LogTime(self.clock.wall_ms()))

@@ -168,7 +168,7 @@ fn the_certificate_must_be_that_of_the_sender() {
     ];
     for (identity, accepted) in cases {
         let mut connection = tonic::Extensions::new();
-        connection.insert(PeerInfo { identity: identity.clone(), address: None });
+        connection.insert(PeerInfo { identity: identity.clone(), address: None, certificate: None });
         let checked = CertificateCheck.check(&header(), &connection);
         assert_eq!(checked.is_ok(), accepted, "{identity}: {checked:?}");
     }

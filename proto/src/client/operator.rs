@@ -4,9 +4,10 @@ use crate::{
     pb::{
         IssuingAuthority, OperatorAcceptOwedRequest, OperatorApplyRequest, OperatorApproveRequest,
         OperatorCaRotateRequest, OperatorClusterApplyRequest, OperatorConsoleRequest, OperatorExcludeRequest,
-        OperatorIssueRequest, OperatorLeaveRequest, OperatorNameRequest, OperatorPlanRequest,
-        OperatorReasonRequest, OperatorReply, OperatorRestoreRequest, OperatorRetryRequest,
-        OperatorTakeoverRequest, OperatorTokenCreateRequest, OperatorTrialRequest, OperatorViewRequest,
+        OperatorIssueRequest, OperatorLeaveRequest, OperatorNameRequest, OperatorPermitRenewalRequest,
+        OperatorPlanRequest, OperatorReasonRequest, OperatorReply, OperatorRestoreRequest,
+        OperatorRetryRequest, OperatorRevokeCredentialRequest, OperatorTakeoverRequest,
+        OperatorTokenCreateRequest, OperatorTrialRequest, OperatorViewRequest,
         operator_client::OperatorClient as Generated,
     },
     transport::InjectTrace,
@@ -101,6 +102,8 @@ pub struct ConsolePass {
     pub ends: u64,
     pub addresses: Vec<String>,
     pub root: Vec<u8>,
+    pub id: String,
+    pub unlisted: String,
 }
 
 /// An operator's new certificate.
@@ -242,6 +245,8 @@ impl OperatorClient {
             ends,
             addresses: r.addresses,
             root: r.root,
+            id: r.id,
+            unlisted: r.unlisted,
         })
     }
 
@@ -377,10 +382,34 @@ impl OperatorClient {
         name: String,
         role: String,
         csr: Vec<u8>,
+        days: u32,
     ) -> Result<Issued, Status> {
-        let message = OperatorIssueRequest { request_id: id, name, role, csr };
+        let message = OperatorIssueRequest { request_id: id, name, role, csr, days };
         let r = self.0.clone().issue(timed(message, CALL_DEADLINE)).await?.into_inner();
         Ok(Issued { chain: r.chain, roots: r.roots, addresses: r.addresses })
+    }
+
+    /// Ends the certificate or link `id` of `name`; with an empty `id` all links.
+    pub async fn revoke_credential(
+        &self,
+        request_id: String,
+        name: String,
+        id: String,
+        reason: String,
+    ) -> Result<Answer, Status> {
+        let message = OperatorRevokeCredentialRequest { request_id, name, id, reason };
+        answer(&self.0.clone().revoke_credential(timed(message, CALL_DEADLINE)).await?.into_inner())
+    }
+
+    /// Lets these people, or `all`, renew their certificates.
+    pub async fn permit_renewal(
+        &self,
+        request_id: String,
+        names: Vec<String>,
+        all: bool,
+    ) -> Result<Answer, Status> {
+        let message = OperatorPermitRenewalRequest { request_id, names, all };
+        answer(&self.0.clone().permit_renewal(timed(message, CALL_DEADLINE)).await?.into_inner())
     }
 
     /// Revokes, removes, adds a vote or ends a roll-over; `name` is empty for the latter.

@@ -1,7 +1,7 @@
 //! Reads who a certificate speaks for. Knows nothing about trust: the chain is verified elsewhere.
 
 use lockkeeper_core::identity::Role;
-use lockkeeper_core::ids::{ActorName, ClusterId, Incarnation, MemberName, NameError};
+use lockkeeper_core::ids::{ActorName, ClusterId, CredentialId, Incarnation, MemberName, NameError};
 use std::fmt;
 use x509_parser::extensions::GeneralName;
 use x509_parser::prelude::{FromDer, X509Certificate};
@@ -54,6 +54,11 @@ impl Serial {
     pub fn new(bytes: &[u8]) -> Self {
         let start = bytes.iter().position(|byte| *byte != 0).unwrap_or(bytes.len());
         Self(bytes[start..].to_vec())
+    }
+
+    /// What the log calls the certificate.
+    pub fn id(&self) -> CredentialId {
+        CredentialId(self.to_string())
     }
 
     /// Reads lower- or upper-case hex.

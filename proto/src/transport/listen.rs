@@ -231,7 +231,7 @@ impl Door {
     fn joining(&self, stream: TlsStream<TcpStream>, from: SocketAddr) -> Result<PeerIo, TransportError> {
         let slot = slot(&self.joining, "joining machines", self.limits.joining)?;
         let lifetime = self.limits.joining_lifetime;
-        let info = PeerInfo { identity: PeerIdentity::Joining, address: Some(from) };
+        let info = PeerInfo { identity: PeerIdentity::Joining, address: Some(from), certificate: None };
         let end = async move {
             tokio::time::sleep(lifetime).await;
             "the time for enrolment is over"
@@ -242,7 +242,7 @@ impl Door {
     fn renewing(&self, stream: TlsStream<TcpStream>, from: SocketAddr) -> Result<PeerIo, TransportError> {
         let subject = shown(&stream, ALPN_RENEW)?;
         let slot = slot(&self.renewing, "renewals", self.limits.renewing)?;
-        let info = PeerInfo { identity: subject.identity.clone(), address: Some(from) };
+        let info = certified(&stream, &subject, from);
         let (tls, lifetime) = (self.tls.clone(), self.limits.joining_lifetime);
         let end = async move {
             tokio::select! {
@@ -265,7 +265,7 @@ impl Door {
         }
         let slot = slot(&self.guests, "browsers without certificate", self.limits.guests)?;
         let lifetime = self.limits.lifetime;
-        let info = PeerInfo { identity: PeerIdentity::Guest, address: Some(from) };
+        let info = PeerInfo { identity: PeerIdentity::Guest, address: Some(from), certificate: None };
         let end = async move {
             tokio::time::sleep(lifetime).await;
             END
@@ -280,7 +280,7 @@ impl Door {
         from: SocketAddr,
     ) -> Result<PeerIo, TransportError> {
         let slot = slot(&self.connections, "connections", self.limits.connections)?;
-        let info = PeerInfo { identity: subject.identity.clone(), address: Some(from) };
+        let info = certified(&stream, &subject, from);
         let (tls, lifetime) = (self.tls.clone(), self.limits.lifetime);
         let end = async move {
             tokio::select! {
@@ -301,6 +301,13 @@ impl Door {
         // Nobody serves this door any more; dropping the connection tells the caller.
         let _ = door.send(Ok(io)).await;
     }
+}
+
+fn certified(stream: &TlsStream<TcpStream>, subject: &Subject, from: SocketAddr) -> PeerInfo {
+    let leaf = stream.get_ref().1.peer_certificates().and_then(<[_]>::first);
+    let lifetime = leaf.and_then(|leaf| super::certificate::lifetime(leaf));
+    let certificate = lifetime.map(|lifetime| (subject.serial.clone(), lifetime));
+    PeerInfo { identity: subject.identity.clone(), address: Some(from), certificate }
 }
 
 /// Who showed a certificate, over this protocol. Without the check a caller that offers none at all would get in.

@@ -6,6 +6,7 @@ use std::fmt;
 use std::net::SocketAddr;
 use tonic::{Request, Status};
 
+use super::certificate::{Lifetime, Serial};
 use super::error::TransportError;
 
 /// The proven identity of a peer. Only the transport makes one: from a verified certificate, from the kernel's
@@ -52,6 +53,8 @@ pub struct PeerInfo {
     pub identity: PeerIdentity,
     /// From where, for the audit; none for unix sockets.
     pub address: Option<SocketAddr>,
+    /// Which certificate it showed, if any.
+    pub certificate: Option<(Serial, Lifetime)>,
 }
 
 /// Whom a caller wants to reach. Every variant demands a node of the caller's own cluster.

@@ -56,7 +56,7 @@ async fn accept(
     }
     match ServerOptions::new().create(path) {
         Ok(next) => {
-            let info = PeerInfo { identity: SYSTEM, address: None };
+            let info = PeerInfo { identity: SYSTEM, address: None, certificate: None };
             Ok((PeerIo::new(waiting, info), next))
         }
         Err(error) => {

@@ -75,5 +75,5 @@ pub(super) async fn dial_local(path: &Path) -> io::Result<UnixStream> {
 fn identify(stream: UnixStream) -> io::Result<PeerIo> {
     let peer = stream.peer_cred()?;
     let identity = PeerIdentity::Unix { uid: peer.uid(), gid: peer.gid(), pid: peer.pid() };
-    Ok(PeerIo::new(stream, PeerInfo { identity, address: None }))
+    Ok(PeerIo::new(stream, PeerInfo { identity, address: None, certificate: None }))
 }

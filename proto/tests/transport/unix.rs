@@ -31,7 +31,7 @@ async fn the_caller_is_known_by_uid_gid_and_pid() {
     let me = std::fs::metadata("/proc/self").unwrap();
     let pid = i32::try_from(std::process::id()).unwrap();
     let expected = PeerIdentity::Unix { uid: me.uid(), gid: me.gid(), pid: Some(pid) };
-    assert_eq!(*accepted.info(), PeerInfo { identity: expected, address: None });
+    assert_eq!(*accepted.info(), PeerInfo { identity: expected, address: None, certificate: None });
 }
 
 #[tokio::test]

@@ -95,6 +95,8 @@ impl Bench {
                 pb::RaftSnapshotFrame { frame }.encode_to_vec()
             }
             ("Raft", other) => bail!("no message for Raft.{other}"),
+            // An empty one would be a good request, and a link is recorded.
+            ("Operator", "Console") => pb::OperatorConsoleRequest { role: "none".to_owned() }.encode_to_vec(),
             _ => Vec::new(),
         })
     }
@@ -177,7 +179,7 @@ fn share_socket(group: &mut Loopback) -> Result<()> {
     wait_for("a leader that has told its certificate and raised the floor", SOON, || {
         let status = group.json(&["status", "--json", "--linearizable"])?;
         let trust = group.json(&["ca", "show", "--json", "--linearizable"])?;
-        let told = status["members"][0]["certificate_expires"].is_u64();
+        let told = status["members"][0]["certificate_expires"].is_u64() && trust["operators"][0].is_object();
         Ok((told && trust["feature_floor"] == FEATURE).then_some(()))
     })
 }

@@ -130,7 +130,7 @@ async fn certificates_are_renewed_and_identities_revoked_while_agents_run() -> R
     let again = group.run(&["operator", "create", "eve", "--role", "viewer", "-o", "eve"])?;
     ensure!(again.code != 0 && again.stderr.contains("LK3064"), "{again:?}");
     let list = group.json(&["operator", "list", "--json"])?;
-    ensure!(list["operators"][0]["name"] == "eve" && list["operators"][0]["revoked"].is_u64(), "{list:#}");
+    ensure!(list["operators"][1]["name"] == "eve" && list["operators"][1]["revoked"].is_u64(), "{list:#}");
 
     // A member is out, and its identity with it; under a new token it comes back as another.
     let own = pki(&group, 2)?.load_node()?.context("n3's certificate")?;

@@ -27,8 +27,9 @@ pub struct Args {
 }
 
 const HELP: &str = "\
-Changes: nothing in the log. For twelve hours the agents let browsers in without a certificate; they see nothing without such
-  a link. With your certificate in the browser you need none.
+Changes: the link is recorded in the log, so that it can be revoked; without a quorum you get an unrecorded one that can only
+  view. For twelve hours the agents let browsers in without a certificate; they see nothing without such a link.
+  With your certificate in the browser you need none.
 Ctrl-C: ends this command only.
 Exit codes: 0 printed; 1 nobody answered; 4 rejected (LK3027: your role cannot give that one).
 Example:
@@ -40,11 +41,16 @@ pub async fn run(scene: &Scene, args: Args) -> Result<Exit, CliError> {
     let ask = async |client: OperatorClient| client.console(role.clone()).await;
     let pass = scene.session()?.change("make a link to the console", ask).await?;
     let links: Vec<String> = pass.addresses.iter().map(|address| link(address, &pass)).collect();
-    let ConsolePass { name, role, open_until, ends, root, .. } = &pass;
+    let ConsolePass { name, role, open_until, ends, root, id, unlisted, .. } = &pass;
     let authority = fingerprint(root);
+    if !unlisted.is_empty() {
+        out::say(&format!("note: the link is not recorded: {unlisted}"));
+    }
+    let listed = unlisted.is_empty() && !id.is_empty();
     if args.json {
         let told = serde_json::json!({
             "links": links, "name": name, "role": role, "open_until": open_until, "ends": ends, "authority": authority,
+            "id": id, "listed": listed,
         });
         out::data(&format!("{told:#}"))?;
         return Ok(Exit::Done);
@@ -54,6 +60,9 @@ pub async fn run(scene: &Scene, args: Args) -> Result<Exit, CliError> {
     let left = |until: u64| span(until.saturating_sub(moment.now));
     out::say(&format!("open it within {}; the page lasts until {}", left(*open_until), moment.clock(*ends)));
     out::say(&format!("whoever opens it is {name} there, with the role {role}"));
+    if listed {
+        out::say(&format!("to end it: lockkeeper operator revoke {name} --id {id} --reason TEXT"));
+    }
     out::say(&format!(
         "if the browser does not know the certificate, compare its authority's SHA-256:\n  {authority}"
     ));

@@ -108,12 +108,18 @@ async fn alone(data: &Path, error: &CliError) -> DoctorView {
     if data.exists() {
         of_machine(here, &machine, (here, (before, now)), &mut view.findings, &mut view.unseen);
     }
+    let (subject, text, remedy) = match error {
+        CliError::Expired { name, .. } => {
+            ("certificate", error.to_string(), format!("lockkeeper operator renew {name}"))
+        }
+        _ => ("agent", format!("no agent answers: {error}"), "systemctl status lockkeeper".to_owned()),
+    };
     let agent = Finding {
-        subject: "agent".to_owned(),
+        subject: subject.to_owned(),
         verdict: FindingVerdict::Blocked,
-        text: format!("no agent answers: {error}"),
+        text,
         code: error.code().into_owned(),
-        remedy: format!("systemctl status lockkeeper; lockkeeper explain {}", error.advice()),
+        remedy: format!("{remedy}; lockkeeper explain {}", error.advice()),
     };
     view.findings.insert(0, agent);
     view

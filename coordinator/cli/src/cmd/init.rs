@@ -13,6 +13,7 @@ use lockkeeper_coordinator::pki::{OperatorContext, PkiStore, PrivateKey, RootCa,
 use lockkeeper_core::{
     identity::Role,
     ids::{ActorName, ClusterId, ClusterName, Generation, Incarnation, MemberName, NodeId},
+    rollout::people::PeopleCommand,
     time::LogTime,
 };
 use lockkeeper_proto::transport::Credentials;
@@ -95,8 +96,17 @@ pub fn run(scene: &Scene, args: Args) -> Result<Exit, CliError> {
         roots: roots.clone(),
     })?;
     let founding_path = data.path().join("founding.json");
-    let founding = serde_json::to_string(&Founding { cluster: args.cluster.clone() })
-        .map_err(|error| CliError::Write { path: founding_path.clone(), source: error.into() })?;
+    let first_admin = PeopleCommand::Certificate {
+        id: admin.serial.id(),
+        name: args.admin.clone(),
+        role: Role::Admin,
+        expires: admin.validity.not_after,
+        issuer: issuing.digest(),
+        renews: None,
+    };
+    let founding =
+        serde_json::to_string(&Founding { cluster: args.cluster.clone(), admin: Some(first_admin) })
+            .map_err(|error| CliError::Write { path: founding_path.clone(), source: error.into() })?;
     write_text(&founding_path, &founding, 0o600, Existing::Replace)?;
     let context = OperatorContext {
         name: args.cluster.clone(),

@@ -1,17 +1,28 @@
-//! `lockkeeper operator create`, `operator list` and `operator revoke`.
+//! `lockkeeper operator`: its subcommands, and how certificates are made.
 
-use super::{Scene, member, parse, reply, show};
-use crate::{args::Reading, error::CliError, exit::Exit, out, render::trust};
+mod renew;
+mod revoke;
+
+use super::{Scene, parse, reply, show};
+use crate::{
+    args::Reading,
+    error::CliError,
+    exit::Exit,
+    files::read_text,
+    out,
+    render::{moment::Moment, trust},
+};
 use clap::Subcommand;
-use lockkeeper_coordinator::pki::{OperatorContext, PrivateKey};
+use lockkeeper_coordinator::pki::{CertificateRequest, OperatorContext, PrivateKey};
 use lockkeeper_core::{
     identity::Role,
     ids::{ActorName, ClusterId, ClusterName},
+    rollout::people::CERTIFICATE_DAYS_MAX,
     view::StatusView,
 };
 use lockkeeper_proto::{
-    client::operator::{OperatorClient, TrustChange, ViewKind},
-    transport::{Credentials, PeerIdentity, Subject},
+    client::operator::{OperatorClient, ViewKind},
+    transport::{Credentials, PeerIdentity, Subject, lifetime},
 };
 use std::path::{Path, PathBuf};
 
@@ -26,10 +37,10 @@ pub struct Args {
 enum Command {
     /// Make an operator's certificate and context.
     ///
-    /// The key is made here and never leaves this machine; the group signs it. Three files are written: the context
-    /// CLUSTER.toml, the roots CLUSTER.ca.pem, and certificate with key CLUSTER.pem (mode 0600). Give them to the
-    /// person, who puts them into ~/.config/lockkeeper. The certificate is valid for 30 days. Run again where the same
-    /// person's files are, it replaces them by the next ones.
+    /// Three files are written: the context CLUSTER.toml, the roots CLUSTER.ca.pem, and the certificate CLUSTER.pem (mode
+    /// 0600), which also holds a new private key unless --request is given. Give them to the person, who puts them into
+    /// ~/.config/lockkeeper. The person has this role from now on, also with earlier certificates; those stay valid until they
+    /// expire or are revoked.
     #[command(after_long_help = HELP)]
     Create {
         /// The person's or script's name; it stands in the audit.
@@ -41,29 +52,38 @@ enum Command {
         /// Where to put the files (default: a directory of the operator's name, here).
         #[arg(short, long, value_name = "DIR")]
         output: Option<PathBuf>,
+        /// The person's request from `operator request`, so that you never hold their private key.
+        #[arg(long, value_name = "FILE")]
+        request: Option<PathBuf>,
+        /// How long the certificate is valid, up to 400 (default: 30).
+        #[arg(long, value_parser = clap::value_parser!(u32).range(1..=i64::from(CERTIFICATE_DAYS_MAX)))]
+        days: Option<u32>,
     },
-    /// List operators, their roles, and when their certificates end.
+    /// List people with their roles, and their certificates and console links.
     #[command(after_long_help = LIST_HELP)]
     List {
         #[command(flatten)]
         reading: Reading,
     },
-    /// Void every certificate of an operator, now and for ever.
+    /// Make a private key that stays with you, and print a request for its certificate.
     ///
-    /// All agents refuse them at once, also on open connections. The name is not given out again: a name in the audit
-    /// is one person.
-    #[command(after_long_help = REVOKE_HELP)]
-    Revoke {
-        /// The operator's name.
-        name: ActorName,
-        /// Why; it stands in the audit.
-        #[arg(long)]
-        reason: String,
-    },
+    /// Send the request to an admin, who runs `operator create --request`. Put the files that come back beside the key. Neither
+    /// the request nor those files are secret.
+    #[command(after_long_help = REQUEST_HELP)]
+    Request,
+    Renew(renew::Args),
+    Revoke(revoke::Args),
 }
 
+const REQUEST_HELP: &str = "\
+Changes: makes operator.key in the directory of contexts, unless it is there. Needs no cluster.
+Ctrl-C: ends this command only.
+Exit codes: 0 printed; 1 error.
+Example:
+  lockkeeper operator request > alice.csr";
+
 const HELP: &str = "\
-Changes: writes three files here. The group signs a certificate; nothing else changes. Needs the role admin.
+Changes: writes three files here. The log records the certificate and the person's role. Needs the role admin.
 Ctrl-C: a certificate may have been signed; without its key, which stays here, it is of no use to anybody.
 Exit codes: 0 made; 1 error (LK7009: the directory holds somebody else's context); 4 your role may not.
 Example:
@@ -71,13 +91,24 @@ Example:
   lockkeeper --context alice/library.toml approve night.plan --as approver";
 
 pub async fn run(scene: &Scene, args: Args) -> Result<Exit, CliError> {
-    let (name, role, output) = match args.command {
-        Command::Create { name, role, output } => (name, role, output),
+    let (name, role, output, request, days) = match args.command {
+        Command::Create { name, role, output, request, days } => (name, role, output, request, days),
         Command::List { reading } => {
             let json = scene.session()?.view(ViewKind::Trust, reading.linearizable).await?;
             return show("operators", &json, reading.json, trust::operators);
         }
-        Command::Revoke { name, reason } => return revoke(scene, &name, &reason).await,
+        Command::Request => {
+            let (key, path) = OperatorContext::own_key(&scene.place.directory()?)?;
+            out::data(key.request()?.pem().trim_end())?;
+            out::say(&format!("your key is {}; send only the request to an admin", path.display()));
+            return Ok(Exit::Done);
+        }
+        Command::Renew(args) => return renew::run(scene, args).await,
+        Command::Revoke(args) => return revoke::run(scene, args).await,
+    };
+    let (key, request) = match request {
+        Some(file) => (Vec::new(), CertificateRequest::from_pem(&read_text(&file)?)?),
+        None => PrivateKey::generate().and_then(|key| Ok((key.to_der(), key.request()?)))?,
     };
     let session = scene.session()?;
     let status: StatusView = parse("status", &session.view(ViewKind::Status, false).await?)?;
@@ -92,15 +123,16 @@ pub async fn run(scene: &Scene, args: Args) -> Result<Exit, CliError> {
     } else {
         None
     };
-    let key = PrivateKey::generate()?;
-    let request = key.request()?;
     let id = reply::request_id();
     let issue = async |client: OperatorClient| {
-        client.issue(id.clone(), name.to_string(), role.to_string(), request.der().to_vec()).await
+        client
+            .issue(id.clone(), name.to_string(), role.to_string(), request.der().to_vec(), days.unwrap_or(0))
+            .await
     };
     let issued = session.change(what, issue).await?;
     let leaf = issued.chain.first().ok_or_else(|| bad("it holds no certificate".to_owned()))?;
     let subject = Subject::of(leaf).map_err(|fault| bad(fault.to_string()))?;
+    let until = Moment::system().stamp(lifetime(leaf).map_or(0, |lifetime| lifetime.not_after_ms));
     let id = match subject.identity {
         PeerIdentity::Operator { cluster, name: found, role: held } if found == name && held == role => {
             cluster
@@ -115,13 +147,12 @@ pub async fn run(scene: &Scene, args: Args) -> Result<Exit, CliError> {
     if present.is_some_and(|present| present != id) {
         return Err(CliError::Exists { path });
     }
-    let credentials =
-        Credentials { cluster: id, chain: issued.chain, key: key.to_der(), roots: issued.roots };
+    let credentials = Credentials { cluster: id, chain: issued.chain, key, roots: issued.roots };
     let context = OperatorContext { name: cluster, addresses: issued.addresses, credentials };
     let written = context.write(&directory)?;
     out::data(&written.display().to_string())?;
     out::say(&format!(
-        "{name} is {role}; give the files in {} to {name}, for ~/.config/lockkeeper",
+        "{name} is {role}, with a certificate until {until}; give the files in {} to {name}, for ~/.config/lockkeeper",
         directory.display()
     ));
     Ok(Exit::Done)
@@ -129,34 +160,15 @@ pub async fn run(scene: &Scene, args: Args) -> Result<Exit, CliError> {
 
 /// The cluster of the context in this file, if it is one of this person.
 pub fn cluster_of(path: &Path, person: &ActorName) -> Option<ClusterId> {
-    let context = OperatorContext::read(path).ok()?;
-    match Subject::of(context.credentials.chain.first()?).ok()?.identity {
+    match Subject::of(OperatorContext::chain(path).ok()?.first()?).ok()?.identity {
         PeerIdentity::Operator { cluster, name, .. } if name == *person => Some(cluster),
         _ => None,
     }
 }
 
 const LIST_HELP: &str = "\
-Changes: nothing. The first admin's certificate was made by init, before there was a group, and is not listed.
+Changes: nothing. Single certificates of 0.2.0 or older are not listed, nor is the first admin of a cluster of that time.
 Ctrl-C: ends this command only.
 Exit codes: 0 answered; 1 nobody answered.
 Example:
   lockkeeper operator list --json | jq -r '.operators[] | select(.revoked) | .name'";
-
-const REVOKE_HELP: &str = "\
-Changes: the revocation list in the replicated log. Needs the role admin; revoking twice is the same as once.
-Ctrl-C: it may or may not have been committed; look with `lockkeeper operator list`.
-Exit codes: 0 revoked; 1 error; 4 rejected.
-Example:
-  lockkeeper operator revoke eve --reason 'left the company'";
-
-async fn revoke(scene: &Scene, name: &ActorName, reason: &str) -> Result<Exit, CliError> {
-    let done =
-        member::change(scene, "revoke the operator", TrustChange::Revoke, name.as_str(), reason).await?;
-    if done == Exit::Done {
-        out::say(&format!(
-            "{name} is revoked: every agent refuses its certificates, also on open connections"
-        ));
-    }
-    Ok(done)
-}

@@ -14,8 +14,13 @@ use lockkeeper_coordinator::{
     raft::{Blocking, Marker, RaftHandle, Store, StoreMarker},
 };
 use lockkeeper_core::{
+    identity::{Actor, Role},
     ids::{ClusterId, ClusterName, Digest, Generation, Incarnation, MemberName, NodeId, RequestId},
-    rollout::{Command, command::Enrol},
+    rollout::{
+        Command, TrustCommand,
+        command::Enrol,
+        people::{CREDENTIALS_FEATURE, PeopleCommand},
+    },
 };
 use lockkeeper_proto::{
     port::{Group as _, Proposal},
@@ -27,6 +32,9 @@ use lockkeeper_proto::{
 pub struct Founding {
     /// Its name.
     pub cluster: ClusterName,
+    /// Records the first admin's certificate; earlier releases wrote none.
+    #[serde(default)]
+    pub admin: Option<PeopleCommand>,
 }
 
 /// Writes identity and empty store of a new node. The store comes first: an identity without a store would be a node
@@ -99,7 +107,7 @@ pub async fn found(
 ) -> Result<(), String> {
     let view = group.follow().borrow().clone();
     if view.state.nodes.contains_key(&identity.name) {
-        return Ok(());
+        return record_admin(founding, identity, group).await;
     }
     let seat =
         Seat { name: identity.name.clone(), address: address.to_owned(), incarnation: identity.incarnation };
@@ -130,5 +138,22 @@ pub async fn found(
             Err(error) => return Err(error.to_string()),
         }
     }
-    Ok(())
+    record_admin(founding, identity, group).await
+}
+
+/// Puts the certificate that `init` issued into the log, unless that knows the first admin already.
+async fn record_admin(founding: &Founding, identity: &Identity, group: &LocalGroup) -> Result<(), String> {
+    let Some(command @ PeopleCommand::Certificate { id, name, .. }) = &founding.admin else { return Ok(()) };
+    let mut views = group.follow();
+    let ready = views.wait_for(|view| view.quorum && view.state.floor() >= CREDENTIALS_FEATURE);
+    let known = ready.await.map_or(true, |view| view.state.trust.operators.contains_key(name));
+    // A restarted agent may not have applied its whole log yet.
+    if known || group.read().await.map_err(|e| e.to_string())?.state.trust.operators.contains_key(name) {
+        return Ok(());
+    }
+    let actor =
+        Some(Actor { name: "lockkeeper init".to_owned(), role: Role::Admin, via: identity.name.to_string() });
+    let command = Command::Trust(TrustCommand::People(command.clone()));
+    let proposal = Proposal { id: RequestId(id.to_string()), actor, trace: String::new(), command };
+    group.propose(proposal).await.map(drop).map_err(|error| error.to_string())
 }

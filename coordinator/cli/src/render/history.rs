@@ -62,6 +62,20 @@ fn diff(entry: &HistoryRollout, moment: &Moment) -> String {
         let (outage, forecast) = (span(outage), span(forecast));
         text.push_str(&format!("  outage {outage}, forecast {forecast}: {difference} {than}\n"));
     }
+    for approval in &entry.approvals {
+        let origin = match &approval.certificate {
+            Some(c) => {
+                format!("certificate {} issued by {}, {}", c.id, c.issued_by, moment.stamp(c.issued.0))
+            }
+            None => "no certificate on record".to_owned(),
+        };
+        text.push_str(&format!(
+            "  approved by {}, {}; {origin}
+",
+            approval.by,
+            moment.stamp(approval.at)
+        ));
+    }
     for step in r.steps.iter().filter(|s| matches!(s.state.as_str(), "done" | "failed" | "assigned")) {
         let mark = match (step.state.as_str(), step.undo) {
             ("failed", _) => '!',

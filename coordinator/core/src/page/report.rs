@@ -84,6 +84,10 @@ fn approvals(entry: &HistoryRollout, clock: Clock<'_>) -> Element {
             .put(says("b", &*approval.by))
             .put(says("span", &*approval.role))
             .put(says("span", &*approval.reference).class("said"))
+            .all(approval.certificate.iter().map(|certificate| {
+                says("span", format!("certificate issued by {}, ", certificate.issued_by))
+                    .put(moment(certificate.issued.0, clock))
+            }))
     };
     part.put(el("ul").class("rows").all(entry.approvals.iter().map(one)))
 }

@@ -4,6 +4,7 @@
 use super::{
     Command, Envelope, OutcomeResult, Rejection, Reply, TrustCommand,
     command::{AttemptRef, CommandKind, HaltCause},
+    people::PeopleCommand,
 };
 use crate::{
     audit::{AuditEntry, AuditHead},
@@ -160,6 +161,7 @@ fn trusted(command: &TrustCommand) -> String {
         TrustCommand::CaAdvance { stage } => format!("stage {stage:?}").to_lowercase(),
         TrustCommand::CaFinish => String::new(),
         TrustCommand::RaiseFloor { feature } => format!("feature {feature}"),
+        TrustCommand::People(command) => command.about(),
     }
 }
 
@@ -178,7 +180,9 @@ fn why(command: &Command) -> String {
         | Command::PermitAddress { reason, .. }
         | Command::ExcludeBalancer { reason, .. }
         | Command::Trust(
-            TrustCommand::OperatorRevoke { reason, .. } | TrustCommand::MemberRemove { reason, .. },
+            TrustCommand::OperatorRevoke { reason, .. }
+            | TrustCommand::MemberRemove { reason, .. }
+            | TrustCommand::People(PeopleCommand::Revoke { reason, .. }),
         ) => reason.clone(),
         Command::GuardOpened { opening, .. } => opening.reason.clone(),
         Command::Halt { cause, .. } => match cause {

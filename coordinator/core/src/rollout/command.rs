@@ -6,8 +6,8 @@ use crate::{
     cluster::{ClientAddress, ClusterSpec},
     identity::Actor,
     ids::{
-        Attempt, BalancerName, ClusterId, ClusterName, DatabaseName, Digest, Generation, Incarnation,
-        LogIndex, MemberName, NodeId, PlanHash, RequestId, RolloutId, StepId, Token,
+        Attempt, BalancerName, ClusterId, ClusterName, CredentialId, DatabaseName, Digest, Generation,
+        Incarnation, LogIndex, MemberName, NodeId, PlanHash, RequestId, RolloutId, StepId, Token,
     },
     plan::{ActionKind, OwedKey, Plan, SharedTarget, trial::Trial},
     time::LogTime,
@@ -79,6 +79,9 @@ pub enum Command {
         plan: PlanHash,
         /// Ticket or reason.
         reference: String,
+        /// The certificate or link of the call.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        credential: Option<CredentialId>,
     },
     /// A person starts an approved plan.
     Apply {
@@ -421,6 +424,7 @@ impl Command {
             }
             Command::ExcludeBalancer { .. } => 4,
             Command::TrialEnded { .. } => 6,
+            Command::Approve { credential: Some(_), .. } => super::people::CREDENTIALS_FEATURE,
             Command::SetCluster { spec, .. }
                 if spec.notify.iter().any(|notify| notify.to.is_for_reading()) =>
             {

@@ -48,11 +48,14 @@ pub enum CommandKind {
     LateStop,
     ExcludeBalancer,
     TrialEnded,
+    LinkIssue,
+    CredentialRevoke,
+    RenewalPermit,
 }
 
 impl CommandKind {
     /// Every kind.
-    pub const ALL: [CommandKind; 42] = [
+    pub const ALL: [CommandKind; 45] = [
         CommandKind::Init,
         CommandKind::Enrol,
         CommandKind::TokenCreate,
@@ -95,5 +98,8 @@ impl CommandKind {
         CommandKind::LateStop,
         CommandKind::ExcludeBalancer,
         CommandKind::TrialEnded,
+        CommandKind::LinkIssue,
+        CommandKind::CredentialRevoke,
+        CommandKind::RenewalPermit,
     ];
 }

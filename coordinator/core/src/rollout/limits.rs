@@ -51,3 +51,9 @@ pub const AMENDMENTS_MAX: usize = 32;
 
 /// Addresses whose sessions one rollout may end: a person names each, so more than that is a mistake.
 pub const ADDRESSES_MAX: usize = 64;
+
+/// Certificates and links that the log lists. Expired ones make room, except revoked certificates and each person's newest.
+pub const CREDENTIALS_MAX: usize = 8_000;
+
+/// Unexpired links of one person, so that a viewer's script cannot use up [`CREDENTIALS_MAX`]. One every five minutes fits.
+pub const LINKS_MAX: usize = 200;

@@ -19,6 +19,7 @@ pub mod marks;
 pub mod next;
 pub mod notices;
 mod outlook;
+pub mod people;
 #[cfg(feature = "plant")]
 pub mod plant;
 mod proven;

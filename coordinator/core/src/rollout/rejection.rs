@@ -223,6 +223,18 @@ pub enum Rejection {
         "four eyes: {0} of a node's socket is no certain person; use --context with your own certificate"
     )]
     NotAPerson(String),
+    /// The starter could have given the approval.
+    #[error(
+        "four eyes: {approver} approved with a second certificate that {starter} issued, while the earlier one ({earlier}) is still valid"
+    )]
+    SecondCertificate {
+        /// In whose name it was approved.
+        approver: String,
+        /// Who wants to start the plan.
+        starter: String,
+        /// The approver's other certificate.
+        earlier: crate::ids::CredentialId,
+    },
 }
 
 fn loss_text(rows: Option<u64>) -> String {
@@ -292,6 +304,7 @@ impl Rejection {
             Rejection::NotAmended(_) => "LK3038",
             Rejection::MayRun { .. } => "LK3039",
             Rejection::NotAPerson(_) => "LK3040",
+            Rejection::SecondCertificate { .. } => "LK3041",
         }
     }
 }

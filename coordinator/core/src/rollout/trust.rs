@@ -3,10 +3,11 @@
 
 use crate::{
     identity::Role,
-    ids::{ActorName, Digest, Incarnation, MemberName, NodeId},
+    ids::{ActorName, CredentialId, Digest, Incarnation, MemberName, NodeId},
     rollout::{
         State,
         command::{Command, CommandKind},
+        people::{CREDENTIALS_FEATURE, Credential, PeopleCommand, RenewalPermit},
         rejection::Rejection,
     },
     time::LogTime,
@@ -33,17 +34,23 @@ pub struct Trust {
     pub roll_over: Option<RollOver>,
     /// Commands up to this feature may be used; 0 counts as [`FEATURE_BASE`].
     pub feature_floor: u32,
+    /// People's certificates and console links.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub credentials: BTreeMap<CredentialId, Credential>,
+    /// The last permission to renew, by person.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub renewals: BTreeMap<String, RenewalPermit>,
 }
 
-/// How long the old root stays trusted by itself after every agent was reissued: no operator's certificate lives
-/// longer than 30 days, and a day is for clocks.
+/// How long the old root stays trusted by itself after every agent was reissued: an operator's certificate lives
+/// 30 days by default, and a day is for clocks.
 pub const OVERLAP_MS: u64 = 31 * 24 * 3_600_000;
 
 /// The feature every build knows.
 pub const FEATURE_BASE: u32 = 1;
 
 /// The highest feature this build knows: what its agents announce, and the highest floor whose store it opens.
-pub const FEATURE: u32 = 7;
+pub const FEATURE: u32 = 8;
 
 /// A root with the issuing certificate under it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -191,6 +198,8 @@ pub enum TrustCommand {
         /// The new floor.
         feature: u32,
     },
+    /// Certificates and links of people.
+    People(PeopleCommand),
 }
 
 impl TrustCommand {
@@ -207,6 +216,7 @@ impl TrustCommand {
             TrustCommand::CaAdvance { .. } => CommandKind::CaAdvance,
             TrustCommand::CaFinish => CommandKind::CaFinish,
             TrustCommand::RaiseFloor { .. } => CommandKind::RaiseFloor,
+            TrustCommand::People(command) => command.kind(),
         }
     }
 
@@ -214,6 +224,7 @@ impl TrustCommand {
     pub const fn feature(&self) -> u32 {
         match self {
             TrustCommand::CaRotate { .. } | TrustCommand::CaAdvance { .. } | TrustCommand::CaFinish => 2,
+            TrustCommand::People(_) => CREDENTIALS_FEATURE,
             TrustCommand::OperatorIssue { .. }
             | TrustCommand::OperatorRevoke { .. }
             | TrustCommand::MemberRemove { .. }

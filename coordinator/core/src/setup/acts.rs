@@ -72,6 +72,8 @@ pub struct Group {
     pub members: BTreeSet<String>,
     /// Who has or had a certificate.
     pub people: BTreeMap<String, Person>,
+    /// Those of them whose certificate has expired, and whom a permission to renew would let in again.
+    pub expired: BTreeSet<ActorName>,
     /// The cluster file in force.
     pub cluster_file: Option<String>,
 }
@@ -128,6 +130,8 @@ pub enum Deed {
     Join,
     /// Make somebody's certificate.
     Person(ActorName, Role),
+    /// Permit the renewal of somebody's expired certificate.
+    Renew(ActorName),
 }
 
 impl fmt::Display for Deed {
@@ -144,6 +148,7 @@ impl fmt::Display for Deed {
             Deed::ClusterFile => f.write_str("put the cluster file into force"),
             Deed::Join => f.write_str("join the cluster"),
             Deed::Person(name, role) => write!(f, "make the certificate of {name}, {role}"),
+            Deed::Renew(name) => write!(f, "let {name} renew the expired certificate"),
         }
     }
 }
@@ -188,7 +193,11 @@ pub fn next(wanted: &Wanted, seen: &Seen) -> Vec<Act> {
         !seen.group.people.contains_key(name.as_str()) || there.unfetched.contains(name.as_str())
     };
     let people = wanted.hosts.people.iter().filter(lacks);
-    people.map(|(name, role)| home.act(Deed::Person(name.clone(), *role))).collect()
+    let new = people.map(|(name, role)| Deed::Person(name.clone(), *role));
+    // Whoever was taken out of the file stays out. The first admin is never in it.
+    let belongs = |name: &&ActorName| wanted.hosts.people.contains_key(*name) || name.as_str() == "admin";
+    let expired = seen.group.expired.iter().filter(belongs).cloned().map(Deed::Renew);
+    new.chain(expired).map(|deed| home.act(deed)).collect()
 }
 
 /// What a host lacks before it needs anybody else.
@@ -265,7 +274,7 @@ pub fn unfit(wanted: &Wanted, seen: &Seen) -> Vec<Unfit> {
             }
             Some(Person::Has(other)) if other != role => tell(
                 format!("{name} has a certificate as {other}, hosts.toml says {role}"),
-                "correct hosts.toml, or revoke this name and choose another one",
+                "correct hosts.toml, or change the role with lockkeeper operator create",
             ),
             Some(Person::Has(_)) | None => {}
         }
@@ -320,6 +329,7 @@ impl Seen {
                     self.group.cluster = cluster.to_string();
                     self.group.members.insert(on.to_string());
                 }
+                Deed::Renew(name) => drop(self.group.expired.remove(name)),
                 Deed::Fetch => host.founding = false,
                 Deed::ClusterFile => self.group.cluster_file.clone_from(&wanted.cluster_file),
                 Deed::Join => {

@@ -4,7 +4,12 @@ use super::{RolloutView, Stamp, rollout_view};
 use crate::{
     audit::Trail,
     plan::{Timings, outage},
-    rollout::{Course, Excluded, Exclusion, Rollout, State, state::Event, took},
+    rollout::{
+        Course, Excluded, Exclusion, Rollout, State,
+        people::CertificateOrigin,
+        state::{Approval, Event},
+        took,
+    },
     time::LogTime,
 };
 use serde::{Deserialize, Serialize};
@@ -30,7 +35,7 @@ pub struct HistoryRollout {
     /// How long its plan said users would be without service; 0 from agents of an older build.
     #[serde(default)]
     pub forecast_outage: u64,
-    /// Who signed its plan, as far as the audit of the agent that answers goes back.
+    /// Who signed its plan.
     #[serde(default)]
     pub approvals: Vec<ApprovalView>,
     /// Who had the old state restored, and what was given up for it.
@@ -55,6 +60,9 @@ pub struct ApprovalView {
     pub reference: String,
     /// When, log time.
     pub at: u64,
+    /// Who issued the approver's certificate, and when; none if that is not known, or none was used.
+    #[serde(default)]
+    pub certificate: Option<CertificateOrigin>,
 }
 
 /// A person's decision to restore the old state.
@@ -98,7 +106,7 @@ pub struct EventView {
 
 /// All rollouts a state remembers.
 ///
-/// The state forgets signatures once a plan is applied, so `trail` tells them: for as long as it keeps its entries.
+/// Rollouts of earlier releases do not keep their approvals, so `trail` tells them: for as long as it keeps its entries.
 pub fn history(state: &State, trail: &Trail, stamp: Stamp) -> HistoryView {
     let all = state.history.iter().map(AsRef::as_ref).chain(&state.rollout);
     HistoryView { stamp, rollouts: all.map(|rollout| told(trail, rollout)).collect() }
@@ -138,8 +146,18 @@ pub fn events(rollout: &Rollout) -> Vec<EventView> {
     rollout.events.iter().map(event).collect()
 }
 
-/// Of the plan in force and of those that it amends; who signed twice counts once.
+/// Of the plan in force and of those that it amends.
 fn approvals(trail: &Trail, rollout: &Rollout) -> Vec<ApprovalView> {
+    if !rollout.approvals.is_empty() {
+        let view = |approval: &Approval| ApprovalView {
+            by: approval.actor.name.clone(),
+            role: approval.actor.role.to_string(),
+            reference: approval.reference.clone(),
+            at: approval.at.0,
+            certificate: approval.certificate.clone(),
+        };
+        return rollout.approvals.iter().map(view).collect();
+    }
     let plans: Vec<String> =
         rollout.amended.iter().chain([&rollout.plan.hash]).map(|plan| format!("plan {plan}")).collect();
     let signed = trail
@@ -153,6 +171,7 @@ fn approvals(trail: &Trail, rollout: &Rollout) -> Vec<ApprovalView> {
                 role: who.role.to_string(),
                 reference: entry.why.clone(),
                 at: entry.time.0,
+                certificate: None,
             });
         }
     }

@@ -1,8 +1,12 @@
 //! `operator list` and `ca show`: operators, authorities, and how far a roll-over has come.
 
 use super::Stamp;
-use crate::rollout::State;
+use crate::{
+    ids::CredentialId,
+    rollout::{State, people::Credential},
+};
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
 
 /// `operator list --json` and `ca show --json`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -12,6 +16,9 @@ pub struct TrustView {
     pub stamp: Stamp,
     /// Operators that got a certificate from the group, and revoked names.
     pub operators: Vec<OperatorView>,
+    /// Certificates and console links by id.
+    #[serde(default)]
+    pub credentials: BTreeMap<CredentialId, Credential>,
     /// Roots every agent trusts; empty until the first roll-over.
     pub authorities: Vec<AuthorityView>,
     /// The roll-over under way.
@@ -25,7 +32,7 @@ pub struct TrustView {
 pub struct OperatorView {
     /// Name.
     pub name: String,
-    /// Role of the newest certificate; none if the group issued none.
+    /// The role now; none if the group issued no certificate.
     pub role: Option<String>,
     /// When that one ends, unix ms.
     pub expires: u64,
@@ -33,6 +40,9 @@ pub struct OperatorView {
     pub revoked: Option<u64>,
     /// Whether the certificate is of the newest authority, so that it goes on to count after a roll-over.
     pub newest_authority: bool,
+    /// Until when an admin has permitted its renewal, unix ms.
+    #[serde(default)]
+    pub renewable_until: Option<u64>,
 }
 
 /// One authority.
@@ -69,6 +79,7 @@ pub fn trust(state: &State, stamp: Stamp) -> TrustView {
         expires: o.expires.0,
         revoked: o.revoked.map(|t| t.0),
         newest_authority: newest.is_none_or(|digest| *digest == o.issuer),
+        renewable_until: trust.renewable_until(name.as_str()).map(|until| until.0),
     });
     let authorities =
         trust.authorities.iter().map(|a| AuthorityView { root: a.root.0.clone(), since: a.since.0 });
@@ -82,6 +93,7 @@ pub fn trust(state: &State, stamp: Stamp) -> TrustView {
     TrustView {
         stamp,
         operators: operators.collect(),
+        credentials: trust.credentials.clone(),
         authorities: authorities.collect(),
         roll_over,
         feature_floor: state.floor(),

@@ -89,7 +89,7 @@ fn start(night: &mut Night, change: impl FnOnce(&mut Plan)) -> Reply {
     let mut plan = night.group.amended();
     change(&mut plan);
     plan.hash = hash(&plan);
-    let approve = Command::Approve { plan: plan.hash.clone(), reference: "CHG-2".into() };
+    let approve = Command::Approve { plan: plan.hash.clone(), reference: "CHG-2".into(), credential: None };
     night.group.must(Some(&person("bea", Role::Approver)), approve);
     night.group.commit(Some(&person("ola", Role::Operator)), Command::Apply { plan: Box::new(plan) })
 }
@@ -160,7 +160,7 @@ fn an_amended_plan_without_its_rollout_starts_nothing() {
     unproven(&mut night, 1);
     let plan = night.group.amended();
     let mut group = Group::new(SAMPLE);
-    let approve = Command::Approve { plan: plan.hash.clone(), reference: "CHG-2".into() };
+    let approve = Command::Approve { plan: plan.hash.clone(), reference: "CHG-2".into(), credential: None };
     group.must(Some(&person("bea", Role::Approver)), approve);
     let apply = Command::Apply { plan: Box::new(plan) };
     assert_eq!(code(&group.commit(Some(&person("ola", Role::Operator)), apply)), "LK3038");

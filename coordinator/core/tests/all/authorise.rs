@@ -55,7 +55,11 @@ impl Site {
             let (next, time) = (LogIndex(state.applied.0 + 1), state.time);
             apply(&mut state, next, &Envelope { id, time, actor, trace: String::new(), command })
         };
-        commit("bea", Role::Approver, Command::Approve { plan: plan.hash.clone(), reference: String::new() });
+        commit(
+            "bea",
+            Role::Approver,
+            Command::Approve { plan: plan.hash.clone(), reference: String::new(), credential: None },
+        );
         matches!(
             commit("ola", Role::Operator, Command::Apply { plan: Box::new(plan.clone()) }),
             Reply::Applied { .. }

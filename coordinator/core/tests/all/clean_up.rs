@@ -54,7 +54,7 @@ fn directories(group: &Group) -> Vec<String> {
 }
 
 fn apply(group: &mut Group, plan: &Plan) -> Reply {
-    let approve = Command::Approve { plan: plan.hash.clone(), reference: "CHG-9".into() };
+    let approve = Command::Approve { plan: plan.hash.clone(), reference: "CHG-9".into(), credential: None };
     group.must(Some(&person("bea", Role::Approver)), approve);
     group.commit(Some(&person("ola", Role::Operator)), Command::Apply { plan: Box::new(plan.clone()) })
 }

@@ -104,7 +104,7 @@ fn who_is_lost_is_left_out_and_comes_back_through_an_upgrade_of_its_own() {
     seen.balancers.insert(front, [(member("n2"), "maint".to_owned())].into());
     let adopt = plan_with(&spec, &seen, "26.5.0", true).unwrap_or_else(|r| panic!("{r}")).0;
     let adopt = group.bound_here(adopt);
-    let approve = Command::Approve { plan: adopt.hash.clone(), reference: "CHG-2".into() };
+    let approve = Command::Approve { plan: adopt.hash.clone(), reference: "CHG-2".into(), credential: None };
     group.must(Some(&person("bea", Role::Approver)), approve);
     let apply = Command::Apply { plan: Box::new(adopt) };
     let stale = group.commit(Some(&ola), apply.clone());
@@ -231,7 +231,7 @@ fn a_plan_leaves_out_who_is_excluded_and_says_so() {
     let mut group = Group::new(SAMPLE);
     group.up.remove(&member("n2"));
     let made = group.bound_here(made);
-    let approve = Command::Approve { plan: made.hash.clone(), reference: "CHG-1".into() };
+    let approve = Command::Approve { plan: made.hash.clone(), reference: "CHG-1".into(), credential: None };
     group.must(Some(&person("bea", Role::Approver)), approve);
     let (ola, apply) = (person("ola", Role::Operator), Command::Apply { plan: Box::new(made) });
     let stale = group.commit(Some(&ola), apply.clone());

@@ -20,7 +20,10 @@ fn bench(approvals: u32) -> (Group, Plan) {
 }
 
 fn approve(group: &mut Group, plan: &Plan, actor: &Actor) {
-    group.must(Some(actor), Command::Approve { plan: plan.hash.clone(), reference: "CHG-1".into() });
+    group.must(
+        Some(actor),
+        Command::Approve { plan: plan.hash.clone(), reference: "CHG-1".into(), credential: None },
+    );
 }
 
 fn start(group: &mut Group, plan: &Plan, actor: &Actor) -> Result<(), Rejection> {
@@ -91,7 +94,7 @@ fn the_signature_of_somebody_revoked_no_longer_counts() {
 #[test]
 fn an_operator_does_not_sign_and_an_approver_does_not_start() {
     let (mut group, plan) = bench(1);
-    let sign = Command::Approve { plan: plan.hash.clone(), reference: String::new() };
+    let sign = Command::Approve { plan: plan.hash.clone(), reference: String::new(), credential: None };
     for role in [Role::Viewer, Role::Operator] {
         let reply = group.commit(Some(&person("ola", role)), sign.clone());
         assert!(matches!(reply, Reply::Rejected(Rejection::Forbidden { .. })));
@@ -111,7 +114,7 @@ fn approvals_count_people() {
     let mut group = Group::new(SAMPLE);
     let plan = group.plan("26.5.0");
     let start = Command::Apply { plan: Box::new(plan.clone()) };
-    let sign = Command::Approve { plan: plan.hash.clone(), reference: String::new() };
+    let sign = Command::Approve { plan: plan.hash.clone(), reference: String::new(), credential: None };
     let code = |reply: Reply| match reply {
         Reply::Rejected(r) => r.code(),
         Reply::Applied { .. } => "applied",

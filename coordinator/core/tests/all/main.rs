@@ -26,6 +26,7 @@ mod lost_witness;
 mod maintenance;
 mod notices;
 mod page;
+mod people;
 mod plan;
 mod products;
 mod record;

@@ -256,7 +256,8 @@ fn an_approval_covers_no_edited_plan() {
         let plan = group.bound_here(planned(product).0);
         group.learn(plan.feature());
         let start = |plan: &Plan| Command::Apply { plan: Box::new(plan.clone()) };
-        let approve = Command::Approve { plan: plan.hash.clone(), reference: "CHG-1".into() };
+        let approve =
+            Command::Approve { plan: plan.hash.clone(), reference: "CHG-1".into(), credential: None };
         group.must(Some(&person("bea", Role::Approver)), approve);
         let mut edited = plan.clone();
         edited.steps[0].estimate.0 += 1;
@@ -285,7 +286,8 @@ fn a_second_operator_starts_no_second_rollout() {
         let mut other = plan;
         other.observed.0 += 1;
         other.hash = hash(&other);
-        let approve = Command::Approve { plan: other.hash.clone(), reference: "CHG-2".into() };
+        let approve =
+            Command::Approve { plan: other.hash.clone(), reference: "CHG-2".into(), credential: None };
         group.must(Some(&person("bea", Role::Approver)), approve);
         let refused = group.commit(Some(&pat), Command::Apply { plan: Box::new(other) });
         assert_eq!(code(&refused), "LK3003", "{}", product.0);

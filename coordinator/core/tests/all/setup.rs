@@ -223,3 +223,13 @@ fn a_cluster_file_of_other_hosts_is_told() {
         "{report}"
     );
 }
+
+#[test]
+fn expired_people_of_the_file_and_the_admin_may_renew() {
+    let wanted = wanted();
+    let mut seen = bare(&wanted);
+    rounds(&wanted, &mut seen);
+    seen.group.expired = ["admin", "gone", "rita"].map(|name| name.parse().unwrap()).into();
+    let deeds: Vec<Deed> = rounds(&wanted, &mut seen).concat().into_iter().map(|act| act.deed).collect();
+    assert_eq!(deeds, ["admin", "rita"].map(|name| Deed::Renew(name.parse().unwrap())));
+}

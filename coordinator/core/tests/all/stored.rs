@@ -50,6 +50,9 @@ fn every_command_of_release_0_1_0_reads_back_and_is_still_written_so() {
         // Newer than that release.
         CommandKind::ExcludeBalancer,
         CommandKind::TrialEnded,
+        CommandKind::LinkIssue,
+        CommandKind::CredentialRevoke,
+        CommandKind::RenewalPermit,
     ];
     let missing: Vec<_> =
         CommandKind::ALL.iter().filter(|kind| !seen.contains(kind) && !elsewhere.contains(kind)).collect();

@@ -1,4 +1,4 @@
-//! The node's side of renewal.
+//! The caller's side of renewal.
 
 use lockkeeper_core::ids::MemberName;
 use lockkeeper_proto::pb::RenewRequest;
@@ -24,7 +24,7 @@ pub async fn renew(
 ) -> Result<Vec<Vec<u8>>, RenewError> {
     let mut tried = Vec::new();
     for (name, address) in agents {
-        match ask(tls, name, address, request).await {
+        match ask(tls, ExpectedPeer::Member(name.clone()), address, request).await {
             Ok(chain) => return Ok(chain),
             Err(status) if RenewError::decided(&status) => {
                 return Err(RenewError::Nobody { tried: format!("{name} refused ({})", why(&status)) });
@@ -39,13 +39,34 @@ pub async fn renew(
     }))
 }
 
+/// A person's next certificate, for the same key, from the first of `addresses` that decides; else why there is none.
+pub async fn renew_person(old: &Credentials, addresses: &[String]) -> Result<Credentials, String> {
+    let usable = |credentials: &Credentials| {
+        Tls::new(credentials.clone(), Revocations::none()).map_err(|e| e.to_string())
+    };
+    let tls = usable(old)?;
+    let request = PrivateKey::from_der(&old.key).and_then(|key| key.request()).map_err(|e| e.to_string())?;
+    let mut tried = Vec::new();
+    for address in addresses {
+        match ask(&tls, ExpectedPeer::AnyNode, address, &request).await {
+            Ok(chain) => {
+                let new = Credentials { chain, ..old.clone() };
+                return usable(&new).map(|_| new);
+            }
+            Err(status) if RenewError::decided(&status) => return Err(why(&status)),
+            Err(status) => tried.push(format!("{address}: {}", why(&status))),
+        }
+    }
+    Err(tried.join("; "))
+}
+
 async fn ask(
     tls: &Tls,
-    name: &MemberName,
+    expect: ExpectedPeer,
     address: &str,
     request: &CertificateRequest,
 ) -> Result<Vec<Vec<u8>>, Status> {
-    let channel = renew_channel(tls, address, ExpectedPeer::Member(name.clone()));
+    let channel = renew_channel(tls, address, expect);
     let mut client = RenewClient::new(channel).max_decoding_message_size(limits::ENROL_BYTES_MAX);
     let call = client.renew(Request::new(RenewRequest { csr: request.der().to_vec() }));
     let late = |_| Status::deadline_exceeded("no answer in time");

@@ -35,11 +35,15 @@ pub enum RenewError {
     /// Making the certificate or reading a key failed.
     #[error("LK4356: the renewed certificate could not be made")]
     Pki(#[source] PkiError),
+    /// A person's certificate is renewed only by an admin's permission.
+    #[error("LK4358: the certificate may not be renewed: {0}")]
+    NotPermitted(&'static str),
 }
 
 impl RenewError {
     /// Every code of this module, for the test that pairs codes and pages.
-    pub const CODES: [&'static str; 6] = ["LK4351", "LK4352", "LK4353", "LK4354", "LK4355", "LK4356"];
+    pub const CODES: [&'static str; 7] =
+        ["LK4351", "LK4352", "LK4353", "LK4354", "LK4355", "LK4356", "LK4358"];
 
     /// The stable code; the message begins with it.
     pub const fn code(&self) -> &'static str {
@@ -50,13 +54,14 @@ impl RenewError {
             Self::BadAnswer(_) => "LK4354",
             Self::Nobody { .. } => "LK4355",
             Self::Pki(_) => "LK4356",
+            Self::NotPermitted(_) => "LK4358",
         }
     }
 
     /// The gRPC answer.
     pub(super) fn to_status(&self) -> Status {
         let code = match self {
-            Self::NotAdmitted { .. } => Code::PermissionDenied,
+            Self::NotAdmitted { .. } | Self::NotPermitted(_) => Code::PermissionDenied,
             Self::BadRequest(_) => Code::InvalidArgument,
             Self::Unavailable(_) => Code::Unavailable,
             Self::BadAnswer(_) | Self::Nobody { .. } | Self::Pki(_) => Code::Internal,
@@ -67,7 +72,7 @@ impl RenewError {
     /// Whether a failed call was a decision, so that asking another agent or oneself would only go round it.
     pub(super) fn decided(status: &Status) -> bool {
         // LK4005 and LK4021: revoked, as the handshake tells.
-        matches!(code_of(status), Some("LK4351" | "LK4353"))
+        matches!(code_of(status), Some("LK4351" | "LK4353" | "LK4358"))
             || (code_of(status) == Some("LK4021") && revoked(status))
     }
 }

@@ -1,7 +1,7 @@
 //! Renewal: how a node gets its next certificate, also when the present one has expired. [`renew`] is the node's side;
 //! [`Renewal`] is what the group implements; [`renew_service`] puts it on the wire.
 //!
-//! Nothing is committed: a certificate with the same name and incarnation gives no right that the old one did not give,
+//! A person's renewal needs an admin's permission and is committed. For a node nothing is: a certificate with the same name and incarnation gives no right that the old one did not give,
 //! and a revocation names both. So a voter answers from what it has applied, and a group that was off for so long that
 //! every certificate has expired still comes up.
 
@@ -10,13 +10,15 @@ mod error;
 mod service;
 
 pub(in crate::pki) use client::accept;
-pub use client::renew;
+pub use client::{renew, renew_person};
 pub use error::RenewError;
 pub use service::{RenewServer, RenewService, renew_service};
 
-use lockkeeper_core::ids::{Incarnation, MemberName};
+use lockkeeper_core::identity::Role;
+use lockkeeper_core::ids::{ActorName, Incarnation, MemberName};
 use lockkeeper_core::rollout::State;
 use lockkeeper_core::time::LogTime;
+use lockkeeper_proto::transport::{Lifetime, Serial};
 
 use super::authority::Validity;
 use super::keys::Keys;
@@ -33,8 +35,27 @@ pub struct RenewAsk {
     pub request: CertificateRequest,
 }
 
+/// A person's request, with what the certificate says that they showed.
+#[derive(Debug, Clone)]
+pub struct PersonAsk {
+    /// Who.
+    pub name: ActorName,
+    /// The role that it was issued with.
+    pub role: Role,
+    /// Which certificate.
+    pub serial: Serial,
+    /// From when to when it counted.
+    pub lifetime: Lifetime,
+    /// The key of the next one.
+    pub request: CertificateRequest,
+}
+
 /// The group's side.
+#[tonic::async_trait]
 pub trait Renewal: Send + Sync + 'static {
+    /// A person's new certificate and its issuers without the root, DER.
+    async fn renew_person(&self, ask: PersonAsk) -> Result<Vec<Vec<u8>>, RenewError>;
+
     /// The new certificate and its issuer without the root, DER. See [`issue`].
     fn renew(&self, ask: &RenewAsk) -> Result<Vec<Vec<u8>>, RenewError>;
 }

@@ -3,11 +3,11 @@
 use lockkeeper_proto::pb::renew_server::Renew;
 pub use lockkeeper_proto::pb::renew_server::RenewServer;
 use lockkeeper_proto::pb::{RenewRequest, RenewResponse};
-use lockkeeper_proto::transport::{limits, node};
+use lockkeeper_proto::transport::{PeerIdentity, PeerInfo, limits, node, peer_info};
 use std::sync::Arc;
 use tonic::{Request, Response, Status};
 
-use super::{RenewAsk, RenewError, Renewal};
+use super::{PersonAsk, RenewAsk, RenewError, Renewal};
 use crate::pki::request::CertificateRequest;
 
 /// The service over a group.
@@ -23,11 +23,22 @@ pub fn renew_service(renewal: Arc<dyn Renewal>) -> RenewServer<RenewService> {
 #[tonic::async_trait]
 impl Renew for RenewService {
     async fn renew(&self, request: Request<RenewRequest>) -> Result<Response<RenewResponse>, Status> {
+        let csr = CertificateRequest::from_der(&request.get_ref().csr)
+            .map_err(|error| RenewError::BadRequest(error.to_string()).to_status())?;
+        if let PeerInfo {
+            identity: PeerIdentity::Operator { name, role, .. },
+            certificate: Some((serial, lifetime)),
+            ..
+        } = peer_info(&request)?.clone()
+        {
+            let renewed = self.0.renew_person(PersonAsk { name, role, serial, lifetime, request: csr }).await;
+            return renewed
+                .map(|chain| Response::new(RenewResponse { chain }))
+                .map_err(|error| error.to_status());
+        }
         let node = node(&request)?;
         let (member, incarnation) = (node.name.clone(), node.incarnation);
-        let request = CertificateRequest::from_der(&request.into_inner().csr)
-            .map_err(|error| RenewError::BadRequest(error.to_string()).to_status())?;
-        let ask = RenewAsk { member, incarnation, request };
+        let ask = RenewAsk { member, incarnation, request: csr };
         match self.0.renew(&ask) {
             Ok(chain) => {
                 tracing::info!(member = %ask.member, incarnation = incarnation.0, "certificate renewed");

@@ -43,6 +43,7 @@ pub async fn on_host(
                 calls.file(GUARD.as_bytes());
             }
             Deed::Start => calls.add("start", deed),
+            Deed::Renew(name) => calls.add(&format!("renew {name}"), deed),
             Deed::Restart => calls.add("restart", deed),
             Deed::Found(cluster) => {
                 local.free().map_err(|error| {

@@ -211,6 +211,10 @@ person() { # NAME ROLE
   fetch "people/$1"
 }
 
+renew() { # NAME
+  lockkeeper operator renew "$1"
+}
+
 gathered() { # HOW MANY
   end=$(($(date +%s) + 60))
   until [ "$(lockkeeper members --linearizable --json | grep -c '"last_seen": [0-9]')" -ge "$1" ]; do

@@ -6,6 +6,7 @@ use super::{
 };
 use lockkeeper_core::{
     identity::Role,
+    rollout::people::CREDENTIALS_FEATURE,
     setup::{Application, Group, Host, HostSeen, Person},
     view::{StatusView, TrustView},
 };
@@ -83,7 +84,13 @@ pub async fn group(home: &Host) -> Result<Group, SetupError> {
         let role = o.role.as_deref().and_then(|role| role.parse().ok());
         Some((o.name.clone(), person(role, o.revoked.is_some())?))
     });
+    let (now, renews) = (trust.stamp.as_of, trust.feature_floor >= CREDENTIALS_FEATURE);
+    let expired = trust
+        .operators
+        .iter()
+        .filter(|o| renews && o.revoked.is_none() && o.renewable_until.unwrap_or(o.expires) < now);
     Ok(Group {
+        expired: expired.filter_map(|o| o.name.parse().ok()).collect(),
         cluster: status.cluster,
         members: status.members.iter().filter(|m| m.enrolled).map(|m| m.name.clone()).collect(),
         people: people.collect(),

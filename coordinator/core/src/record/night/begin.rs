@@ -68,6 +68,8 @@ fn state(plan: &Plan) -> State {
     let approver = |number: u32| Approval {
         actor: Actor { name: format!("approver-{number}"), role: Role::Approver, via: "simulation".into() },
         reference: String::new(),
+        credential: None,
+        certificate: None,
         at,
     };
     let mut state = State {

@@ -2,8 +2,9 @@
 
 use super::{
     At, active,
+    approvals::check_approvals,
     control::{failed_steps, go_on, make_ready},
-    plans::{check_approvals, check_config, check_plan},
+    plans::{check_config, check_plan},
 };
 use crate::{
     identity::Right,
@@ -23,7 +24,7 @@ pub(super) fn amend(state: &mut State, at: &At<'_>, plan: &Plan) -> Result<Rollo
     let by = at.actor(Right::Operate)?;
     check_plan(plan)?;
     check_config(state, plan)?;
-    check_approvals(state, plan, by)?;
+    let approvals = check_approvals(state, plan, by)?;
     let floor = state.floor();
     let rollout = active(state)?;
     let again = amendment(rollout, plan, floor)?;
@@ -75,6 +76,7 @@ pub(super) fn amend(state: &mut State, at: &At<'_>, plan: &Plan) -> Result<Rollo
     let text = format!("goes on by plan {new} instead of {old_hash}, by {}{more}", by.name);
     rollout.note(at.index, at.time, None, text);
     rollout.amended.push(old.hash.clone());
+    rollout.approvals.extend(approvals);
     go_on(rollout);
     let id = rollout.id;
     state.approvals.remove(&plan.hash);

@@ -62,6 +62,7 @@ pub const fn legality(status: Option<StatusKind>, command: CommandKind) -> Legal
     match (command, status) {
         (C::Init | C::Enrol | C::TokenCreate | C::Announce | C::Approve, _) => Possible,
         (C::Recover | C::GuardOpened | C::Notified | C::Exclude | C::LateStop | C::TrialEnded, _) => Possible,
+        (C::LinkIssue | C::CredentialRevoke | C::RenewalPermit, _) => Possible,
         (C::SetCluster | C::Include, None) => Possible,
         // What the file says of the same members may be mended for an amended plan.
         (C::SetCluster, Some(S::Paused | S::Halted)) => Possible,
@@ -145,12 +146,12 @@ mod tests {
     /// The whole table as text, so that a changed edge shows in review.
     #[test]
     fn the_table_prints_itself() {
-        let mut text = format!("{:<16}{:<10}", "command", "none");
+        let mut text = format!("{:<18}{:<10}", "command", "none");
         for status in StatusKind::ALL {
             write!(text, "{:<10}", format!("{status:?}")).unwrap();
         }
         for command in CommandKind::ALL {
-            write!(text, "\n{:<16}", format!("{command:?}")).unwrap();
+            write!(text, "\n{:<18}", format!("{command:?}")).unwrap();
             for status in std::iter::once(None).chain(StatusKind::ALL.map(Some)) {
                 let word = match legality(status, command) {
                     Legality::Possible => "yes",

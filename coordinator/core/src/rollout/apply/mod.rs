@@ -3,6 +3,7 @@
 //! Everything safety rests on is checked here again, whatever the leader believed when it proposed.
 
 mod amend;
+mod approvals;
 mod assign;
 mod balancer;
 mod control;
@@ -14,6 +15,7 @@ mod membership;
 mod notified;
 mod outcome;
 mod owed;
+mod people;
 mod plans;
 mod recover;
 mod restore;
@@ -24,13 +26,14 @@ use super::{
     audited,
     command::{Command, Envelope, Reply},
     limits,
+    people::CREDENTIALS_FEATURE,
     rejection::Rejection,
     state::{Rollout, State},
     trials,
 };
 use crate::{
     audit::AuditEntry,
-    identity::{Actor, Right},
+    identity::{Actor, Right, Role},
     ids::{LogIndex, RequestId, RolloutId},
     time::LogTime,
 };
@@ -68,13 +71,8 @@ pub fn apply_audited(state: &mut State, index: LogIndex, envelope: &Envelope) ->
     {
         return (reply.clone(), None);
     }
-    let at = At {
-        index,
-        time: state.time,
-        id: &envelope.id,
-        actor: envelope.actor.as_ref(),
-        trace: &envelope.trace,
-    };
+    let actor = envelope.actor.as_ref().map(|actor| with_present_role(state, actor));
+    let at = At { index, time: state.time, id: &envelope.id, actor: actor.as_ref(), trace: &envelope.trace };
     let reply = match change(state, &at, &envelope.command) {
         Ok(rollout) => Reply::Applied { index, rollout },
         Err(rejection) => Reply::Rejected(rejection),
@@ -88,6 +86,14 @@ pub fn apply_audited(state: &mut State, index: LogIndex, envelope: &Envelope) ->
         state.requests.push_back((envelope.id.clone(), reply.clone()));
     }
     (reply, Some(entry))
+}
+
+/// The agent that took the call may not have known of a demotion yet.
+fn with_present_role(state: &State, actor: &Actor) -> Actor {
+    if state.floor() < CREDENTIALS_FEATURE {
+        return actor.clone();
+    }
+    Actor { role: state.trust.role_within(&actor.name, actor.role).unwrap_or(Role::Viewer), ..actor.clone() }
 }
 
 fn change(state: &mut State, at: &At<'_>, command: &Command) -> Result<Option<RolloutId>, Rejection> {
@@ -104,7 +110,9 @@ fn change(state: &mut State, at: &At<'_>, command: &Command) -> Result<Option<Ro
             membership::announce(state, member, agent_version, *feature, actions)?;
         }
         Command::SetCluster { text, profile, spec } => plans::set_cluster(state, at, text, profile, spec)?,
-        Command::Approve { plan, reference } => plans::approve(state, at, plan, reference)?,
+        Command::Approve { plan, reference, credential } => {
+            approvals::approve(state, at, plan, reference, credential.as_ref())?
+        }
         Command::Apply { plan } => return plans::start(state, at, plan).map(Some),
         Command::SetExecutor { rollout, target, member } => {
             assign::set_executor(state, at, *rollout, target, member)?;

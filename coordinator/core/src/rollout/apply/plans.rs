@@ -1,17 +1,16 @@
-//! The cluster file, approvals, and the start of a rollout.
+//! The cluster file, and the start of a rollout.
 
-use super::{At, amend};
+use super::{At, amend, approvals::check_approvals};
 use crate::{
     cluster::{ClusterSpec, Voters},
-    identity::{Actor, Right},
-    ids::{Digest, MemberName, PlanHash, RolloutId},
+    identity::Right,
+    ids::{Digest, MemberName, RolloutId},
     plan::{Plan, Step},
     rollout::{
         clean_up,
         excluded::Excluded,
-        limits,
         rejection::Rejection,
-        state::{Approval, Config, Course, Rollout, State, StepPhase, StepRecord},
+        state::{Config, Course, Rollout, State, StepPhase, StepRecord},
     },
 };
 use std::{collections::BTreeMap, sync::Arc};
@@ -50,27 +49,6 @@ pub(super) fn set_cluster(
     Ok(())
 }
 
-pub(super) fn approve(
-    state: &mut State,
-    at: &At<'_>,
-    plan: &PlanHash,
-    reference: &str,
-) -> Result<(), Rejection> {
-    let actor = at.actor(Right::Approve)?;
-    if !state.approvals.contains_key(plan) && state.approvals.len() >= limits::APPROVED_PLANS_MAX {
-        return Err(Rejection::Limit(format!(
-            "{} approved plans that were not applied",
-            limits::APPROVED_PLANS_MAX
-        )));
-    }
-    let approvals = state.approvals.entry(plan.clone()).or_default();
-    // Signing twice is the same as once; it never counts as two people.
-    if !approvals.iter().any(|a| a.actor.name == actor.name) {
-        approvals.push(Approval { actor: actor.clone(), reference: reference.to_owned(), at: at.time });
-    }
-    Ok(())
-}
-
 pub(super) fn start(state: &mut State, at: &At<'_>, plan: &Plan) -> Result<RolloutId, Rejection> {
     let actor = at.actor(Right::Operate)?;
     if let Some(running) = &state.rollout {
@@ -93,7 +71,7 @@ pub(super) fn start(state: &mut State, at: &At<'_>, plan: &Plan) -> Result<Rollo
     check_plan(plan)?;
     check_bound(state, plan)?;
     clean_up::check(state, plan).map_err(Rejection::StalePlan)?;
-    check_approvals(state, plan, actor)?;
+    let approvals = check_approvals(state, plan, actor)?;
     let fresh = |step: &Step| StepRecord {
         attempt: crate::ids::Attempt(0),
         phase: if step.ends_stay { StepPhase::NotNeeded } else { StepPhase::Pending },
@@ -106,6 +84,7 @@ pub(super) fn start(state: &mut State, at: &At<'_>, plan: &Plan) -> Result<Rollo
         plan: Arc::new(plan.clone()),
         amended: Vec::new(),
         by: actor.clone(),
+        approvals,
         started: at.time,
         trace: at.trace.to_owned(),
         course: Course::Forward { no_return: None, pause: None },
@@ -199,26 +178,4 @@ pub(in crate::rollout) fn check_config(state: &State, plan: &Plan) -> Result<(),
 fn names<'a>(members: impl Iterator<Item = &'a MemberName>) -> String {
     let names: Vec<&str> = members.map(MemberName::as_str).collect();
     if names.is_empty() { "nobody".to_owned() } else { names.join(" ") }
-}
-
-pub(super) fn check_approvals(state: &State, plan: &Plan, starter: &Actor) -> Result<(), Rejection> {
-    // First, so that nobody waits for approvals of what they cannot start.
-    if !plan.policy.counts(starter) {
-        return Err(Rejection::NotAPerson(starter.name.clone()));
-    }
-    let signed = state.approvals.get(&plan.hash).map(Vec::as_slice).unwrap_or_default();
-    // A signature does not outlive the trust in who gave it.
-    let revoked =
-        |name: &str| state.trust.operators.iter().any(|(n, o)| n.as_str() == name && o.revoked.is_some());
-    let counts = |by: &Actor| plan.policy.counts(by) && !revoked(&by.name);
-    let found = u32::try_from(signed.iter().filter(|a| counts(&a.actor)).count()).unwrap_or(u32::MAX);
-    if found < plan.policy.approvals {
-        return Err(Rejection::NotApproved { found, needed: plan.policy.approvals });
-    }
-    if plan.policy.four_eyes
-        && (signed.iter().any(|a| a.actor.name == starter.name) || revoked(&starter.name))
-    {
-        return Err(Rejection::FourEyes(starter.name.clone()));
-    }
-    Ok(())
 }

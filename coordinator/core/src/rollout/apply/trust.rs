@@ -1,6 +1,6 @@
 //! Identities: operators, leaving members, added votes, reported certificates, roll-over of the authority, features.
 
-use super::{At, exclude, recover};
+use super::{At, exclude, people, recover};
 use crate::{
     cluster::VOTERS_MAX,
     identity::{Right, Role},
@@ -20,7 +20,8 @@ use crate::{
 pub(super) fn change(state: &mut State, at: &At<'_>, command: &TrustCommand) -> Result<(), Rejection> {
     match command {
         TrustCommand::OperatorIssue { name, role, expires, issuer } => {
-            operator_issue(state, at, name, *role, *expires, issuer)
+            at.actor(Right::Administer)?;
+            record_operator(state, at, name, *role, *expires, issuer)
         }
         TrustCommand::OperatorRevoke { name, reason: _ } => operator_revoke(state, at, name),
         TrustCommand::MemberRemove { member, reason: _ } => member_remove(state, at, member),
@@ -33,10 +34,11 @@ pub(super) fn change(state: &mut State, at: &At<'_>, command: &TrustCommand) -> 
         TrustCommand::CaAdvance { stage } => ca_advance(state, at, *stage),
         TrustCommand::CaFinish => ca_finish(state, at),
         TrustCommand::RaiseFloor { feature } => raise_floor(state, *feature),
+        TrustCommand::People(command) => people::change(state, at, command),
     }
 }
 
-fn operator_issue(
+pub(super) fn record_operator(
     state: &mut State,
     at: &At<'_>,
     name: &ActorName,
@@ -44,7 +46,6 @@ fn operator_issue(
     expires: LogTime,
     issuer: &Digest,
 ) -> Result<(), Rejection> {
-    at.actor(Right::Administer)?;
     match state.trust.operators.get(name) {
         Some(record) if record.revoked.is_some() => {
             return Err(Rejection::Revoked(format!("operator {name}; choose another name")));
@@ -74,7 +75,14 @@ fn operator_revoke(state: &mut State, at: &At<'_>, name: &ActorName) -> Result<(
 /// Whoever's certificate has ended and was never revoked makes room.
 fn room_for_operator(state: &mut State, at: &At<'_>) -> Result<(), Rejection> {
     if state.trust.operators.len() >= limits::OPERATORS_MAX {
-        state.trust.operators.retain(|_, o| o.revoked.is_some() || o.expires >= at.time);
+        // An earlier certificate may outlive the newest, and must not get its old role back.
+        let valid = state.trust.credentials.values().filter(|credential| credential.expires >= at.time);
+        let holders: std::collections::BTreeSet<&str> =
+            valid.map(|credential| credential.name.as_str()).collect();
+        state
+            .trust
+            .operators
+            .retain(|name, o| o.revoked.is_some() || o.expires >= at.time || holders.contains(name.as_str()));
     }
     if state.trust.operators.len() >= limits::OPERATORS_MAX {
         return Err(Rejection::Limit(format!("{} operators", limits::OPERATORS_MAX)));

@@ -21,14 +21,17 @@ pub use rollout::{Event, Rollout};
 pub use status::Status;
 pub use step::{StepPhase, StepRecord};
 
-use super::{command::Reply, excluded::Exclusion, marks::Marks, notices::Delivery, trust::Trust};
+use super::{
+    command::Reply, excluded::Exclusion, marks::Marks, notices::Delivery, people::CertificateOrigin,
+    trust::Trust,
+};
 use crate::{
     audit::AuditHead,
     cluster::ClusterSpec,
     identity::Actor,
     ids::{
-        ClusterId, ClusterName, Digest, Generation, Incarnation, LogIndex, MemberName, NodeId, PlanHash,
-        RequestId,
+        ClusterId, ClusterName, CredentialId, Digest, Generation, Incarnation, LogIndex, MemberName, NodeId,
+        PlanHash, RequestId,
     },
     plan::{ActionKind, trial::TrialHistory},
     time::LogTime,
@@ -155,6 +158,12 @@ pub struct Approval {
     pub reference: String,
     /// When.
     pub at: LogTime,
+    /// The certificate or link with which it was given.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub credential: Option<CredentialId>,
+    /// Who issued the certificate behind that, if the log lists it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub certificate: Option<CertificateOrigin>,
 }
 
 impl State {

@@ -1,6 +1,6 @@
 //! One execution of one plan. What follows from it is in `course` and `ways`, its stored form in `stored::v1`.
 
-use super::{Course, Grant, Owed, StepPhase, StepRecord, Stop};
+use super::{Approval, Course, Grant, Owed, StepPhase, StepRecord, Stop};
 use crate::{
     identity::Actor,
     ids::{DatabaseName, Generation, LogIndex, MemberName, PlanHash, RolloutId, StepId},
@@ -24,6 +24,8 @@ pub struct Rollout {
     pub amended: Vec<PlanHash>,
     /// Who started it.
     pub by: Actor,
+    /// The approvals that counted; empty if it began while an agent of 0.2.0 or older was there.
+    pub approvals: Vec<Approval>,
     /// When.
     pub started: LogTime,
     /// `traceparent` of the call that started it, empty for none.

@@ -177,6 +177,12 @@ enum CommandV1 {
         database: String,
         trial_json: String,
     },
+    /// As `Approve`, with the certificate or link.
+    ApproveWith {
+        plan: String,
+        reference: String,
+        credential: String,
+    },
 }
 
 #[derive(Serialize, Deserialize)]

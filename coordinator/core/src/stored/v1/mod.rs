@@ -1,6 +1,7 @@
 //! Format 1: a version byte, then postcard of the frozen structs here (snapshots: JSON of state and audit).
 
 mod command;
+mod people;
 mod rollout;
 mod trust;
 

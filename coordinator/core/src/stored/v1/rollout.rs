@@ -6,7 +6,7 @@ use crate::{
     plan::{OwedKey, Plan, SharedTarget},
     rollout::{
         Course, Excluded, Rollout, Status, StepRecord, Stop,
-        state::{Decision, Event, Grant, Owed, Restore, pairs},
+        state::{Approval, Decision, Event, Grant, Owed, Restore, pairs},
     },
     time::LogTime,
 };
@@ -22,6 +22,8 @@ struct RolloutV1 {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     amended: Vec<PlanHash>,
     by: Actor,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    approvals: Vec<Approval>,
     started: LogTime,
     trace: String,
     #[serde(getter = "Rollout::status")]
@@ -95,6 +97,7 @@ impl From<RolloutV1> for Rollout {
             plan: stored.plan,
             amended: stored.amended,
             by: stored.by,
+            approvals: stored.approvals,
             started: stored.started,
             trace: stored.trace,
             course,

@@ -1,6 +1,6 @@
 //! Frozen structs of commands about identities, format 1; never edited after release.
 
-use super::{command::text, malformed};
+use super::{command::text, malformed, people::PeopleV1};
 use crate::{
     ids::{Digest, Incarnation, MemberName},
     rollout::trust::{Authority, CertificateReport, RollOverStage, TrustCommand},
@@ -51,6 +51,7 @@ pub(super) enum TrustV1 {
     RaiseFloor {
         feature: u32,
     },
+    People(PeopleV1),
 }
 
 #[derive(Serialize, Deserialize)]
@@ -126,6 +127,7 @@ impl TrustV1 {
             },
             TrustCommand::CaFinish => TrustV1::CaFinish,
             TrustCommand::RaiseFloor { feature } => TrustV1::RaiseFloor { feature },
+            TrustCommand::People(command) => TrustV1::People(PeopleV1::of(command)),
         }
     }
 
@@ -171,6 +173,7 @@ impl TrustV1 {
             },
             TrustV1::CaFinish => TrustCommand::CaFinish,
             TrustV1::RaiseFloor { feature } => TrustCommand::RaiseFloor { feature },
+            TrustV1::People(command) => TrustCommand::People(command.thaw()?),
         })
     }
 }

@@ -176,7 +176,8 @@ impl Group {
             return set;
         }
         let plan = self.amended();
-        let approve = Command::Approve { plan: plan.hash.clone(), reference: "CHG-2".into() };
+        let approve =
+            Command::Approve { plan: plan.hash.clone(), reference: "CHG-2".into(), credential: None };
         self.must(Some(&person("bea", Role::Approver)), approve);
         self.commit(Some(&person("ola", Role::Operator)), Command::Apply { plan: Box::new(plan) })
     }
@@ -234,7 +235,8 @@ impl Group {
 
     pub fn approve_and_start(&mut self, plan: &Plan) {
         self.learn(plan.feature());
-        let approve = Command::Approve { plan: plan.hash.clone(), reference: "CHG-1".into() };
+        let approve =
+            Command::Approve { plan: plan.hash.clone(), reference: "CHG-1".into(), credential: None };
         self.must(Some(&person("bea", Role::Approver)), approve);
         self.must(Some(&person("ola", Role::Operator)), Command::Apply { plan: Box::new(plan.clone()) });
     }

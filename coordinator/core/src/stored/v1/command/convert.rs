@@ -29,7 +29,12 @@ impl CommandV1 {
                 let spec_json = serde_json::to_string(&spec).map_err(|e| malformed("cluster spec", e))?;
                 CommandV1::SetCluster { text, profile, spec_json }
             }
-            Command::Approve { plan, reference } => CommandV1::Approve { plan: plan.0, reference },
+            Command::Approve { plan, reference, credential: Some(id) } => {
+                CommandV1::ApproveWith { plan: plan.0, reference, credential: id.0 }
+            }
+            Command::Approve { plan, reference, credential: None } => {
+                CommandV1::Approve { plan: plan.0, reference }
+            }
             Command::Apply { plan } => CommandV1::Apply { plan_json: crate::plan::render(&plan) },
             Command::SetExecutor { rollout, target, member } => CommandV1::SetExecutor {
                 rollout: rollout.0,
@@ -135,7 +140,14 @@ impl CommandV1 {
                     serde_json::from_slice(spec_json.as_bytes()).map_err(|e| malformed("cluster spec", e))?;
                 Command::SetCluster { text, profile, spec }
             }
-            CommandV1::Approve { plan, reference } => Command::Approve { plan: PlanHash(plan), reference },
+            CommandV1::Approve { plan, reference } => {
+                Command::Approve { plan: PlanHash(plan), reference, credential: None }
+            }
+            CommandV1::ApproveWith { plan, reference, credential } => Command::Approve {
+                plan: PlanHash(plan),
+                reference,
+                credential: Some(crate::ids::CredentialId(credential)),
+            },
             CommandV1::Apply { plan_json } => Command::Apply {
                 plan: serde_json::from_slice(plan_json.as_bytes()).map_err(|e| malformed("plan", e))?,
             },
