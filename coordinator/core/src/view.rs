@@ -53,6 +53,9 @@ pub struct Sighting {
     pub silent_ms: Option<u64>,
     /// The application version it read.
     pub app_version: Option<String>,
+    /// What its agent last observed of the application; none while a rollout has not brought it up.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub health: Option<crate::observe::Health>,
     /// Whether its machine is isolated.
     #[serde(default)]
     pub isolated: bool,
@@ -106,6 +109,9 @@ pub struct MemberView {
     pub address: String,
     /// The application's version, if read.
     pub app_version: Option<String>,
+    /// What its agent last observed of the application; none while a rollout has not brought it up.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub health: Option<crate::observe::Health>,
     /// Its agent's build.
     pub agent_version: String,
     /// What it is doing in the rollout, for people.

@@ -7,6 +7,7 @@ mod joining;
 mod late_stop;
 mod maria;
 mod night;
+mod observed;
 mod people;
 mod records;
 mod refusals;

@@ -189,7 +189,9 @@ fn why(command: &Command) -> String {
             HaltCause::StepFailed { step, .. } | HaltCause::TwinGroup { step } => {
                 format!("{}: step {step}", cause.code())
             }
-            HaltCause::MemberLost { member, step } | HaltCause::NoAnswer { member, step } => {
+            HaltCause::MemberLost { member, step }
+            | HaltCause::NoAnswer { member, step }
+            | HaltCause::MemberFailed { member, step, .. } => {
                 format!("{}: {member}, step {step}", cause.code())
             }
             HaltCause::UpgraderLost { member, database } => format!("{}: {member}, {database}", cause.code()),

@@ -424,6 +424,7 @@ impl Command {
             }
             Command::ExcludeBalancer { .. } => 4,
             Command::TrialEnded { .. } => 6,
+            Command::Halt { cause: HaltCause::MemberFailed { .. }, .. } => super::health::OBSERVED_FEATURE,
             Command::Approve { credential: Some(_), .. } => super::people::CREDENTIALS_FEATURE,
             Command::SetCluster { spec, .. }
                 if spec.notify.iter().any(|notify| notify.to.is_for_reading()) =>

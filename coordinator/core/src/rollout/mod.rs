@@ -12,6 +12,7 @@ pub mod clean_up;
 pub mod command;
 pub mod excluded;
 mod halt;
+pub mod health;
 mod kind;
 mod late_stop;
 pub mod limits;

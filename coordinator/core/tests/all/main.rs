@@ -25,6 +25,7 @@ mod lost_closer;
 mod lost_witness;
 mod maintenance;
 mod notices;
+mod observed;
 mod page;
 mod people;
 mod plan;

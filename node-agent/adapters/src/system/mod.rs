@@ -12,6 +12,7 @@ mod clean_up;
 mod copy;
 mod engines;
 mod facts;
+mod health;
 mod judge;
 mod login_file;
 mod looking;

@@ -162,6 +162,7 @@ mod tests {
             owes: None,
             permitted: std::collections::BTreeSet::new(),
             held: Vec::new(),
+            expected: None,
             marks: Arc::default(),
         }
     }

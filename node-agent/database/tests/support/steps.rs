@@ -142,6 +142,7 @@ impl Rollout {
             owes: None,
             permitted: self.permitted.clone(),
             held: Vec::new(),
+            expected: None,
             marks: Arc::default(),
         }
     }

@@ -32,7 +32,7 @@ pub(super) fn amend(state: &mut State, at: &At<'_>, plan: &Plan) -> Result<Rollo
         return Err(Rejection::Limit(format!("{} amended plans", limits::AMENDMENTS_MAX)));
     }
     for id in failed_steps(rollout).collect::<Vec<_>>() {
-        make_ready(rollout, id);
+        make_ready(rollout, at, id);
     }
     for id in &again {
         if let Some(record) = rollout.steps.get_mut(id) {

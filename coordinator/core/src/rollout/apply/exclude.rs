@@ -226,6 +226,7 @@ pub(super) fn is_lost(rollout: &Rollout, member: &MemberName) -> bool {
             HaltCause::StepFailed { .. }
             | HaltCause::OwedDiffers { .. }
             | HaltCause::Recovered { .. }
+            | HaltCause::MemberFailed { .. }
             | HaltCause::TwinGroup { .. },
         )
         | None => false,

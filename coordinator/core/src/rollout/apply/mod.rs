@@ -6,6 +6,7 @@ mod amend;
 mod approvals;
 mod assign;
 mod balancer;
+mod contradiction;
 mod control;
 mod exclude;
 mod finish;
@@ -55,6 +56,8 @@ pub(super) struct At<'a> {
     id: &'a RequestId,
     actor: Option<&'a Actor>,
     trace: &'a str,
+    /// Whether the rules of `health::OBSERVED_FEATURE` hold. Entries from before it apply as they did.
+    observes: bool,
 }
 
 /// Applies the command at `index`. The same prefix of commands gives the same state on every build.
@@ -72,7 +75,14 @@ pub fn apply_audited(state: &mut State, index: LogIndex, envelope: &Envelope) ->
         return (reply.clone(), None);
     }
     let actor = envelope.actor.as_ref().map(|actor| with_present_role(state, actor));
-    let at = At { index, time: state.time, id: &envelope.id, actor: actor.as_ref(), trace: &envelope.trace };
+    let at = At {
+        index,
+        time: state.time,
+        id: &envelope.id,
+        actor: actor.as_ref(),
+        trace: &envelope.trace,
+        observes: state.floor() >= super::health::OBSERVED_FEATURE,
+    };
     let reply = match change(state, &at, &envelope.command) {
         Ok(rollout) => Reply::Applied { index, rollout },
         Err(rejection) => Reply::Rejected(rejection),
