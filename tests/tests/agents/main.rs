@@ -11,5 +11,6 @@ mod observed;
 mod people;
 mod records;
 mod refusals;
+mod rollback;
 mod upgrader;
 mod voters;

@@ -3,7 +3,7 @@
 use anyhow::{Result, ensure};
 use lockkeeper_tests::{
     bed::process::wait_for,
-    kills::{KillSite, night},
+    kills::{night, site::KillSite},
 };
 use serde_json::Value;
 use std::{fs, time::Duration};

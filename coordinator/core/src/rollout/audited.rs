@@ -111,6 +111,10 @@ fn about(command: &Command) -> String {
         }
         Command::Regrant { rollout, database } => format!("{database}, rollout {rollout}"),
         Command::Pause { .. } | Command::Resume | Command::Abort { .. } => String::new(),
+        Command::Rollback { rollout, accept_loss: true, .. } => {
+            format!("rollout {rollout}, accepts any loss")
+        }
+        Command::Rollback { rollout, .. } => format!("rollout {rollout}"),
         Command::Retry { step } => format!("step {step}"),
         Command::AcceptOwed { key, .. } => key.to_string(),
         Command::Halt { rollout, .. } | Command::Finish { rollout } => format!("rollout {rollout}"),
@@ -174,6 +178,7 @@ fn why(command: &Command) -> String {
         | Command::AcceptOwed { reason, .. }
         | Command::Takeover { reason, .. }
         | Command::Restore { reason, .. }
+        | Command::Rollback { reason, .. }
         | Command::Recover { reason, .. }
         | Command::Exclude { reason, .. }
         | Command::Include { reason, .. }

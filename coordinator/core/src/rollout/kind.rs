@@ -51,11 +51,12 @@ pub enum CommandKind {
     LinkIssue,
     CredentialRevoke,
     RenewalPermit,
+    Rollback,
 }
 
 impl CommandKind {
     /// Every kind.
-    pub const ALL: [CommandKind; 45] = [
+    pub const ALL: [CommandKind; 46] = [
         CommandKind::Init,
         CommandKind::Enrol,
         CommandKind::TokenCreate,
@@ -101,5 +102,6 @@ impl CommandKind {
         CommandKind::LinkIssue,
         CommandKind::CredentialRevoke,
         CommandKind::RenewalPermit,
+        CommandKind::Rollback,
     ];
 }

@@ -25,6 +25,7 @@ pub mod people;
 pub mod plant;
 mod proven;
 pub mod rejection;
+pub mod rollback;
 mod rules;
 pub mod state;
 mod stay;

@@ -201,7 +201,11 @@ fn failed_since(state: &State, facts: &Facts, now: LogTime) -> Vec<Notice> {
         .filter(|(_, health)| health.round.is_empty() && health.state.is_failure());
     let told = failing.map(|(member, health)| {
         let text = format!("{member} does not serve after the completed rollout: {}", health.text);
-        let wait = Wait::for_person(Word::MemberFailed, text, "lockkeeper doctor");
+        let wait = Wait::for_person(
+            Word::MemberFailed,
+            text,
+            "lockkeeper doctor; to return to the previous release: lockkeeper rollback",
+        );
         let why = Why::new(member.to_string(), LogTime(now.0.saturating_sub(health.age.0)), wait);
         notice(rollout, NoticeKind::Halt, &format!("after-{member}"), &why)
     });

@@ -172,10 +172,12 @@ pub fn headline(rollout: &RolloutView) -> String {
     if stages.is_empty() { rollout.state.clone() } else { stages.join(", ") }
 }
 
-/// How long users have been without service; none before it began.
+/// How long users have been without service, also during a restore; none before it began.
 pub fn outage_ms(rollout: &RolloutView, now: u64) -> Option<u64> {
     let end = rollout.outage_ended.or(rollout.ended).unwrap_or(now);
-    Some(end.saturating_sub(rollout.outage_began?))
+    let second_end = rollout.second_outage_ended.or(rollout.ended).unwrap_or(now);
+    let second = rollout.second_outage_began.map_or(0, |began| second_end.saturating_sub(began));
+    Some(end.saturating_sub(rollout.outage_began?) + second)
 }
 
 /// How many settings were changed, and how many of them are still owed.

@@ -32,6 +32,7 @@ mod plan;
 mod products;
 mod record;
 mod restore_first;
+mod rollback;
 mod rolling;
 mod rollout;
 mod sample_profile;

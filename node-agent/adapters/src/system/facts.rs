@@ -106,6 +106,9 @@ impl SystemHost {
             facts.health = Some(self.health(health).await);
         }
         let looking = Looking::begin(LOOK_WITHIN);
+        if let Some(rollback) = &query.rollback {
+            facts.rollback = looking.at("", "its backups", self.before_rollback(rollback)).await;
+        }
         let installed: OptionFuture<_> = query.version.as_ref().map(version).into();
         let isolation: OptionFuture<_> = query.prove.is_some().then(|| self.try_isolation()).into();
         let machine: OptionFuture<_> = query.machine.then(|| self.machine(query)).into();

@@ -19,6 +19,7 @@ mod looking;
 pub mod machine;
 mod prove;
 mod release;
+mod rollback;
 mod run;
 mod service;
 mod serving;

@@ -20,6 +20,7 @@ mod people;
 mod plans;
 mod recover;
 mod restore;
+mod rollback;
 mod takeover;
 mod trust;
 
@@ -147,6 +148,9 @@ fn change(state: &mut State, at: &At<'_>, command: &Command) -> Result<Option<Ro
         Command::GuardOpened { member, opening } => membership::guard_opened(state, member, opening)?,
         Command::Notified(told) => notified::notified(state, at, told),
         Command::Restore { reason, accept_loss } => restore::restore(state, at, reason, *accept_loss)?,
+        Command::Rollback { rollout, reason, accept_loss } => {
+            rollback::rollback(state, at, *rollout, reason, *accept_loss)?
+        }
         Command::Finish { rollout } => return finish::finish(state, at, *rollout).map(Some),
         Command::Takeover { database, to, restore_first, reason } => {
             takeover::takeover(state, at, database, to.as_ref(), *restore_first, reason)?;

@@ -183,6 +183,11 @@ enum CommandV1 {
         reference: String,
         credential: String,
     },
+    Rollback {
+        rollout: u64,
+        reason: String,
+        accept_loss: bool,
+    },
 }
 
 #[derive(Serialize, Deserialize)]
