@@ -1,7 +1,6 @@
 //! `doctor`: what is wrong and what to do about it, from whatever is known. A pure function of what was seen; it asks
 //! nobody, so it says the same from a running group and from one data directory.
 
-pub mod health;
 mod hosts;
 mod surroundings;
 
@@ -75,7 +74,6 @@ pub fn diagnose(seen: Seen<'_>) -> DoctorView {
             unseen.push("databases and balancers: no cluster file names them".to_owned());
         }
     }
-    findings.extend(health::failing(seen.sightings));
     hosts::look(&seen, &mut findings, &mut unseen);
     if let Some(rollout) = &seen.state.rollout {
         under_way(rollout, seen.asked.1, &mut findings);

@@ -56,8 +56,6 @@ pub struct Work {
     /// For a step that runs an installer: what was changed to make room for it. It is not started while one of them reads
     /// anything else.
     pub held: Vec<Setting>,
-    /// For the health check after a start: what should be running.
-    pub expected: Option<lockkeeper_core::observe::ExpectedService>,
     /// What may stand in the ledgers as this group's last effect.
     pub marks: Arc<Marks>,
 }

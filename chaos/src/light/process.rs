@@ -253,7 +253,6 @@ impl Inside {
             strayed: Vec::new(),
             window: None,
             last_look: None,
-            health: lockkeeper_coordinator::sight::health(&view.state, &self.sightings.view(now)),
         });
         let voters = self.local.consensus().leadership().borrow().voter_names();
         let status = view::status(&view.state, stamp, &voters, &self.sightings.view(now), &facts);

@@ -5,7 +5,6 @@
 
 pub mod balancer;
 pub mod books;
-pub mod crash;
 pub mod database;
 pub mod errand;
 pub mod late;

@@ -140,7 +140,6 @@ pub enum Command {
     Abort(cmd::control::AbortArgs),
     Retry(cmd::control::RetryArgs),
     Restore(cmd::restore::Args),
-    Rollback(cmd::rollback::Args),
     Owed(cmd::owed::Args),
     Locks(cmd::locks::Args),
     Doctor(cmd::doctor::Args),

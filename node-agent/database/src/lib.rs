@@ -102,14 +102,6 @@ pub trait DatabaseAdapter: Send + Sync {
     /// not asked). Changes nothing; instances that do not answer do not matter as long as the one that takes writes does.
     async fn before_start(&self, schema: &str) -> Result<BeforeStart, Failure>;
 
-    /// What has been written since the rollout with these `outputs` unlocked the database. Users may be working.
-    async fn written_rows(
-        &self,
-        _outputs: &BTreeMap<String, String>,
-    ) -> Answer<lockkeeper_core::observe::WrittenRows> {
-        Ok(lockkeeper_core::observe::WrittenRows::default())
-    }
-
     /// Refuses where the last effect in the ledger is none of this group's log. Changes nothing.
     async fn look_group(&self, work: &Work) -> Answer<()>;
 

@@ -158,7 +158,6 @@ impl Context {
             owes: assignment.step.owes.clone(),
             permitted: assignment.permitted.clone(),
             held: assignment.held.clone(),
-            expected: assignment.expected.clone(),
             marks: marks.clone(),
         }
     }

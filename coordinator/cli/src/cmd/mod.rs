@@ -42,7 +42,6 @@ pub mod replay;
 pub mod reply;
 pub mod restart;
 pub mod restore;
-pub mod rollback;
 pub mod setup;
 pub mod simulate;
 pub mod status;
@@ -136,7 +135,6 @@ async fn dispatch(scene: &Scene, command: Command) -> Result<Exit, CliError> {
         Command::Resume(args) => control::resume(scene, args).await,
         Command::Abort(args) => control::abort(scene, args).await,
         Command::Retry(args) => control::retry(scene, args).await,
-        Command::Rollback(args) => rollback::run(scene, args).await,
         Command::Restore(args) => restore::run(scene, args).await,
         Command::Owed(args) => owed::run(scene, args).await,
         Command::Locks(args) => locks::run(scene, args).await,

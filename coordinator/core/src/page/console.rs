@@ -168,7 +168,6 @@ fn members(status: &StatusView, now: u64) -> Element {
 }
 
 fn member(view: &MemberView, picture: MemberPicture) -> Element {
-    let service = picture.service_text();
     let balancer = match picture.balancer {
         "in" => "in the balancer",
         "out" => "out of the balancer",
@@ -186,7 +185,7 @@ fn member(view: &MemberView, picture: MemberPicture) -> Element {
         .put(says("b", picture.name))
         .put(says("span", picture.version))
         .put(says("span", balancer))
-        .put(says("span", service))
+        .put(says("span", picture.service))
         .put(el("span").class("said").all(notes).text(picture.doing))
 }
 

@@ -261,15 +261,6 @@ pub enum Command {
         /// The trial, with its end.
         trial: Box<Trial>,
     },
-    /// A person takes a rollout back, also one that has ended.
-    Rollback {
-        /// Which: the one that the person was shown.
-        rollout: RolloutId,
-        /// Why.
-        reason: String,
-        /// Whether the person accepts losing all that was written since the backup.
-        accept_loss: bool,
-    },
 }
 
 /// See [`Command::Enrol`].
@@ -433,8 +424,6 @@ impl Command {
             }
             Command::ExcludeBalancer { .. } => 4,
             Command::TrialEnded { .. } => 6,
-            Command::Rollback { .. } => super::rollback::ROLLBACK_FEATURE,
-            Command::Halt { cause: HaltCause::MemberFailed { .. }, .. } => super::health::OBSERVED_FEATURE,
             Command::Approve { credential: Some(_), .. } => super::people::CREDENTIALS_FEATURE,
             Command::SetCluster { spec, .. }
                 if spec.notify.iter().any(|notify| notify.to.is_for_reading()) =>
@@ -481,7 +470,6 @@ impl Command {
             Command::PermitAddress { .. } => CommandKind::PermitAddress,
             Command::ExcludeBalancer { .. } => CommandKind::ExcludeBalancer,
             Command::TrialEnded { .. } => CommandKind::TrialEnded,
-            Command::Rollback { .. } => CommandKind::Rollback,
         }
     }
 }

@@ -51,12 +51,11 @@ pub enum CommandKind {
     LinkIssue,
     CredentialRevoke,
     RenewalPermit,
-    Rollback,
 }
 
 impl CommandKind {
     /// Every kind.
-    pub const ALL: [CommandKind; 46] = [
+    pub const ALL: [CommandKind; 45] = [
         CommandKind::Init,
         CommandKind::Enrol,
         CommandKind::TokenCreate,
@@ -102,6 +101,5 @@ impl CommandKind {
         CommandKind::LinkIssue,
         CommandKind::CredentialRevoke,
         CommandKind::RenewalPermit,
-        CommandKind::Rollback,
     ];
 }

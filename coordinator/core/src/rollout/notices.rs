@@ -115,7 +115,6 @@ fn notices(state: &State, facts: &Facts, now: LogTime) -> Vec<Notice> {
     if let Some(last) = state.history.back() {
         all.extend(done(last, now));
     }
-    all.extend(failed_since(state, facts, now));
     let Some(rollout) = &state.rollout else { return all };
     all.extend(owed_long(rollout, now));
     let waits = why(state, facts);
@@ -158,7 +157,7 @@ fn notices(state: &State, facts: &Facts, now: LogTime) -> Vec<Notice> {
 
 /// What a wait is to people; none for what goes on by itself, what they did, and what a halt tells.
 fn kind(why: &Why) -> Option<NoticeKind> {
-    if why.holds && why.code != Word::Recheck.as_str() {
+    if why.holds {
         return Some(NoticeKind::Hold);
     }
     let is = |word: &Word| word.as_str() == why.code;
@@ -189,27 +188,6 @@ fn done(rollout: &Rollout, now: LogTime) -> Option<Notice> {
     let wait = Wait::for_rollout(word, format!("{word}: {from} -> {to}"));
     let why = Why::new(format!("rollout {}", rollout.id), *at, wait);
     (now.0.saturating_sub(at.0) < NEWS_MS).then(|| notice(rollout, NoticeKind::Done, word, &why))
-}
-
-/// Members that fail soon after an upgrade, each told once, to whoever wants to hear of halts.
-fn failed_since(state: &State, facts: &Facts, now: LogTime) -> Vec<Notice> {
-    let Some(rollout) = super::health::watched(state, now) else { return Vec::new() };
-    let failing = facts
-        .health
-        .iter()
-        .flatten()
-        .filter(|(_, health)| health.round.is_empty() && health.state.is_failure());
-    let told = failing.map(|(member, health)| {
-        let text = format!("{member} does not serve after the completed rollout: {}", health.text);
-        let wait = Wait::for_person(
-            Word::MemberFailed,
-            text,
-            "lockkeeper doctor; to return to the previous release: lockkeeper rollback",
-        );
-        let why = Why::new(member.to_string(), LogTime(now.0.saturating_sub(health.age.0)), wait);
-        notice(rollout, NoticeKind::Halt, &format!("after-{member}"), &why)
-    });
-    told.collect()
 }
 
 /// One notice for all that is owed for long, named after the oldest.

@@ -76,11 +76,6 @@ pub fn why(state: &State, facts: &Facts) -> Vec<Why> {
     let Some(rollout) = &state.rollout else { return Vec::new() };
     let whole = |(since, wait)| Why::new(format!("rollout {}", rollout.id), since, wait);
     let mut all: Vec<Why> = stopped::wait(rollout, facts).map(whole).into_iter().collect();
-    if super::apply::may_finish(rollout).is_ok() {
-        all.extend(
-            super::rules::health::unconfirmed(rollout, facts).map(|wait| whole((since(rollout), wait))),
-        );
-    }
     all.extend(owed::waits(rollout));
     all.extend(undelivered(state, rollout.started));
     let steps = outlook(rollout, facts).into_iter().filter_map(|(step, outlook)| {

@@ -162,7 +162,6 @@ mod tests {
             owes: None,
             permitted: std::collections::BTreeSet::new(),
             held: Vec::new(),
-            expected: None,
             marks: Arc::default(),
         }
     }

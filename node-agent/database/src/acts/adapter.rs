@@ -10,7 +10,7 @@ use crate::{
 };
 use async_trait::async_trait;
 use lockkeeper_agent::host::{DatabaseFacts, Failure, Postcheck, Precheck, Work};
-use lockkeeper_core::observe::{ForeignLocks, WrittenRows};
+use lockkeeper_core::observe::ForeignLocks;
 use secrecy::SecretString;
 use std::collections::BTreeMap;
 
@@ -174,10 +174,6 @@ where
         let login = Login::new(self.login_of(work.token, work.me.as_str())?, password);
         let instance = self.instance_for(&login).await?;
         Ok(login.values(&instance, &self.spec.name))
-    }
-
-    async fn written_rows(&self, outputs: &BTreeMap<String, String>) -> Answer<WrittenRows> {
-        self.written_since_unlock(&self.find().await?, outputs).await
     }
 
     async fn query_value(&self, sql: &str) -> Result<String, Failure> {

@@ -107,8 +107,7 @@ where
         }
         let (name, token) = (&self.spec.name, work.token);
         let done = evidence::done(format!("door of {name} open with token {token}: {}", owed.given));
-        let mut outputs = self.table_marks(found).await?;
-        outputs.extend([self.opened_mark(found).await?]);
+        let outputs = [self.opened_mark(found).await?].into();
         Ok(Done { read_back: Some(Self::read_back(work, rows)?), outputs, ..done })
     }
 }

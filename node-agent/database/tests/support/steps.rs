@@ -142,7 +142,6 @@ impl Rollout {
             owes: None,
             permitted: self.permitted.clone(),
             held: Vec::new(),
-            expected: None,
             marks: Arc::default(),
         }
     }

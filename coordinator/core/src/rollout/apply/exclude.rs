@@ -226,7 +226,6 @@ pub(super) fn is_lost(rollout: &Rollout, member: &MemberName) -> bool {
             HaltCause::StepFailed { .. }
             | HaltCause::OwedDiffers { .. }
             | HaltCause::Recovered { .. }
-            | HaltCause::MemberFailed { .. }
             | HaltCause::TwinGroup { .. },
         )
         | None => false,

@@ -214,7 +214,7 @@ fn settle(rollout: &mut Rollout, at: &At<'_>, step: &Step, read_back: Option<&st
     }
 }
 
-pub(super) fn clip(text: &str) -> String {
+fn clip(text: &str) -> String {
     let mut end = text.len().min(limits::TEXT_MAX);
     while !text.is_char_boundary(end) {
         end -= 1;

@@ -48,8 +48,7 @@ pub fn loss(rollout: &Rollout) -> Loss {
 /// A restore would give something up that nobody accepted to lose. The acceptance is bound to the count: another number, also a
 /// higher one, accepts something else.
 pub(super) fn refuses<'a>(survey: &Survey<'a>, step: &Step) -> Option<Refusal<'a>> {
-    let announced = survey.rollout.rollback.as_ref().is_some_and(|rollback| rollback.loss_accepted);
-    if announced || !matches!(step.action, Action::RestoreDatabase(_)) {
+    if !matches!(step.action, Action::RestoreDatabase(_)) {
         return None;
     }
     let accepted = match &survey.rollout.course {

@@ -9,7 +9,6 @@ mod facts;
 pub(super) mod failed;
 mod floor;
 mod grant;
-pub(super) mod health;
 pub mod last_look;
 pub mod loss;
 mod may_run;
@@ -128,25 +127,18 @@ pub(super) struct Sight<'a> {
     budget: Option<window::Budget<'a>>,
     /// None once users are out.
     last_look: Option<&'a last_look::LastLook>,
-    unconfirmed: OnceCell<Option<Wait>>,
 }
 
 /// Why a step that is due waits; none if this rule lets it go on.
 type SightRule = fn(&Sight<'_>, &Step) -> Option<Wait>;
 
 /// What the log cannot tell, in the order in which people are told.
-const BY_SIGHT: &[SightRule] = &[facts::holds, floor::holds, window::holds, last_look::holds, health::holds];
+const BY_SIGHT: &[SightRule] = &[facts::holds, floor::holds, window::holds, last_look::holds];
 
 impl<'a> Sight<'a> {
     pub fn of(rollout: &'a Rollout, facts: &'a Facts) -> Self {
         let last_look = facts.last_look.as_ref().filter(|_| last_look::is_before_outage(rollout));
-        Self {
-            rollout,
-            facts,
-            budget: window::Budget::of(rollout, facts),
-            last_look,
-            unconfirmed: OnceCell::new(),
-        }
+        Self { rollout, facts, budget: window::Budget::of(rollout, facts), last_look }
     }
 
     /// The first reason why a step that is due does not begin now.

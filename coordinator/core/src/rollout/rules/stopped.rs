@@ -58,9 +58,6 @@ fn halted(rollout: &Rollout, facts: &Facts, cause: &HaltCause) -> Wait {
         HaltCause::MemberLost { member, .. } | HaltCause::NoAnswer { member, .. } => {
             (format!("bring {member}'s agent back"), remedy::without(rollout, member))
         }
-        HaltCause::MemberFailed { member, .. } => {
-            ("fix the cause".to_owned(), remedy::without(rollout, member))
-        }
         HaltCause::UpgraderLost { member, .. } => (format!("bring {member}'s agent back"), None),
         HaltCause::OwedDiffers { key } => (format!("put {key} right by hand"), None),
         HaltCause::Recovered { .. } => ("let the lost members join anew".to_owned(), None),

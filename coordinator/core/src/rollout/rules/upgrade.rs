@@ -83,22 +83,7 @@ pub(super) fn after_grant(
     let command = format!("lockkeeper takeover {database} --reason R");
     match may_take_over(rollout, database) {
         Ok(Takeover::Further | Takeover::Restored) => by_person(judged, command),
-        Ok(Takeover::Record) => {
-            let text = format!(
-                "{database} has the new schema version, but its migration did not report success and may be half done; {} is locked out",
-                grant.member
-            );
-            let again = may_restore_first(rollout, database)
-                .is_ok()
-                .then(|| format!("lockkeeper takeover {database} --restore-first --reason R"));
-            let back = rollout
-                .may_restore()
-                .then(|| format!("lockkeeper restore --reason R (back to {})", rollout.plan.from));
-            let mut ways: Vec<String> =
-                if grant.lost { [again, back] } else { [back, again] }.into_iter().flatten().collect();
-            ways.push(format!("{command} (only if you have verified that the migration is complete)"));
-            by_person(text, ways.join(", or: "))
-        }
+        Ok(Takeover::Record) => by_person(format!("{judged}: the command records that"), command),
         Err(Rejection::RestoreNeeded) => {
             let back = format!("lockkeeper restore --reason R (back to {})", rollout.plan.from);
             let on = format!("lockkeeper takeover {database} --restore-first --reason R");

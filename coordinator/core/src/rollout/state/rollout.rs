@@ -5,7 +5,7 @@ use crate::{
     identity::Actor,
     ids::{DatabaseName, Generation, LogIndex, MemberName, PlanHash, RolloutId, StepId},
     plan::{OwedKey, Plan, SharedTarget},
-    rollout::{excluded::Excluded, limits, rollback::RollbackRecord},
+    rollout::{excluded::Excluded, limits},
     time::LogTime,
 };
 use serde::{Deserialize, Serialize};
@@ -26,8 +26,6 @@ pub struct Rollout {
     pub by: Actor,
     /// The approvals that counted; empty if it began while an agent of 0.2.0 or older was there.
     pub approvals: Vec<Approval>,
-    /// What `lockkeeper rollback` has decided about it.
-    pub rollback: Option<RollbackRecord>,
     /// When.
     pub started: LogTime,
     /// `traceparent` of the call that started it, empty for none.

@@ -6,7 +6,6 @@ use crate::{
     plan::{OwedKey, Plan, SharedTarget},
     rollout::{
         Course, Excluded, Rollout, Status, StepRecord, Stop,
-        rollback::RollbackRecord,
         state::{Approval, Decision, Event, Grant, Owed, Restore, pairs},
     },
     time::LogTime,
@@ -25,8 +24,6 @@ struct RolloutV1 {
     by: Actor,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     approvals: Vec<Approval>,
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    rollback: Option<RollbackRecord>,
     started: LogTime,
     trace: String,
     #[serde(getter = "Rollout::status")]
@@ -101,7 +98,6 @@ impl From<RolloutV1> for Rollout {
             amended: stored.amended,
             by: stored.by,
             approvals: stored.approvals,
-            rollback: stored.rollback,
             started: stored.started,
             trace: stored.trace,
             course,
