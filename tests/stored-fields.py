@@ -13,6 +13,7 @@ import pathlib
 import re
 import subprocess
 import sys
+from collections.abc import Iterator
 
 ROOT = pathlib.Path(__file__).resolve().parent.parent
 CORE = "coordinator/core/src"
@@ -25,7 +26,7 @@ SCALAR = re.compile(r"bool|[iu]\d+|String|\w+Name")
 ITEM = re.compile(r"^((?:#\[.*\]\n)*)pub (struct|enum|type) (\w+)( \{\n(?s:.*?)^\}|.*;)", re.MULTILINE)
 
 
-def split(text):
+def split(text: str) -> list[str]:
     """At the commas that stand in no brackets."""
     parts, depth = [""], 0
     for char in text:
@@ -37,7 +38,7 @@ def split(text):
     return [part.strip() for part in parts if part.strip()]
 
 
-def entries(body):
+def entries(body: str) -> Iterator[tuple[str, str, str]]:
     """Each field or variant: its attributes, its name, and what follows that."""
     for entry in split(body):
         attributes, name, rest = re.fullmatch(r"((?:#\[.*?\]\s*)*)(?:pub )?(\w+)(.*)", entry, re.DOTALL).groups()
@@ -46,7 +47,7 @@ def entries(body):
         yield attributes, name, rest.strip(": \n")
 
 
-def written(name, own, outer):
+def written(name: str, own: str, outer: str) -> str:
     if renamed := re.search(r'rename = "(.*?)"', own):
         return renamed[1]
     if "kebab-case" in outer:
@@ -57,7 +58,7 @@ def written(name, own, outer):
 class Types:
     """`fields` maps TYPE.KEY, or TYPE.TAG=VARIANT, to the shape of its value."""
 
-    def __init__(self, sources):
+    def __init__(self, sources: Iterator[str]) -> None:
         self.items, self.fields, self.seen = {}, {}, set()
         for text in sources:
             for attributes, kind, name, body in ITEM.findall(re.sub(r"(?m)^\s*//.*\n", "", text)):
@@ -67,7 +68,7 @@ class Types:
             if name in self.items:
                 self.shape(name)
 
-    def shape(self, text):
+    def shape(self, text: str) -> str | dict:
         if text.startswith("("):
             parts = [self.shape(part) for part in split(text[1:-1])]
             return parts[0] if len(parts) == 1 else {"tuple": parts}
@@ -90,7 +91,7 @@ class Types:
             self.add(name, *self.items[name][0])
         return {"type": name}
 
-    def add(self, owner, attributes, kind, body):
+    def add(self, owner: str, attributes: str, kind: str, body: str) -> None:
         tag = re.search(r'tag = "(.*?)"', attributes)
         for own, name, rest in entries(body[1:-1]):
             key = f"{owner}.{tag[1] + '=' if tag else ''}{written(name, own, attributes)}"
@@ -103,11 +104,11 @@ class Types:
                 self.fields[key] = self.shape(rest) if rest else "scalar"
 
 
-def git(*words):
+def git(*words: str) -> str:
     return subprocess.run(["git", "-C", ROOT, *words], check=True, capture_output=True, text=True).stdout
 
 
-def released():
+def released() -> dict[str, int]:
     """The feature of each field that a release has. The table remembers it, so that a clone without history will do."""
     table = json.loads(TABLE.read_text()) if TABLE.exists() else {}
     known = {key: feature for key, (feature, _) in table.items() if feature <= max(RELEASES)}
@@ -119,7 +120,7 @@ def released():
     return known
 
 
-def main():
+def main() -> None:
     fields = Types(path.read_text() for path in (ROOT / CORE).rglob("*.rs") if FOLDERS.search(path.as_posix())).fields
     feature = int(re.search(r"const FEATURE: u32 = (\d+)", (ROOT / CORE / "rollout/trust.rs").read_text())[1])
     known = released()

@@ -93,7 +93,9 @@ impl LightOffice {
     /// Signs a plan.
     pub async fn approve(&self, id: String, text: &str, reference: String) -> Result<Answer, Status> {
         match read_plan("the plan", text) {
-            Ok(plan) => self.change(id, Command::Approve { plan: plan.hash, reference }).await,
+            Ok(plan) => {
+                self.change(id, Command::Approve { plan: plan.hash, reference, credential: None }).await
+            }
             Err(report) => Ok(Answer::Faults(report.text())),
         }
     }

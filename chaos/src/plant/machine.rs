@@ -109,7 +109,13 @@ impl InMachine {
                         name: format!("nobody-{number}"),
                         ..actor.clone()
                     };
-                    Approval { actor, reference: String::new(), at: state.time }
+                    Approval {
+                        actor,
+                        reference: String::new(),
+                        at: state.time,
+                        credential: None,
+                        certificate: None,
+                    }
                 });
                 state.approvals.insert(plan.hash.clone(), signed.collect());
             }

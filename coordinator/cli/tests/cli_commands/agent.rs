@@ -11,10 +11,11 @@ use lockkeeper_proto::{
         OperatorAcceptOwedRequest, OperatorApplyRequest, OperatorApproveRequest, OperatorCaRotateRequest,
         OperatorCheckReply, OperatorClusterApplyRequest, OperatorConsoleReply, OperatorConsoleRequest,
         OperatorExcludeRequest, OperatorIssueReply, OperatorIssueRequest, OperatorLeaveReply,
-        OperatorLeaveRequest, OperatorNameRequest, OperatorPlanReply, OperatorPlanRequest,
-        OperatorReasonRequest, OperatorReply, OperatorRestoreRequest, OperatorRetryRequest,
-        OperatorTakeoverRequest, OperatorTokenCreateReply, OperatorTokenCreateRequest, OperatorTrialReply,
-        OperatorTrialRequest, OperatorView, OperatorViewRequest,
+        OperatorLeaveRequest, OperatorNameRequest, OperatorPermitRenewalRequest, OperatorPlanReply,
+        OperatorPlanRequest, OperatorReasonRequest, OperatorReply, OperatorRestoreRequest,
+        OperatorRetryRequest, OperatorRevokeCredentialRequest, OperatorTakeoverRequest,
+        OperatorTokenCreateReply, OperatorTokenCreateRequest, OperatorTrialReply, OperatorTrialRequest,
+        OperatorView, OperatorViewRequest,
         operator_server::{Operator, OperatorServer},
     },
     transport::{Incoming, peer_server},
@@ -317,6 +318,14 @@ impl Operator for Service {
     async fn revoke(&self, r: Request<OperatorNameRequest>) -> Answer<OperatorReply> {
         let r = r.into_inner();
         self.change(format!("revoke {} for {}", r.name, r.reason))
+    }
+
+    async fn revoke_credential(&self, r: Request<OperatorRevokeCredentialRequest>) -> Answer<OperatorReply> {
+        self.change(format!("revoke credential {}", r.into_inner().id))
+    }
+
+    async fn permit_renewal(&self, r: Request<OperatorPermitRenewalRequest>) -> Answer<OperatorReply> {
+        self.change(format!("renew {:?}", r.into_inner().names))
     }
 
     async fn member_remove(&self, r: Request<OperatorNameRequest>) -> Answer<OperatorReply> {

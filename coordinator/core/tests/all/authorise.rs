@@ -131,7 +131,6 @@ fn changes(value: &Value) -> Vec<Value> {
 #[track_caller]
 fn assert_open(site: &Site, plan: &Plan, harmless: &[&str]) {
     let (open, tried) = site.open_fields(plan);
-    println!("{tried} changed plans; these start: {open:?}");
     assert!(tried > 30, "{tried}");
     assert_eq!(open, harmless.iter().map(ToString::to_string).collect());
 }
