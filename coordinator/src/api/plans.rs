@@ -199,7 +199,7 @@ impl Api {
                 Err(report) => return Ok(refused(report.text())),
             },
         };
-        let view = self.group.read().await.map_err(|e| group_status(&e))?;
+        let view = self.announced().await?;
         let wish = PlanRequest {
             strategy,
             adopt: request.adopt,
@@ -243,7 +243,7 @@ impl Api {
 
     /// Preflight: looks at everything a plan would need, without a version in mind.
     pub(super) async fn check(&self) -> Result<OperatorCheckReply, Status> {
-        let view = self.group.read().await.map_err(|e| group_status(&e))?;
+        let view = self.announced().await?;
         let state = &view.state;
         let (config, profile) = in_force(state)?;
         let looks = planning::try_out(self, state, &config, &profile, None, &[]).await;

@@ -2,7 +2,6 @@
 
 use super::{
     Api,
-    answer::group_status,
     plans::{precondition, with_notes},
 };
 use crate::planning::{self, PlanRequest};
@@ -36,7 +35,7 @@ impl Api {
         actor: &Actor,
         request: OperatorTrialRequest,
     ) -> Result<OperatorTrialReply, Status> {
-        let view = self.group.read().await.map_err(|e| group_status(&e))?;
+        let view = self.announced().await?;
         let state = &view.state;
         let named = match request.member.as_str() {
             "" => None,
