@@ -85,7 +85,6 @@ impl Node {
             strayed: Vec::new(),
             window: None,
             last_look: None,
-            health: None,
         }
     }
 

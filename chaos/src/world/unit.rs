@@ -165,10 +165,7 @@ impl World {
             self.database.schema += 1;
         }
         if last {
-            // Like golang-migrate, it may have written the version and then fail.
-            let fails = self.luck.release_fails(&mut self.random);
-            let stays = stays && !fails;
-            self.end_unit(name, if fails { UnitEnd::Badly } else { UnitEnd::Well });
+            self.end_unit(name, UnitEnd::Well);
             match session {
                 Some(session) if stays => self.stay(&site, session),
                 Some(session) => self.log_out(session),

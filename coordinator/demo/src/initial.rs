@@ -219,7 +219,6 @@ fn work(member: &MemberName, version: &Version, service: ServiceSpec) -> Work {
         owes: None,
         permitted: std::collections::BTreeSet::new(),
         held: Vec::new(),
-        expected: None,
         marks: Arc::default(),
     }
 }

@@ -11,8 +11,6 @@ mod certificates;
 mod drill;
 #[path = "support/judge.rs"]
 mod judge;
-#[path = "support/lock_wait.rs"]
-mod lock_wait;
 #[path = "support/stay.rs"]
 mod stay;
 #[path = "support/steps.rs"]
@@ -36,7 +34,6 @@ mod postgres {
     mod jobs;
     mod ledger;
     mod left;
-    mod lockout;
     mod loss;
     mod neighbours;
     mod pooler;

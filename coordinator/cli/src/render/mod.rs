@@ -17,7 +17,6 @@ pub mod members;
 pub mod moment;
 pub mod owed;
 pub mod paint;
-pub mod rollback;
 pub mod simulated;
 pub mod source;
 pub mod status;

@@ -139,7 +139,6 @@ fn why(rollout: Option<&RolloutView>, clock: Clock<'_>) -> Element {
 }
 
 fn one(why: &Why, clock: Clock<'_>) -> Element {
-    let (best, others) = why.advice();
     let (class, who) = match &why.owner {
         Owner::Person => ("person", "needs a person".to_owned()),
         Owner::Agent(name) => ("agent", format!("{name} works on it")),
@@ -150,10 +149,7 @@ fn one(why: &Why, clock: Clock<'_>) -> Element {
         .put(says("b", who))
         .put(says("span", &*why.subject))
         .put(says("span", &*why.text).class("said"))
-        .put(el("span").text("then: ").put(says("code", best)))
-        .all(others.iter().map(|advice| {
-            el("span").text("or: ").put(says("code", advice.to_string())).text(format!(" {}", advice.effect))
-        }))
+        .put(el("span").text("then: ").put(says("code", &*why.remedy)))
         .put(el("small").text(format!("{} since ", why.code)).put(moment(why.since.0, clock)))
 }
 
@@ -172,7 +168,6 @@ fn members(status: &StatusView, now: u64) -> Element {
 }
 
 fn member(view: &MemberView, picture: MemberPicture) -> Element {
-    let service = picture.service_text();
     let balancer = match picture.balancer {
         "in" => "in the balancer",
         "out" => "out of the balancer",
@@ -190,7 +185,7 @@ fn member(view: &MemberView, picture: MemberPicture) -> Element {
         .put(says("b", picture.name))
         .put(says("span", picture.version))
         .put(says("span", balancer))
-        .put(says("span", service))
+        .put(says("span", picture.service))
         .put(el("span").class("said").all(notes).text(picture.doing))
 }
 

@@ -13,7 +13,6 @@ mod expand;
 mod file;
 mod fill;
 mod hash;
-pub mod lockout;
 pub mod observed;
 mod order;
 pub mod planner;

@@ -51,13 +51,11 @@ pub enum CommandKind {
     LinkIssue,
     CredentialRevoke,
     RenewalPermit,
-    Rollback,
-    Cancel,
 }
 
 impl CommandKind {
     /// Every kind.
-    pub const ALL: [CommandKind; 47] = [
+    pub const ALL: [CommandKind; 45] = [
         CommandKind::Init,
         CommandKind::Enrol,
         CommandKind::TokenCreate,
@@ -103,7 +101,5 @@ impl CommandKind {
         CommandKind::LinkIssue,
         CommandKind::CredentialRevoke,
         CommandKind::RenewalPermit,
-        CommandKind::Rollback,
-        CommandKind::Cancel,
     ];
 }

@@ -100,7 +100,6 @@ pub fn work(action: Action) -> Work {
         owes: None,
         permitted: std::collections::BTreeSet::new(),
         held: Vec::new(),
-        expected: None,
         marks: Arc::default(),
     }
 }

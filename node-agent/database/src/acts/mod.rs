@@ -5,7 +5,6 @@ mod adapter;
 mod admit;
 mod backup;
 mod close;
-mod loss;
 mod open;
 mod quiet;
 mod shut;

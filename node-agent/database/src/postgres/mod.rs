@@ -30,7 +30,6 @@ mod moved;
 mod open;
 mod principals;
 mod recent;
-mod refused;
 #[cfg(unix)]
 mod relay;
 mod restore;

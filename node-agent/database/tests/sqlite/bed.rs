@@ -207,7 +207,6 @@ impl Rollout {
             owes: None,
             permitted: std::collections::BTreeSet::new(),
             held: Vec::new(),
-            expected: None,
             marks: Arc::default(),
         }
     }

@@ -1,7 +1,6 @@
 //! The facts that people approved the plan for have changed since.
 
 use super::{Sight, Wait};
-use crate::rollout::advice::{Advice, Choice};
 use crate::{
     plan::{ActionKind, Direction, Step},
     rollout::{state::Rollout, word::Word},
@@ -12,10 +11,7 @@ pub(super) fn holds(sight: &Sight<'_>, step: &Step) -> Option<Wait> {
     Some(Wait::for_person(
         Word::FactsChanged,
         format!("facts the approval rests on have changed: {difference}"),
-        [Advice {
-            effect: "revert the temporary changes; then plan and approve again".to_owned(),
-            ..Choice::Abort.into()
-        }],
+        "lockkeeper abort, then plan and approve anew",
     ))
 }
 

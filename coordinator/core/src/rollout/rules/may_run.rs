@@ -2,7 +2,6 @@
 //! own. So a database whose schema may have changed stays shut.
 
 use super::{Refusal, Survey, Wait};
-use crate::rollout::advice::{Choice, manual};
 use crate::{
     plan::{ActionKind, Step},
     rollout::{rejection::Rejection, why::Owner, word::Word},
@@ -16,13 +15,14 @@ pub(super) fn refuses<'a>(survey: &Survey<'a>, step: &Step) -> Option<Refusal<'a
     let member = rollout.excluded.may_run.first()?;
     let rejection = Rejection::MayRun { step: step.id, member: member.clone() };
     Some(Refusal::new(rejection, move |facts, text| {
-        let off = Choice::Exclude { member: member.clone(), powered_off: true };
+        let off = format!("lockkeeper exclude {member} --powered-off --reason R");
         if facts.is_alive(member, rollout) {
-            let remedy = [off.after("nothing to do: its agent stops it now; if it does not, stop it there")];
+            let remedy =
+                format!("nothing to do: its agent stops it now; if it does not, stop it there, then {off}");
             let owner = Owner::Agent(member.to_string());
             return Wait { owner, ..Wait::for_person(Word::MayRun, text, remedy) };
         }
-        let remedy = [off.after("switch its host off"), manual("bring its agent back, which stops it")];
+        let remedy = format!("switch its host off, then {off}; or bring its agent back, which stops it");
         Wait::for_person(Word::MayRun, text, remedy)
     }))
 }

@@ -9,14 +9,13 @@ mod facts;
 pub(super) mod failed;
 mod floor;
 mod grant;
-pub(super) mod health;
 pub mod last_look;
 pub mod loss;
 mod may_run;
 pub mod notice;
 mod order;
 pub(super) mod owed;
-pub(super) mod remedy;
+mod remedy;
 pub(super) mod serial;
 pub(super) mod stopped;
 mod twin;
@@ -26,7 +25,7 @@ mod upgrader;
 pub mod window;
 pub(super) mod worker;
 
-use super::{advice::Advice, next::Facts, rejection::Rejection, state::Rollout, why::Owner};
+use super::{next::Facts, rejection::Rejection, state::Rollout, why::Owner};
 use crate::plan::{Direction, Step};
 use std::cell::OnceCell;
 
@@ -41,31 +40,27 @@ pub(super) struct Wait {
     pub text: String,
     /// Who can end it.
     pub owner: Owner,
-    /// How, the best first.
-    pub actions: Vec<Advice>,
+    /// How.
+    pub remedy: String,
     /// Whether it holds back a step that is due; [`NoticeKind::Hold`](crate::cluster::NoticeKind::Hold) tells of that.
     pub holds: bool,
 }
 
 impl Wait {
     /// It lasts until a person does something.
-    pub fn for_person(
-        code: impl Into<String>,
-        text: impl Into<String>,
-        actions: impl IntoIterator<Item = Advice>,
-    ) -> Self {
+    pub fn for_person(code: impl Into<String>, text: impl Into<String>, remedy: impl Into<String>) -> Self {
         Self {
             code: code.into(),
             text: text.into(),
             owner: Owner::Person,
-            actions: actions.into_iter().collect(),
+            remedy: remedy.into(),
             holds: false,
         }
     }
 
     /// It ends by itself.
     pub fn for_rollout(code: impl Into<String>, text: impl Into<String>) -> Self {
-        Self { owner: Owner::Rollout, ..Self::for_person(code, text, []) }
+        Self { owner: Owner::Rollout, ..Self::for_person(code, text, "nothing to do") }
     }
 }
 
@@ -132,25 +127,18 @@ pub(super) struct Sight<'a> {
     budget: Option<window::Budget<'a>>,
     /// None once users are out.
     last_look: Option<&'a last_look::LastLook>,
-    unconfirmed: OnceCell<Option<Wait>>,
 }
 
 /// Why a step that is due waits; none if this rule lets it go on.
 type SightRule = fn(&Sight<'_>, &Step) -> Option<Wait>;
 
 /// What the log cannot tell, in the order in which people are told.
-const BY_SIGHT: &[SightRule] = &[facts::holds, floor::holds, window::holds, last_look::holds, health::holds];
+const BY_SIGHT: &[SightRule] = &[facts::holds, floor::holds, window::holds, last_look::holds];
 
 impl<'a> Sight<'a> {
     pub fn of(rollout: &'a Rollout, facts: &'a Facts) -> Self {
         let last_look = facts.last_look.as_ref().filter(|_| last_look::is_before_outage(rollout));
-        Self {
-            rollout,
-            facts,
-            budget: window::Budget::of(rollout, facts),
-            last_look,
-            unconfirmed: OnceCell::new(),
-        }
+        Self { rollout, facts, budget: window::Budget::of(rollout, facts), last_look }
     }
 
     /// The first reason why a step that is due does not begin now.

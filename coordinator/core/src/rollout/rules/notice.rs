@@ -1,7 +1,6 @@
 //! Whoever shall be told of something was not reached.
 
 use super::Wait;
-use crate::rollout::advice::manual;
 use crate::{
     rollout::{
         limits,
@@ -23,8 +22,8 @@ pub fn undelivered(state: &State, since: LogTime) -> Vec<Why> {
             (Owner::Person, "it is not sent again")
         };
         let text = format!("not taken at try {}, {more}: {error}", delivery.tries);
-        let remedy = "fix the program that [[notify]] names; it must be on every voter";
-        let wait = Wait { owner, ..Wait::for_person(Word::NoticeFailed, text, [manual(remedy)]) };
+        let remedy = "mend the program that [[notify]] names; it must be on every voter";
+        let wait = Wait { owner, ..Wait::for_person(Word::NoticeFailed, text, remedy) };
         Why::new(format!("notice {key}"), delivery.at, wait)
     });
     told.collect()

@@ -1,7 +1,6 @@
 //! Another group under the same name has acted on a database. Which of both is the real one only people know.
 
 use super::Wait;
-use crate::rollout::advice::Choice;
 use crate::rollout::{
     apply::{failed_steps, may_retry},
     state::Rollout,
@@ -12,12 +11,12 @@ pub(super) fn wait(rollout: &Rollout, code: &str, text: &str) -> Wait {
     // Several steps may have met the other group. An upgrade is tried again only when its grant is closed.
     let accepted = failed_steps(rollout).find(|step| may_retry(rollout, *step).is_ok());
     let then = match accepted.or_else(|| failed_steps(rollout).next()) {
-        Some(step) => Choice::Retry { step },
-        None => Choice::Resume,
+        Some(step) => format!("retry {step}"),
+        None => "resume".to_owned(),
     };
     let remedy = format!(
         "if this group is the copy: switch all of it off; if it is the original: switch the copy off, take group {cluster} out of \
-         the database's ledger as `lockkeeper explain twin-group` says"
+         the database's ledger as `lockkeeper explain twin-group` says, then lockkeeper {then}"
     );
-    Wait::for_person(code, text, [then.after(remedy)])
+    Wait::for_person(code, text, remedy)
 }
