@@ -63,6 +63,7 @@ pub fn check_waits(waits: &[Wait]) -> Result<(), Stuck> {
             || wait.subject.is_empty()
             || wait.remedy.is_empty()
             || wait.since == 0
+            || (wait.owner == "person" && wait.actions.is_empty())
     });
     match orphan {
         Some(wait) => Err(Stuck::Orphan(format!("{wait:?}"))),

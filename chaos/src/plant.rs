@@ -83,11 +83,19 @@ pub enum Planted {
     ProofUnread,
     /// The adapter leaves a first start its login and does not say so.
     StayUntold,
+    /// The adapter takes the schema version for a success although the tool failed.
+    VersionOutweighs,
+    /// The leader does not look at admitted members again.
+    NoRecheck,
+    /// The plan locks the database only after its backup.
+    LockedLate,
+    /// The plan unlocks it before the members have the new release.
+    UnlockedEarly,
 }
 
 impl Planted {
     /// Every bug.
-    pub const ALL: [Planted; 36] = [
+    pub const ALL: [Planted; 40] = [
         Planted::LostIsOut,
         Planted::CloseLeavesSessions,
         Planted::CloseResetsSchema,
@@ -124,6 +132,10 @@ impl Planted {
         Planted::LeftOutRuns,
         Planted::ProofUnread,
         Planted::StayUntold,
+        Planted::VersionOutweighs,
+        Planted::NoRecheck,
+        Planted::LockedLate,
+        Planted::UnlockedEarly,
     ];
 
     /// The word on the command line.
@@ -160,6 +172,10 @@ impl Planted {
             Planted::FloorIgnored => "floor-ignored",
             Planted::HopTooFar => "hop-too-far",
             Planted::TwinPasses => "twin-passes",
+            Planted::VersionOutweighs => "version-outweighs",
+            Planted::NoRecheck => "no-recheck",
+            Planted::LockedLate => "locked-late",
+            Planted::UnlockedEarly => "unlocked-early",
             Planted::TakeTouched => "take-touched",
             Planted::SettingUnread => "setting-unread",
             Planted::LeftOutRuns => "left-out-runs",
@@ -233,6 +249,8 @@ impl Planted {
             Planted::FloorIgnored => Name::CapacityFloor,
             Planted::HopTooFar => Name::HopLimit,
             Planted::TwinPasses => Name::OneGroup,
+            Planted::LockedLate | Planted::UnlockedEarly => Name::DoorShut,
+            Planted::VersionOutweighs | Planted::NoRecheck => Name::SuccessIsProven,
             Planted::TakeTouched => Name::DestructiveOnce,
             Planted::SettingUnread => Name::ReplicationOff,
             Planted::LeftOutRuns => Name::VersionMatch,

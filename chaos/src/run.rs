@@ -79,6 +79,8 @@ pub fn run(ask: Ask) -> (Report, Vec<String>) {
     if let Story::Product(product) = cluster.story {
         product.furnish(&mut world);
     }
+    // An installer needs the database open while other members have the old release; those profiles switch its jobs off.
+    world.next_timer = (ask.seed.is_multiple_of(2) && !world.installs).then_some(0);
     world.strike = ask.plot.effect();
     let before = Dump::of(&world);
     let tuning = Tuning {

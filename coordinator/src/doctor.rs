@@ -1,6 +1,7 @@
 //! `doctor`: what is wrong and what to do about it, from whatever is known. A pure function of what was seen; it asks
 //! nobody, so it says the same from a running group and from one data directory.
 
+pub mod health;
 mod hosts;
 mod surroundings;
 
@@ -74,6 +75,7 @@ pub fn diagnose(seen: Seen<'_>) -> DoctorView {
             unseen.push("databases and balancers: no cluster file names them".to_owned());
         }
     }
+    findings.extend(health::failing(seen.sightings));
     hosts::look(&seen, &mut findings, &mut unseen);
     if let Some(rollout) = &seen.state.rollout {
         under_way(rollout, seen.asked.1, &mut findings);
@@ -190,6 +192,19 @@ fn under_way(rollout: &Rollout, now: LogTime, findings: &mut Vec<Finding>) {
         | Status::Completed { .. }
         | Status::Aborted { .. }
         | Status::Restored { .. } => {}
+    }
+    for (id, record) in &rollout.steps {
+        if let lockkeeper_core::rollout::StepPhase::Assigned { blocked: Some(report), .. } = &record.phase
+            && !report.remedy.is_empty()
+        {
+            findings.push(finding(
+                format!("step {id}"),
+                FindingVerdict::Blocked,
+                &report.code,
+                &report.text,
+                &report.remedy,
+            ));
+        }
     }
     for (key, owed) in rollout.owed_open() {
         let age = now.0.saturating_sub(owed.since.0);

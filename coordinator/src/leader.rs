@@ -68,6 +68,7 @@ impl Leader {
                 changed = views.changed() => if changed.is_err() { return },
                 // Silence is looked for by whoever leads; the others have nothing to look at.
                 () = last_looks.ended(), if reign.is_some() => {}
+                () = self.sightings.health_reported(), if reign.is_some() => {}
                 () = self.clock.sleep(limits::LEADER_TICK), if reign.is_some() => {}
             }
         }
@@ -153,6 +154,7 @@ impl Leader {
                 None => window::hours(window, self.clock.wall_ms()),
             }),
             last_look: None,
+            health: crate::sight::health(state, &self.sightings.view(now)),
         }
     }
 }

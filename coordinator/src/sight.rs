@@ -5,8 +5,8 @@
 use crate::limits;
 use lockkeeper_core::{
     ids::MemberName,
-    observe::HostFacts,
-    rollout::MemberSight,
+    observe::{Health, HostFacts},
+    rollout::{MemberSight, State, health::OBSERVED_FEATURE},
     time::{BootTime, Millis},
     view::{CopyView, Sighting},
 };
@@ -47,6 +47,8 @@ pub struct Seen {
     pub isolated: bool,
     /// Whether that isolation is proven.
     pub isolation_proven: bool,
+    /// The health of the application in them.
+    pub health: Option<Health>,
     /// When they were observed, on this node's boot clock.
     pub facts_at: BootTime,
     /// Its wall clock minus ours, in milliseconds.
@@ -55,7 +57,7 @@ pub struct Seen {
 
 /// All of them.
 #[derive(Debug, Default)]
-pub struct Sightings(Mutex<Known>);
+pub struct Sightings(Mutex<Known>, tokio::sync::Notify);
 
 #[derive(Debug, Default)]
 struct Known {
@@ -94,7 +96,18 @@ pub fn told_sights(
     view.iter().map(|(member, seen)| (member.clone(), MemberSight { last_seen: last_seen(seen) })).collect()
 }
 
+/// The health of each application, once every agent reports that.
+pub fn health(state: &State, view: &BTreeMap<MemberName, Sighting>) -> Option<BTreeMap<MemberName, Health>> {
+    let known = view.iter().filter_map(|(member, seen)| Some((member.clone(), seen.health.clone()?)));
+    (state.floor() >= OBSERVED_FEATURE).then(|| known.collect())
+}
+
 impl Sightings {
+    /// Ends when a health report has arrived that a rollout may be waiting for.
+    pub async fn health_reported(&self) {
+        self.1.notified().await;
+    }
+
     /// Takes a sign of life in; answers the digest of the facts now held.
     pub fn heard(&self, beat: &Beat, now: BootTime, wall_ms: u64) -> String {
         let mut known = self.lock();
@@ -106,6 +119,10 @@ impl Sightings {
             seen.facts_json.clone_from(&beat.facts_json);
             seen.facts_digest.clone_from(&beat.facts_digest);
             let facts: HostFacts = serde_json::from_slice(beat.facts_json.as_bytes()).unwrap_or_default();
+            seen.health = facts.health;
+            if seen.health.as_ref().is_some_and(|health| !health.round.is_empty()) {
+                self.1.notify_one();
+            }
             seen.app_version = facts.version.and_then(Result::ok);
             (seen.isolated, seen.isolation_proven) = (facts.isolated, facts.isolation_proven);
         }
@@ -184,6 +201,7 @@ impl Sightings {
         let mut all: BTreeMap<MemberName, Sighting> = told.clone();
         for sighting in all.values_mut() {
             sighting.silent_ms = sighting.silent_ms.map(|silent| silent.saturating_add(now.since(*at).0));
+            sighting.health = sighting.health.take().map(|health| health.aged(now.since(*at)));
         }
         for (member, seen) in &known.seen {
             let own = seen.sighting(now);
@@ -210,6 +228,7 @@ impl Seen {
             silent_ms: Some(now.since(self.at).0),
             app_version: self.app_version.clone(),
             isolated: self.isolated,
+            health: self.health.clone().map(|health| health.aged(now.since(self.facts_at))),
             isolation_proven: self.isolation_proven,
             copies: Vec::new(),
         }
@@ -247,6 +266,7 @@ mod tests {
         follower.learn(told, BootTime(70_000));
         let seen = |now| follower.view(BootTime(now)).get(&member("n1")).cloned().unwrap_or_default();
         let known = Sighting {
+            health: None,
             silent_ms: Some(500),
             app_version: Some("26.5.0".into()),
             isolated: true,

@@ -29,11 +29,13 @@ pub enum AgentCode {
     CapturedTooLong,
     /// More or longer outputs than the replicated state takes.
     OutputsTooLong,
+    /// A person ended the attempt.
+    Cancelled,
 }
 
 impl AgentCode {
     /// Every code.
-    pub const ALL: [AgentCode; 10] = [
+    pub const ALL: [AgentCode; 11] = [
         AgentCode::EffectUnknown,
         AgentCode::DeadlinePassed,
         AgentCode::UnitNotGone,
@@ -44,6 +46,7 @@ impl AgentCode {
         AgentCode::ActionNotAllowed,
         AgentCode::CapturedTooLong,
         AgentCode::OutputsTooLong,
+        AgentCode::Cancelled,
     ];
 
     /// The code as people see it, and the name of its page.
@@ -59,6 +62,7 @@ impl AgentCode {
             AgentCode::ActionNotAllowed => "LK6108",
             AgentCode::CapturedTooLong => "LK6109",
             AgentCode::OutputsTooLong => "LK6110",
+            AgentCode::Cancelled => "LK6113",
         }
     }
 
@@ -75,6 +79,7 @@ impl AgentCode {
             AgentCode::ActionNotAllowed => "action-not-allowed",
             AgentCode::CapturedTooLong => "captured-too-long",
             AgentCode::OutputsTooLong => "outputs-too-long",
+            AgentCode::Cancelled => "cancelled",
         }
     }
 

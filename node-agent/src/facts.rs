@@ -11,8 +11,8 @@ use lockkeeper_core::{
     cluster::BalancerSpec,
     ids::{BalancerName, Digest, MemberName},
     plan::{SharedTarget, Step, Target},
-    profile::ProfileCatalog,
-    rollout::{State, StepPhase},
+    profile::{Profile, ProfileCatalog},
+    rollout::{State, StepPhase, health},
     time::{BootTime, Millis},
 };
 use lockkeeper_proto::port::{Group, Observer, View};
@@ -82,7 +82,8 @@ pub async fn keep(
     let mut follow = group.follow();
     // What to look at follows from the cluster file alone; reading profiles anew at each look would cost more than
     // the look.
-    let mut asked = (0, FactsQuery::default());
+    let mut asked = (0, FactsQuery::default(), None);
+    let mut monitor = crate::health::Monitor::default();
     let clock = observer.clock.clone();
     // The last whole look: on what occasion, when, and what was seen.
     let mut whole: Option<((u64, usize), BootTime, HostFacts)> = None;
@@ -90,7 +91,8 @@ pub async fn keep(
         let view = follow.borrow_and_update().clone();
         let version = config_version(&view.state);
         if asked.0 != version {
-            asked = (version, query(&view.state, &me));
+            let profile = profile(&view.state, &me);
+            asked = (version, query(&view.state, profile.as_ref(), &me), profile);
         }
         let (seen, watched) = (occasion(&view, &me), watched(&view.state, &me));
         let fresh = whole.take().filter(|(on, at, _)| *on == seen && clock.boot().since(*at) < LOOK_EVERY);
@@ -98,6 +100,8 @@ pub async fn keep(
             Some((_, at, facts)) => (at, facts),
             None => (clock.boot(), observer.observe(&asked.1).await),
         };
+        let round = health::round(&view.state, &me);
+        facts.health = monitor.health(&observer, (&view.state, asked.2.as_ref()), &me, &facts).await;
         // A look may take seconds; what it says was so when it began, or later.
         let began = clock.boot();
         facts.balancers = if watched.is_empty() {
@@ -112,7 +116,7 @@ pub async fn keep(
         sights.send_replace(Some(Sight { facts, at: began, as_of_ms: clock.wall_ms() }));
         tokio::select! {
             () = clock.sleep(if watched.is_empty() { LOOK_EVERY } else { WATCH_EVERY }) => {}
-            changed = follow.wait_for(|now| occasion(now, &me) != seen) => if changed.is_err() { return },
+            changed = follow.wait_for(|now| occasion(now, &me) != seen || health::round(&now.state, &me) != round) => if changed.is_err() { return },
             () = sights.closed() => return,
         }
     }
@@ -123,19 +127,22 @@ fn config_version(state: &State) -> u64 {
     state.config.as_ref().map_or(0, |config| config.version)
 }
 
-/// What an agent looks at by itself: its application's version. Databases are looked at when somebody plans.
-fn query(state: &State, me: &MemberName) -> FactsQuery {
-    let Some(config) = &state.config else { return FactsQuery::default() };
-    if !config.spec.members.contains_key(me) {
-        return FactsQuery::default();
-    }
+/// The profile in force, if this agent has an application.
+fn profile(state: &State, me: &MemberName) -> Option<Profile> {
+    let config = state.config.as_ref().filter(|config| config.spec.members.contains_key(me))?;
     let mut catalog = ProfileCatalog::built_in();
     if !config.profile.is_empty()
         && let Err(report) = catalog.add("profile", &config.profile)
     {
         tracing::warn!(faults = report.errors(), "the profile in force does not read in this build");
     }
-    let version = catalog.get(&config.spec.profile).map(|profile| profile.version_query(&config.spec, me));
+    catalog.get(&config.spec.profile).cloned()
+}
+
+/// What an agent looks at by itself: its application's version. Databases are looked at when somebody plans.
+fn query(state: &State, profile: Option<&Profile>, me: &MemberName) -> FactsQuery {
+    let version =
+        profile.zip(state.config.as_ref()).map(|(profile, config)| profile.version_query(&config.spec, me));
     match version {
         Some(Ok(version)) => FactsQuery { version: Some(version), ..FactsQuery::default() },
         Some(Err(error)) => {

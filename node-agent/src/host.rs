@@ -56,6 +56,8 @@ pub struct Work {
     /// For a step that runs an installer: what was changed to make room for it. It is not started while one of them reads
     /// anything else.
     pub held: Vec<Setting>,
+    /// For the health check after a start: what should be running.
+    pub expected: Option<lockkeeper_core::observe::ExpectedService>,
     /// What may stand in the ledgers as this group's last effect.
     pub marks: Arc<Marks>,
 }
@@ -165,6 +167,11 @@ pub trait Host: Send + Sync + 'static {
 
     /// Waits for a unit an earlier life of this agent started.
     async fn adopt(&self, work: &Work, unit: &Unit) -> Result<(), Failure>;
+
+    /// Who holds the running effect up now, if that can be seen. Changes nothing.
+    async fn obstacle(&self, _work: &Work) -> Option<Blocked> {
+        None
+    }
 
     /// Ends a unit's whole process group and proves it gone. Used at the hard deadline and on abort.
     async fn kill(&self, work: &Work, unit: &Unit) -> Result<(), Failure>;

@@ -6,6 +6,7 @@ pub mod code;
 pub mod data;
 pub mod facts;
 pub mod fence;
+mod health;
 pub mod host;
 pub mod identity;
 pub mod isolation;

@@ -207,7 +207,7 @@ second_night() {
   say "docs/when-it-halts.md: the plan is wrong"
   comes 120 ".state == \"halted\" and .grant.main.state == \"closed\" and any(.steps[]; .id == $step and .attempts == 3)"
   types 0 'lockkeeper status --why'
-  says 'judged touched' 'lockkeeper takeover main --restore-first --reason R' 'lockkeeper restore --reason R'
+  says 'judged touched' 'lockkeeper takeover main --restore-first --reason R' 'lockkeeper rollback'
   types 4 "lockkeeper retry $step"
   says LK3019
   types 0 "lockkeeper takeover main --restore-first --reason 'schema.after was wrong'"

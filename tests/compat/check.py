@@ -177,6 +177,14 @@ def offline(root: Path, expected: dict[str, str], views: Views) -> None:
         json_of("replay", run("replay", exports / "night.record", "--json"), (0,), views)
     else:
         views["replay"] = None  # it may decide otherwise: then there is nothing to compare
+    trial = root / "trial"
+    if trial.is_dir():
+        text("log with a trial", "audit", "verify", "--data", trial / "data", holds=expected["trial_head"])
+        rc, out, err = run("replay", trial / "night.record")
+        say(rc == 0 or "LK3614" in out + err, "record with a trial", (out + err).strip()[:160])
+        text("plan for PostgreSQL", "plan", "show", trial / "night.plan", want=(0, 2))
+        for kept in (trial / "backups").iterdir():
+            text("backup of PostgreSQL", "backup", "verify", kept.name, "--directory", kept.parent, holds=kept.name)
     out_file = root / "again.record"
     text("raft store: record export", "record", "export", "--data", data, "-o", out_file)
     sets = [d.name for d in (done / "backups").iterdir()]

@@ -181,6 +181,19 @@ impl Keycloak {
         Ok(fs::write(file, self.postgres.ask(DATABASE, &tables.join(" union all "))? + "\n")?)
     }
 
+    /// How many accounts the database has, and the version that each member serves.
+    pub fn accounts_and_versions(&self) -> Result<(u64, Vec<String>)> {
+        let accounts = self.postgres.ask(DATABASE, "select count(*) from user_entity")?.trim().parse()?;
+        Ok((accounts, self.members.iter().map(served).collect::<Result<_>>()?))
+    }
+
+    /// People create at least so many accounts.
+    pub fn create_accounts(&self, name: &str, accounts: usize) -> Result<()> {
+        let Night { load, samples, .. } = self.night(name, accounts)?;
+        load.stop()?;
+        samples.stop().map(drop)
+    }
+
     /// The databases that belong to it.
     pub fn databases(&self) -> Result<Vec<String>> {
         let query =

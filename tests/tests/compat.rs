@@ -12,7 +12,9 @@ fn what_earlier_releases_stored_opens() {
     let out = Command::new(judge).env("LOCKKEEPER_BIN", binary().unwrap()).output().unwrap();
     let told = String::from_utf8_lossy(&out.stdout);
     assert!(out.status.success(), "{told}{}", String::from_utf8_lossy(&out.stderr));
-    assert!(told.contains("--- 885302f"), "no sample was tried: {told}");
+    for release in ["885302f", "de6231d"] {
+        assert!(told.contains(&format!("--- {release}")), "{release} was not tried: {told}");
+    }
 }
 
 /// The log of four hosts that joined and voted, some of it refused, up to a rollout that halted. What an earlier release wrote into

@@ -24,6 +24,7 @@ use balancer::answer_before;
 use lockkeeper_agent::host::{
     DatabaseFacts, Done, FactsQuery, Failure, Host, HostFacts, Postcheck, Precheck, Unit, Work,
 };
+use lockkeeper_core::observe::{Health, HealthState};
 use lockkeeper_core::{
     ids::MemberName,
     plan::{Action, Target},
@@ -317,6 +318,9 @@ impl Host for FakeHost {
         let number = self.count_effect(&self.effect(work));
         self.strike(number, Side::Before).await;
         let acted = self.act_with_luck(work, started).await;
+        if let (Action::Admit(admit), Ok(())) = (&work.action, &acted) {
+            self.world().first_user(&admit.member);
+        }
         self.strike(number, Side::After).await;
         acted
     }
@@ -363,7 +367,15 @@ impl Host for FakeHost {
                 .map(|(m, server)| (m.clone(), server.admin.to_string()))
                 .collect())
         };
+        let health = query.health.as_ref().map(|_| {
+            let state = match site {
+                Some(site) if site.answers().is_some() => HealthState::Healthy,
+                Some(_) | None => HealthState::Stopped,
+            };
+            Health { state, ..Health::default() }
+        });
         HostFacts {
+            health,
             version: version.map(Ok),
             balancers: query.balancers.keys().map(|name| (name.clone(), servers.clone())).collect(),
             databases: query.databases.keys().map(|name| (name.clone(), database.clone())).collect(),

@@ -32,7 +32,7 @@ impl FakeHost {
         }
         self.reach(Thing::Database).await?;
         let schema = self.world().database.schema.to_string();
-        if schema == step.schema.after {
+        if schema == step.schema.after && work.attempt.0 <= 1 {
             return Ok(Precheck::AlreadyDone(proven(format!("schema {schema}"))));
         }
         if schema != step.schema.before && !step.resumes && !plant::is(Planted::TakeTouched) {
@@ -68,6 +68,7 @@ impl FakeHost {
             match end {
                 Some(None) => {}
                 Some(Some(UnitEnd::Well)) => return Ok(()),
+                Some(Some(UnitEnd::Badly)) if plant::is(Planted::VersionOutweighs) => return Ok(()),
                 Some(Some(UnitEnd::Badly)) => return Err(failure("SIM40", "the tool ended with status 1")),
                 Some(Some(UnitEnd::Gone)) => return Err(failure("SIM41", "the tool is gone")),
                 None => return Err(failure("SIM42", "there is no such unit")),
@@ -92,7 +93,12 @@ impl FakeHost {
     ) -> Result<Postcheck, Failure> {
         self.reach(Thing::Database).await?;
         let schema = self.world().database.schema.to_string();
-        if schema == step.schema.after {
+        let ended_well = self
+            .world()
+            .units
+            .get(&name(&self.effect(work)))
+            .is_some_and(|unit| unit.end == Some(UnitEnd::Well));
+        if schema == step.schema.after && (ended_well || plant::is(Planted::VersionOutweighs)) {
             let mut done = proven(format!("schema {} -> {schema}", step.schema.before));
             if self.world().first_start(&self.me) == Some(work.token) {
                 done.outputs.insert(StepValue::StayUnit.of(&step.database), name(&self.effect(work)));

@@ -1,13 +1,18 @@
-//! While a holder may come in, the door is shut on everybody else and nobody else has a session.
+//! While a holder may come in, the door is shut on everybody else and nobody else has a session. Nothing is written
+//! between a backup and the lockout, and no timer of a member that takes part writes into the schema of another release.
 //!
 //! Source: the database's settings and its session list, sampled after every tick. "May come in" is the minted login's
 //! being there, not the group's opinion of the grant. Not stronger: between two ticks (a millisecond) nothing is seen.
 
-use super::{Case, Invariant, Name};
-use crate::world::{Login, Principal};
+use super::{Case, Invariant, Name, history::LeftOut};
+use crate::world::{Fact, Login, Principal};
 
 #[derive(Debug, thiserror::Error)]
 enum Broken {
+    #[error("a row was written after the backup, through the open door")]
+    AfterBackup,
+    #[error("a timer of release {0} wrote into schema {1}")]
+    OldCode(String, u32),
     #[error("the door stands open while {0} may come in")]
     Open(lockkeeper_core::ids::MemberName),
     #[error("{0:?} has a session while {1} may come in")]
@@ -15,7 +20,12 @@ enum Broken {
 }
 
 #[derive(Default)]
-pub struct DoorShut;
+pub struct DoorShut {
+    left_out: LeftOut,
+    /// The rows of a backup that was taken before any lockout.
+    unprotected: Option<u64>,
+    was_locked: bool,
+}
 
 impl Invariant for DoorShut {
     fn name(&self) -> Name {
@@ -24,6 +34,20 @@ impl Invariant for DoorShut {
 
     fn look(&mut self, case: &Case<'_>) -> Result<(), Box<dyn std::error::Error>> {
         let database = &case.world.database;
+        self.left_out.learn(case);
+        for line in case.lines {
+            match (&line.fact, &line.site) {
+                (Fact::BackupTaken { rows, .. }, _) if !self.was_locked => self.unprotected = Some(*rows),
+                (Fact::DoorShut, _) => self.was_locked = true,
+                (Fact::TimerMisfit { version, schema }, Some(member)) if !self.left_out.has(member) => {
+                    return Err(Broken::OldCode(version.clone(), *schema).into());
+                }
+                _ => {}
+            }
+        }
+        if self.unprotected.is_some_and(|rows| !self.was_locked && rows != database.rows) {
+            return Err(Broken::AfterBackup.into());
+        }
         let Some((holder, token, _)) = &database.admitted else { return Ok(()) };
         if database.open {
             return Err(Broken::Open(holder.clone()).into());

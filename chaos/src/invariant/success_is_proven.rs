@@ -1,5 +1,5 @@
 //! What is reported as done was so, outside: no step on the group's word alone, no success out of silence. And a rollout is
-//! called completed only when each of its steps was.
+//! called completed only when each of its steps was, and no member has died at its admission.
 //!
 //! Source: for each step that is under way the outside is looked at after every tick, by a reading of its own of what the
 //! step promises; when the history says "done", that must have been seen since the step was handed out. Not stronger: what
@@ -23,6 +23,10 @@ enum Broken {
     Step { step: StepId, kind: ActionKind, target: String },
     #[error("the rollout is said to be completed, and step {0} never was done")]
     Rollout(StepId),
+    #[error("the rollout is said to be completed, and {0} died at its admission")]
+    Dead(MemberName),
+    #[error("step {0} is said to be done, and its tool has failed")]
+    Tool(StepId),
 }
 
 #[derive(Default)]
@@ -33,6 +37,10 @@ pub struct SuccessIsProven {
     /// The balancer's settings before anything began: what an admission gives back.
     before: BTreeMap<MemberName, Admin>,
     left_out: LeftOut,
+    /// Members that died at their admission and were not started since.
+    dead: BTreeSet<MemberName>,
+    /// Steps whose tool's last run did not end well.
+    failed_tools: BTreeSet<StepId>,
 }
 
 impl SuccessIsProven {
@@ -110,6 +118,7 @@ impl SuccessIsProven {
                 self.done.clear();
             }
             Told::Handed(step) => drop(self.open.insert(step, false)),
+            Told::Done(id) if self.failed_tools.contains(&id) => return Err(Broken::Tool(id)),
             Told::Done(id) => {
                 let seen = self.open.remove(&id);
                 if seen == Some(false)
@@ -121,6 +130,9 @@ impl SuccessIsProven {
                 self.done.insert(id);
             }
             Told::Completed => {
+                if let Some(dead) = self.dead.iter().find(|member| !self.left_out.has(member)) {
+                    return Err(Broken::Dead(dead.clone()));
+                }
                 // An upgrade whose holder was lost, or that a person recorded, is done by what the schema says.
                 let judged = |step: &Step| {
                     step.action.kind() == ActionKind::UpgradeDatabase && self.holds(step, world)
@@ -156,6 +168,21 @@ impl Invariant for SuccessIsProven {
             self.before = servers.map(|(member, server)| (member.clone(), server.admin)).collect();
         }
         self.left_out.learn(case);
+        for line in case.lines {
+            match (&line.fact, &line.site, &line.by) {
+                (Fact::Misfortune { what }, Some(member), _)
+                    if what == crate::world::crash::DIES_ADMITTED =>
+                {
+                    self.dead.insert(member.clone())
+                }
+                (Fact::Starting { .. }, Some(member), _) => self.dead.remove(member),
+                (Fact::UpgradeEnded { well: false, schema, .. }, _, Some(by)) if *schema == NEW.1 => {
+                    self.failed_tools.insert(by.step)
+                }
+                (Fact::UpgradeEnded { well: true, .. }, _, Some(by)) => self.failed_tools.remove(&by.step),
+                _ => false,
+            };
+        }
         let Some((plan, _)) = case.approved else { return Ok(()) };
         for line in history::lines(case) {
             self.hear(line.told, plan, case.world)?;

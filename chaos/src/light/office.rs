@@ -5,7 +5,7 @@ use super::{ether::Ether, messages::Ask};
 use lockkeeper_core::{
     cluster::read_cluster,
     identity::{Actor, Role},
-    ids::{DatabaseName, MemberName, RequestId, StepId},
+    ids::{DatabaseName, MemberName, RequestId, RolloutId, StepId},
     plan::{Strategy, read_plan},
     profile::ProfileCatalog,
     rollout::Command,
@@ -142,6 +142,11 @@ impl LightOffice {
         accept_loss: Option<u64>,
     ) -> Result<Answer, Status> {
         self.change(id, Command::Restore { reason, accept_loss }).await
+    }
+
+    /// Returns to the old release.
+    pub async fn rollback(&self, id: String, rollout: u64, reason: String) -> Result<Answer, Status> {
+        self.change(id, Command::Rollback { rollout: RolloutId(rollout), reason, accept_loss: false }).await
     }
 
     /// Goes on without a member.

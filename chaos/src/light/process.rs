@@ -10,6 +10,7 @@ use super::{
 use crate::{
     echo::EchoGroup,
     host::FakeHost,
+    plant::{self, Planted},
     process::{Process, chain, tell_facts},
     sim::SimDialer,
     watch::Seen,
@@ -253,6 +254,7 @@ impl Inside {
             strayed: Vec::new(),
             window: None,
             last_look: None,
+            health: lockkeeper_coordinator::sight::health(&view.state, &self.sightings.view(now)),
         });
         let voters = self.local.consensus().leadership().borrow().voter_names();
         let status = view::status(&view.state, stamp, &voters, &self.sightings.view(now), &facts);
@@ -282,7 +284,9 @@ impl Inside {
             let host = FakeHost::new(member.clone(), world.clone(), clock.clone(), power.clone());
             looks.insert(member.clone(), Ok(host.facts(&query(&config.spec)).await));
         }
-        let (observed, notes) = planning::observed(state, &looks, LogTime(self.clock.wall_ms()));
+        let (mut observed, notes) = planning::observed(state, &looks, LogTime(self.clock.wall_ms()));
+        observed.lockout_gaps.during_backup = plant::is(Planted::LockedLate);
+        observed.lockout_gaps.before_switch = plant::is(Planted::UnlockedEarly);
         let made = planning::made(
             group,
             &config,

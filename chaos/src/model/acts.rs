@@ -85,6 +85,7 @@ impl Node {
             strayed: Vec::new(),
             window: None,
             last_look: None,
+            health: None,
         }
     }
 

@@ -94,6 +94,15 @@ impl Counter {
         }
     }
 
+    /// Returns to the old release, and accepts no loss unasked.
+    pub async fn rollback(&self, id: String, rollout: u64) -> Result<Answer, Status> {
+        let reason = "as advised".to_owned();
+        match self {
+            Counter::Client(client) => client.rollback(id, rollout, reason, false).await,
+            Counter::Office(office) => office.rollback(id, rollout, reason).await,
+        }
+    }
+
     /// Goes on without a member.
     pub async fn exclude(&self, id: String, member: MemberName, powered_off: bool) -> Result<Answer, Status> {
         let reason = "as advised".to_owned();

@@ -1,9 +1,6 @@
 //! Where a person sits: with a way to every agent's operator API.
 
-use super::{
-    Counter, Deed, Order, Outcome, People, Person, Wish,
-    advice::{Advice, Move},
-};
+use super::{Counter, Deed, Order, Outcome, People, Person, Wish, advice::Advice};
 use crate::{
     cluster::Cluster,
     sim::{SimClock, clock::EPOCH_MS},
@@ -12,7 +9,7 @@ use crate::{
 use lockkeeper_core::{
     ids::{MemberName, PlanHash, RolloutId},
     plan::Plan,
-    rollout::{Rejection, Reply},
+    rollout::{Rejection, Reply, advice::Choice, loss::UNCOUNTED, rollback::Method},
     time::Millis,
 };
 use lockkeeper_proto::{
@@ -239,6 +236,11 @@ impl Desk {
         self.change("restores", restore).await
     }
 
+    async fn roll_back(&mut self, rollout: u64, method: Method) -> Result<Answer, Status> {
+        self.wish(if method == Method::Restore { Wish::Restore(None) } else { Wish::Abort });
+        self.change("rolls back", move |client, id| async move { client.rollback(id, rollout).await }).await
+    }
+
     async fn retry(&mut self, step: u32) -> Result<Answer, Status> {
         self.wish(Wish::Retry);
         self.change(&format!("retries {step}"), move |client, id| async move { client.retry(id, step).await })
@@ -296,13 +298,16 @@ impl Desk {
             drop(self.exclude(member, powered_off).await);
             return None;
         }
-        let answer = match advice.next() {
-            Move::Retry(step) => self.retry(step).await,
-            Move::Resume => self.control(Control::Resume, "resumes").await,
-            Move::Abort => self.control(Control::Abort, "aborts").await,
-            Move::Takeover { database, restore_first } => self.take_over(database, restore_first).await,
-            Move::Restore(loss) => self.restore(loss).await,
-            Move::Nothing => return None,
+        let answer = match advice.next()? {
+            Choice::Retry { step } => self.retry(step.0).await,
+            Choice::Resume => self.control(Control::Resume, "resumes").await,
+            Choice::Abort => self.control(Control::Abort, "aborts").await,
+            Choice::Takeover { database, restore_first } => {
+                self.take_over(database.to_string(), *restore_first).await
+            }
+            Choice::Rollback { method } => self.roll_back(advice.rollout?, *method).await,
+            Choice::AcceptLoss { rows } => self.restore(Some(rows.unwrap_or(UNCOUNTED))).await,
+            _ => return None,
         };
         match answer {
             // No way back is left in this rollout.

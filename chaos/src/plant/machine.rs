@@ -224,6 +224,9 @@ impl PlantedBug for InMachine {
     }
 
     fn next(&self, state: &State, facts: &Facts) -> Vec<Command> {
+        if self.planted == Planted::NoRecheck {
+            return next(state, &Facts { health: None, ..facts.clone() });
+        }
         let mut all = next(state, facts);
         let Some(rollout) = &state.rollout else { return all };
         let step = |id: StepId| rollout.step(id);

@@ -42,6 +42,8 @@ pub enum Fact {
     Serving { version: String },
     /// A service refused to serve: its release does not fit the schema.
     Refused { version: String, schema: u32 },
+    /// A timer wrote into a schema that is not that of its release.
+    TimerMisfit { version: String, schema: u32 },
     /// A service began to stop.
     Stopping { sessions: u32 },
     /// A service has ended.

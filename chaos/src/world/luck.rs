@@ -45,6 +45,11 @@ impl Default for Luck {
 }
 
 impl Luck {
+    /// Whether the new release misbehaves now. It has few occasions, so its odds are three times those of an effect.
+    pub fn release_fails(&self, random: &mut impl Rng) -> bool {
+        self.per_mille > 0 && random.random_ratio(self.per_mille.saturating_mul(3).min(900), 1000)
+    }
+
     /// What happens to the next effect.
     pub fn draw(&self, random: &mut impl Rng) -> Option<Misfortune> {
         if !random.random_ratio(self.per_mille.min(1000), 1000) {

@@ -5,6 +5,7 @@
 
 pub mod balancer;
 pub mod books;
+pub mod crash;
 pub mod database;
 pub mod errand;
 pub mod late;
@@ -14,6 +15,7 @@ pub mod setting;
 pub mod shared;
 pub mod site;
 pub mod stay;
+mod timer;
 pub mod twin;
 pub mod unit;
 
@@ -71,6 +73,8 @@ pub struct World {
     pub installs: bool,
     /// What people were told to do by hand.
     pub errands: Vec<Errand>,
+    /// When the members' timers write next; none if the application has none.
+    pub next_timer: Option<u64>,
     /// How effects go wrong.
     pub luck: Luck,
     /// What a member's status page takes to answer, ms; none that is worth counting, unless it is slow.
@@ -111,6 +115,7 @@ impl World {
             errands: Vec::new(),
             luck: Luck { tool, ..Luck::default() },
             page: 0,
+            next_timer: None,
             cut: BTreeSet::new(),
             unplugged: BTreeSet::new(),
             hold: None,
@@ -138,6 +143,7 @@ impl World {
         self.advance_units();
         self.advance_services();
         self.advance_database();
+        self.advance_timers();
         self.advance_late();
         self.advance_twin();
         self.advance_balancer();

@@ -165,7 +165,10 @@ impl World {
             self.database.schema += 1;
         }
         if last {
-            self.end_unit(name, UnitEnd::Well);
+            // Like golang-migrate, it may have written the version and then fail.
+            let fails = self.luck.release_fails(&mut self.random);
+            let stays = stays && !fails;
+            self.end_unit(name, if fails { UnitEnd::Badly } else { UnitEnd::Well });
             match session {
                 Some(session) if stays => self.stay(&site, session),
                 Some(session) => self.log_out(session),

@@ -54,18 +54,15 @@ impl Cli {
 /// What people type in a hurry, and what does it here.
 const MEANT: [(&[&str], &str); 6] = [
     (
-        &["stop", "halt", "cancel", "interrupt"],
+        &["stop", "halt", "interrupt"],
         "to stop a rollout: lockkeeper pause --reason R; before the point of no return also lockkeeper abort",
     ),
-    (
-        &["rollback", "revert", "undo", "back", "downgrade"],
-        "to go back: lockkeeper abort before the point of no return, lockkeeper restore --reason R after it",
-    ),
+    (&["revert", "undo", "back", "downgrade"], "to return to the previous release: lockkeeper rollback"),
     (&["upgrade", "update", "install", "deploy"], "to upgrade: lockkeeper plan --to VERSION -o night.plan"),
     (&["start", "run", "continue"], "to begin: lockkeeper apply FILE; after a pause: lockkeeper resume"),
     (
-        &["log", "logs", "journal"],
-        "what was done: lockkeeper history; the agent's log: journalctl -u lockkeeper",
+        &["log", "journal"],
+        "a step's output: lockkeeper logs STEP; what was done: lockkeeper history; the agent's log: journalctl -u lockkeeper",
     ),
     (&["list", "nodes", "ps"], "who belongs to the cluster: lockkeeper members"),
 ];
@@ -139,7 +136,10 @@ pub enum Command {
     Resume(cmd::control::ResumeArgs),
     Abort(cmd::control::AbortArgs),
     Retry(cmd::control::RetryArgs),
+    Cancel(cmd::cancel::Args),
+    Logs(cmd::logs::Args),
     Restore(cmd::restore::Args),
+    Rollback(cmd::rollback::Args),
     Owed(cmd::owed::Args),
     Locks(cmd::locks::Args),
     Doctor(cmd::doctor::Args),

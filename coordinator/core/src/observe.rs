@@ -3,8 +3,14 @@
 //! Knows nothing about how a host looks.
 
 mod foreign;
+mod health;
+mod output;
+mod rollback;
 
 pub use foreign::{ForeignLock, ForeignLocks, Life, Tool, Writer};
+pub use health::{ExpectedService, Health, HealthQuery, HealthState};
+pub use output::{OutputPart, OutputQuery};
+pub use rollback::{RollbackFacts, RollbackQuery, WrittenRows};
 
 use crate::{
     cluster::{BalancerSpec, DatabaseSpec},
@@ -25,6 +31,15 @@ use std::{
 /// What facts are wanted.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct FactsQuery {
+    /// What an attempt has printed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub output: Option<OutputQuery>,
+    /// Whether a rollback would work, and what it would lose.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub rollback: Option<RollbackQuery>,
+    /// Whether this member's application serves.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub health: Option<HealthQuery>,
     /// How this member's application version is found; empty: unknown.
     pub version: Option<VersionQuery>,
     /// Databases to look at, when this agent is asked to.
@@ -110,6 +125,15 @@ pub struct DatabaseQuery {
 /// What was seen, or why not, value by value.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct HostFacts {
+    /// What the attempt has printed, if that was asked and it ran a command here.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub output: Option<Result<OutputPart, String>>,
+    /// The answer about a rollback, if that was asked.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub rollback: Option<RollbackFacts>,
+    /// Whether the application serves, if that was asked.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub health: Option<Health>,
     /// The application's installed version.
     pub version: Option<Result<String, String>>,
     /// Identity and schema version by database.

@@ -6,8 +6,10 @@ pub mod breakglass;
 mod history;
 pub mod lanes;
 mod locks;
+pub mod logs;
 mod members;
 pub mod picture;
+pub mod rollback;
 mod trust;
 
 pub use audit::{AuditView, audit};
@@ -53,6 +55,9 @@ pub struct Sighting {
     pub silent_ms: Option<u64>,
     /// The application version it read.
     pub app_version: Option<String>,
+    /// What its agent last observed of the application; none while a rollout has not brought it up.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub health: Option<crate::observe::Health>,
     /// Whether its machine is isolated.
     #[serde(default)]
     pub isolated: bool,
@@ -106,6 +111,9 @@ pub struct MemberView {
     pub address: String,
     /// The application's version, if read.
     pub app_version: Option<String>,
+    /// What its agent last observed of the application; none while a rollout has not brought it up.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub health: Option<crate::observe::Health>,
     /// Its agent's build.
     pub agent_version: String,
     /// What it is doing in the rollout, for people.
@@ -170,6 +178,15 @@ pub struct RolloutView {
     pub outage_began: Option<u64>,
     /// When it ended: the first admission was proven.
     pub outage_ended: Option<u64>,
+    /// Whether it was aborted or is being restored.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub goes_back: bool,
+    /// When a restore put users out who had been served again.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub second_outage_began: Option<u64>,
+    /// When that ended.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub second_outage_ended: Option<u64>,
     /// Grants by database.
     pub grant: BTreeMap<String, GrantView>,
     /// Everything that was changed, with its state.
@@ -307,7 +324,17 @@ pub fn rollout_view(rollout: &Rollout) -> RolloutView {
     // Whoever was out before stays out, and ends no outage.
     let stays_out = |target: &str| rollout.owed.get(&OwedKey(target.to_owned())).is_some_and(Owed::was_out);
     let admitted = steps.iter().filter(|s| s.action == "admit" && s.state == "done" && !stays_out(&s.target));
+    let twice = rollout.way() == crate::plan::Direction::Restore && admitted.clone().any(|s| !s.undo);
+    let second = |s: &&StepView| twice && s.undo;
     RolloutView {
+        goes_back: rollout.way() != crate::plan::Direction::Forward,
+        second_outage_began: steps
+            .iter()
+            .filter(second)
+            .filter(|s| s.action == "drain")
+            .filter_map(|s| s.began)
+            .min(),
+        second_outage_ended: admitted.clone().filter(second).filter_map(|s| s.ended).min(),
         id: rollout.id.0,
         plan: rollout.plan.hash.0.clone(),
         from: rollout.plan.from.to_string(),

@@ -219,6 +219,7 @@ fn work(member: &MemberName, version: &Version, service: ServiceSpec) -> Work {
         owes: None,
         permitted: std::collections::BTreeSet::new(),
         held: Vec::new(),
+        expected: None,
         marks: Arc::default(),
     }
 }

@@ -246,6 +246,7 @@ fn check_speaker(
         | Command::Include { .. }
         | Command::PermitAddress { .. }
         | Command::ExcludeBalancer { .. }
+        | Command::Rollback { .. } | Command::Cancel { .. }
         | Command::Restore { .. } => role.is_some(),
         // What a leader proposes, it proposes on its own node.
         Command::Init { .. }

@@ -3,15 +3,12 @@
 
 use super::{
     Api,
-    answer::{applied, bad, faulty, group_status},
+    answer::{bad, faulty, group_status},
     asked::{reasoned, span},
     exclude::exclusion,
     people, records, rights,
 };
-use crate::{
-    limits,
-    pki::{JoinToken, TokenSecret},
-};
+use crate::limits;
 use futures::Stream;
 use lockkeeper_core::{
     identity::{Actor, Right, Role},
@@ -19,16 +16,16 @@ use lockkeeper_core::{
     plan::OwedKey,
     rollout::{Command, Reply, TrustCommand},
     stored,
-    time::{LogTime, Millis},
 };
 use lockkeeper_proto::{
     pb::{
         OperatorAcceptOwedRequest, OperatorApplyRequest, OperatorApproveRequest, OperatorCaRotateRequest,
-        OperatorCheckReply, OperatorClusterApplyRequest, OperatorConsoleReply, OperatorConsoleRequest,
-        OperatorExcludeRequest, OperatorIssueReply, OperatorIssueRequest, OperatorLeaveReply,
-        OperatorLeaveRequest, OperatorNameRequest, OperatorPermitRenewalRequest, OperatorPlanReply,
-        OperatorPlanRequest, OperatorReasonRequest, OperatorReply, OperatorRestoreRequest,
-        OperatorRetryRequest, OperatorRevokeCredentialRequest, OperatorTakeoverRequest,
+        OperatorCancelRequest, OperatorCheckReply, OperatorClusterApplyRequest, OperatorConsoleReply,
+        OperatorConsoleRequest, OperatorExcludeRequest, OperatorIssueReply, OperatorIssueRequest,
+        OperatorLeaveReply, OperatorLeaveRequest, OperatorLogsRequest, OperatorNameRequest,
+        OperatorPermitRenewalRequest, OperatorPlanReply, OperatorPlanRequest, OperatorReasonRequest,
+        OperatorReply, OperatorRestoreRequest, OperatorRetryRequest, OperatorRevokeCredentialRequest,
+        OperatorRollbackPreviewRequest, OperatorRollbackRequest, OperatorTakeoverRequest,
         OperatorTokenCreateReply, OperatorTokenCreateRequest, OperatorTrialReply, OperatorTrialRequest,
         OperatorView, OperatorViewRequest,
         operator_server::{Operator, OperatorServer},
@@ -44,6 +41,9 @@ pub fn operator_service(api: Api) -> OperatorServer<OperatorApi> {
         .max_decoding_message_size(limits::MESSAGE_MAX)
         .max_encoding_message_size(limits::MESSAGE_MAX)
 }
+
+/// The answer to a call that changes something.
+type Changed = Result<Response<OperatorReply>, Status>;
 
 /// See [`operator_service`].
 pub struct OperatorApi(pub(super) Api);
@@ -72,13 +72,7 @@ impl OperatorApi {
         self.0.view(request.get_ref().linearizable).await.map_err(|e| group_status(&e))
     }
 
-    async fn changed(
-        &self,
-        id: String,
-        actor: Actor,
-        span: tracing::Span,
-        command: Command,
-    ) -> Result<Response<OperatorReply>, Status> {
+    async fn changed(&self, id: String, actor: Actor, span: tracing::Span, command: Command) -> Changed {
         Ok(answered(&self.0.change(id, actor, span, command).await?))
     }
 }
@@ -206,10 +200,7 @@ impl Operator for OperatorApi {
         self.0.let_in(actor, rights::credential(&request), &request.get_ref().role).await.map(Response::new)
     }
 
-    async fn approve(
-        &self,
-        request: Request<OperatorApproveRequest>,
-    ) -> Result<Response<OperatorReply>, Status> {
+    async fn approve(&self, request: Request<OperatorApproveRequest>) -> Changed {
         let actor = self.actor(&request, Right::Approve)?;
         let span = span(&request, "approve");
         let credential = rights::credential(&request);
@@ -222,7 +213,7 @@ impl Operator for OperatorApi {
             Ok(plan) => plan,
             Err(refusal) => return Ok(Response::new(refusal)),
         };
-        rights::counts(&actor, &plan)?;
+        rights::counts(&actor, &plan.policy)?;
         // Nobody shall put a name under what can't be applied any more.
         if let Err(faults) = self.0.check_fresh(&plan).await? {
             return Ok(faulty(faults));
@@ -232,7 +223,7 @@ impl Operator for OperatorApi {
         self.changed(r.request_id, actor, span, command).await
     }
 
-    async fn apply(&self, request: Request<OperatorApplyRequest>) -> Result<Response<OperatorReply>, Status> {
+    async fn apply(&self, request: Request<OperatorApplyRequest>) -> Changed {
         let actor = self.actor(&request, Right::Operate)?;
         let span = span(&request, "apply");
         let r = request.into_inner();
@@ -251,39 +242,27 @@ impl Operator for OperatorApi {
         self.changed(r.request_id, actor, span, Command::Apply { plan: Box::new(plan) }).await
     }
 
-    async fn pause(
-        &self,
-        request: Request<OperatorReasonRequest>,
-    ) -> Result<Response<OperatorReply>, Status> {
+    async fn pause(&self, request: Request<OperatorReasonRequest>) -> Changed {
         let actor = self.actor(&request, Right::Operate)?;
         let span = span(&request, "pause");
         let r = request.into_inner();
         self.changed(r.request_id, actor, span, Command::Pause { reason: reasoned(r.reason)? }).await
     }
 
-    async fn resume(
-        &self,
-        request: Request<OperatorReasonRequest>,
-    ) -> Result<Response<OperatorReply>, Status> {
+    async fn resume(&self, request: Request<OperatorReasonRequest>) -> Changed {
         let actor = self.actor(&request, Right::Operate)?;
         let span = span(&request, "resume");
         self.changed(request.into_inner().request_id, actor, span, Command::Resume).await
     }
 
-    async fn abort(
-        &self,
-        request: Request<OperatorReasonRequest>,
-    ) -> Result<Response<OperatorReply>, Status> {
+    async fn abort(&self, request: Request<OperatorReasonRequest>) -> Changed {
         let actor = self.actor(&request, Right::Operate)?;
         let span = span(&request, "abort");
         let r = request.into_inner();
         self.changed(r.request_id, actor, span, Command::Abort { reason: r.reason }).await
     }
 
-    async fn restore(
-        &self,
-        request: Request<OperatorRestoreRequest>,
-    ) -> Result<Response<OperatorReply>, Status> {
+    async fn restore(&self, request: Request<OperatorRestoreRequest>) -> Changed {
         let actor = self.actor(&request, Right::Operate)?;
         let span = span(&request, "restore");
         let r = request.into_inner();
@@ -291,17 +270,47 @@ impl Operator for OperatorApi {
         self.changed(r.request_id, actor, span, command).await
     }
 
-    async fn retry(&self, request: Request<OperatorRetryRequest>) -> Result<Response<OperatorReply>, Status> {
+    async fn rollback_preview(
+        &self,
+        request: Request<OperatorRollbackPreviewRequest>,
+    ) -> Result<Response<OperatorView>, Status> {
+        self.actor(&request, Right::Read)?;
+        Ok(Response::new(OperatorView { json: self.0.rollback_json(&request.get_ref().to).await? }))
+    }
+
+    async fn approve_rollback(&self, request: Request<OperatorRollbackRequest>) -> Changed {
+        let actor = self.actor(&request, Right::Approve)?;
+        let command = self.0.rollback_approval(&actor, &request).await?;
+        let span = span(&request, "approve-rollback");
+        self.changed(request.into_inner().request_id, actor, span, command).await
+    }
+
+    async fn rollback(&self, request: Request<OperatorRollbackRequest>) -> Changed {
+        let actor = self.actor(&request, Right::Operate)?;
+        let (span, r) = (span(&request, "rollback"), request.into_inner());
+        self.changed(r.request_id.clone(), actor, span, self.0.rollback_command(r)).await
+    }
+
+    async fn cancel(&self, request: Request<OperatorCancelRequest>) -> Changed {
+        let actor = self.actor(&request, Right::Operate)?;
+        let (span, r) = (span(&request, "cancel"), request.into_inner());
+        self.changed(r.request_id, actor, span, Command::Cancel { step: StepId(r.step), reason: r.reason })
+            .await
+    }
+
+    async fn logs(&self, request: Request<OperatorLogsRequest>) -> Result<Response<OperatorView>, Status> {
+        self.actor(&request, Right::Operate)?;
+        Ok(Response::new(OperatorView { json: self.0.logs_json(request.get_ref()).await? }))
+    }
+
+    async fn retry(&self, request: Request<OperatorRetryRequest>) -> Changed {
         let actor = self.actor(&request, Right::Operate)?;
         let span = span(&request, "retry");
         let r = request.into_inner();
         self.changed(r.request_id, actor, span, Command::Retry { step: StepId(r.step) }).await
     }
 
-    async fn takeover(
-        &self,
-        request: Request<OperatorTakeoverRequest>,
-    ) -> Result<Response<OperatorReply>, Status> {
+    async fn takeover(&self, request: Request<OperatorTakeoverRequest>) -> Changed {
         let actor = self.actor(&request, Right::Operate)?;
         let span = span(&request, "takeover");
         let r = request.into_inner();
@@ -313,10 +322,7 @@ impl Operator for OperatorApi {
         self.changed(r.request_id, actor, span, command).await
     }
 
-    async fn exclude(
-        &self,
-        request: Request<OperatorExcludeRequest>,
-    ) -> Result<Response<OperatorReply>, Status> {
+    async fn exclude(&self, request: Request<OperatorExcludeRequest>) -> Changed {
         let actor = self.actor(&request, Right::Operate)?;
         let span = span(&request, "exclude");
         let r = request.into_inner();
@@ -327,10 +333,7 @@ impl Operator for OperatorApi {
         }
     }
 
-    async fn include(
-        &self,
-        request: Request<OperatorNameRequest>,
-    ) -> Result<Response<OperatorReply>, Status> {
+    async fn include(&self, request: Request<OperatorNameRequest>) -> Changed {
         let actor = self.actor(&request, Right::Operate)?;
         let span = span(&request, "include");
         let r = request.into_inner();
@@ -339,10 +342,7 @@ impl Operator for OperatorApi {
         self.changed(r.request_id, actor, span, command).await
     }
 
-    async fn accept_owed(
-        &self,
-        request: Request<OperatorAcceptOwedRequest>,
-    ) -> Result<Response<OperatorReply>, Status> {
+    async fn accept_owed(&self, request: Request<OperatorAcceptOwedRequest>) -> Changed {
         let actor = self.actor(&request, Right::Operate)?;
         let span = span(&request, "accept-owed");
         let r = request.into_inner();
@@ -350,10 +350,7 @@ impl Operator for OperatorApi {
         self.changed(r.request_id, actor, span, command).await
     }
 
-    async fn cluster_apply(
-        &self,
-        request: Request<OperatorClusterApplyRequest>,
-    ) -> Result<Response<OperatorReply>, Status> {
+    async fn cluster_apply(&self, request: Request<OperatorClusterApplyRequest>) -> Changed {
         let actor = self.actor(&request, Right::Administer)?;
         let span = span(&request, "cluster-apply");
         let r = request.into_inner();
@@ -371,19 +368,7 @@ impl Operator for OperatorApi {
         let actor = self.actor(&request, Right::Administer)?;
         let span = span(&request, "token-create");
         let r = request.into_inner();
-        let member: MemberName = r.member.parse().map_err(|e| bad("member", e))?;
-        let life = Millis(r.valid_seconds.saturating_mul(1000).clamp(1000, limits::JOIN_TOKEN_MAX.0));
-        let expires = LogTime(self.0.clock.wall_ms().saturating_add(life.0));
-        let (cluster, addresses) = self.0.token_parts()?;
-        let authority = lockkeeper_proto::transport::CaDigest::of(
-            self.0.keys.roots().last().ok_or_else(|| bad("node", "it holds no root certificate"))?,
-        );
-        let secret = TokenSecret::generate();
-        let token = JoinToken { cluster, addresses, authority, member: member.clone(), secret, expires };
-        let command = Command::TokenCreate { hash: token.token_hash(), member, expires };
-        applied(self.0.change(r.request_id, actor, span, command).await?)?;
-        let token = token.to_text().map_err(|e| bad("token", e))?;
-        Ok(Response::new(OperatorTokenCreateReply { token, expires_ms: expires.0 }))
+        self.0.join_token(actor, span, r).await.map(Response::new)
     }
 
     async fn issue(
@@ -395,19 +380,13 @@ impl Operator for OperatorApi {
         self.0.issue(actor, span, request.into_inner()).await.map(Response::new)
     }
 
-    async fn revoke_credential(
-        &self,
-        request: Request<OperatorRevokeCredentialRequest>,
-    ) -> Result<Response<OperatorReply>, Status> {
+    async fn revoke_credential(&self, request: Request<OperatorRevokeCredentialRequest>) -> Changed {
         let actor = self.actor(&request, Right::Read)?;
         let (span, r) = (span(&request, "revoke-credential"), request.into_inner());
         self.changed(r.request_id.clone(), actor, span, people::revocation(r)?).await
     }
 
-    async fn permit_renewal(
-        &self,
-        request: Request<OperatorPermitRenewalRequest>,
-    ) -> Result<Response<OperatorReply>, Status> {
+    async fn permit_renewal(&self, request: Request<OperatorPermitRenewalRequest>) -> Changed {
         let actor = self.actor(&request, Right::Administer)?;
         let (span, r) = (span(&request, "permit-renewal"), request.into_inner());
         self.changed(r.request_id.clone(), actor, span, people::renewal_permit(&r)?).await
@@ -417,7 +396,7 @@ impl Operator for OperatorApi {
         self.shown(request, Api::trust_json).await
     }
 
-    async fn revoke(&self, request: Request<OperatorNameRequest>) -> Result<Response<OperatorReply>, Status> {
+    async fn revoke(&self, request: Request<OperatorNameRequest>) -> Changed {
         let actor = self.actor(&request, Right::Administer)?;
         let span = span(&request, "revoke");
         let r = request.into_inner();
@@ -426,10 +405,7 @@ impl Operator for OperatorApi {
         self.changed(r.request_id, actor, span, Command::Trust(command)).await
     }
 
-    async fn member_remove(
-        &self,
-        request: Request<OperatorNameRequest>,
-    ) -> Result<Response<OperatorReply>, Status> {
+    async fn member_remove(&self, request: Request<OperatorNameRequest>) -> Changed {
         let actor = self.actor(&request, Right::Administer)?;
         let span = span(&request, "member-remove");
         let r = request.into_inner();
@@ -438,10 +414,7 @@ impl Operator for OperatorApi {
         self.changed(r.request_id, actor, span, Command::Trust(command)).await
     }
 
-    async fn add_voter(
-        &self,
-        request: Request<OperatorNameRequest>,
-    ) -> Result<Response<OperatorReply>, Status> {
+    async fn add_voter(&self, request: Request<OperatorNameRequest>) -> Changed {
         let actor = self.actor(&request, Right::Administer)?;
         let span = span(&request, "add-voter");
         let r = request.into_inner();
@@ -449,10 +422,7 @@ impl Operator for OperatorApi {
         self.changed(r.request_id, actor, span, Command::Trust(TrustCommand::AddVoter { member })).await
     }
 
-    async fn ca_rotate(
-        &self,
-        request: Request<OperatorCaRotateRequest>,
-    ) -> Result<Response<OperatorReply>, Status> {
+    async fn ca_rotate(&self, request: Request<OperatorCaRotateRequest>) -> Changed {
         let actor = self.actor(&request, Right::Administer)?;
         let span = span(&request, "ca-rotate");
         let r = request.into_inner();
@@ -461,10 +431,7 @@ impl Operator for OperatorApi {
         self.changed(id, actor, span, command).await
     }
 
-    async fn ca_finish(
-        &self,
-        request: Request<OperatorNameRequest>,
-    ) -> Result<Response<OperatorReply>, Status> {
+    async fn ca_finish(&self, request: Request<OperatorNameRequest>) -> Changed {
         let actor = self.actor(&request, Right::Administer)?;
         let span = span(&request, "ca-finish");
         let id = request.into_inner().request_id;

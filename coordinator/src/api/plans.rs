@@ -258,6 +258,14 @@ impl Api {
         let warnings = preflight::count(&findings, FindingVerdict::Warning);
         // Told, but no reason to end otherwise: it stands in no rollout's way, and scripts go on from a `check` without warnings.
         findings.extend(doctor::uncut(&looks));
+        let unknown = doctor::health::release_unknown(&self.sightings.view(self.clock.boot()), None);
+        findings.extend(unknown.map(|fault| Finding {
+            subject: "application".to_owned(),
+            verdict: FindingVerdict::Warning,
+            text: fault.message,
+            code: fault.code.to_string(),
+            remedy: fault.help,
+        }));
         findings.extend(doctor::out(state, &config.spec, &looks));
         Ok(OperatorCheckReply {
             json: serde_json::json!({ "findings": findings }).to_string(),
@@ -279,6 +287,8 @@ impl Api {
         let (observed, mut notes) = planning::observed(state, &looks, LogTime(self.clock.wall_ms()));
         let mut made = planning::made(group, &config, &profile, &observed, wish);
         if let (Ok((plan, report)), None) = (&mut made, wish.amends) {
+            let sightings = self.sightings.view(self.clock.boot());
+            report.warnings.extend(doctor::health::release_unknown(&sightings, Some(plan)));
             match obstacles::refuse(&looks, plan) {
                 Ok(()) => report.warnings.extend(obstacles::warn(&looks, plan)),
                 Err(report) => return Ok(Err((report, Vec::new()))),

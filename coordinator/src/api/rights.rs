@@ -3,7 +3,7 @@
 use lockkeeper_core::{
     identity::{Actor, Right, Role},
     ids::CredentialId,
-    plan::Plan,
+    plan::PlanPolicy,
     rollout::{Rejection, trust::Trust},
 };
 use lockkeeper_proto::transport::{PeerIdentity, coded_status, peer, peer_info};
@@ -61,8 +61,8 @@ fn allowed(actor: Actor, right: Right) -> Result<Actor, Status> {
 }
 
 /// Refuses an approval that would not count, so that nobody takes it for one.
-pub fn counts(actor: &Actor, plan: &Plan) -> Result<(), Status> {
-    if plan.policy.counts(actor) {
+pub fn counts(actor: &Actor, policy: &PlanPolicy) -> Result<(), Status> {
+    if policy.counts(actor) {
         return Ok(());
     }
     let rejection = Rejection::NotAPerson(actor.name.clone());

@@ -68,6 +68,7 @@ impl Api {
             strayed: Vec::new(),
             window: window::of(state).map(|window| window::hours(window, self.clock.wall_ms())),
             last_look: None,
+            health: crate::sight::health(state, sightings),
         })
     }
 

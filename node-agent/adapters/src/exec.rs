@@ -31,6 +31,7 @@ mod startable;
 mod starting;
 mod tail;
 mod through;
+pub(crate) mod transcript;
 pub mod unit;
 
 pub use job::{End, Job, Output, RunResult};

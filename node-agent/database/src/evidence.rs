@@ -28,8 +28,8 @@ pub fn done(evidence: impl Into<String>) -> Done {
 }
 
 /// A proof with outputs.
-pub fn done_with<const N: usize>(evidence: impl Into<String>, outputs: [(String, String); N]) -> Done {
-    Done { outputs: BTreeMap::from(outputs), ..done(evidence) }
+pub fn done_with(evidence: impl Into<String>, outputs: impl IntoIterator<Item = (String, String)>) -> Done {
+    Done { outputs: BTreeMap::from_iter(outputs), ..done(evidence) }
 }
 
 #[cfg(test)]

@@ -15,6 +15,7 @@ mod foreign;
 mod instance;
 mod kept;
 mod left;
+mod lock_wait;
 pub mod mariadb;
 mod minting;
 pub mod postgres;
@@ -40,7 +41,7 @@ use crate::{
 };
 use async_trait::async_trait;
 use instance::Login;
-use lockkeeper_agent::host::{DatabaseFacts, Done, Failure, Postcheck, Precheck, Work};
+use lockkeeper_agent::host::{Blocked, DatabaseFacts, Done, Failure, Postcheck, Precheck, Work};
 use lockkeeper_core::{
     cluster::{AdminLogin, DatabaseSpec, Door, Engine, SecretRef},
     ids::{DatabaseName, MemberName},
@@ -102,6 +103,14 @@ pub trait DatabaseAdapter: Send + Sync {
     /// not asked). Changes nothing; instances that do not answer do not matter as long as the one that takes writes does.
     async fn before_start(&self, schema: &str) -> Result<BeforeStart, Failure>;
 
+    /// What has been written since the rollout with these `outputs` unlocked the database. Users may be working.
+    async fn written_rows(
+        &self,
+        _outputs: &BTreeMap<String, String>,
+    ) -> Answer<lockkeeper_core::observe::WrittenRows> {
+        Ok(lockkeeper_core::observe::WrittenRows::default())
+    }
+
     /// Refuses where the last effect in the ledger is none of this group's log. Changes nothing.
     async fn look_group(&self, work: &Work) -> Answer<()>;
 
@@ -118,6 +127,11 @@ pub trait DatabaseAdapter: Send + Sync {
     /// else is told.
     async fn watch(&self, _work: &Work) -> Answer<()> {
         Ok(())
+    }
+
+    /// Whose lock the migration of `work` waits for now; none where the engine does not tell.
+    async fn lock_wait(&self, _work: &Work) -> Answer<Option<Blocked>> {
+        Ok(None)
     }
 
     /// Reads the schema's version and judges it. `ended_well`: the upgrade tool's exit was a success.

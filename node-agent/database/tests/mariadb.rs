@@ -11,6 +11,8 @@ mod certificates;
 mod drill;
 #[path = "support/judge.rs"]
 mod judge;
+#[path = "support/lock_wait.rs"]
+mod lock_wait;
 #[path = "support/stay.rs"]
 mod stay;
 #[path = "support/steps.rs"]
@@ -32,6 +34,7 @@ mod mariadb {
     mod half;
     mod ledger;
     mod left;
+    mod lockout;
     mod programs;
     mod replication;
     mod restore;

@@ -11,6 +11,8 @@ mod certificates;
 mod drill;
 #[path = "support/judge.rs"]
 mod judge;
+#[path = "support/lock_wait.rs"]
+mod lock_wait;
 #[path = "support/stay.rs"]
 mod stay;
 #[path = "support/steps.rs"]
@@ -34,6 +36,7 @@ mod postgres {
     mod jobs;
     mod ledger;
     mod left;
+    mod lockout;
     mod loss;
     mod neighbours;
     mod pooler;

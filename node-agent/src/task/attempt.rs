@@ -3,10 +3,12 @@
 //! Nothing is decided here except how long to wait. Dropping the future at any point is safe: records are written
 //! without waiting in between, and the host promises the same for its effects.
 
+mod waiting;
+
 use super::{
     context::Context,
     heard::{Doubt, Heard},
-    limits::{DEADLINE_TICK, KILL_DEADLINE, LOOK_EVERY, PROVE_EVERY, START_DEADLINE, TRY_EVERY},
+    limits::{KILL_DEADLINE, LOOK_EVERY, PROVE_EVERY, START_DEADLINE, TRY_EVERY},
     machine::{self, Event, Known, Stage},
     trace,
 };
@@ -19,9 +21,7 @@ use crate::{
 use lockkeeper_core::{
     ids::{Digest, LogIndex, RequestId},
     plan::Targets,
-    rollout::{
-        Assignment, Command, Marks, OutcomeResult, Reply, Word, command::BlockedReport, marks::TWIN_GROUP,
-    },
+    rollout::{Assignment, Command, Marks, OutcomeResult, Reply, command::BlockedReport, marks::TWIN_GROUP},
     time::{BootTime, Millis},
 };
 use lockkeeper_proto::port::View;
@@ -79,6 +79,7 @@ impl Attempt {
             unit: entry.and_then(|e| e.unit),
             told: context.told(&key),
             unproven: None,
+            cancelled: false,
         };
         Self {
             key,
@@ -149,7 +150,7 @@ impl Attempt {
             Stage::Act => {
                 // What was in the way of an earlier start is over.
                 self.known().unproven = None;
-                let result = self.act().await;
+                let result = self.watching(self.act()).await;
                 self.performed(result)?
             }
             Stage::Adopt(unit) => {
@@ -157,7 +158,7 @@ impl Attempt {
                     context.record(&Record::UnitStarted { key, unit: unit.clone() })?;
                 }
                 self.set_unit(unit);
-                let result = context.host.adopt(&self.work(), unit).await;
+                let result = self.watching(context.host.adopt(&self.work(), unit)).await;
                 self.performed(result)?
             }
             Stage::Prove => match context.host.postcheck(&self.work()).await {
@@ -337,64 +338,6 @@ impl Attempt {
     async fn pause(&self, duration: Millis) -> Event {
         self.context.clock.sleep(duration).await;
         Event::Rested
-    }
-
-    /// The hard deadline, or word that it is no longer wanted while it can be given back.
-    async fn interruption(&self, stage: &Stage) -> Result<Event, TaskError> {
-        let started = self.known().started || matches!(stage, Stage::Adopt(_));
-        // It may take days, and an abort would wait for it.
-        let gives_way = self.assignment().step.action.is_copy_ahead();
-        tokio::select! {
-            biased;
-            () = self.expiry() => Ok(Event::Expired),
-            () = self.unwanted(), if !started || gives_way => {
-                if started {
-                    self.context.record(&Record::InVain { key: self.key })?;
-                    self.known().started = false;
-                }
-                Ok(Event::Unwanted)
-            }
-        }
-    }
-
-    /// A person's time does not count. It does again from the look on that finds their work done.
-    fn count(&self, seen: &Precheck) {
-        let by_hand = matches!(seen, Precheck::Blocked(blocked) if blocked.code == Word::ByHand.as_str());
-        let mut counted = self.counted.lock().unwrap_or_else(PoisonError::into_inner);
-        *counted = if by_hand { None } else { counted.or_else(|| Some(self.context.clock.boot())) };
-    }
-
-    async fn expiry(&self) {
-        let deadline = self.assignment().step.deadline;
-        loop {
-            let counted = *self.counted.lock().unwrap_or_else(PoisonError::into_inner);
-            let spent = counted.map_or(Millis(0), |since| self.context.clock.boot().since(since));
-            if spent >= deadline.hard {
-                return;
-            }
-            if spent >= deadline.soft && !self.soft_told.swap(true, Ordering::Relaxed) {
-                tracing::warn!(code = "LK6111", soft = %deadline.soft, hard = %deadline.hard, "attempt takes longer than planned");
-            }
-            let soft = if spent < deadline.soft { deadline.soft.0 - spent.0 } else { u64::MAX };
-            let left = (deadline.hard.0 - spent.0).min(soft).min(DEADLINE_TICK.0);
-            self.context.clock.sleep(Millis(left)).await;
-        }
-    }
-
-    async fn unwanted(&self) {
-        let mut follow = self.context.group.follow();
-        loop {
-            let view = follow.borrow_and_update().clone();
-            // A view from before the assignment says nothing about it.
-            let wanted = self.context.assignment(&view, &self.key).is_some_and(|a| a.wanted);
-            if view.applied >= self.seen && !wanted {
-                return;
-            }
-            if follow.changed().await.is_err() {
-                // The group stops, and with it this agent; nothing more will be heard.
-                return std::future::pending().await;
-            }
-        }
     }
 
     fn request(&self, word: &str) -> RequestId {

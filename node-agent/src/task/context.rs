@@ -158,6 +158,7 @@ impl Context {
             owes: assignment.step.owes.clone(),
             permitted: assignment.permitted.clone(),
             held: assignment.held.clone(),
+            expected: assignment.expected.clone(),
             marks: marks.clone(),
         }
     }
@@ -174,6 +175,7 @@ fn inputs(assignment: &Assignment, has_ended: impl Fn(StepId) -> bool) -> BTreeM
             inputs.insert(StepValue::SchemaQuery.of(database), schema.query.clone());
             inputs.insert(StepValue::SchemaBefore.of(database), schema.before.clone());
             inputs.insert(StepValue::SchemaAfter.of(database), schema.after.clone());
+            inputs.extend(upgrade.stays().then(|| (StepValue::StayPlanned.of(database), "true".to_owned())));
             if upgrade.until.is_some() && schema.before != schema.after && !has_ended(step.id) {
                 inputs.insert(StepValue::SchemaUnended.of(database), "true".to_owned());
             }

@@ -40,3 +40,6 @@ pub const DEADLINE_TICK: Millis = Millis(1000);
 /// Attempts carried out at the same time. Targets differ, so this is bounded by members, balancers and databases; on
 /// one agent more than a few at once do not occur, and 16 keeps a mistake from starting hundreds of processes.
 pub const AT_ONCE: usize = 16;
+
+/// How often the host is asked what holds a running effect up. For a migration that is one query.
+pub const OBSTACLE_EVERY: Millis = Millis::from_secs(3);

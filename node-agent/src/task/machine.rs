@@ -35,6 +35,8 @@ pub struct Known {
     pub told: Option<Blocked>,
     /// Why the last proof did not hold yet.
     pub unproven: Option<String>,
+    /// Its time is up because a person has cancelled it.
+    pub cancelled: bool,
 }
 
 /// What is being done now.
@@ -348,7 +350,7 @@ fn unwanted(stage: Stage, known: &Known) -> Stage {
 fn expired(stage: &Stage, known: &Known) -> Stage {
     match (stage, &known.unit) {
         (Stage::Adopt(unit), _) | (_, Some(unit)) => Stage::Kill(unit.clone()),
-        (_, None) => fail(AgentCode::DeadlinePassed.failure(passed(known))),
+        (_, None) => fail(cause(known).0.failure(passed(known))),
     }
 }
 
@@ -356,15 +358,22 @@ fn expired(stage: &Stage, known: &Known) -> Stage {
 fn passed(known: &Known) -> String {
     let blocked = || known.told.as_ref().map(|blocked| blocked.text.as_str());
     let why = known.unproven.as_deref().or_else(blocked).map(|why| format!(": {why}")).unwrap_or_default();
-    format!("the hard deadline passed{why}")
+    format!("{}{why}", cause(known).1)
+}
+
+const fn cause(known: &Known) -> (AgentCode, &'static str) {
+    if known.cancelled {
+        (AgentCode::Cancelled, "a person ended it")
+    } else {
+        (AgentCode::DeadlinePassed, "the hard deadline passed")
+    }
 }
 
 fn killed(unit: &Unit, result: Result<(), Failure>, known: &Known) -> Stage {
     let passed = passed(known);
     match result {
         Ok(()) => fail(
-            AgentCode::DeadlinePassed
-                .failure(format_args!("{passed}; unit {} was ended and is proven gone", unit.name)),
+            cause(known).0.failure(format_args!("{passed}; unit {} was ended and is proven gone", unit.name)),
         ),
         Err(failure) => {
             let text = format_args!("{passed}; unit {}: {failure}", unit.name);

@@ -136,6 +136,7 @@ impl Log {
             strayed: Vec::new(),
             window: None,
             last_look: None,
+            health: None,
         };
         for command in next(&self.state, &facts) {
             moved |= matches!(self.commit(command), Reply::Applied { .. });

@@ -1,14 +1,16 @@
 //! What the command line asks an agent. Views come as JSON text, changes answer with the core's `Reply`.
 
+mod steps;
+
 use crate::{
     pb::{
         IssuingAuthority, OperatorAcceptOwedRequest, OperatorApplyRequest, OperatorApproveRequest,
         OperatorCaRotateRequest, OperatorClusterApplyRequest, OperatorConsoleRequest, OperatorExcludeRequest,
         OperatorIssueRequest, OperatorLeaveRequest, OperatorNameRequest, OperatorPermitRenewalRequest,
         OperatorPlanRequest, OperatorReasonRequest, OperatorReply, OperatorRestoreRequest,
-        OperatorRetryRequest, OperatorRevokeCredentialRequest, OperatorTakeoverRequest,
-        OperatorTokenCreateRequest, OperatorTrialRequest, OperatorViewRequest,
-        operator_client::OperatorClient as Generated,
+        OperatorRetryRequest, OperatorRevokeCredentialRequest, OperatorRollbackPreviewRequest,
+        OperatorRollbackRequest, OperatorTakeoverRequest, OperatorTokenCreateRequest, OperatorTrialRequest,
+        OperatorViewRequest, operator_client::OperatorClient as Generated,
     },
     transport::InjectTrace,
 };
@@ -337,6 +339,35 @@ impl OperatorClient {
         let request = OperatorExcludeRequest::default();
         let message = OperatorExcludeRequest { request_id: id, balancer, reason, ..request };
         answer(&self.0.clone().exclude(timed(message, LOOK_DEADLINE)).await?.into_inner())
+    }
+
+    /// What a rollback would do and lose, as JSON.
+    pub async fn rollback_preview(&self, to: String) -> Result<String, Status> {
+        let request = timed(OperatorRollbackPreviewRequest { to }, LOOK_DEADLINE);
+        Ok(self.0.clone().rollback_preview(request).await?.into_inner().json)
+    }
+
+    /// Approves the rollback of a rollout that has ended.
+    pub async fn approve_rollback(
+        &self,
+        request_id: String,
+        rollout: u64,
+        reason: String,
+    ) -> Result<Answer, Status> {
+        let message = OperatorRollbackRequest { request_id, rollout, reason, accept_loss: false };
+        answer(&self.0.clone().approve_rollback(timed(message, CALL_DEADLINE)).await?.into_inner())
+    }
+
+    /// Takes a rollout back.
+    pub async fn rollback(
+        &self,
+        request_id: String,
+        rollout: u64,
+        reason: String,
+        accept_loss: bool,
+    ) -> Result<Answer, Status> {
+        let message = OperatorRollbackRequest { request_id, rollout, reason, accept_loss };
+        answer(&self.0.clone().rollback(timed(message, CALL_DEADLINE)).await?.into_inner())
     }
 
     /// Ends the exclusion of a member.

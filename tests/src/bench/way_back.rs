@@ -60,7 +60,7 @@ pub fn figures(gigabytes: u64, kinds: &[String]) -> Result<Vec<Figure>> {
         // What the trial found is there on purpose.
         let plan = site.planned(&bed)?;
         site.operator(&bed, &["apply", &plan, "--yes", "--anyway"])?;
-        site.told(&bed, Duration::from_secs(1200), &["lockkeeper restore --reason"])?;
+        site.told(&bed, Duration::from_secs(1200), &["lockkeeper rollback"])?;
         site.operator(&bed, &["restore", "--reason", "a measurement"])?;
         site.ends(&bed, WITHIN, "restored")?;
         let history = site.json(&bed, 0, &["history", "--json"])?;

@@ -137,17 +137,12 @@ pub async fn end(site: &mut KillSite, to: &str, mut since: u64) -> Result<(Value
 fn remedy(rollout: &Value) -> Option<(String, String, String)> {
     let text = |why: &Value, key: &str| why[key].as_str().unwrap_or_default().to_owned();
     let all = rollout["why"].as_array()?;
-    let begins = |with: &str| {
-        all.iter().find_map(|why| Some((text(why, "remedy").strip_prefix(with)?.to_owned(), why)))
+    // Where the kill was the cause, it is fixed: the agent is back, if later than the group waited for it.
+    let forward = |why: &&Value| {
+        ["retry", "resume", "takeover"].iter().any(|action| why["actions"][0]["action"] == *action)
     };
-    // Where the kill was the cause, it is mended: the agent is back, if later than the group waited for it.
-    let back = |name| begins(&format!("bring {name}'s agent back, then lockkeeper "));
-    let (line, why) = begins("lockkeeper ")
-        .or_else(|| begins("mend the cause, then lockkeeper "))
-        .or_else(|| NAMES.iter().find_map(back))?;
-    // What stands in brackets behind it is another way.
-    let line = format!("lockkeeper {}", line.split(" (").next().unwrap_or(&line));
-    Some((line, text(why, "text"), text(why, "subject")))
+    let why = all.iter().find(forward)?;
+    Some((text(&why["actions"][0], "command"), text(why, "text"), text(why, "subject")))
 }
 
 /// Until every agent hears of a leader: the last rollout's victim may just have come back.

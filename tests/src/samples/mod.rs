@@ -202,7 +202,7 @@ impl<'a> Sampled<'a> {
         self.begin(site)?;
         let halted = self.follow(site, person, "halted")?;
         ensure!(halted.contains("the dialog says Failed"), "it has halted for another reason: {halted}");
-        site.told(self, WITHIN, &["lockkeeper restore --reason"])?;
+        site.told(self, WITHIN, &["lockkeeper rollback"])?;
         site.operator(self, &["restore", "--reason", "it cannot be converted"])?;
         self.follow(site, person, "restored")?;
         site.ends(self, WITHIN, "restored")

@@ -1,14 +1,17 @@
 //! Real agents on loopback, in one program.
 
 mod access;
+mod advice;
 mod certificates;
 mod console;
 mod joining;
 mod late_stop;
 mod maria;
 mod night;
+mod observed;
 mod people;
 mod records;
 mod refusals;
+mod rollback;
 mod upgrader;
 mod voters;

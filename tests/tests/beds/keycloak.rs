@@ -5,8 +5,8 @@ use anyhow::{Result, ensure};
 use lockkeeper_tests::{
     bed::{
         nodes::noticed,
-        process::run,
-        site::{Ground as _, OLA, Site},
+        process::{run, wait_for},
+        site::{BEA, Ground as _, OLA, Site},
     },
     keycloak::Keycloak,
 };
@@ -21,7 +21,7 @@ const ACCOUNTS: usize = 20;
 
 /// Nobody is advised to try again on a database that is migrated half-way, and nobody can.
 fn only_the_way_back_is_offered(bed: &Keycloak, site: &Site) -> Result<()> {
-    site.told(bed, WITHIN, &["judged touched", "lockkeeper restore --reason"])?;
+    site.told(bed, WITHIN, &["judged touched", "lockkeeper rollback"])?;
     let why = site.as_person(bed, 0, OLA, &["status", "--why"])?.stdout;
     ensure!(!why.contains("lockkeeper retry"), "{why}");
     let ran = site.as_person(bed, 0, OLA, &["retry"])?;
@@ -72,9 +72,37 @@ fn keycloak_is_restored_after_a_broken_migration_and_then_upgraded() -> Result<(
     let mut site = Site::start(&bed, env!("CARGO_BIN_EXE_otlp-receiver"))?;
     tried(&bed, &site)?;
     broken_and_restored(&bed, &site)?;
+    rolled_back_after_completion(&bed, &mut site)?;
     upgraded(&bed, &site)?;
     site.stop_agents()?;
     bed.passed();
+    Ok(())
+}
+
+fn rolled_back_after_completion(bed: &Keycloak, site: &mut Site) -> Result<()> {
+    let before = bed.accounts_and_versions()?;
+    site.begin(bed)?;
+    site.ends(bed, WITHIN, "completed")?;
+    bed.create_accounts("morning", ACCOUNTS)?;
+    let (accounts, versions) = bed.accounts_and_versions()?;
+    ensure!(accounts > before.0 && versions != before.1);
+    let agents = site.json(bed, 0, &["status", "--json"])?["members"].as_array().map_or(0, Vec::len);
+    (0..agents).try_for_each(|at| site.kill_agent(at))?;
+    (0..agents).try_for_each(|at| site.start_agent(bed, at))?;
+    // A session's counters reach the server within seconds.
+    wait_for("the loss to be announced", Duration::from_secs(120), || {
+        let told: serde_json::Value =
+            serde_json::from_str(&site.operator(bed, &["rollback", "--dry-run", "--json"])?)?;
+        let lost = told["backups"]["main"]["lost"]["tables"]["public.user_entity"].as_u64();
+        ensure!(lost >= Some(accounts - before.0), "{told:#}");
+        Ok(Some(()))
+    })?;
+    ensure!(site.as_person(bed, 0, OLA, &["rollback", "--yes"])?.code == 4, "nobody has approved");
+    ensure!(site.as_person(bed, 0, BEA, &["rollback", "--approve"])?.code == 0);
+    site.operator(bed, &["rollback", "--yes", "--reason", "logins fail"])?;
+    site.ends(bed, WITHIN, "restored")?;
+    ensure!(bed.accounts_and_versions()? == before);
+    ensure!(bed.databases()?.len() == 3, "the newer database is kept: {:?}", bed.databases()?);
     Ok(())
 }
 

@@ -181,7 +181,7 @@ fn kinto_is_restored_after_a_migration_that_broke_half_way() -> Result<()> {
     state(&site, &bed, "halted")?;
     let touched = wait_for("the advice to restore", ROLLOUT_WITHIN, || {
         let why = site.as_person(&bed, 0, OLA, &["status", "--why"])?.stdout;
-        Ok(why.contains("lockkeeper restore --reason").then_some(why))
+        Ok(why.contains("lockkeeper rollback").then_some(why))
     })?;
     println!("{touched}");
     ensure!(bed.postgres.schema_version()? == 24, "the schema is touched");

@@ -65,7 +65,7 @@ fn profisee_is_aborted_broken_restored_and_upgraded() -> Result<()> {
     bed.save_strategy(true)?;
     bed.damage(true)?;
     site.begin(&bed.nodes)?;
-    site.told(&bed.nodes, WITHIN, &["Convert records: Failed", "lockkeeper restore --reason"])?;
+    site.told(&bed.nodes, WITHIN, &["Convert records: Failed", "lockkeeper rollback"])?;
     site.operator(&bed.nodes, &["restore", "--reason", "it cannot be converted"])?;
     site.ends(&bed.nodes, WITHIN, "restored")?;
     good(bed.judge(since, OLD, 0))?;

@@ -55,7 +55,7 @@ fn prysm_is_aborted_broken_restored_and_upgraded() -> Result<()> {
     let since = Nodes::now()?;
     bed.damage(true)?;
     site.begin(&bed.nodes)?;
-    site.told(&bed.nodes, WITHIN, &["Upgrade of synthesislocal: Failed", "lockkeeper restore --reason"])?;
+    site.told(&bed.nodes, WITHIN, &["Upgrade of synthesislocal: Failed", "lockkeeper rollback"])?;
     site.operator(&bed.nodes, &["restore", "--reason", "it cannot be converted"])?;
     site.ends(&bed.nodes, WITHIN, "restored")?;
     good(bed.judge(since, old, 0))?;

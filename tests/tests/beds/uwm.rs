@@ -71,7 +71,7 @@ fn uwm_climbs_two_hops_while_replication_is_off() -> Result<()> {
     bed.hold_on("site_c", "no")?;
     bed.damage("personalization", true)?;
     site.begin(&bed.nodes)?;
-    site.told(&bed.nodes, WITHIN, &["personalization: Upgrade Failed", "lockkeeper restore --reason"])?;
+    site.told(&bed.nodes, WITHIN, &["personalization: Upgrade Failed", "lockkeeper rollback"])?;
     let_in_and_taken_out_again(&bed, &site, "n2")?;
     site.operator(&bed.nodes, &["restore", "--reason", "it cannot be converted"])?;
     site.ends(&bed.nodes, WITHIN, "restored")?;

@@ -130,8 +130,8 @@ fn every_help_text() {
 fn who_is_in_a_hurry_is_told_what_does_it() {
     for (typed, told) in [
         ("stop", "lockkeeper pause"),
-        ("cancel", "lockkeeper abort"),
-        ("rollback", "lockkeeper restore"),
+        ("halt", "lockkeeper abort"),
+        ("undo", "lockkeeper rollback"),
         ("upgrade --to 2.0", "lockkeeper plan --to"),
         ("plan 2.0", "lockkeeper plan --to 2.0"),
         ("plan v2.0", "lockkeeper plan --to v2.0"),

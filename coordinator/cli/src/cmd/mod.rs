@@ -9,6 +9,7 @@ pub mod backup;
 pub mod breakglass;
 pub mod by_hand;
 pub mod ca;
+pub mod cancel;
 pub mod check;
 pub mod cluster;
 pub mod completions;
@@ -27,6 +28,7 @@ pub mod init;
 pub mod isolation;
 pub mod join;
 pub mod locks;
+pub mod logs;
 pub mod man;
 pub mod member;
 pub mod members;
@@ -42,6 +44,7 @@ pub mod replay;
 pub mod reply;
 pub mod restart;
 pub mod restore;
+pub mod rollback;
 pub mod setup;
 pub mod simulate;
 pub mod status;
@@ -135,6 +138,9 @@ async fn dispatch(scene: &Scene, command: Command) -> Result<Exit, CliError> {
         Command::Resume(args) => control::resume(scene, args).await,
         Command::Abort(args) => control::abort(scene, args).await,
         Command::Retry(args) => control::retry(scene, args).await,
+        Command::Cancel(args) => cancel::run(scene, args).await,
+        Command::Logs(args) => logs::run(scene, args).await,
+        Command::Rollback(args) => rollback::run(scene, args).await,
         Command::Restore(args) => restore::run(scene, args).await,
         Command::Owed(args) => owed::run(scene, args).await,
         Command::Locks(args) => locks::run(scene, args).await,

@@ -34,7 +34,7 @@ Changes: the rollout's state. A halted rollout goes on, with a new grant that ca
 upgrader still writes is refused by the database, or diverted.
 Ctrl-C: it may or may not have been committed; look with `lockkeeper status`. Running it twice does no harm.
 Exit codes: 0 taken over, or recorded as done; 1 error; 4 rejected (LK3031: not proven out yet, or nothing to take over;
-LK3019: it was touched, so --restore-first or `lockkeeper restore`).
+LK3019: it was touched, so --restore-first or `lockkeeper rollback`).
 Example:
   lockkeeper takeover main --reason 'n2 lost its power supply' && lockkeeper status --watch
   lockkeeper takeover main --to n3 --reason 'n2 lost its power supply'

@@ -17,6 +17,7 @@ pub mod members;
 pub mod moment;
 pub mod owed;
 pub mod paint;
+pub mod rollback;
 pub mod simulated;
 pub mod source;
 pub mod status;

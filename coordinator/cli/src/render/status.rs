@@ -48,6 +48,7 @@ pub fn text(view: &StatusView, moment: &Moment, paint: Paint) -> String {
 fn table(view: &StatusView, moment: &Moment) -> String {
     let mut table = Table::new(["MEMBER", "ROLE", "VOTER", "APP", "BALANCER", "SERVICE", "SEEN", "DOING"]);
     for (m, p) in view.members.iter().zip(picture::members(view, moment.now)) {
+        let service = p.service_text();
         let doing = if p.upgrader { format!("* {}", p.doing) } else { p.doing };
         table.row([
             p.name,
@@ -55,7 +56,7 @@ fn table(view: &StatusView, moment: &Moment) -> String {
             members::yes(m.voter),
             p.version,
             p.balancer.to_owned(),
-            p.service.to_owned(),
+            service,
             members::seen(m),
             doing,
         ]);

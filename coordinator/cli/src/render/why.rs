@@ -2,7 +2,7 @@
 
 use super::{moment::Moment, paint::Paint, picture, source};
 use lockkeeper_core::{
-    rollout::{Why, why::Owner},
+    rollout::{Why, advice::Advice, why::Owner},
     view::StatusView,
 };
 
@@ -55,12 +55,28 @@ pub fn one(why: &Why, moment: &Moment) -> String {
         Owner::Agent(name) => format!("the agent of {name}"),
         Owner::Rollout => "the rollout itself".to_owned(),
     };
+    let (best, others) = why.advice();
+    let width = others
+        .iter()
+        .filter(|advice| advice.first.is_empty())
+        .map(|advice| advice.to_string().len())
+        .max()
+        .unwrap_or(0);
+    let line = |advice: &Advice| {
+        format!("\n       {:width$}   {}", advice.to_string(), advice.effect).trim_end().to_owned()
+    };
+    let effect = why
+        .actions
+        .first()
+        .filter(|first| first.command == best)
+        .map(|first| format!("   ({})", first.effect));
     format!(
-        "  {}\n     {}: {}\n     since {}   who: {who}   then: {}",
+        "  {}\n     {}: {}\n     since {}   who: {who}   then: {best}{}{}",
         why.subject,
         why.code,
         why.text,
         moment.since(why.since.0),
-        why.remedy
+        effect.unwrap_or_default(),
+        others.iter().map(line).collect::<String>()
     )
 }

@@ -9,11 +9,12 @@ use lockkeeper_core::{
 use lockkeeper_proto::{
     pb::{
         OperatorAcceptOwedRequest, OperatorApplyRequest, OperatorApproveRequest, OperatorCaRotateRequest,
-        OperatorCheckReply, OperatorClusterApplyRequest, OperatorConsoleReply, OperatorConsoleRequest,
-        OperatorExcludeRequest, OperatorIssueReply, OperatorIssueRequest, OperatorLeaveReply,
-        OperatorLeaveRequest, OperatorNameRequest, OperatorPermitRenewalRequest, OperatorPlanReply,
-        OperatorPlanRequest, OperatorReasonRequest, OperatorReply, OperatorRestoreRequest,
-        OperatorRetryRequest, OperatorRevokeCredentialRequest, OperatorTakeoverRequest,
+        OperatorCancelRequest, OperatorCheckReply, OperatorClusterApplyRequest, OperatorConsoleReply,
+        OperatorConsoleRequest, OperatorExcludeRequest, OperatorIssueReply, OperatorIssueRequest,
+        OperatorLeaveReply, OperatorLeaveRequest, OperatorLogsRequest, OperatorNameRequest,
+        OperatorPermitRenewalRequest, OperatorPlanReply, OperatorPlanRequest, OperatorReasonRequest,
+        OperatorReply, OperatorRestoreRequest, OperatorRetryRequest, OperatorRevokeCredentialRequest,
+        OperatorRollbackPreviewRequest, OperatorRollbackRequest, OperatorTakeoverRequest,
         OperatorTokenCreateReply, OperatorTokenCreateRequest, OperatorTrialReply, OperatorTrialRequest,
         OperatorView, OperatorViewRequest,
         operator_server::{Operator, OperatorServer},
@@ -326,6 +327,26 @@ impl Operator for Service {
 
     async fn permit_renewal(&self, r: Request<OperatorPermitRenewalRequest>) -> Answer<OperatorReply> {
         self.change(format!("renew {:?}", r.into_inner().names))
+    }
+
+    async fn rollback_preview(&self, _: Request<OperatorRollbackPreviewRequest>) -> Answer<OperatorView> {
+        Err(Status::unimplemented("tested with real agents"))
+    }
+
+    async fn approve_rollback(&self, _: Request<OperatorRollbackRequest>) -> Answer<OperatorReply> {
+        Err(Status::unimplemented("tested with real agents"))
+    }
+
+    async fn rollback(&self, _: Request<OperatorRollbackRequest>) -> Answer<OperatorReply> {
+        Err(Status::unimplemented("tested with real agents"))
+    }
+
+    async fn cancel(&self, _: Request<OperatorCancelRequest>) -> Answer<OperatorReply> {
+        Err(Status::unimplemented("tested with real agents"))
+    }
+
+    async fn logs(&self, _: Request<OperatorLogsRequest>) -> Answer<OperatorView> {
+        Err(Status::unimplemented("tested with real agents"))
     }
 
     async fn member_remove(&self, r: Request<OperatorNameRequest>) -> Answer<OperatorReply> {

@@ -205,6 +205,10 @@ codes! {
     StalePlan = "LK2023", Error;
     /// The cluster file and profile in force do not lead to this plan.
     PlanNotDerived = "LK2030", Error;
+    /// Nothing tells which release a member runs.
+    ReleaseUnknown = "LK2031", Warning;
+    /// The profile leaves the database open to the old release for a time.
+    LockoutGap = "LK2032", Warning;
     /// A timings file that holds none, or of another format.
     TimingsUnreadable = "LK2025", Error;
     /// Timings of another profile, version or strategy.

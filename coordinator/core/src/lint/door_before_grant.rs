@@ -1,4 +1,4 @@
-//! Law: a grant is opened only behind a shut door, the door is shut only after the backup is proven, and it is
+//! Law: a grant is opened only behind a shut door, the door is shut only after unknown clients were looked for, and it is
 //! opened only after the grant is closed.
 
 use super::{Case, broken};
@@ -19,8 +19,8 @@ pub(super) fn law(case: &Case<'_>, faults: &mut Vec<Fault>) {
     }
     for shut in graph.of(ActionKind::ShutDoor) {
         let Target::Database(database) = &shut.target else { continue };
-        if !graph.any_before(graph.on_database(ActionKind::ProveBackup, database), shut) {
-            fault(shut, "the backup is not proven before it".to_owned());
+        if !graph.any_before(graph.on_database(ActionKind::ProveNoWriters, database), shut) {
+            fault(shut, "nobody has looked for unknown clients before it".to_owned());
         }
     }
     for open in graph.of(ActionKind::OpenDoor) {

@@ -125,6 +125,11 @@ impl Life {
 }
 
 impl ForeignLock {
+    /// Whether it is the row by which its tool remembers that a migration failed.
+    pub fn is_failed_migration(&self) -> bool {
+        matches!(self.tool, Tool::GolangMigrate | Tool::Flyway) && self.lock.starts_with("table ")
+    }
+
     /// Whether a rollout must not start beside it: somebody migrates, it is not proven that nobody does, or the application's own
     /// migration would wait in vain for the dead. What may be part of the application's daily work is only told.
     pub const fn blocks(&self) -> bool {

@@ -139,6 +139,7 @@ fn why(rollout: Option<&RolloutView>, clock: Clock<'_>) -> Element {
 }
 
 fn one(why: &Why, clock: Clock<'_>) -> Element {
+    let (best, others) = why.advice();
     let (class, who) = match &why.owner {
         Owner::Person => ("person", "needs a person".to_owned()),
         Owner::Agent(name) => ("agent", format!("{name} works on it")),
@@ -149,7 +150,10 @@ fn one(why: &Why, clock: Clock<'_>) -> Element {
         .put(says("b", who))
         .put(says("span", &*why.subject))
         .put(says("span", &*why.text).class("said"))
-        .put(el("span").text("then: ").put(says("code", &*why.remedy)))
+        .put(el("span").text("then: ").put(says("code", best)))
+        .all(others.iter().map(|advice| {
+            el("span").text("or: ").put(says("code", advice.to_string())).text(format!(" {}", advice.effect))
+        }))
         .put(el("small").text(format!("{} since ", why.code)).put(moment(why.since.0, clock)))
 }
 
@@ -168,6 +172,7 @@ fn members(status: &StatusView, now: u64) -> Element {
 }
 
 fn member(view: &MemberView, picture: MemberPicture) -> Element {
+    let service = picture.service_text();
     let balancer = match picture.balancer {
         "in" => "in the balancer",
         "out" => "out of the balancer",
@@ -185,7 +190,7 @@ fn member(view: &MemberView, picture: MemberPicture) -> Element {
         .put(says("b", picture.name))
         .put(says("span", picture.version))
         .put(says("span", balancer))
-        .put(says("span", picture.service))
+        .put(says("span", service))
         .put(el("span").class("said").all(notes).text(picture.doing))
 }
 

@@ -30,6 +30,7 @@ impl Message {
     /// Of a notice; `link` leads to the console.
     pub fn new(notice: &Notice, link: &str) -> Self {
         let what = match notice.kind {
+            NoticeKind::Halt if notice.code == crate::rollout::Word::MemberFailed.as_str() => "MEMBER FAILED",
             NoticeKind::Halt => "HALTED",
             NoticeKind::Hold => "held back",
             NoticeKind::Gate => "waits for a person",

@@ -12,7 +12,7 @@ use super::{
     adopt::{self, For},
     ahead,
     build::Build,
-    limits,
+    limits, lockout,
     observed::{PlanInput, Servers},
     order::{Lane, Order},
     restore, rolling,
@@ -131,7 +131,10 @@ impl<'a> Expansion<'a> {
             }
             return;
         }
-        for stage in &ahead::stages(self.input, self.build(Direction::Forward).scope()) {
+        let scope = self.build(Direction::Forward).scope();
+        for stage in
+            &lockout::widened(ahead::stages(self.input, scope), scope, self.input.observed.lockout_gaps)
+        {
             self.stage(stage, Direction::Forward);
         }
         self.end_stay();

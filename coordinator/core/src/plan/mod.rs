@@ -13,6 +13,7 @@ mod expand;
 mod file;
 mod fill;
 mod hash;
+pub mod lockout;
 pub mod observed;
 mod order;
 pub mod planner;

@@ -71,6 +71,9 @@ pub struct Observed {
     /// The plan that is amended copies no files ahead, as none of release 0.1.0 does. The steps of both must be the same.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub nothing_ahead: bool,
+    /// Those of the plan that is amended, which 0.2.0 may have made.
+    #[serde(default)]
+    pub lockout_gaps: super::lockout::LockoutGaps,
 }
 
 /// A version that a completed rollout proved on the members, with the schemas it was proven with.

@@ -7,6 +7,7 @@ use super::{
     expand::{Expansion, Ways},
     hash,
     limits::STEPS_MAX,
+    lockout::LockoutGaps,
     observed::PlanInput,
     report::PlanReport,
     route, safety, stay, trial,
@@ -77,6 +78,7 @@ pub fn plan(input: &PlanInput<'_>) -> Result<(Plan, PlanReport), Report> {
     let tried =
         if input.timings.is_none() { trial::put_on(&mut plan, &input.observed.trials) } else { Vec::new() };
     plan.hash = hash(&plan);
+    may.warnings.extend(LockoutGaps::of(&plan).warnings());
     let mut report = PlanReport::new(&plan, Some(&input.cluster.voter_names()), may.warnings);
     report.tried = tried;
     report.earlier = earlier.map(|timings| format!("{} -> {}", timings.from, timings.to));

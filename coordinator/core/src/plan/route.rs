@@ -41,7 +41,7 @@ pub(super) fn route(input: &PlanInput<'_>) -> Result<(Vec<Hop>, Version), Report
             Fault::new(FaultCode::Downgrade, format!("{to} is below what is installed"))
                 .found(from.to_string())
                 .allowed(format!("a version above {from}"))
-                .help("versions only rise; going back is lockkeeper restore, from a backup set"),
+                .help("versions only rise; going back is lockkeeper rollback"),
         ));
     }
     let ladder = input.profile.ladder_of(input.cluster).map_err(|fault| Report::one(*fault))?;
@@ -83,7 +83,7 @@ pub(super) fn unsure(input: &PlanInput<'_>, from: &Version) -> Option<Fault> {
             FaultCode::OrderUnsure,
             format!("whether {to} is newer than {from} is not sure: their names do not tell"),
         )
-        .help(format!("approve this plan only if {to} is the newer one; going back is lockkeeper restore"))
+        .help(format!("approve this plan only if {to} is the newer one; going back is lockkeeper rollback"))
     })
 }
 

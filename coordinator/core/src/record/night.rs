@@ -245,6 +245,7 @@ impl Night {
             bound_differs: None,
             strayed: Vec::new(),
             last_look: None,
+            health: None,
             // Whoever begins does so when the window opens.
             window: self.state.rollout.as_ref().and_then(|r| {
                 let open_for = Millis(self.clock.saturating_sub(self.base.time.0));

@@ -15,6 +15,7 @@ use crate::{
     plan::{
         Action, ActionKind, Direction, Observed, ObservedDatabase, Plan, Step,
         action::{BalancerServer, StageRelease},
+        lockout::LockoutGaps,
     },
 };
 use std::collections::BTreeSet;
@@ -57,6 +58,7 @@ pub fn as_planned(rollout: &Rollout, now: &Observed) -> Observed {
         proven: None,
         earlier: now.earlier.clone(),
         trials: now.trials.clone(),
+        lockout_gaps: LockoutGaps::of(&rollout.plan),
         nothing_ahead: !rollout.plan.steps.iter().any(|step| step.action.is_copy_ahead()),
     }
 }

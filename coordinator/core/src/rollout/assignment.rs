@@ -34,6 +34,8 @@ pub struct Assignment {
     pub permitted: BTreeSet<ClientAddress>,
     /// For a step that runs an installer: what was changed to make room for it, and must read so when it starts.
     pub held: Vec<Setting>,
+    /// For the health check after a start: what should be running.
+    pub expected: Option<crate::observe::ExpectedService>,
     /// For a drain: how many other members must get users of that balancer.
     pub floor: Option<u32>,
     /// Whether the effect may still be started. What has started goes on to its end.
@@ -58,6 +60,7 @@ impl Assignment {
             grants: BTreeMap::new(),
             permitted: BTreeSet::new(),
             held: Vec::new(),
+            expected: None,
             floor: None,
             wanted: false,
             trace: super::trace::of_step(rollout, step.id).traceparent(),
@@ -99,6 +102,7 @@ pub fn assignments_for(state: &State, me: &MemberName) -> Vec<Assignment> {
                     grants: open_grants(rollout),
                     permitted: rollout.excluded.addresses.keys().cloned().collect(),
                     held: held(rollout, &step, me),
+                    expected: rollout.expected_during(&step),
                     floor: floor(rollout, &step),
                     trace: super::trace::of_step(rollout, *id).traceparent(),
                     at: *at,

@@ -111,7 +111,11 @@ fn about(command: &Command) -> String {
         }
         Command::Regrant { rollout, database } => format!("{database}, rollout {rollout}"),
         Command::Pause { .. } | Command::Resume | Command::Abort { .. } => String::new(),
-        Command::Retry { step } => format!("step {step}"),
+        Command::Rollback { rollout, accept_loss: true, .. } => {
+            format!("rollout {rollout}, accepts any loss")
+        }
+        Command::Rollback { rollout, .. } => format!("rollout {rollout}"),
+        Command::Cancel { step, .. } | Command::Retry { step } => format!("step {step}"),
         Command::AcceptOwed { key, .. } => key.to_string(),
         Command::Halt { rollout, .. } | Command::Finish { rollout } => format!("rollout {rollout}"),
         Command::Trust(command) => trusted(command),
@@ -174,6 +178,8 @@ fn why(command: &Command) -> String {
         | Command::AcceptOwed { reason, .. }
         | Command::Takeover { reason, .. }
         | Command::Restore { reason, .. }
+        | Command::Rollback { reason, .. }
+        | Command::Cancel { reason, .. }
         | Command::Recover { reason, .. }
         | Command::Exclude { reason, .. }
         | Command::Include { reason, .. }
@@ -189,7 +195,9 @@ fn why(command: &Command) -> String {
             HaltCause::StepFailed { step, .. } | HaltCause::TwinGroup { step } => {
                 format!("{}: step {step}", cause.code())
             }
-            HaltCause::MemberLost { member, step } | HaltCause::NoAnswer { member, step } => {
+            HaltCause::MemberLost { member, step }
+            | HaltCause::NoAnswer { member, step }
+            | HaltCause::MemberFailed { member, step, .. } => {
                 format!("{}: {member}, step {step}", cause.code())
             }
             HaltCause::UpgraderLost { member, database } => format!("{}: {member}, {database}", cause.code()),

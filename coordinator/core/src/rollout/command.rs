@@ -1,7 +1,7 @@
 //! Commands: everything that can be put into the log, and what applying answers.
 
-pub use super::{halt::HaltCause, kind::CommandKind};
-use super::{rejection::Rejection, state::Opening, trust::TrustCommand, word::Word};
+pub use super::{blocked::BlockedReport, halt::HaltCause, kind::CommandKind};
+use super::{rejection::Rejection, state::Opening, trust::TrustCommand};
 use crate::{
     cluster::{ClientAddress, ClusterSpec},
     identity::Actor,
@@ -261,6 +261,22 @@ pub enum Command {
         /// The trial, with its end.
         trial: Box<Trial>,
     },
+    /// A person takes a rollout back, also one that has ended.
+    Rollback {
+        /// Which: the one that the person was shown.
+        rollout: RolloutId,
+        /// Why.
+        reason: String,
+        /// Whether the person accepts losing all that was written since the backup.
+        accept_loss: bool,
+    },
+    /// A person ends the attempt at a step that is under way. Its agent stops it as at its time limit, and it fails.
+    Cancel {
+        /// Which.
+        step: StepId,
+        /// Why.
+        reason: String,
+    },
 }
 
 /// See [`Command::Enrol`].
@@ -334,39 +350,6 @@ pub enum Verdict {
     Touched,
 }
 
-/// See [`Command::ReportBlocked`].
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct BlockedReport {
-    /// A code with a page; [`Word::UnderWay`] if nothing is in the way.
-    pub code: String,
-    /// A sentence.
-    pub text: String,
-    /// What to do.
-    pub remedy: String,
-}
-
-impl BlockedReport {
-    /// Nobody has to do anything: the effect is there, and its proof, which last answered `why`, is asked again.
-    pub fn not_yet(why: String) -> Self {
-        Self { code: Word::UnderWay.into(), text: why, remedy: String::new() }
-    }
-
-    /// Whether it is one of [`Self::not_yet`].
-    pub fn goes_on(&self) -> bool {
-        self.code == Word::UnderWay.as_str()
-    }
-
-    /// Whether the leader said it, of an agent that it misses.
-    pub fn is_missed(&self) -> bool {
-        Word::is_missed(&self.code)
-    }
-
-    /// Whether a person has to do something, who has all the time there is.
-    pub fn is_by_hand(&self) -> bool {
-        self.code == Word::ByHand.as_str()
-    }
-}
-
 /// What applying a command answered.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub enum Reply {
@@ -424,6 +407,8 @@ impl Command {
             }
             Command::ExcludeBalancer { .. } => 4,
             Command::TrialEnded { .. } => 6,
+            Command::Cancel { .. } | Command::Rollback { .. } => super::rollback::ROLLBACK_FEATURE,
+            Command::Halt { cause: HaltCause::MemberFailed { .. }, .. } => super::health::OBSERVED_FEATURE,
             Command::Approve { credential: Some(_), .. } => super::people::CREDENTIALS_FEATURE,
             Command::SetCluster { spec, .. }
                 if spec.notify.iter().any(|notify| notify.to.is_for_reading()) =>
@@ -470,6 +455,8 @@ impl Command {
             Command::PermitAddress { .. } => CommandKind::PermitAddress,
             Command::ExcludeBalancer { .. } => CommandKind::ExcludeBalancer,
             Command::TrialEnded { .. } => CommandKind::TrialEnded,
+            Command::Rollback { .. } => CommandKind::Rollback,
+            Command::Cancel { .. } => CommandKind::Cancel,
         }
     }
 }

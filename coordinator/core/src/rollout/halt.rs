@@ -54,6 +54,15 @@ pub enum HaltCause {
         /// Which step.
         step: StepId,
     },
+    /// A member that had passed its health check no longer does.
+    MemberFailed {
+        /// Who.
+        member: MemberName,
+        /// That health check, which counts as failed from now on.
+        step: StepId,
+        /// What its agent observed.
+        text: String,
+    },
 }
 
 impl HaltCause {
@@ -67,6 +76,7 @@ impl HaltCause {
             HaltCause::OwedDiffers { .. } => Word::OwedDiffers,
             HaltCause::Recovered { .. } => Word::Recovered,
             HaltCause::TwinGroup { .. } => Word::TwinGroup,
+            HaltCause::MemberFailed { .. } => Word::MemberFailed,
         };
         word.as_str()
     }
@@ -82,6 +92,9 @@ impl fmt::Display for HaltCause {
             }
             HaltCause::NoAnswer { member, step } => {
                 write!(f, "{member} is past the deadline of step {step} and says nothing")
+            }
+            HaltCause::MemberFailed { member, text, .. } => {
+                write!(f, "{member} passed its health check and has failed since: {text}")
             }
             HaltCause::OwedDiffers { key } => write!(f, "{key} was given back but reads differently"),
             HaltCause::Recovered { generation } => write!(

@@ -51,11 +51,13 @@ pub enum CommandKind {
     LinkIssue,
     CredentialRevoke,
     RenewalPermit,
+    Rollback,
+    Cancel,
 }
 
 impl CommandKind {
     /// Every kind.
-    pub const ALL: [CommandKind; 45] = [
+    pub const ALL: [CommandKind; 47] = [
         CommandKind::Init,
         CommandKind::Enrol,
         CommandKind::TokenCreate,
@@ -101,5 +103,7 @@ impl CommandKind {
         CommandKind::LinkIssue,
         CommandKind::CredentialRevoke,
         CommandKind::RenewalPermit,
+        CommandKind::Rollback,
+        CommandKind::Cancel,
     ];
 }

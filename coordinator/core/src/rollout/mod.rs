@@ -3,15 +3,18 @@
 //! `apply` is the only way to change the state and is the same on every member; `next` runs on the leader alone and
 //! only proposes. Neither reads a clock. This module knows nothing about Raft, agents' journals or adapters.
 
+pub mod advice;
 pub mod amend;
 pub mod apply;
 pub mod assignment;
 mod audited;
 pub mod authorise;
+mod blocked;
 pub mod clean_up;
 pub mod command;
 pub mod excluded;
 mod halt;
+pub mod health;
 mod kind;
 mod late_stop;
 pub mod limits;
@@ -24,6 +27,7 @@ pub mod people;
 pub mod plant;
 mod proven;
 pub mod rejection;
+pub mod rollback;
 mod rules;
 pub mod state;
 mod stay;

@@ -6,7 +6,7 @@ use super::{
     command::{BlockedReport, Command, HaltCause},
     outlook::{Outlook, outlook},
     rules::{
-        Survey,
+        Survey, health,
         last_look::{LastLook, is_before_outage},
         serial,
         window::Hours,
@@ -15,6 +15,7 @@ use super::{
 };
 use crate::{
     ids::{Attempt, MemberName, StepId},
+    observe::Health,
     plan::{ActionKind, Direction, Phase, Step, Target, Who},
     time::{BootTime, Millis},
 };
@@ -53,6 +54,9 @@ pub struct Facts {
     /// How the last look before the outage stands, if there has to be another one than that of `apply`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_look: Option<LastLook>,
+    /// What agents last observed of their applications; none while some agent is too old to report that.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub health: Option<BTreeMap<MemberName, Health>>,
 }
 
 /// What the leader knows of one agent.
@@ -107,7 +111,10 @@ pub fn next(state: &State, facts: &Facts) -> Vec<Command> {
     if let Some(database) = rollout.grants.keys().find(|database| may_regrant(rollout, database).is_ok()) {
         return vec![Command::Regrant { rollout: rollout.id, database: database.clone() }];
     }
-    if rollout.goes_on() && may_finish(rollout).is_ok() {
+    if let Some(cause) = health::failure(rollout, facts) {
+        return vec![Command::Halt { rollout: rollout.id, cause }];
+    }
+    if rollout.goes_on() && may_finish(rollout).is_ok() && health::unconfirmed(rollout, facts).is_none() {
         return vec![Command::Finish { rollout: rollout.id }];
     }
     let mut commands: Vec<Command> = Vec::new();

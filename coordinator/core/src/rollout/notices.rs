@@ -2,6 +2,7 @@
 //! ids. Sending them is the shell's business; what came of it is committed ([`Delivery`]).
 
 use super::{
+    advice::manual,
     limits,
     next::Facts,
     rules::Wait,
@@ -115,6 +116,7 @@ fn notices(state: &State, facts: &Facts, now: LogTime) -> Vec<Notice> {
     if let Some(last) = state.history.back() {
         all.extend(done(last, now));
     }
+    all.extend(failed_since(state, facts, now));
     let Some(rollout) = &state.rollout else { return all };
     all.extend(owed_long(rollout, now));
     let waits = why(state, facts);
@@ -157,7 +159,7 @@ fn notices(state: &State, facts: &Facts, now: LogTime) -> Vec<Notice> {
 
 /// What a wait is to people; none for what goes on by itself, what they did, and what a halt tells.
 fn kind(why: &Why) -> Option<NoticeKind> {
-    if why.holds {
+    if why.holds && why.code != Word::Recheck.as_str() {
         return Some(NoticeKind::Hold);
     }
     let is = |word: &Word| word.as_str() == why.code;
@@ -190,6 +192,27 @@ fn done(rollout: &Rollout, now: LogTime) -> Option<Notice> {
     (now.0.saturating_sub(at.0) < NEWS_MS).then(|| notice(rollout, NoticeKind::Done, word, &why))
 }
 
+/// Members that fail soon after an upgrade, each told once, to whoever wants to hear of halts.
+fn failed_since(state: &State, facts: &Facts, now: LogTime) -> Vec<Notice> {
+    let Some(rollout) = super::health::watched(state, now) else { return Vec::new() };
+    let failing = facts
+        .health
+        .iter()
+        .flatten()
+        .filter(|(_, health)| health.round.is_empty() && health.state.is_failure());
+    let told = failing.map(|(member, health)| {
+        let text = format!("{member} does not serve after the completed rollout: {}", health.text);
+        let wait = Wait::for_person(
+            Word::MemberFailed,
+            text,
+            [manual("lockkeeper doctor; to return to the previous release: lockkeeper rollback")],
+        );
+        let why = Why::new(member.to_string(), LogTime(now.0.saturating_sub(health.age.0)), wait);
+        notice(rollout, NoticeKind::Halt, &format!("after-{member}"), &why)
+    });
+    told.collect()
+}
+
 /// One notice for all that is owed for long, named after the oldest.
 fn owed_long(rollout: &Rollout, now: LogTime) -> Option<Notice> {
     let old = rollout.owed_open().filter(|(_, owed)| now.0.saturating_sub(owed.since.0) >= OWED_OLD_MS);
@@ -197,7 +220,8 @@ fn owed_long(rollout: &Rollout, now: LogTime) -> Option<Notice> {
     let (since, _) = old.iter().min()?;
     let keys: Vec<&str> = old.iter().map(|(_, key)| key.0.as_str()).collect();
     let text = format!("changed more than an hour ago and not given back: {}", keys.join(", "));
-    let wait = Wait::for_person(Word::StillOwed, text, "lockkeeper status --why says what gives it back");
+    let wait =
+        Wait::for_person(Word::StillOwed, text, [manual("lockkeeper status --why says what gives it back")]);
     let why = Why::new(keys.first().copied().unwrap_or_default().to_owned(), *since, wait);
     Some(notice(rollout, NoticeKind::OwedAge, &since.0.to_string(), &why))
 }

@@ -223,6 +223,12 @@ pub enum Rejection {
         "four eyes: {0} of a node's socket is no certain person; use --context with your own certificate"
     )]
     NotAPerson(String),
+    /// There is no upgrade that could be taken back.
+    #[error("nothing can be rolled back: {0}")]
+    NoRollback(String),
+    /// No agent has the step.
+    #[error("step {0} is not under way")]
+    NotUnderWay(StepId),
     /// The starter could have given the approval.
     #[error(
         "four eyes: {approver} approved with a second certificate that {starter} issued, while the earlier one ({earlier}) is still valid"
@@ -305,6 +311,8 @@ impl Rejection {
             Rejection::MayRun { .. } => "LK3039",
             Rejection::NotAPerson(_) => "LK3040",
             Rejection::SecondCertificate { .. } => "LK3041",
+            Rejection::NoRollback(_) => "LK3042",
+            Rejection::NotUnderWay(_) => "LK3043",
         }
     }
 }

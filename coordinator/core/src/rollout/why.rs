@@ -2,9 +2,11 @@
 
 pub use super::rules::notice::undelivered;
 use super::{
+    advice::{Advice, Choice, sentence},
     next::Facts,
     outlook::{Outlook, outlook},
-    rules::{Wait, owed, stopped, under_way},
+    rollback::ROLLBACK_FEATURE,
+    rules::{Wait, owed, remedy, stopped, under_way},
     state::{Decision, Rollout, State, Status, StepPhase},
     word::Word,
 };
@@ -24,8 +26,11 @@ pub struct Why {
     pub since: LogTime,
     /// Who can end the wait.
     pub owner: Owner,
-    /// What to do.
+    /// What to do, in one line.
     pub remedy: String,
+    /// All that can be done, the best first.
+    #[serde(default)]
+    pub actions: Vec<Advice>,
     /// Whether it holds back a step that is due.
     #[serde(skip)]
     pub(super) holds: bool,
@@ -45,8 +50,18 @@ pub enum Owner {
 
 impl Why {
     pub(super) fn new(subject: String, since: LogTime, wait: Wait) -> Self {
-        let Wait { code, text, owner, remedy, holds } = wait;
-        Why { subject, code, text, since, owner, remedy, holds }
+        let Wait { code, text, owner, actions, holds } = wait;
+        Why { subject, code, text, since, owner, remedy: sentence(&actions), actions, holds }
+    }
+
+    /// What to do first, and the other actions.
+    pub fn advice(&self) -> (String, &[Advice]) {
+        match self.actions.split_first() {
+            Some((best, others)) if !matches!(best.choice, Choice::Logs { .. } | Choice::Cancel { .. }) => {
+                (best.to_string(), others)
+            }
+            Some(_) | None => (self.remedy.clone(), &self.actions),
+        }
     }
 
     fn of_step(rollout: &Rollout, step: &Step, wait: Wait) -> Self {
@@ -76,8 +91,15 @@ pub fn why(state: &State, facts: &Facts) -> Vec<Why> {
     let Some(rollout) = &state.rollout else { return Vec::new() };
     let whole = |(since, wait)| Why::new(format!("rollout {}", rollout.id), since, wait);
     let mut all: Vec<Why> = stopped::wait(rollout, facts).map(whole).into_iter().collect();
+    if super::apply::may_finish(rollout).is_ok() {
+        all.extend(
+            super::rules::health::unconfirmed(rollout, facts).map(|wait| whole((since(rollout), wait))),
+        );
+    }
     all.extend(owed::waits(rollout));
-    all.extend(undelivered(state, rollout.started));
+
+    // An agent of 0.2.0 knows neither `logs` nor `cancel`, and `rollback` only in part.
+    let current = state.floor() >= ROLLBACK_FEATURE;
     let steps = outlook(rollout, facts).into_iter().filter_map(|(step, outlook)| {
         let wait = match outlook {
             Outlook::Waits(wait) => wait,
@@ -85,9 +107,18 @@ pub fn why(state: &State, facts: &Facts) -> Vec<Why> {
             Outlook::Ready(_) => Wait::for_rollout(Word::Ready, "ready, not handed out yet"),
             Outlook::Stopped => return None,
         };
-        Some(Why::of_step(rollout, step, wait))
+        let mut why = Why::of_step(rollout, step, wait);
+        why.actions
+            .extend(remedy::of_attempt(rollout, step, |member| current && facts.is_alive(member, rollout)));
+        Some(why)
     });
     all.extend(steps);
+    let back = remedy::rollback(rollout).filter(|_| current);
+    let goes_back = |advice: &Advice| matches!(advice.choice, Choice::Rollback { .. } | Choice::Abort);
+    for why in all.iter_mut().filter(|why| why.owner == Owner::Person && !why.actions.iter().any(goes_back)) {
+        why.actions.extend(back.clone());
+    }
+    all.extend(undelivered(state, rollout.started));
     all.sort_by_key(|w| match w.owner {
         Owner::Person => 0,
         Owner::Agent(_) => 1,

@@ -91,6 +91,14 @@ words! {
     NoticeFailed = "notice-failed";
     /// The proven set was put back, and the schema does not read as before the upgrade.
     StillTouched = "still-touched";
+    /// A member that had passed its health check no longer does.
+    MemberFailed = "member-failed";
+    /// Members that are back in service are being checked again.
+    Recheck = "recheck";
+    /// The schema no longer reads as it did when its migration succeeded.
+    MigrationLost = "migration-lost";
+    /// The migration waits for a lock of another session.
+    LockWait = "lock-wait";
     /// A person has to do something on a host; the step sees by itself when it is done.
     ByHand = "by-hand";
     /// A person left a member out, and nobody included it since.

@@ -104,6 +104,9 @@ pub struct Policy {
     /// Whether its upgrade must have been tried on a copy lately.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub trial: bool,
+    /// For how long after a completed rollout a failing member raises a notice; absent: a day.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub watch: Option<Millis>,
 }
 
 /// One balancer.

@@ -68,8 +68,10 @@ pub struct Capabilities {
     pub first_start_can_stay: bool,
     /// Whether logins change in one transaction with the fencing table.
     pub transactional_fencing: bool,
-    /// Whether the application's login and its poolers can be declared.
+    /// Whether the application's login can be declared.
     pub application_login: bool,
+    /// Whether its poolers can.
+    pub poolers: bool,
     /// Whether the sessions of the temporary login can be limited.
     pub connection_limit: bool,
     /// Whether accounts of Windows can stand in for the temporary login.
@@ -98,6 +100,7 @@ const POSTGRES: Capabilities = Capabilities {
     first_start_can_stay: true,
     transactional_fencing: true,
     application_login: true,
+    poolers: true,
     connection_limit: true,
     windows_accounts: false,
     needs_tls: false,
@@ -117,7 +120,8 @@ const MARIADB: Capabilities = Capabilities {
     trial_server: false,
     first_start_can_stay: true,
     transactional_fencing: false,
-    application_login: false,
+    application_login: true,
+    poolers: false,
     connection_limit: true,
     windows_accounts: false,
     needs_tls: false,
@@ -138,6 +142,7 @@ const SQLSERVER: Capabilities = Capabilities {
     first_start_can_stay: false,
     transactional_fencing: false,
     application_login: false,
+    poolers: false,
     connection_limit: false,
     windows_accounts: true,
     needs_tls: true,
@@ -158,6 +163,7 @@ const SQLITE: Capabilities = Capabilities {
     first_start_can_stay: false,
     transactional_fencing: true,
     application_login: false,
+    poolers: false,
     connection_limit: false,
     windows_accounts: false,
     needs_tls: false,

@@ -72,3 +72,22 @@ pub enum Probe {
         directory: String,
     },
 }
+
+impl Probe {
+    /// Whether it tells how the application is now. Others are about its start, its files or its database.
+    pub const fn is_repeatable(&self) -> bool {
+        matches!(self, Probe::Http { .. } | Probe::Tcp { .. } | Probe::Command { .. })
+    }
+
+    /// Whether it passes only if the application's answer holds `version`.
+    pub fn expects(&self, version: &str) -> bool {
+        match self {
+            Probe::Http { contains, headers, json, .. } => {
+                headers.values().chain(json.values()).chain([contains]).any(|text| text.contains(version))
+            }
+            Probe::Command { contains, .. } => contains.contains(version),
+            Probe::Log { must, .. } => must.iter().any(|pattern| pattern.replace('\\', "").contains(version)),
+            Probe::Tcp { .. } | Probe::Sql { .. } | Probe::Settings { .. } | Probe::Unused { .. } => false,
+        }
+    }
+}

@@ -42,11 +42,15 @@ pub enum StepValue {
     StayLogin,
     /// The member whose `start-service` found it running, and started nothing.
     StayMember,
+    /// There when the plan lets a first start stay in service.
+    StayPlanned,
+    /// Where the server's log ended when the database was locked.
+    LogPosition,
 }
 
 impl StepValue {
     /// All but the copied files.
-    const FIXED: [StepValue; 17] = [
+    const FIXED: [StepValue; 19] = [
         StepValue::Path,
         StepValue::Verifier,
         StepValue::Login,
@@ -64,6 +68,8 @@ impl StepValue {
         StepValue::StayUnit,
         StepValue::StayLogin,
         StepValue::StayMember,
+        StepValue::StayPlanned,
+        StepValue::LogPosition,
     ];
 
     /// What stands before and after the database's name.
@@ -87,6 +93,8 @@ impl StepValue {
             StepValue::StayUnit => ("stay", Some("unit")),
             StepValue::StayLogin => ("stay", Some("login")),
             StepValue::StayMember => ("stay", Some("member")),
+            StepValue::StayPlanned => ("stay", Some("planned")),
+            StepValue::LogPosition => ("log", Some("position")),
         }
     }
 
@@ -140,6 +148,8 @@ mod tests {
             ("stay.a-b.unit", StepValue::StayUnit),
             ("stay.a-b.login", StepValue::StayLogin),
             ("stay.a-b.member", StepValue::StayMember),
+            ("stay.a-b.planned", StepValue::StayPlanned),
+            ("log.a-b.position", StepValue::LogPosition),
         ];
         let database = DatabaseName::new("a-b").unwrap();
         assert_eq!(names.len(), StepValue::FIXED.len() + 1);

@@ -40,6 +40,7 @@ pub(super) fn members(
                 enrolled: node.is_some(),
                 address: node.map_or(address, |n| &n.address).to_owned(),
                 app_version: sight.and_then(|s| s.app_version.clone()),
+                health: sight.and_then(|s| s.health.clone()),
                 agent_version: node.map(|n| n.agent_version.clone()).unwrap_or_default(),
                 phase: state.rollout.as_ref().map(|r| member_phase(r, name)).unwrap_or_default(),
                 in_balancer: state.rollout.as_ref().and_then(|r| in_balancer(r, name)),

@@ -18,6 +18,8 @@ pub struct MemberPicture {
     pub balancer: &'static str,
     /// `running`, `stopped`, `started`, `proven` or empty if the rollout has not touched it.
     pub service: &'static str,
+    /// How many milliseconds ago that was observed; none if it follows from the steps.
+    pub checked: Option<u64>,
     /// The application's version, if read.
     pub version: String,
     /// What it does or waits for.
@@ -26,7 +28,38 @@ pub struct MemberPicture {
 
 /// Every member of the view, by name, as of `now`.
 pub fn members(view: &StatusView, now: u64) -> Vec<MemberPicture> {
-    view.members.iter().map(|m| member(view, m, now)).collect()
+    view.members.iter().map(|m| observed(member(view, m, now), view, m, now)).collect()
+}
+
+/// How long after a rollout its last word on the balancers is still shown. `doctor` asks them.
+const BALANCER_SHOWN_MS: u64 = 15_000;
+
+/// What the agent has observed takes the place of what steps once did.
+fn observed(mut picture: MemberPicture, view: &StatusView, member: &MemberView, now: u64) -> MemberPicture {
+    let Some(health) = &member.health else { return picture };
+    let ended = view.rollout.as_ref().map(|rollout| rollout.ended);
+    // From before the rollout.
+    if ended == Some(None) && health.round.is_empty() {
+        return picture;
+    }
+    (picture.service, picture.checked) = (health.state.word(), Some(health.age.0));
+    if let Some(running) = &health.running {
+        picture.version = running.to_string();
+    }
+    if ended.flatten().is_some_and(|ended| now.saturating_sub(ended) > BALANCER_SHOWN_MS) {
+        picture.balancer = "";
+    }
+    picture
+}
+
+impl MemberPicture {
+    /// The service's state, with its age where it was observed.
+    pub fn service_text(&self) -> String {
+        match self.checked {
+            Some(age) => format!("{} ({} s ago)", self.service, age / 1000),
+            None => self.service.to_owned(),
+        }
+    }
 }
 
 fn member(view: &StatusView, member: &MemberView, now: u64) -> MemberPicture {
@@ -39,6 +72,7 @@ fn member(view: &StatusView, member: &MemberView, now: u64) -> MemberPicture {
             None => "",
         },
         service: "",
+        checked: None,
         version: member.app_version.clone().unwrap_or_default(),
         doing: String::new(),
     };
@@ -138,10 +172,12 @@ pub fn headline(rollout: &RolloutView) -> String {
     if stages.is_empty() { rollout.state.clone() } else { stages.join(", ") }
 }
 
-/// How long users have been without service; none before it began.
+/// How long users have been without service, also during a restore; none before it began.
 pub fn outage_ms(rollout: &RolloutView, now: u64) -> Option<u64> {
     let end = rollout.outage_ended.or(rollout.ended).unwrap_or(now);
-    Some(end.saturating_sub(rollout.outage_began?))
+    let second_end = rollout.second_outage_ended.or(rollout.ended).unwrap_or(now);
+    let second = rollout.second_outage_began.map_or(0, |began| second_end.saturating_sub(began));
+    Some(end.saturating_sub(rollout.outage_began?) + second)
 }
 
 /// How many settings were changed, and how many of them are still owed.

@@ -172,7 +172,7 @@ fn each_law_catches_its_own_damage() {
             first(p, ActionKind::ProveNoWriters).after_all = Some(StepId(8))
         }),
         (FaultCode::LawBackupBeforeUpgrade, |p| loose(first(p, ActionKind::Backup))),
-        (FaultCode::LawDoorBeforeGrant, |p| first(p, ActionKind::MintCredential).after = vec![StepId(12)]),
+        (FaultCode::LawDoorBeforeGrant, |p| first(p, ActionKind::MintCredential).after = vec![StepId(10)]),
         (FaultCode::LawGrantWhole, |p| first(p, ActionKind::CloseGrant).grant = None),
         (FaultCode::LawOneUpgrade, |p| first(p, ActionKind::UpgradeDatabase).irreversible = false),
         (FaultCode::LawExecutorNotHolder, |p| first(p, ActionKind::CloseGrant).who = Who::Executor),

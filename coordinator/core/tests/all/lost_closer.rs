@@ -45,7 +45,7 @@ fn a_lost_witness_is_removed_and_another_agent_closes() {
     assert_eq!(closer, member("db1"));
     let (owner, text, remedy) = night.advice();
     assert_eq!(owner, Owner::Person, "{text}");
-    let remove = "lockkeeper member remove db1 --reason R, which gives up the backup set on it";
+    let remove = "without the backup on it, then an admin may: lockkeeper member remove db1 --reason R";
     assert!(remedy.contains(remove), "{remedy}");
 
     let remove = TrustCommand::MemberRemove { member: closer.clone(), reason: "its disk is gone".into() };

@@ -4,6 +4,7 @@
 
 mod access;
 mod adopt;
+mod advice;
 mod alfresco;
 mod amend;
 mod audit;
@@ -21,16 +22,19 @@ mod facts;
 mod four_eyes;
 mod guard;
 mod lint;
+mod lockout;
 mod lost_closer;
 mod lost_witness;
 mod maintenance;
 mod notices;
+mod observed;
 mod page;
 mod people;
 mod plan;
 mod products;
 mod record;
 mod restore_first;
+mod rollback;
 mod rolling;
 mod rollout;
 mod sample_profile;

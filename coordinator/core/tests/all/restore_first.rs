@@ -124,8 +124,8 @@ fn a_failed_tool_is_left_to_a_person() {
     night.group.lead();
     assert!(night.halted());
     let (_, _, remedy) = night.advice();
-    let (back, on) = ("lockkeeper restore --reason R", "lockkeeper takeover main --restore-first --reason R");
-    assert_eq!(remedy, format!("{back} (back to 20.6.1), or: {on}"));
+    let (back, on) = ("lockkeeper rollback", "lockkeeper takeover main --restore-first --reason R");
+    assert_eq!(remedy, format!("{back} (or: {on})"));
     assert_eq!(night.restore_first(), "applied");
     assert_eq!(night.ends(), "completed");
 }
@@ -219,9 +219,9 @@ fn who_keeps_the_set_is_not_elected() {
         *who = vec![member("n3"), member("n1")];
         plan.policy.upgraders.insert(main(), vec![member("n3"), member("n2")]);
     });
-    let shut = night.until(ActionKind::ShutDoor);
-    assert_eq!(shut.attempt.member, member("n3"), "it took the set as well");
-    night.group.finish(&shut);
+    let proof = night.until(ActionKind::ProveBackup);
+    assert_eq!(proof.attempt.member, member("n3"), "it took the set as well");
+    night.group.finish(&proof);
     let hand_over =
         Command::SetExecutor { rollout: night.rollout().id, target: door.clone(), member: member("n1") };
     assert_eq!(code(&night.group.commit(None, hand_over)), "applied");

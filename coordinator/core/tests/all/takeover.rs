@@ -114,7 +114,10 @@ fn a_failed_tool_that_left_a_finished_schema_is_recorded_by_a_person() {
     assert!(night.halted());
     let (_, old, _) = night.grant();
     let (_, text, remedy) = night.advice();
-    assert_eq!(remedy, "lockkeeper takeover main --reason R", "{text}");
+    assert!(
+        remedy.starts_with("lockkeeper rollback") && remedy.ends_with("lockkeeper takeover main --reason R)"),
+        "{text}: {remedy}"
+    );
     assert_eq!(night.takeover(None), "applied");
     assert!(!night.halted());
     assert!(matches!(
@@ -133,9 +136,8 @@ fn a_touched_database_is_not_granted_again() {
         night.lose(left);
         assert_eq!(night.takeover(None), "LK3019");
         let (_, text, remedy) = night.advice();
-        let (on, back) =
-            ("lockkeeper takeover main --restore-first --reason R", "lockkeeper restore --reason R");
-        assert_eq!(remedy, format!("{on}, or: {back} (back to 20.6.1)"), "{text}");
+        let (on, back) = ("lockkeeper takeover main --restore-first --reason R", "lockkeeper rollback");
+        assert_eq!(remedy, format!("{on} (or: {back})"), "{text}");
         assert!(night.halted());
     }
 }

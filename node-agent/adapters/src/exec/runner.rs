@@ -16,6 +16,7 @@ use super::{
     starting,
     tail::{Tail, drain},
     through::{Through, proven},
+    transcript::{Transcript, masked},
 };
 use crate::clock;
 use lockkeeper_core::plan::action::OnAgentLoss;
@@ -42,6 +43,9 @@ const JOB_LIMIT: Duration = Duration::from_secs(60);
 
 /// How long after a command's end its output pipes may stay open, held by something it left in the background.
 const PIPE_LINGER: Duration = Duration::from_secs(2);
+
+/// How often a command's own files are read for its transcript.
+const FOLLOW_EVERY: Duration = Duration::from_millis(500);
 
 /// What the arguments ask for.
 enum Mode {
@@ -136,7 +140,7 @@ async fn unit(spool: Spool) -> Result<(), RunnerError> {
         return Err(RunnerError::Job("this unit was started before".into()));
     }
     let began_ms = clock::wall_ms();
-    let tails = Tails::default();
+    let tails = Tails::begin(&job, &spool);
     let family = Family { leader: me.clone(), mark: Job::mark(spool.dir()), spare: Some(me.pid) };
     let through = job.until.as_ref().map(Through::begin).transpose().map_err(io("marking a log"))?;
     let end = match start(&job, &spool, &tails) {
@@ -155,6 +159,7 @@ async fn unit(spool: Spool) -> Result<(), RunnerError> {
                 () = tokio::time::sleep(job.timeout.into()) => End::TimedOut,
                 () = agent_gone(&mut agent, job.on_agent_loss) => End::AgentLost,
                 () = &mut told_to_end => End::Killed,
+                never = tails.follow() => never,
             };
             let stays = job.stays() && matches!(end, End::Through(_));
             if !stays
@@ -225,27 +230,53 @@ fn how(status: ExitStatus) -> End {
     }
 }
 
-#[derive(Default, Clone)]
+#[derive(Clone)]
 struct Tails {
     out: Arc<Mutex<Tail>>,
     err: Arc<Mutex<Tail>>,
 }
 
+/// The files that a command writes its standard output and error to, where those are no pipes.
+fn output_files(job: &Job, spool: &Spool) -> [Option<PathBuf>; 2] {
+    match (&job.output, job.log()) {
+        (_, Some(log)) => [Some(PathBuf::from(log)), None],
+        (Output::Spool, None) => ["stdout", "stderr"].map(|name| Some(spool.dir().join(name))),
+        (Output::Tail, None) => [None, None],
+    }
+}
+
 impl Tails {
-    fn texts(&self, job: &Job, spool: &Spool) -> (String, String) {
-        let (spooled, log) = ([("stdout", &self.out), ("stderr", &self.err)], job.log());
-        let files: Vec<_> = match (&job.output, log) {
-            (_, Some(log)) => vec![(PathBuf::from(log), &self.out)],
-            (Output::Spool, None) => spooled.map(|(name, tail)| (spool.dir().join(name), tail)).into(),
-            (Output::Tail, None) => Vec::new(),
-        };
-        for (path, tail) in files {
-            if let (Ok(bytes), Ok(mut tail)) = (read_end(&path), tail.lock()) {
-                tail.push(&bytes);
+    fn begin(job: &Job, spool: &Spool) -> Self {
+        let [out, err] = output_files(job, spool).map(|file| {
+            let mut tail = Tail::default();
+            tail.transcript = Some(Transcript::begin(spool.dir(), &job.secrets, file));
+            Arc::new(Mutex::new(tail))
+        });
+        Self { out, err }
+    }
+
+    /// Keeps the transcript up with the command's files; never ends.
+    async fn follow(&self) -> End {
+        loop {
+            tokio::time::sleep(FOLLOW_EVERY).await;
+            for mut tail in [&self.out, &self.err].into_iter().flat_map(|tail| tail.lock()) {
+                tail.transcript.iter_mut().for_each(Transcript::follow);
             }
         }
-        let text = |tail: &Mutex<Tail>| tail.lock().map(|t| t.text(&job.secrets)).unwrap_or_default();
-        (text(&self.out), text(&self.err))
+    }
+
+    fn texts(&self, job: &Job, spool: &Spool) -> (String, String) {
+        let text = |tail: &Mutex<Tail>, file: Option<PathBuf>| {
+            let Ok(mut tail) = tail.lock() else { return String::new() };
+            tail.push(&file.and_then(|file| read_end(&file).ok()).unwrap_or_default());
+            let text = masked(tail.text(&job.secrets).as_bytes());
+            if let Some(transcript) = tail.transcript.take() {
+                transcript.end(&text);
+            }
+            text
+        };
+        let [out, err] = output_files(job, spool);
+        (text(&self.out, out), text(&self.err, err))
     }
 }
 

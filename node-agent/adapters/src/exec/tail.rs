@@ -1,14 +1,16 @@
 //! The last bytes of a stream. Knows nothing about where they come from.
 
-use super::TAIL_MAX;
+use super::{TAIL_MAX, transcript::Transcript};
 use std::collections::VecDeque;
 use tokio::io::{AsyncRead, AsyncReadExt};
 
 /// Keeps the last [`TAIL_MAX`] bytes it was given.
-#[derive(Debug, Default)]
+#[derive(Default)]
 pub struct Tail {
     bytes: VecDeque<u8>,
     dropped: u64,
+    /// Gets all of the stream, if that is kept.
+    pub transcript: Option<Transcript>,
 }
 
 impl Tail {
@@ -46,6 +48,7 @@ pub async fn drain(mut stream: impl AsyncRead + Unpin, tail: &std::sync::Mutex<T
             Ok(n) => {
                 if let (Ok(mut tail), Some(read)) = (tail.lock(), buffer.get(..n)) {
                     tail.push(read);
+                    tail.transcript.iter_mut().for_each(|transcript| transcript.push(read));
                 }
             }
         }

@@ -46,7 +46,7 @@ impl Units {
         Self { program: program.into(), root: root.into() }
     }
 
-    fn spool(&self, name: &str) -> Spool {
+    pub(crate) fn spool(&self, name: &str) -> Spool {
         Spool::at(self.root.join(name).join("unit"))
     }
 

@@ -7,7 +7,10 @@ use crate::{
     probe::log::Mark,
 };
 use lockkeeper_agent::host::{Done, Failure, Work};
-use lockkeeper_core::{ids::Token, plan::action::Probe};
+use lockkeeper_core::{
+    ids::{Attempt, RolloutId, StepId, Token},
+    plan::action::Probe,
+};
 use serde::{Deserialize, Serialize};
 use std::{
     collections::BTreeMap,
@@ -33,8 +36,8 @@ pub struct Note {
     pub ended_ms: u64,
 }
 
-/// How many attempts are kept: some hundred rollouts, at most 200 KiB each. What happened is in the log and in the
-/// journal; the spool only has the whole tails of output.
+/// How many attempts are kept: some hundred rollouts. What happened is in the log and in the journal; the spool
+/// has the output.
 const KEPT: usize = 2000;
 
 /// Removes the oldest attempts beyond [`KEPT`] that are over. Called once at the agent's start.
@@ -64,11 +67,15 @@ pub fn token_word(token: Token) -> String {
     format!("{}-{}", token.generation.0, token.index.0)
 }
 
+/// An attempt's name without its token.
+pub fn name_prefix(rollout: RolloutId, step: StepId, attempt: Attempt) -> String {
+    format!("r{}-s{}-a{}-t", rollout.0, step.0, attempt.0)
+}
+
 impl AttemptDir {
     /// The directory of `work` below `spool`.
     pub fn new(spool: &Path, work: &Work) -> Self {
-        let name =
-            format!("r{}-s{}-a{}-t{}", work.rollout.0, work.step.0, work.attempt.0, token_word(work.token));
+        let name = name_prefix(work.rollout, work.step, work.attempt) + &token_word(work.token);
         Self { dir: spool.join(&name), name }
     }
 

@@ -102,7 +102,14 @@ impl SystemHost {
             |ip: IpAddr| !ip.to_canonical().is_loopback() && super::machine::is_own(ip.to_canonical());
         let own = query.addresses.iter().filter(|address| address.parse().is_ok_and(is_own));
         facts.addresses = (!query.addresses.is_empty()).then(|| own.cloned().collect());
+        facts.output = query.output.as_ref().and_then(|output| self.output(output));
+        if let Some(health) = &query.health {
+            facts.health = Some(self.health(health).await);
+        }
         let looking = Looking::begin(LOOK_WITHIN);
+        if let Some(rollback) = &query.rollback {
+            facts.rollback = looking.at("", "its backups", self.before_rollback(rollback)).await;
+        }
         let installed: OptionFuture<_> = query.version.as_ref().map(version).into();
         let isolation: OptionFuture<_> = query.prove.is_some().then(|| self.try_isolation()).into();
         let machine: OptionFuture<_> = query.machine.then(|| self.machine(query)).into();

@@ -12,12 +12,15 @@ mod clean_up;
 mod copy;
 mod engines;
 mod facts;
+mod health;
 mod judge;
 mod login_file;
 mod looking;
 pub mod machine;
+mod output;
 mod prove;
 mod release;
+mod rollback;
 mod run;
 mod service;
 mod serving;
@@ -38,7 +41,7 @@ use crate::{HostCode, exec::unit::Units, probe::settle::Progress, template::Valu
 use async_trait::async_trait;
 use engines::Engines;
 use lockkeeper_agent::{
-    host::{Done, FactsQuery, Failure, Host, HostFacts, Postcheck, Precheck, Unit, Work},
+    host::{Blocked, Done, FactsQuery, Failure, Host, HostFacts, Postcheck, Precheck, Unit, Work},
     isolation::Rules,
 };
 use lockkeeper_core::{
@@ -278,6 +281,15 @@ impl Host for SystemHost {
                 }
             })
             .await
+    }
+
+    async fn obstacle(&self, work: &Work) -> Option<Blocked> {
+        let Action::UpgradeDatabase(step) = &work.action else { return None };
+        let seen = self.engines.of(&work.targets, &step.database).ok()?.lock_wait(work).await;
+        seen.inspect_err(
+            |refusal| tracing::debug!(%refusal, "whether the migration waits for a lock is unknown"),
+        )
+        .ok()?
     }
 
     async fn kill(&self, work: &Work, unit: &Unit) -> Result<(), Failure> {

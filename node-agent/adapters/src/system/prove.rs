@@ -73,6 +73,13 @@ impl SystemHost {
         let mut progress = self.take_progress(&attempt.name);
         let pace = Pace { settle: step.settle, interval: step.interval };
         let finding = pursue(&first_start.asked(&step.probes), pace, &around, &mut progress).await;
+        let passed = matches!(finding, Finding::Settled(_)).then_some(step.probes.as_slice());
+        if matches!(first_start, super::stay::FirstStart::Gone)
+            && !matches!(finding, Finding::Never(_))
+            && let Some(failure) = self.refutes_start(work, passed).await
+        {
+            return Postcheck::Refuted(failure);
+        }
         match finding {
             Finding::Settled(evidence) => match attempt.done(evidence) {
                 Ok(done) => Postcheck::Proven(done),

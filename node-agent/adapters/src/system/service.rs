@@ -74,7 +74,7 @@ impl SystemHost {
         Ok(digest(&values.command(command)?))
     }
 
-    async fn state(&self, work: &Work, action: &ServiceAction) -> Result<ServiceState, Failure> {
+    pub(super) async fn state(&self, work: &Work, action: &ServiceAction) -> Result<ServiceState, Failure> {
         Ok(match &action.service {
             // A stop must work although nobody says any more where the database was.
             ServiceSpec::Process { command, .. } => {
@@ -177,7 +177,9 @@ impl SystemHost {
         version: Option<&str>,
     ) -> Result<Option<String>, Failure> {
         let ServiceSpec::Process { command, .. } = &action.service else {
-            if work.captured.as_deref() == Some(RUNNING) && self.is_untouched(work)? {
+            let repeated =
+                work.inputs.contains_key(&lockkeeper_core::rollout::health::restart_mark(work.step));
+            if repeated || (work.captured.as_deref() == Some(RUNNING) && self.is_untouched(work)?) {
                 return Ok(None);
             }
             // Its start may have been ended with the agent that ran it, and have done its work all the same.

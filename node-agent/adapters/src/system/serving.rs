@@ -126,7 +126,7 @@ pub(super) fn unworkable(application: &ApplicationQuery) -> Option<Proof> {
 }
 
 /// What the probes see, or what is missing.
-async fn answer(ready: &[Probe], beside: &Beside) -> Result<String, String> {
+pub(super) async fn answer(ready: &[Probe], beside: &Beside) -> Result<String, String> {
     if ready.is_empty() {
         return Ok("it runs; nothing else is asked of it before its start".to_owned());
     }

@@ -5,7 +5,9 @@
 
 use crate::clock;
 use async_trait::async_trait;
-use lockkeeper_agent::host::{Done, FactsQuery, Failure, Host, HostFacts, Postcheck, Precheck, Unit, Work};
+use lockkeeper_agent::host::{
+    Blocked, Done, FactsQuery, Failure, Host, HostFacts, Postcheck, Precheck, Unit, Work,
+};
 use lockkeeper_core::ids::{Attempt, RolloutId, StepId, Token};
 use std::{
     collections::BTreeMap,
@@ -78,6 +80,10 @@ impl<H: Host> Host for Timed<H> {
 
     async fn adopt(&self, work: &Work, unit: &Unit) -> Result<(), Failure> {
         self.timing(work, self.host.adopt(work, unit)).await
+    }
+
+    async fn obstacle(&self, work: &Work) -> Option<Blocked> {
+        self.host.obstacle(work).await
     }
 
     async fn kill(&self, work: &Work, unit: &Unit) -> Result<(), Failure> {
@@ -162,6 +168,7 @@ mod tests {
             owes: None,
             permitted: std::collections::BTreeSet::new(),
             held: Vec::new(),
+            expected: None,
             marks: Arc::default(),
         }
     }

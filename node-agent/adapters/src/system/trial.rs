@@ -370,6 +370,20 @@ impl Tries {
             None => Failure::from(refusal),
         })?;
         let ended_well = ended.is_ok();
+        for (table, failed) in FAILURE_MARKS.iter().filter(|_| ended_well) {
+            // Most databases have no such table.
+            if copy
+                .value(&format!("select count(*) from {table} where {failed}"))
+                .await
+                .is_ok_and(|count| count.trim() != "0")
+            {
+                let text = format!(
+                    "{} reported success, but left the mark of a failed migration in {table}",
+                    what(&step.command)
+                );
+                return Err(HostCode::CommandFailed.failure(text));
+            }
+        }
         let before = if step.schema.before.is_empty() { "unknown" } else { &step.schema.before };
         let seen = format!("schema {before} -> {}", value.trim());
         match (judge(&step.schema, &value, ended_well), ended) {
@@ -377,8 +391,6 @@ impl Tries {
                 End::Through(proof) => format!("{seen}, and ready: {proof}"),
                 _ => seen,
             }),
-            // An application does more at its first start than the schema tells.
-            (Judgement::Finished, Err(failure)) if step.until.is_none() => Ok(format!("{seen}, although {failure}")),
             (_, Err(failure)) => Err(match copy.refused() {
                 Some(why) => HostCode::NotApart.failure(format!("{why}; {}", failure.text)),
                 None => Failure { text: format!("{}; {seen}", failure.text), ..failure },
@@ -405,6 +417,10 @@ impl Tries {
         Ok(Some((beside, at)))
     }
 }
+
+/// Where golang-migrate and Flyway remember a failed migration.
+const FAILURE_MARKS: [(&str, &str); 2] =
+    [("schema_migrations", "dirty"), ("flyway_schema_history", "not success")];
 
 /// A failure that tells nothing of the night.
 const fn open(failure: Failure) -> (TrialVerdict, Failure) {

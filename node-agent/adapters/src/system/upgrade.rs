@@ -1,7 +1,7 @@
 //! UpgradeDatabase as a step: the one run of the vendor's tool that a grant allows, judged by the schema it leaves.
 //!
 //! The tool runs in a unit; the login minted for it reaches it through its environment or a 0600 file that is removed as
-//! soon as the tool has ended. Its exit status alone proves nothing in either direction.
+//! soon as the tool has ended. It has succeeded only if it says so, the schema agrees, and it left no mark of a failure.
 
 use super::{SystemHost, login_file, run::what, watch};
 use crate::{
@@ -66,16 +66,18 @@ impl SystemHost {
         let (judgement, value) =
             self.engines.of(&work.targets, &step.database)?.judge(&step.schema, false).await?;
         Ok(match judgement {
-            Judgement::Finished if step.until.is_none() || same(&value, &step.schema.before) => {
+            Judgement::Finished
+                if (step.until.is_none() && work.attempt.0 <= 1) || same(&value, &step.schema.before) =>
+            {
                 let evidence = format!("schema {value}, as it shall be, before this attempt did anything");
                 Precheck::AlreadyDone(Done { evidence, ..Done::default() })
             }
-            // A first start may write the version before its patches run: one that broke off in between reads the same.
+            // A tool may write the version before its patches run: one that broke off in between reads the same.
             Judgement::Finished if step.resumes => Precheck::Ready { captured: String::new() },
             Judgement::Finished => Precheck::Mismatch {
                 expected: format!("schema {}, as before", step.schema.before),
                 found: format!(
-                    "schema {value}, by a first start that was not seen to reach its end, and it does not resume"
+                    "schema {value}, by an attempt that was not seen to reach its end, and it does not resume"
                 ),
             },
             Judgement::AsBefore => Precheck::Ready { captured: String::new() },
@@ -154,7 +156,7 @@ impl SystemHost {
         Err(Failure { text: format!("{}; {told}", breach.text), ..breach })
     }
 
-    /// What the tool's end means: a failure is one only if the schema is not what it shall be.
+    /// What the tool's end means. Its failure stands, whatever the schema reads.
     async fn upgraded(
         &self,
         work: &Work,
@@ -176,10 +178,6 @@ impl SystemHost {
             Err(failure) => failure,
         };
         match self.engines.of(&work.targets, &step.database)?.judge(&step.schema, false).await {
-            // An application does more at its first start than the schema tells.
-            Ok((Judgement::Finished, value)) if step.until.is_none() => {
-                Ok(format!("{}, although {}", format_args!("schema {value} as it shall be"), failure.text))
-            }
             Ok((judgement, value)) => {
                 Err(Failure { text: format!("{}; {}", failure.text, left(judgement, &value)), ..failure })
             }
@@ -196,13 +194,23 @@ impl SystemHost {
         step: &UpgradeDatabase,
     ) -> Result<Postcheck, Failure> {
         let attempt = self.attempt(work);
-        // A note is left only when the tool ended well, or its failure was outweighed by the schema.
+        // A note is left only when the tool ended well.
         let ended_well = attempt.note()?.is_some();
         let (judgement, value) =
             self.engines.of(&work.targets, &step.database)?.judge(&step.schema, ended_well).await?;
         let before = if step.schema.before.is_empty() { "unknown" } else { &step.schema.before };
         Ok(match judgement {
-            Judgement::Finished if ended_well || step.until.is_none() => {
+            Judgement::Finished if ended_well => {
+                let left = self.engines.of(&work.targets, &step.database)?.foreign_locks().await?;
+                if let Some(mark) = left.locks.iter().find(|lock| lock.is_failed_migration()) {
+                    self.give_up_stay(work).await;
+                    let text = format!(
+                        "{} reported success, but left the mark of a failed migration: {}",
+                        what(&step.command),
+                        mark.lock
+                    );
+                    return Ok(Postcheck::Refuted(HostCode::CommandFailed.failure(text)));
+                }
                 let mut done = attempt.done(format!("schema {before} -> {value}, judged finished"))?;
                 if step.stays() && self.first_start(work)?.runs() {
                     done.evidence.push_str("; it stays in service");
@@ -210,7 +218,11 @@ impl SystemHost {
                 }
                 Postcheck::Proven(done)
             }
-            Judgement::Finished | Judgement::AsBefore | Judgement::Touched => {
+            Judgement::Finished => {
+                self.give_up_stay(work).await;
+                Postcheck::Refuted(HostCode::CommandFailed.failure(left(judgement, &value)))
+            }
+            Judgement::AsBefore | Judgement::Touched => {
                 self.give_up_stay(work).await;
                 let expected = match step.schema.after.trim() {
                     "" => "another version, not below the one before".to_owned(),
@@ -243,7 +255,7 @@ fn left(judgement: Judgement, value: &str) -> String {
             format!("whether the database is untouched (schema {value}) is judged when its holder is out")
         }
         Judgement::Finished => {
-            format!("the database reads finished (schema {value}), but its first start did not reach its end")
+            format!("the database reads finished (schema {value}), but its migration did not reach its end")
         }
         Judgement::Touched => format!("the database is touched (schema {value})"),
     }

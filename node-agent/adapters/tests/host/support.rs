@@ -100,6 +100,7 @@ pub fn work(action: Action) -> Work {
         owes: None,
         permitted: std::collections::BTreeSet::new(),
         held: Vec::new(),
+        expected: None,
         marks: Arc::default(),
     }
 }

@@ -5,12 +5,13 @@ use crate::{
     Answer, BeforeStart, Copier, DatabaseAdapter, Refusal, Step,
     backup::set::BackupSet,
     instance::{Instance, Login},
+    lock_wait::{self, Blocker},
     minting,
     purpose::Purpose,
 };
 use async_trait::async_trait;
-use lockkeeper_agent::host::{DatabaseFacts, Failure, Postcheck, Precheck, Work};
-use lockkeeper_core::observe::ForeignLocks;
+use lockkeeper_agent::host::{Blocked, DatabaseFacts, Failure, Postcheck, Precheck, Work};
+use lockkeeper_core::observe::{ForeignLocks, WrittenRows};
 use secrecy::SecretString;
 use std::collections::BTreeMap;
 
@@ -37,6 +38,9 @@ pub trait Shows: Reach {
     fn copier(&self) -> Option<&dyn Copier> {
         None
     }
+
+    /// The sessions of others that `login` has been waiting for since a second or more.
+    async fn blockers(&self, found: &Self::Found, login: &str) -> Answer<Vec<Blocker>>;
 
     /// Other tools' locks.
     async fn locks(&self) -> Answer<ForeignLocks>;
@@ -165,6 +169,12 @@ where
         self.leaving(work, self.watch_grant(work).await)
     }
 
+    async fn lock_wait(&self, work: &Work) -> Answer<Option<Blocked>> {
+        let (found, _silent) = self.find_answering(Purpose::Inspect).await?;
+        let blockers = self.blockers(&found, &self.login_of(work.token, work.me.as_str())?).await?;
+        Ok(lock_wait::report(&self.spec.name, blockers))
+    }
+
     async fn holder_values(&self, work: &Work) -> Result<BTreeMap<String, SecretString>, Failure> {
         let password = match self.account_of(work.me.as_str()) {
             // Windows vouches for it.
@@ -174,6 +184,10 @@ where
         let login = Login::new(self.login_of(work.token, work.me.as_str())?, password);
         let instance = self.instance_for(&login).await?;
         Ok(login.values(&instance, &self.spec.name))
+    }
+
+    async fn written_rows(&self, outputs: &BTreeMap<String, String>) -> Answer<WrittenRows> {
+        self.written_since_unlock(&self.find().await?, outputs).await
     }
 
     async fn query_value(&self, sql: &str) -> Result<String, Failure> {

@@ -5,6 +5,7 @@ mod adapter;
 mod admit;
 mod backup;
 mod close;
+mod loss;
 mod open;
 mod quiet;
 mod shut;

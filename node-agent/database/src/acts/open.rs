@@ -11,6 +11,7 @@ use crate::{
 };
 use async_trait::async_trait;
 use lockkeeper_agent::host::{Done, Postcheck, Precheck, Work};
+use lockkeeper_core::plan::StepValue;
 
 /// What a door has to give back, in the words of the engine's people.
 pub struct Owed {
@@ -39,6 +40,11 @@ pub trait Opens: Writes {
         act: &Self::Act<'_>,
         missing: Vec<String>,
     ) -> Answer<(String, String)>;
+
+    /// The clients that the server has refused since `Shuts::log_position`; none if there were none, or it does not tell.
+    async fn refused_since(&self, _found: &Self::Found, _position: &str) -> Option<String> {
+        None
+    }
 
     /// What was captured, read back; what the ledger holds beyond it is in the evidence.
     fn read_back(work: &Work, rows: &LedgerRows) -> Answer<String>;
@@ -106,8 +112,15 @@ where
             return Err(DatabaseCode::NotReturned.refuse(owed.still));
         }
         let (name, token) = (&self.spec.name, work.token);
-        let done = evidence::done(format!("door of {name} open with token {token}: {}", owed.given));
-        let outputs = [self.opened_mark(found).await?].into();
+        let mut told = format!("door of {name} open with token {token}: {}", owed.given);
+        if let Some(position) = work.inputs.get(&StepValue::LogPosition.of(&self.name))
+            && let Some(refused) = self.refused_since(found, position).await
+        {
+            told = format!("{refused}; {told}");
+        }
+        let done = evidence::done(told);
+        let mut outputs = self.table_marks(found).await?;
+        outputs.extend([self.opened_mark(found).await?]);
         Ok(Done { read_back: Some(Self::read_back(work, rows)?), outputs, ..done })
     }
 }

@@ -3,7 +3,7 @@
 
 use super::{Dialect, Found, LoginAdapter, Reach, Reached, Writes};
 use crate::{
-    Answer,
+    Answer, DatabaseCode,
     door::sessions::{self, DatabaseSession, Reading, SAMPLE_GAP, SAMPLES, Whom, told},
     evidence,
 };
@@ -26,7 +26,21 @@ where
     }
 
     pub(super) async fn quiet_postcheck(&self, work: &Work) -> Answer<Postcheck> {
-        Ok(Postcheck::Proven(self.prove_no_writers(work).await?))
+        let seen = match self.prove_no_writers(work).await {
+            Err(refusal) if refusal.code == DatabaseCode::ForgottenNode => refusal,
+            other => return other.map(Postcheck::Proven),
+        };
+        // A timer has come since the sessions were ended. It leaves by itself, or the lockout ends what its pooler keeps.
+        let (may_end, others) = self.strangers(work, &self.find().await?, None).await?;
+        Ok(if others.is_empty() && !may_end.is_empty() {
+            Postcheck::Proven(evidence::done(format!(
+                "{}: only {} sessions that the lockout may end",
+                self.spec.name,
+                may_end.len()
+            )))
+        } else {
+            Postcheck::NotYet(seen.to_string())
+        })
     }
 
     /// Ends the sessions of addresses that a person gave up, and those that poolers keep of members that are stopped.

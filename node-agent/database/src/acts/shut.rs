@@ -13,6 +13,7 @@ use crate::{
 };
 use async_trait::async_trait;
 use lockkeeper_agent::host::{Done, Postcheck, Precheck, Work};
+use lockkeeper_core::plan::StepValue;
 use std::collections::BTreeSet;
 
 /// How an engine keeps everybody out.
@@ -41,6 +42,11 @@ pub trait Shuts: Writes {
     /// Refuses while somebody could enter another instance that may take writes one day.
     async fn shut_everywhere(&self, _found: &Self::Found, _holder: Option<&str>) -> Answer<()> {
         Ok(())
+    }
+
+    /// Where the server's log ends now, if it can be read and names refused clients.
+    async fn log_position(&self, _found: &Self::Found) -> Option<String> {
+        None
     }
 
     /// What the door keeps, for people.
@@ -106,7 +112,8 @@ where
         act.finish(work, "shut-door", &detail).await?;
         let judge = self.judge(found.login(), &writers, holder.as_deref());
         let session = found.session();
-        for seen in sessions::end(session, &self.spec.name, &judge, Whom::AllButHolder, 1).await? {
+        // Two readings: a login that had just passed its check is listed a moment later.
+        for seen in sessions::end(session, &self.spec.name, &judge, Whom::AllButHolder, 2).await? {
             tracing::info!(database = %self.name, session = %seen, "ended after the door was shut");
         }
         Ok(())
@@ -136,15 +143,21 @@ where
             self.written_since(work, found).await?
         };
         let kept = if sorted.keep.is_empty() { "none".to_owned() } else { sorted.keep.join(", ") };
-        Ok(evidence::done(format!(
-            "door of {} shut with token {} on {}: {}; kept: {kept}; 0 sessions in {SAMPLES} readings, 0 prepared \
+        // A timer may have written since the step before counted the loss.
+        let mut outputs = Vec::from_iter(self.loss(work, found).await?);
+        outputs.extend(self.log_position(found).await.map(|at| (StepValue::LogPosition.of(&self.name), at)));
+        Ok(evidence::done_with(
+            format!(
+                "door of {} shut with token {} on {}: {}; kept: {kept}; 0 sessions in {SAMPLES} readings, 0 prepared \
              transactions{}; {backup}",
-            self.spec.name,
-            work.token,
-            found.place(),
-            Self::taken(work, rows)?,
-            sessions::told(&reading)
-        )))
+                self.spec.name,
+                work.token,
+                found.place(),
+                Self::taken(work, rows)?,
+                sessions::told(&reading)
+            ),
+            outputs,
+        ))
     }
 
     /// The login of this group's grant that is not closed, if there is one.

@@ -36,6 +36,11 @@ pub trait Writes: Reach {
     /// How many rows were written since they stood there; none if the server cannot tell.
     async fn rows_since(&self, found: &Self::Found, earlier: &str) -> Answer<Option<u64>>;
 
+    /// The id, name and count of written rows of each table that has any; empty if the server does not count by table.
+    async fn table_counters(&self, _found: &Self::Found) -> Answer<Vec<(String, String, u64)>> {
+        Ok(Vec::new())
+    }
+
     /// Where the writes stand while the database holds `content`, for [`Writes::written`].
     async fn held(&self, found: &Self::Found, content: &str) -> Answer<String>;
 

@@ -7,6 +7,7 @@ use super::{
 use crate::{
     Answer,
     door::sessions::{DatabaseSession, Sessions},
+    lock_wait::Blocker,
 };
 use async_trait::async_trait;
 
@@ -38,6 +39,11 @@ pub trait Activity: Logins {
         database: &str,
         accounts: &[Account],
     ) -> Answer<Vec<DatabaseSession>>;
+
+    /// The sessions of others that `login` waits for in `database`, where the engine's adapter can tell.
+    async fn blockers(_session: &Session<Self>, _database: &str, _login: &str) -> Answer<Vec<Blocker>> {
+        Ok(Vec::new())
+    }
 
     /// Tells the server to end a session; that it is gone already is as good.
     async fn end(session: &Session<Self>, seen: &DatabaseSession) -> Answer<()>;

@@ -10,7 +10,7 @@ use crate::{
     Answer, DatabaseCode,
     acts::{Acting, Admits, Closes, Holder, LoginAdapter, Opens, Owed, Reach, Shuts},
     door::{
-        captured::{CapturedLogins, taken, wanted},
+        captured::{CapturedLogins, is_shut, taken, wanted},
         ledger::{DoorRow, DoorState, GrantRow, GrantState, LedgerRows},
         principals::{Sorted, no_leak, no_superusers, ours, sort},
         sessions,
@@ -99,6 +99,7 @@ impl<E: Engine> Admits for LoginAdapter<E> {
             for statement in E::made(&self.spec, login, verifier) {
                 act.session().run(&statement).await?;
             }
+            E::lend(self, act.session(), work, login).await?;
         }
         act.still_ours().await?;
         act.session().run(&E::on(login)).await?;
@@ -137,6 +138,10 @@ impl<E: Engine> Closes for LoginAdapter<E> {
         if self.is_declared(login) {
             Ok(format!("kept {}", E::WORDS.off))
         } else if is_ours(work, &act.rows) {
+            // A first start that stayed in service ends after the unlocking.
+            if !is_shut(work, &act.rows) {
+                E::hand_over(self, act.session(), &[login.to_owned()]).await?;
+            }
             E::unmake(act.session(), &self.spec, login).await
         } else {
             Ok("never made".to_owned())
@@ -182,6 +187,10 @@ impl<E: Engine> Opens for LoginAdapter<E> {
         let (wanted, missing) = (wanted(work, &act.rows)?, missing.into_iter().collect());
         act.still_ours().await?;
         E::let_in(act, &work.cluster, &self.spec.name, &missing).await?;
+        let attempts =
+            act.rows.grants.iter().filter(|row| row.group == work.cluster && row.rollout == work.rollout);
+        let logins: Answer<Vec<_>> = attempts.map(|row| self.login_of(row.token, &row.member)).collect();
+        E::hand_over(self, act.session(), &logins?).await?;
         let detail = format!("{} {missing:?} of {wanted:?}", E::WORDS.on);
         Ok((CapturedLogins { logins: wanted }.to_text()?, detail))
     }

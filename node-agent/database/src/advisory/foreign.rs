@@ -47,6 +47,10 @@ impl<E: Engine> Shows for LoginAdapter<E> {
         E::copier(self)
     }
 
+    async fn blockers(&self, found: &super::Found<E>, login: &str) -> Answer<Vec<crate::lock_wait::Blocker>> {
+        E::blockers(&found.server.session, &self.spec.name, login).await
+    }
+
     async fn locks(&self) -> Answer<ForeignLocks> {
         let found = self.find_for(Purpose::Inspect).await?;
         let target = self.inside(&found, &self.spec.name, Purpose::Inspect).await?;

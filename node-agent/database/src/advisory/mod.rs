@@ -25,6 +25,7 @@ use super::{
 use crate::door::{ledger::LedgerRows, principals::Sorted, sessions::Sessions};
 use async_trait::async_trait;
 use ledger::{Act, Server};
+use lockkeeper_agent::host::Work;
 use lockkeeper_core::cluster::DatabaseSpec;
 use logins::writers;
 use session::{Protocol, Purpose, Session};
@@ -53,6 +54,25 @@ pub trait Engine: Activity + Catalog + Tables + Dialect {
     /// Who copies the live database for a trial, where that can be done.
     fn copier(_adapter: &LoginAdapter<Self>) -> Option<&dyn Copier> {
         None
+    }
+
+    /// Gives the temporary `login` what the application's account has beyond the database.
+    async fn lend(
+        _adapter: &LoginAdapter<Self>,
+        _session: &Session<Self>,
+        _work: &Work,
+        _login: &str,
+    ) -> Answer<()> {
+        Ok(())
+    }
+
+    /// Gives the application's account what these temporary logins created, and drops them. It has its privileges back by now.
+    async fn hand_over(
+        _adapter: &LoginAdapter<Self>,
+        _session: &Session<Self>,
+        _logins: &[String],
+    ) -> Answer<()> {
+        Ok(())
     }
 
     /// Refuses what the cluster file says of the database, if the engine needs more.

@@ -12,7 +12,6 @@ use lockkeeper_core::{
     cluster::{DatabaseSpec, WayBack},
     ids::{ClusterId, DatabaseName, Token},
 };
-use std::collections::BTreeMap;
 
 /// `psql` on the first instance. With several the primary is the one that answers `f` to `pg_is_in_recovery()`.
 pub fn psql(spec: &DatabaseSpec, database: &str, statement: &str) -> String {
@@ -154,17 +153,7 @@ pub fn open(
     if taken.template == Some(false) || taken.in_ledger.is_some() {
         statements.push(format!("alter database {database} is_template false"));
     }
-    // Who passes a privilege on has it from the owner, so those come first.
-    let mut ways: BTreeMap<(bool, &str, bool), Vec<String>> = BTreeMap::new();
-    for way in taken.connect.iter().flatten() {
-        let to = if way.to == PUBLIC { way.to.clone() } else { sql::name(&way.to) };
-        ways.entry((!way.by.is_empty(), way.by.as_str(), way.option)).or_default().push(to);
-    }
-    for ((_, by, option), to) in ways {
-        let option = if option { " with grant option" } else { "" };
-        let grant = format!("grant connect on database {database} to {}{option}", to.join(", "));
-        statements.push(if by.is_empty() { grant } else { format!("set role {}; {grant}", sql::name(by)) });
-    }
+    statements.extend(taken.grants(&database));
     let logins = taken.logins.iter().flatten();
     statements.extend(logins.map(|login| format!("alter role {} login", sql::name(login))));
     let mut lines: Vec<String> =

@@ -16,6 +16,11 @@ pub fn login_name(database: &DatabaseName, token: Token) -> Answer<String> {
     Ok(name)
 }
 
+/// Whether a login is named like those of migrations, trials and checks.
+pub fn is_temporary(login: &str) -> bool {
+    login.starts_with("lk_")
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

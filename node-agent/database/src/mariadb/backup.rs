@@ -44,7 +44,7 @@ impl Copies for MariaDb {
         space::enough(&self.backups()?, self.size(found).await?)
     }
 
-    async fn take(&self, found: &Found, directory: &Path, _group: &ClusterId, _token: Token) -> Answer<Made> {
+    async fn take(&self, found: &Found, directory: &Path, group: &ClusterId, _token: Token) -> Answer<Made> {
         self.dump(found, directory, &self.spec.name).await?;
         let mut make = made_with(&found.server.session, &self.spec.name).await?;
         make.insert(HOLDS.to_owned(), "privileges on routines".to_owned());
@@ -57,7 +57,7 @@ impl Copies for MariaDb {
             make.insert(SEQUENCES.to_owned(), serde_json::json!(names).to_string());
         }
         // Privileges are the server's and outlive a restore, but those on routines.
-        Ok((make, privileges::on_routines(&found.server.session, &self.spec.name).await?))
+        Ok((make, privileges::on_routines(&found.server.session, group, &self.spec.name).await?))
     }
 
     async fn prove(
@@ -70,7 +70,7 @@ impl Copies for MariaDb {
         // The copy may have events of the original, which the server would run.
         self.prove_quiet(found, None, 1).await?;
         if holds_privileges(set) {
-            let now = privileges::on_routines(&found.server.session, &self.spec.name).await?;
+            let now = privileges::on_routines(&found.server.session, group, &self.spec.name).await?;
             let missing: Vec<&String> =
                 now.iter().filter(|now| !set.manifest.properties.contains(now)).collect();
             if !missing.is_empty() {

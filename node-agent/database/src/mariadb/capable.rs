@@ -49,6 +49,7 @@ impl Checks for MariaDb {
         let mut acts = vec![
             ("make and drop a login", self.make_login(found).await),
             ("keep everybody out", self.keep_out(found).await),
+            ("find the application's account", self.heir(&found.server.session).await),
             ("end a session", self.end_session(found, "select connection_id()", "PROCESS").await),
             ("see every write", see_writes(&found.server.session).await),
             ("dump and restore a table", self.dump_and_restore(found).await),

@@ -178,7 +178,9 @@ impl Logins for Maria {
             session.run(&format!("drop user if exists {}", sql::account(login))).await?;
             return Ok("dropped".to_owned());
         }
-        // They act with its privileges, so it keeps them too.
+        // They act with its privileges, so it keeps those that they can need.
+        let _never_given =
+            session.try_rows(&format!("revoke set user on *.* from {}", sql::account(login))).await?;
         Ok(format!("kept locked, as these act as it: {}", made.join(", ")))
     }
 }

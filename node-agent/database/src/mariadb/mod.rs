@@ -4,6 +4,7 @@
 //! is about to do first. In the target nothing but reading is done by the administrator; changes there belong to the login
 //! of the grant.
 
+mod application;
 mod backup;
 mod capable;
 mod catalog;
@@ -14,6 +15,7 @@ mod definers;
 mod disks;
 mod dump;
 mod foreign;
+mod handover;
 mod inventory;
 mod ledger;
 mod logins;
@@ -43,6 +45,9 @@ use super::{
     advisory::{self, Engine, Words, ledger::LEDGER},
 };
 use crate::door::{mint::Verifier, native};
+use async_trait::async_trait;
+use lockkeeper_agent::host::Work;
+use session::Session;
 
 /// MariaDB, for what is shared with other engines.
 #[derive(Default)]
@@ -69,6 +74,7 @@ impl Dialect for Maria {
     }
 }
 
+#[async_trait]
 impl Engine for Maria {
     const WORDS: Words = Words { engine: "MariaDB", a_login: "an account", off: "locked", on: "unlocked" };
     const RESERVED: &'static [&'static str] =
@@ -77,5 +83,13 @@ impl Engine for Maria {
     #[cfg(unix)]
     fn copier(adapter: &MariaDb) -> Option<&dyn super::Copier> {
         Some(adapter)
+    }
+
+    async fn lend(adapter: &MariaDb, session: &Session, work: &Work, login: &str) -> Answer<()> {
+        adapter.lend(session, work, login).await
+    }
+
+    async fn hand_over(adapter: &MariaDb, session: &Session, logins: &[String]) -> Answer<()> {
+        adapter.retire(session, logins).await
     }
 }

@@ -4,7 +4,7 @@
 //! The server tells them as the statements that give them again. They are kept in the ledger before they are taken, and until each
 //! is read back.
 
-use super::{Maria, session::Session, sql};
+use super::{Maria, application::OWNS, session::Session, sql};
 use crate::{Answer, DatabaseCode, advisory::ledger::Act, door::sessions::SAMPLE_GAP};
 use lockkeeper_core::ids::ClusterId;
 use std::collections::BTreeSet;
@@ -201,6 +201,18 @@ pub async fn noted(session: &Session, group: &ClusterId, database: &str) -> Answ
     session.texts(&notes).await
 }
 
+/// The accounts from which the lockout took [`OWNS`] on the database.
+pub async fn owners_taken(session: &Session, group: &ClusterId, database: &str) -> Answer<Vec<[String; 2]>> {
+    let notes = noted(session, group, database).await?;
+    let owns = |grant: &Grant<'_>| {
+        grant.object.ends_with(".*")
+            && (grant.rights == "ALL PRIVILEGES"
+                || OWNS.iter().all(|right| grant.each().contains(&(right, ""))))
+    };
+    let owners = notes.iter().filter_map(|[_, line]| Grant::read(line)).filter(owns).map(|grant| grant.key());
+    Ok(owners.filter(|(_, host)| !host.is_empty()).map(Into::into).collect())
+}
+
 /// From whom the doors of other databases took something.
 pub async fn taken_elsewhere(session: &Session, database: &str) -> Answer<Vec<(String, String)>> {
     if session.value(HAS_NOTES).await? == "0" {
@@ -292,22 +304,24 @@ pub async fn settled(session: &Session, database: &str, logins: &BTreeSet<String
 const DATABASE: &str = "{database}";
 
 /// Statements that give the privileges on routines again: the server drops them with the routine.
-pub async fn on_routines(session: &Session, database: &str) -> Answer<Vec<String>> {
+pub async fn on_routines(session: &Session, group: &ClusterId, database: &str) -> Answer<Vec<String>> {
     let whose = format!(
         "select distinct user, host from mysql.procs_priv where db = {} order by 1, 2",
         sql::literal(database)
     );
-    let mut all = BTreeSet::new();
+    // The lockout may have taken some.
+    let mut lines: Vec<String> =
+        noted(session, group, database).await?.into_iter().map(|[_, line]| line).collect();
     for [user, host] in session.texts::<2>(&whose).await? {
-        let lines = held(session, database, &principal(&user, &host)).await?;
-        for line in lines {
-            let Some((grant, kind)) = Grant::read(&line).and_then(|grant| Some((grant, grant.routine()?)))
-            else {
-                continue;
-            };
-            let (own, any) = (format!("{kind}{}.", sql::name(database)), format!("{kind}{DATABASE}."));
-            all.insert(line.replacen(grant.object, &grant.object.replacen(&own, &any, 1), 1));
-        }
+        lines.extend(held(session, database, &principal(&user, &host)).await?);
+    }
+    let mut all = BTreeSet::new();
+    for line in lines {
+        let Some((grant, kind)) = Grant::read(&line).and_then(|grant| Some((grant, grant.routine()?))) else {
+            continue;
+        };
+        let (own, any) = (format!("{kind}{}.", sql::name(database)), format!("{kind}{DATABASE}."));
+        all.insert(line.replacen(grant.object, &grant.object.replacen(&own, &any, 1), 1));
     }
     Ok(all.into_iter().collect())
 }

@@ -1,10 +1,11 @@
 //! MariaDB's session list, and its event scheduler, which works in a database without a session.
 
-use super::{Maria, principals::Lockout, session::Session, writes};
+use super::{Maria, principals::Lockout, session::Session, sql, writes};
 use crate::{
     Answer, DatabaseCode,
     advisory::{Activity, Place, logins::Account},
-    door::sessions::{DatabaseSession, PROGRAM},
+    door::sessions::{DatabaseSession, PROGRAM, Sessions as _},
+    lock_wait::Blocker,
 };
 use async_trait::async_trait;
 
@@ -22,6 +23,18 @@ const SESSIONS: &str = "
     left join performance_schema.session_connect_attrs a on a.processlist_id = p.id and a.attr_name = 'program_name'
     where p.id <> connection_id() and p.command not in ('Daemon', 'Binlog Dump')
       and p.user not in ('unauthenticated user', 'event_scheduler') order by p.id";
+
+/// The sessions that those of `{login}` wait for. Who holds a row lock is known. Who holds a metadata lock is not, without a plugin:
+/// it is one of those that have a transaction open or, if there is none, that is in the database.
+const BLOCKERS: &str = "
+    with waiting as (select time from information_schema.processlist where user = {login} and state like 'Waiting for %lock' and time > 0),
+    known as (select b.trx_mysql_thread_id id from information_schema.innodb_lock_waits l
+        join information_schema.innodb_trx b on b.trx_id = l.blocking_trx_id
+        join information_schema.innodb_trx r on r.trx_id = l.requesting_trx_id
+        join information_schema.processlist w on w.id = r.trx_mysql_thread_id where w.user = {login} and w.time > 0)
+    select p.id, case when p.id in (select id from known) then 0 when t.trx_id is not null then 1 else 2 end doubt
+    from information_schema.processlist p left join information_schema.innodb_trx t on t.trx_mysql_thread_id = p.id
+    where p.user <> {login} and (p.id in (select id from known) or exists (select 1 from waiting)) order by 2, 1";
 
 /// What the scheduler would run, with who it runs as.
 const EVENTS: &str = "
@@ -85,6 +98,27 @@ impl Activity for Maria {
             state: "enabled".to_owned(),
         });
         Ok(seen.collect())
+    }
+
+    async fn blockers(session: &Session, database: &str, login: &str) -> Answer<Vec<Blocker>> {
+        let suspects = session.texts::<2>(&BLOCKERS.replace("{login}", &sql::literal(login))).await?;
+        if suspects.is_empty() {
+            return Ok(Vec::new());
+        }
+        // Nobody is advised to end a session of another application.
+        let inside = session.inside(database).await?;
+        let named = suspects.iter().filter_map(|[id, doubt]| {
+            Some((inside.iter().find(|seen| seen.pid == *id && seen.program != PROGRAM)?, doubt))
+        });
+        let least = named.clone().next().map(|(_, doubt)| doubt);
+        Ok(named
+            .filter(|(_, doubt)| Some(*doubt) == least)
+            .map(|(seen, doubt)| {
+                let DatabaseSession { pid, login, address, .. } = seen;
+                let sure = if doubt == "0" { "" } else { "probably " };
+                [format!("{sure}session {pid} (login {login}, address {address})"), format!("kill {pid}")]
+            })
+            .collect())
     }
 
     async fn end(session: &Session, seen: &DatabaseSession) -> Answer<()> {

@@ -128,7 +128,7 @@ impl MariaDb {
         let routines = if holds_privileges(set) {
             set.manifest.properties.clone()
         } else {
-            on_routines(session, live).await?
+            on_routines(session, &work.cluster, live).await?
         };
         note_routines(session, &work.cluster, live, &routines).await?;
         // A table with triggers does not move.

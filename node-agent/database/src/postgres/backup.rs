@@ -6,15 +6,16 @@ use super::{
     dump::What,
     equal::Compared,
     ledger::Server,
-    restore::{DUMP, drop_database},
+    restore::{DUMP, UNLOCK, drop_database},
     restore_point::RestorePoint,
     session::Purpose,
+    taken::Taken,
 };
 use crate::{
     Answer, DatabaseCode,
-    acts::{Copies, Made, Proven},
+    acts::{Copies, Made, Proven, Reached as _},
     backup::{manifest::Reprinted, set::BackupSet, space},
-    door::login::LOGIN_MAX,
+    door::{ledger::DoorState, login::LOGIN_MAX},
 };
 use async_trait::async_trait;
 use lockkeeper_core::{
@@ -53,14 +54,20 @@ impl Copies for Postgres {
     }
 
     async fn take(&self, found: &Found, directory: &Path, group: &ClusterId, token: Token) -> Answer<Made> {
-        match self.spec.way_back {
-            WayBack::Dump | WayBack::Snapshot => {}
-            WayBack::Copy => return self.copy_files(found, group, token).await,
-            WayBack::Program(_) => return self.take_point(found).await,
+        let (mut make, properties) = match self.spec.way_back {
+            WayBack::Copy => self.copy_files(found, group, token).await?,
+            WayBack::Program(_) => self.take_point(found).await?,
+            WayBack::Dump | WayBack::Snapshot => {
+                let target = self.inspector(found).await?;
+                self.dump(&found.login, &directory.join(DUMP), &target, What::Everything).await?;
+                self.noted(found, &target).await?
+            }
+        };
+        // The backup holds the lockout. A rollback lifts that by the fencing table; whoever has only the backup needs this.
+        if let Some(door) = found.ledger().await?.door(group).filter(|door| door.state != DoorState::Open) {
+            make.insert(UNLOCK.to_owned(), Taken::parse(&door.captured)?.unlocking());
         }
-        let target = self.inspector(found).await?;
-        self.dump(&found.login, &directory.join(DUMP), &target, What::Everything).await?;
-        self.noted(found, &target).await
+        Ok((make, properties))
     }
 
     async fn prove(

@@ -59,6 +59,14 @@ impl Shows for Postgres {
         Err(DatabaseCode::Primary.refuse("no instance takes writes"))
     }
 
+    async fn blockers(&self, found: &super::Found, login: &str) -> Answer<Vec<crate::lock_wait::Blocker>> {
+        let rows = found.primary.session.rows(super::strangers::BLOCKERS, &[&login]).await?;
+        Ok(rows
+            .into_iter()
+            .filter_map(|row| Vec::from_iter(row.into_iter().flatten()).try_into().ok())
+            .collect())
+    }
+
     async fn enter_anew(&self) -> Option<Answer<String>> {
         Some(self.try_login().await)
     }

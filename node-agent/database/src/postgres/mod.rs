@@ -30,6 +30,7 @@ mod moved;
 mod open;
 mod principals;
 mod recent;
+mod refused;
 #[cfg(unix)]
 mod relay;
 mod restore;

@@ -51,6 +51,10 @@ impl Opens for Postgres {
         Ok((Taken { lent: BTreeSet::new(), ..wanted }.to_text()?, detail))
     }
 
+    async fn refused_since(&self, found: &Found, position: &str) -> Option<String> {
+        super::refused::since(&found.primary.session, position, &self.spec.name).await
+    }
+
     fn read_back(work: &Work, rows: &LedgerRows) -> Answer<String> {
         match &work.captured {
             Some(text) => Taken::parse(text)?.to_log(),

@@ -18,6 +18,9 @@ use std::{collections::BTreeMap, path::Path};
 /// The dump inside a set.
 pub(super) const DUMP: &str = "database.dump";
 
+/// Names, in what a database was made with, the SQL that takes the lockout off a restored copy.
+pub(super) const UNLOCK: &str = "unlock";
+
 /// What the database was made with, and what a dump leaves out.
 const MADE_WITH: &str = "
     select pg_encoding_to_char(d.encoding), d.datcollate::text, d.datctype::text, pg_get_userbyid(d.datdba)::text,
@@ -203,7 +206,8 @@ impl Postgres {
         let server = Server::open(instance, &found.login, Purpose::Restore).await?;
         let (source, mark) = (set.source(&dump), self.scratch_mark(group));
         self.restore_as(&server.session, instance, &found.login, source, new_name, &mark).await?;
-        Ok(settle(&server.session, &found.login, source, new_name).await?)
+        settle(&server.session, &found.login, source, new_name).await?;
+        Ok(server.session.run(&source.made(UNLOCK).replace("{database}", &sql::name(new_name))).await?)
     }
 
     /// Makes the database, fills it and gives it its settings. Nobody but Lockkeeper and superusers may enter it until

@@ -72,6 +72,10 @@ impl Shuts for Postgres {
         Ok(())
     }
 
+    async fn log_position(&self, found: &Found) -> Option<String> {
+        super::refused::position(&found.primary.session).await
+    }
+
     fn taken(work: &Work, rows: &LedgerRows) -> Answer<String> {
         Ok(format!("taken: {}", kept(work, rows)?.unwrap_or_default().told()))
     }

@@ -62,3 +62,12 @@ fn seen(row: Row) -> Answer<DatabaseSession> {
         .map(Option::unwrap_or_default);
     Ok(DatabaseSession { pid, login, address, program, kind, since, state })
 }
+
+/// The sessions that those of the login `$1` wait for, each with the statement that ends it.
+pub(super) const BLOCKERS: &str = "
+    select distinct format('session %s (login %s, program %L, address %s, %s)', b.pid, b.usename,
+               coalesce(nullif(b.application_name, ''), b.backend_type), coalesce(host(b.client_addr), 'local'), b.state),
+           format('select pg_terminate_backend(%s)', b.pid)
+    from pg_stat_activity w, unnest(pg_blocking_pids(w.pid)) blocking (pid) join pg_stat_activity b using (pid)
+    where w.usename = $1 and w.wait_event_type = 'Lock' and w.state_change < clock_timestamp() - interval '1 second'
+      and b.usename is distinct from w.usename order by 1";

@@ -66,7 +66,20 @@ impl Swaps for Postgres {
         }
         drop(server);
         let found = Self::with_ledger(found).await?;
-        self.exchange(work, &set.manifest.set, &found, &beside).await
+        self.exchange(work, &set.manifest.set, &found, &beside).await?;
+        // A dump has no planner statistics. Missing ones make queries slow, which is no reason to keep users out.
+        if copy_of(set).is_none() {
+            let analyzed = async {
+                self.target(&found.primary.instance, &found.login, Purpose::Restore)
+                    .await?
+                    .run("analyze")
+                    .await
+            };
+            if let Err(refusal) = analyzed.await {
+                tracing::warn!(database = %self.name, %refusal, "the restored database has no planner statistics; run ANALYZE");
+            }
+        }
+        Ok(())
     }
 
     async fn kept(&self, found: &Found) -> Answer<String> {

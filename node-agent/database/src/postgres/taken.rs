@@ -1,6 +1,7 @@
 //! What the door of a PostgreSQL database took and must give back, as the text that is journalled, replicated, kept in the
 //! ledger and read back. Pure.
 
+use super::{connect::grantee, sql};
 use crate::{
     Answer, DatabaseCode,
     door::{
@@ -10,7 +11,7 @@ use crate::{
 };
 use lockkeeper_agent::host::Work;
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// How PostgreSQL calls everybody; no role can have this name.
 pub const PUBLIC: &str = "public";
@@ -114,6 +115,32 @@ impl Taken {
     /// The value of which the log keeps the digest, if `self` is such a text and `full` is that value.
     pub fn is_digest_of(&self, full: &Self) -> Answer<bool> {
         Ok(self.in_ledger.is_some() && full.to_log()? == self.to_text()?)
+    }
+
+    /// Statements that give the privileges on the quoted `database` back, each for a session of its own.
+    pub fn grants(&self, database: &str) -> Vec<String> {
+        // Who passes a privilege on has it from the owner, so those come first.
+        let mut ways: BTreeMap<(&str, bool), Vec<String>> = BTreeMap::new();
+        for way in self.connect.iter().flatten() {
+            ways.entry((&way.by, way.option)).or_default().push(grantee(&way.to));
+        }
+        let statements = ways.into_iter().map(|((by, option), to)| {
+            let option = if option { " with grant option" } else { "" };
+            let grant = format!("grant connect on database {database} to {}{option}", to.join(", "));
+            if by.is_empty() { grant } else { format!("set role {}; {grant}", sql::name(by)) }
+        });
+        statements.collect()
+    }
+
+    /// SQL that takes the lockout off `{database}`, a copy of the locked one.
+    pub fn unlocking(&self) -> String {
+        let lent = self
+            .lent
+            .iter()
+            .map(|role| format!("revoke connect on database {{database}} from {};", grantee(role)));
+        let given = self.grants("{database}").into_iter().map(|grant| format!("{grant}; reset role;"));
+        let template = self.template.map(|_| "alter database {database} is_template false;".to_owned());
+        lent.chain(given).chain(template).collect::<Vec<_>>().join(" ")
     }
 
     /// A few words for people.

@@ -52,6 +52,13 @@ const ROWS: &str = "
     where c.relkind = 'r' and c.relpersistence <> 't'
       and (n.nspname !~ '^pg_' and n.nspname <> 'information_schema' or c.oid = 'pg_largeobject'::regclass)";
 
+/// The same by table. That of large objects is always there, so that no answer is empty.
+const TABLES: &str = "
+select relid::text, format('%I.%I', schemaname, relname), (n_tup_ins + n_tup_upd + n_tup_del)::text from pg_stat_all_tables
+ where relid = 'pg_largeobject'::regclass
+    or schemaname !~ '^pg_' and schemaname <> 'information_schema' and n_tup_ins + n_tup_upd + n_tup_del > 0
+       and relid in (select oid from pg_class where relkind = 'r')";
+
 /// Five readings: the counters' epoch, rows written, rows that stayed written, where sequences stand, and the database's settings. ANALYZE begins the count
 /// of what stayed anew, so how often it ran goes with it; what it writes itself is left out. Settings go with both counts. A sequence that
 /// this login may not read is never where it was.
@@ -157,6 +164,15 @@ impl Writes for Postgres {
     async fn rows_since(&self, found: &Found, earlier: &str) -> Answer<Option<u64>> {
         let Some(earlier) = WriteCounters::parse(earlier) else { return Ok(None) };
         Ok(earlier.written(&WriteCounters::read(self, found, &earlier.newest).await?))
+    }
+
+    async fn table_counters(&self, found: &Found) -> Answer<Vec<(String, String, u64)>> {
+        let rows = self.inspector(found).await?.rows(TABLES, &[]).await?;
+        let counter = |row: Vec<Option<String>>| {
+            let [id, name, rows] = <[_; 3]>::try_from(row).ok()?;
+            Some((id?, name?, rows?.parse().ok()?))
+        };
+        Ok(rows.into_iter().filter_map(counter).collect())
     }
 
     async fn held(&self, found: &Found, content: &str) -> Answer<String> {

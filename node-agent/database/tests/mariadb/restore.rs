@@ -26,10 +26,9 @@ async fn half_way() -> (Bed, Rollout, PathBuf, String) {
     let before = bed.server.sql("appdb", CONTENT);
     let executor = bed.adapter("n1");
     let mut rollout = Rollout::new("c-1").granted("n2", token(20));
+    rollout.step(&executor, "n1", Do::Shut, token(11)).await;
     let done = rollout.step(&executor, "n1", Do::Backup, token(12)).await;
-    for (what, index) in [(Do::Prove, 13), (Do::Shut, 14)] {
-        rollout.step(&executor, "n1", what, token(index)).await;
-    }
+    rollout.step(&executor, "n1", Do::Prove, token(13)).await;
     rollout.step(&bed.adapter("n2"), "n2", Do::Mint, token(20)).await;
     rollout.step(&executor, "n1", Do::Admit, token(20)).await;
     bed.server.sql(

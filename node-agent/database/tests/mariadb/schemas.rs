@@ -88,7 +88,7 @@ pub async fn all_the_way(bed: &Bed) -> Result<String, String> {
     drop(copied);
     copier.clean().await.unwrap();
     let mut rollout = Rollout::new("c-1").granted("n2", token(20));
-    for (what, index) in [(Do::Quiet, 11), (Do::Backup, 12), (Do::Prove, 13), (Do::Shut, 14)] {
+    for (what, index) in [(Do::Quiet, 10), (Do::Shut, 11), (Do::Backup, 12), (Do::Prove, 13)] {
         rollout.try_step(&executor, "n1", what, token(index)).await?;
     }
     rollout.try_step(&bed.adapter("n2"), "n2", Do::Mint, token(20)).await?;

@@ -232,7 +232,7 @@ async fn privileges_on_routines_come_back_with_a_restore() {
     let before = who.map(|who| bed.grants(who));
     let executor = bed.adapter("n1");
     let mut rollout = Rollout::new("c-1");
-    for (what, index) in [(Do::Backup, 12), (Do::Prove, 13), (Do::Shut, 14)] {
+    for (what, index) in [(Do::Shut, 11), (Do::Backup, 12), (Do::Prove, 13)] {
         rollout.step(&executor, "n1", what, token(index)).await;
     }
     bed.server.sql("appdb", "drop procedure report; update metadata set value = '24'");

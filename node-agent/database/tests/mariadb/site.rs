@@ -152,7 +152,7 @@ async fn every_table_comes_back_whatever_the_servers_mode_is() {
         assert!(seen.is_ok(), "check: {act}: {seen:?}");
     }
     let mut rollout = Rollout::new("c-1");
-    for (what, index) in [(Do::Backup, 12), (Do::Prove, 13), (Do::Shut, 14)] {
+    for (what, index) in [(Do::Shut, 11), (Do::Backup, 12), (Do::Prove, 13)] {
         rollout.step(&executor, "n1", what, token(index)).await;
     }
     bed.server.sql("appdb", "delete from zero");
@@ -187,7 +187,7 @@ async fn a_database_may_have_any_name_that_the_server_takes() {
         assert!(seen.is_ok(), "check: {act}: {seen:?}");
     }
     let mut rollout = Rollout::new("c-1").granted("n2", token(20));
-    for (what, index) in [(Do::Backup, 12), (Do::Prove, 13), (Do::Shut, 14)] {
+    for (what, index) in [(Do::Shut, 11), (Do::Backup, 12), (Do::Prove, 13)] {
         rollout.step(&executor, "n1", what, token(index)).await;
     }
     rollout.step(&bed.adapter("n2"), "n2", Do::Mint, token(20)).await;

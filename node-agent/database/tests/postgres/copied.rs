@@ -46,6 +46,7 @@ async fn the_servers_own_copy_leads_back_as_often_as_it_is_needed() {
     });
     let executor = bed.adapter("n1");
     let mut rollout = Rollout::new("c-1").granted("n2", token(20));
+    rollout.step(&executor, "n1", Do::Shut, token(11)).await;
     let done = rollout.step(&executor, "n1", Do::Backup, token(12)).await;
     let set = PathBuf::from(&done.outputs["backup.main.set"]);
     assert!(!monitor.wait().unwrap().success());
@@ -60,7 +61,6 @@ async fn the_servers_own_copy_leads_back_as_often_as_it_is_needed() {
             .status
             .success()
     );
-    rollout.step(&executor, "n1", Do::Shut, token(14)).await;
     rollout.step(&bed.adapter("n2"), "n2", Do::Mint, token(20)).await;
     rollout.step(&executor, "n1", Do::Admit, token(20)).await;
     let harm = "update metadata set value = '24' where name = 'schema_version'; delete from record where id > 300; drop view recent";

@@ -104,7 +104,7 @@ async fn the_servers_own_copy_is_not_put_back_where_it_has_no_room() {
     bed.spec.way_back = WayBack::Copy;
     bed.server.sql("appdb", BULK);
     let (adapter, mut rollout) = (bed.adapter("n1"), Rollout::new("c-1"));
-    for (act, index) in [(Do::Backup, 12), (Do::Prove, 13), (Do::Shut, 14)] {
+    for (act, index) in [(Do::Shut, 11), (Do::Backup, 12), (Do::Prove, 13)] {
         rollout.step(&adapter, "n1", act, token(index)).await;
     }
     // The live database is small now, so only the copy's own size tells.

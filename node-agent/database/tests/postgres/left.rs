@@ -17,7 +17,7 @@ pub async fn granted() -> (Bed, Rollout) {
     for (what, value) in [("query", SCHEMA), ("before", "23"), ("after", "26")] {
         rollout.inputs.insert(format!("schema.main.{what}"), value.to_owned());
     }
-    for (what, index) in [(Do::Backup, 12), (Do::Prove, 13), (Do::Shut, 14)] {
+    for (what, index) in [(Do::Shut, 11), (Do::Backup, 12), (Do::Prove, 13)] {
         rollout.step(&executor, "n1", what, token(index)).await;
     }
     grant(&bed, &mut rollout, 20).await;

@@ -96,7 +96,7 @@ async fn an_application_of_another_database_loses_no_request() {
     let neighbour = Neighbour::start(&bed);
     let (executor, holder) = (bed.adapter("n1"), bed.adapter("n2"));
     let mut rollout = Rollout::new("c-1").granted("n2", token(20));
-    for (what, index) in [(Do::Quiet, 11), (Do::Backup, 12), (Do::Prove, 13), (Do::Shut, 14)] {
+    for (what, index) in [(Do::Quiet, 10), (Do::Shut, 11), (Do::Backup, 12), (Do::Prove, 13)] {
         rollout.step(&executor, "n1", what, token(index)).await;
     }
     assert_eq!(rollout.captured.as_deref(), Some(TAKEN));

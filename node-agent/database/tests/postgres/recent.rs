@@ -82,7 +82,7 @@ async fn no_kept_session_is_in_the_way_of_a_copy_or_a_restore() {
     let before = bed.server.sql("appdb", CONTENT);
     let executor = keeping(&bed, "n1", LONG);
     let mut rollout = Rollout::new("c-1");
-    for (step, index) in [(Do::Backup, 12), (Do::Prove, 13), (Do::Shut, 14)] {
+    for (step, index) in [(Do::Shut, 11), (Do::Backup, 12), (Do::Prove, 13)] {
         rollout.step(&executor, "n1", step, token(index)).await;
     }
     bed.server.sql("appdb", "delete from record where id > 300");

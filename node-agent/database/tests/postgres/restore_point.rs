@@ -105,13 +105,13 @@ impl Site {
 /// A night up to a migration that broke; answers where its set is.
 async fn broken(site: &Site, rollout: &mut Rollout) -> PathBuf {
     let (bed, executor) = (&site.bed, site.bed.adapter("n1"));
+    rollout.step(&executor, "n1", Do::Shut, token(11)).await;
     let done = rollout.step(&executor, "n1", Do::Backup, token(12)).await;
     let proven = rollout.step(&executor, "n1", Do::Prove, token(13)).await;
     assert!(
         proven.evidence.contains("not restored") && proven.evidence.contains("are in the repository"),
         "{proven:?}"
     );
-    rollout.step(&executor, "n1", Do::Shut, token(14)).await;
     rollout.step(&bed.adapter("n2"), "n2", Do::Mint, token(20)).await;
     rollout.step(&executor, "n1", Do::Admit, token(20)).await;
     bed.server.sql("appdb", HARM);

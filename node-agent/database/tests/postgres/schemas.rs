@@ -41,9 +41,9 @@ pub async fn night(bed: &Bed, member: impl Fn(&str) -> Postgres) -> [String; 2] 
         assert!(seen.is_ok(), "check: {act}: {seen:?}");
     }
     let mut rollout = Rollout::new("c-1").granted("n2", token(20));
+    rollout.step(&executor, "n1", Do::Shut, token(11)).await;
     rollout.step(&executor, "n1", Do::Backup, token(12)).await;
     let proven = rollout.step(&executor, "n1", Do::Prove, token(13)).await.evidence;
-    rollout.step(&executor, "n1", Do::Shut, token(14)).await;
     rollout.step(&member("n2"), "n2", Do::Mint, token(20)).await;
     rollout.step(&executor, "n1", Do::Admit, token(20)).await;
     let broken = "create schema half_done create table done (id int); drop table if exists t cascade";

@@ -51,7 +51,7 @@ async fn all_the_way(bed: &Bed) {
 
     let mut rollout = Rollout::new("c-1").granted("n2", token(60));
     rollout.id.0 += 1;
-    for (what, index) in [(Do::Backup, 52), (Do::Prove, 53), (Do::Shut, 54)] {
+    for (what, index) in [(Do::Shut, 51), (Do::Backup, 52), (Do::Prove, 53)] {
         rollout.step(&executor, "n1", what, token(index)).await;
     }
     rollout.step(&holder, "n2", Do::Mint, token(60)).await;

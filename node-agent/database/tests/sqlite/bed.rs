@@ -207,6 +207,7 @@ impl Rollout {
             owes: None,
             permitted: std::collections::BTreeSet::new(),
             held: Vec::new(),
+            expected: None,
             marks: Arc::default(),
         }
     }

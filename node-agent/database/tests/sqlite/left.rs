@@ -10,7 +10,7 @@ async fn only_who_wrote_nothing_that_stayed_left_the_file_untouched() {
     for (what, value) in [("query", SCHEMA), ("before", "1"), ("after", "2")] {
         rollout.inputs.insert(format!("schema.main.{what}"), value.to_owned());
     }
-    for (what, index) in [(Do::Backup, 12), (Do::Prove, 13), (Do::Shut, 14)] {
+    for (what, index) in [(Do::Shut, 11), (Do::Backup, 12), (Do::Prove, 13)] {
         rollout.step(&adapter, "n1", what, token(index)).await;
     }
     for (index, sql, untouched) in [

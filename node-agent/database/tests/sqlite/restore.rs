@@ -9,9 +9,9 @@ async fn touched() -> (Bed, Rollout, PathBuf) {
     let bed = Bed::new();
     let adapter = bed.adapter();
     let mut rollout = Rollout::new("c-1").granted("n2", token(20));
+    rollout.step(&adapter, "n1", Do::Shut, token(11)).await;
     let done = rollout.step(&adapter, "n1", Do::Backup, token(12)).await;
     rollout.step(&adapter, "n1", Do::Prove, token(13)).await;
-    rollout.step(&adapter, "n1", Do::Shut, token(14)).await;
     let admitted = rollout.step(&adapter, "n1", Do::Admit, token(20)).await;
     let mut tool = Holder::open(admitted.outputs["database.main.path"].as_ref());
     tool.run("delete from record");

@@ -39,7 +39,7 @@ impl<'a> Upgraded<'a> {
     async fn at(site: &'a Site<'a>) -> Self {
         let logins_before = (site.logins)();
         let mut rollout = Rollout::new("c-1").granted("n2", token(20));
-        for (what, index) in [(Do::Backup, 12), (Do::Prove, 13), (Do::Shut, 14)] {
+        for (what, index) in [(Do::Shut, 11), (Do::Backup, 12), (Do::Prove, 13)] {
             rollout.step(site.executor, "n1", what, token(index)).await;
         }
         rollout.step(site.holder, "n2", Do::Mint, token(20)).await;

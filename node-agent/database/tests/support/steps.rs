@@ -142,6 +142,7 @@ impl Rollout {
             owes: None,
             permitted: self.permitted.clone(),
             held: Vec::new(),
+            expected: None,
             marks: Arc::default(),
         }
     }
@@ -149,6 +150,20 @@ impl Rollout {
     /// Does one step as an agent does: look, act, look; outputs and the captured value are handed on.
     pub async fn step(&mut self, adapter: &dyn DatabaseAdapter, me: &str, what: Do, at: Token) -> Done {
         self.try_step(adapter, me, what, at).await.unwrap_or_else(|why| panic!("{why}"))
+    }
+
+    /// Locks the database and lets `n2` in under token 20; answers its login and password.
+    pub async fn admitted(
+        &mut self,
+        executor: &dyn DatabaseAdapter,
+        holder: &dyn DatabaseAdapter,
+    ) -> [String; 2] {
+        self.step(executor, "n1", Do::Shut, token(11)).await;
+        self.step(holder, "n2", Do::Mint, token(20)).await;
+        self.step(executor, "n1", Do::Admit, token(20)).await;
+        let values = holder.holder_values(&self.work("n2", Do::Mint, token(20))).await.unwrap();
+        ["credential.user", "credential.password"]
+            .map(|key| secrecy::ExposeSecret::expose_secret(&values[key]).to_owned())
     }
 
     /// The same, for a step that may be refused.

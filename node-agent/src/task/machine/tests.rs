@@ -81,6 +81,7 @@ fn knowledge() -> Vec<(usize, Known)> {
         .map(|bits| {
             let is = |n: usize| bits & (1 << n) != 0;
             let known = Known {
+                cancelled: false,
                 repeatable: is(0),
                 owes: is(1),
                 captured: is(2).then(|| "old".into()),

@@ -319,8 +319,7 @@ fn access(table: &Section<'_>, engine: Option<Engine>) -> Access {
     let get = |has, key| key_if(table, engine, has, key);
     let application =
         get(|can| can.application_login, "application").and_then(|item| item.filled()).unwrap_or_default();
-    let poolers =
-        get(|can| can.application_login, "poolers").and_then(|item| item.list()).unwrap_or_default();
+    let poolers = get(|can| can.poolers, "poolers").and_then(|item| item.list()).unwrap_or_default();
     Access {
         application: application.to_owned(),
         upgrade_connections: get(|can| can.connection_limit, "upgrade_connections")

@@ -29,6 +29,7 @@ pub(super) fn read(top: &Section<'_>) -> ReadPolicy {
             four_eyes: false,
             approvals: 1,
             trial: false,
+            watch: None,
         },
         capacity_floor_at: 0..0,
         four_eyes_at: 0..0,
@@ -76,6 +77,7 @@ pub(super) fn read(top: &Section<'_>) -> ReadPolicy {
     if let Some(item) = table.get("trial") {
         policy.trial = item.flag().unwrap_or(false);
     }
+    policy.watch = table.get("watch").and_then(|item| item.duration());
     table.finish();
     read
 }

@@ -92,7 +92,7 @@ pub(super) fn text(report: &PlanReport, glyphs: Glyphs) -> String {
     }
     if report.point_of_no_return.is_some() {
         let sets = report.sets.join(" ");
-        let after = format!("after it: forward, or restore of the whole set {sets} (lockkeeper restore)");
+        let after = format!("after it: forward, or restore of the whole set {sets} (lockkeeper rollback)");
         wrap(&after, WIDTH).into_iter().for_each(&mut say);
         for line in &report.restore {
             columns.line(line).into_iter().for_each(&mut say);

@@ -94,6 +94,7 @@ fn state(plan: &Plan) -> State {
 /// What is left of the cluster file in a plan. A rollout compares its version and digest and reads nothing else of it.
 fn config(plan: &Plan, at: LogTime) -> Config {
     let policy = Policy {
+        watch: None,
         capacity_floor: 0,
         max_failures: plan.policy.max_failures,
         on_upgrader_loss: plan.policy.on_upgrader_loss,

@@ -5,7 +5,7 @@ use crate::{
     identity::{Actor, Role},
     plan::Direction,
     record::FaultKind,
-    rollout::{Command, Owner, Reply, StepPhase, why},
+    rollout::{Command, Owner, Reply, StepPhase, advice::Choice, why},
 };
 
 /// How often people try what they are advised before they give up, and how long each try takes them, in milliseconds.
@@ -103,10 +103,11 @@ impl Night {
     /// Where the advice is a takeover, that is what people do. True if one was taken.
     fn take_over(&mut self) -> bool {
         let facts = self.facts();
-        let advised = why(&self.state, &facts).into_iter().find_map(|w| {
-            let mut words = w.remedy.strip_prefix("lockkeeper takeover ")?.split_whitespace();
-            Some((words.next()?.parse().ok()?, words.next() == Some("--restore-first")))
-        });
+        let advised =
+            why(&self.state, &facts).into_iter().find_map(|w| match w.actions.into_iter().next()?.choice {
+                Choice::Takeover { database, restore_first } => Some((database, restore_first)),
+                _ => None,
+            });
         let Some((database, restore_first)) = advised else { return false };
         let command = Command::Takeover { database, to: None, restore_first, reason: "simulated".into() };
         matches!(self.decide(command), Reply::Applied { .. })

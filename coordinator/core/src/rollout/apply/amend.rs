@@ -24,7 +24,7 @@ pub(super) fn amend(state: &mut State, at: &At<'_>, plan: &Plan) -> Result<Rollo
     let by = at.actor(Right::Operate)?;
     check_plan(plan)?;
     check_config(state, plan)?;
-    let approvals = check_approvals(state, plan, by)?;
+    let approvals = check_approvals(state, &plan.hash, &plan.policy, by)?;
     let floor = state.floor();
     let rollout = active(state)?;
     let again = amendment(rollout, plan, floor)?;
@@ -32,7 +32,7 @@ pub(super) fn amend(state: &mut State, at: &At<'_>, plan: &Plan) -> Result<Rollo
         return Err(Rejection::Limit(format!("{} amended plans", limits::AMENDMENTS_MAX)));
     }
     for id in failed_steps(rollout).collect::<Vec<_>>() {
-        make_ready(rollout, id);
+        make_ready(rollout, at, id);
     }
     for id in &again {
         if let Some(record) = rollout.steps.get_mut(id) {

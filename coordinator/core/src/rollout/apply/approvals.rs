@@ -4,7 +4,7 @@ use super::{At, with_present_role};
 use crate::{
     identity::{Actor, Right},
     ids::{CredentialId, PlanHash},
-    plan::Plan,
+    plan::PlanPolicy,
     rollout::{
         limits,
         people::CREDENTIALS_FEATURE,
@@ -50,31 +50,32 @@ pub(super) fn approve(
 /// Refuses a start without enough approvals. Answers those that the rollout keeps.
 pub(super) fn check_approvals(
     state: &State,
-    plan: &Plan,
+    hash: &PlanHash,
+    policy: &PlanPolicy,
     starter: &Actor,
 ) -> Result<Vec<Approval>, Rejection> {
     // First, so that nobody waits for approvals of what they cannot start.
-    if !plan.policy.counts(starter) {
+    if !policy.counts(starter) {
         return Err(Rejection::NotAPerson(starter.name.clone()));
     }
-    let signed = state.approvals.get(&plan.hash).map(Vec::as_slice).unwrap_or_default();
+    let signed = state.approvals.get(hash).map(Vec::as_slice).unwrap_or_default();
     // A signature does not outlive the trust in who gave it.
     let revoked = |who: &Actor| state.trust.role_of(&who.name, who.role).is_none();
     let counts = |by: &Actor| {
-        plan.policy.counts(by) && !revoked(by) && with_present_role(state, by).role.may(Right::Approve)
+        policy.counts(by) && !revoked(by) && with_present_role(state, by).role.may(Right::Approve)
     };
     let (mut counted, mut doubt) = (Vec::new(), None);
     for approval in signed.iter().filter(|approval| counts(&approval.actor)) {
-        match second_certificate(state, approval, starter).filter(|_| plan.policy.four_eyes) {
+        match second_certificate(state, approval, starter).filter(|_| policy.four_eyes) {
             Some(rejection) => doubt = Some(rejection),
             None => counted.push(approval.clone()),
         }
     }
     let found = u32::try_from(counted.len()).unwrap_or(u32::MAX);
-    if found < plan.policy.approvals {
-        return Err(doubt.unwrap_or(Rejection::NotApproved { found, needed: plan.policy.approvals }));
+    if found < policy.approvals {
+        return Err(doubt.unwrap_or(Rejection::NotApproved { found, needed: policy.approvals }));
     }
-    if plan.policy.four_eyes && (signed.iter().any(|a| a.actor.name == starter.name) || revoked(starter)) {
+    if policy.four_eyes && (signed.iter().any(|a| a.actor.name == starter.name) || revoked(starter)) {
         return Err(Rejection::FourEyes(starter.name.clone()));
     }
     Ok(if state.floor() < CREDENTIALS_FEATURE { Vec::new() } else { counted })

@@ -1,6 +1,6 @@
 //! What people decide while a rollout is active, and the leader's halt.
 
-use super::{At, active, active_is, grant, is_shutting, outcome, takeover};
+use super::{At, active, active_is, contradiction, grant, is_shutting, outcome, takeover};
 use crate::{
     identity::Right,
     ids::{RolloutId, StepId},
@@ -9,6 +9,7 @@ use crate::{
         command::{BlockedReport, HaltCause, Verdict},
         rejection::Rejection,
         state::{Course, Decision, GrantState, Rollout, State, StepPhase},
+        word::Word,
     },
 };
 
@@ -73,9 +74,21 @@ pub(super) fn retry(state: &mut State, at: &At<'_>, id: StepId) -> Result<(), Re
     let by = at.actor(Right::Operate)?.name.clone();
     let rollout = active(state)?;
     may_retry(rollout, id)?;
-    make_ready(rollout, id);
+    make_ready(rollout, at, id);
     rollout.note(at.index, at.time, Some(id), format!("retry by {by}"));
     go_on_as_decided(rollout);
+    Ok(())
+}
+
+pub(super) fn cancel(state: &mut State, at: &At<'_>, id: StepId, reason: &str) -> Result<(), Rejection> {
+    let by = at.decider(Right::Operate, reason)?;
+    let rollout = active(state)?;
+    let record = rollout.record(id).ok_or(Rejection::UnknownStep(id))?;
+    if !matches!(record.phase, StepPhase::Assigned { .. }) {
+        return Err(Rejection::NotUnderWay(id));
+    }
+    rollout.cancelled.insert(id, record.attempt);
+    rollout.note(at.index, at.time, Some(id), format!("cancelled by {by}: {reason}").trim_end_matches(": "));
     Ok(())
 }
 
@@ -100,7 +113,10 @@ pub(in crate::rollout) fn may_retry(rollout: &Rollout, id: StepId) -> Result<(),
 
 /// A failed step is taken again; an upgrade with another grant, a proof with another backup, and what a first start has
 /// failed with another start.
-pub(super) fn make_ready(rollout: &mut Rollout, id: StepId) {
+pub(super) fn make_ready(rollout: &mut Rollout, at: &At<'_>, id: StepId) {
+    if at.observes {
+        contradiction::repeat_before(rollout, id);
+    }
     for step in refused_backup(rollout, id).into_iter().chain(rollout.start_anew(id)).chain([id]) {
         if let Some(record) = rollout.steps.get_mut(&step) {
             record.phase = StepPhase::Pending;
@@ -137,6 +153,12 @@ pub(super) fn halt(
         // The door is shut on a lost holder at once.
         grant.state = GrantState::Closing;
         grant.lost = true;
+    }
+    if let HaltCause::MemberFailed { member, step, text } = cause {
+        let serves = rollout.serving().get(member).is_some_and(|check| check.id == *step);
+        if !serves || !contradiction::refute(rollout, at, *step, Word::MemberFailed, text) {
+            return Err(Rejection::WrongState { status: rollout.status().word().to_owned() });
+        }
     }
     missed(rollout, at, cause);
     outcome::halt(rollout, at, cause.clone());

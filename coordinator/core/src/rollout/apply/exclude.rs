@@ -226,6 +226,7 @@ pub(super) fn is_lost(rollout: &Rollout, member: &MemberName) -> bool {
             HaltCause::StepFailed { .. }
             | HaltCause::OwedDiffers { .. }
             | HaltCause::Recovered { .. }
+            | HaltCause::MemberFailed { .. }
             | HaltCause::TwinGroup { .. },
         )
         | None => false,
@@ -350,7 +351,8 @@ fn leave_out(rollout: &mut Rollout, at: &At<'_>, member: &MemberName, exclusion:
         rollout.excluded.may_run.insert(member.clone());
     }
     // It has no step any more, so only a halt for its own sake ends with it.
-    let failed = matches!(rollout.halted(), Some(HaltCause::StepFailed { .. }));
+    let failed =
+        matches!(rollout.halted(), Some(HaltCause::StepFailed { .. } | HaltCause::MemberFailed { .. }));
     let lost_upgrader = matches!(rollout.halted(), Some(HaltCause::UpgraderLost { .. }));
     if failed || (is_lost(rollout, member) && !lost_upgrader) {
         go_on_as_decided(rollout);

@@ -103,6 +103,9 @@ pub(super) fn closed(rollout: &mut Rollout, at: &At<'_>, database: &DatabaseName
         grant.state = GrantState::Closed;
     }
     let Some(upgrade) = upgrade_step(rollout, database).cloned() else { return };
+    if at.observes {
+        super::contradiction::check_migration(rollout, at, &upgrade);
+    }
     let judged = rollout.outputs.get(&StepValue::Judge.of(database)).cloned();
     let verdict = match (&upgrade.action, judged.as_deref()) {
         (Action::UpgradeDatabase(UpgradeDatabase { schema, .. }), Some(value)) => judge(schema, value),
@@ -110,7 +113,10 @@ pub(super) fn closed(rollout: &mut Rollout, at: &At<'_>, database: &DatabaseName
     };
     if let Some(record) = rollout.steps.get_mut(&upgrade.id) {
         match record.phase.clone() {
-            StepPhase::Assigned { member, token, at: began, .. } if verdict == Verdict::Finished => {
+            // Some tools write the version first, so now a person has to say that a lost one was through.
+            StepPhase::Assigned { member, token, at: began, .. }
+                if verdict == Verdict::Finished && !at.observes =>
+            {
                 let evidence = format!(
                     "{member} was lost; the database was judged finished ({})",
                     judged.as_deref().unwrap_or("")

@@ -84,7 +84,7 @@ pub const fn legality(status: Option<StatusKind>, command: CommandKind) -> Legal
         (C::RaiseFloor, None) => Possible,
         (C::RaiseFloor, Some(_)) => NeedsNone,
         // A second `apply` is looked at further: the same plan attaches, another is told which one runs.
-        (C::Apply, _) => Possible,
+        (C::Apply | C::Rollback, _) => Possible,
         (_, None) => NeedsRollout,
         // Settling and giving account is possible in every state, and so is shutting further.
         (
@@ -95,6 +95,7 @@ pub const fn legality(status: Option<StatusKind>, command: CommandKind) -> Legal
             | C::SetExecutor
             | C::Assign
             | C::PermitAddress
+            | C::Cancel
             | C::ExcludeBalancer,
             Some(_),
         ) => Possible,

@@ -6,6 +6,7 @@ mod amend;
 mod approvals;
 mod assign;
 mod balancer;
+mod contradiction;
 mod control;
 mod exclude;
 mod finish;
@@ -19,6 +20,7 @@ mod people;
 mod plans;
 mod recover;
 mod restore;
+mod rollback;
 mod takeover;
 mod trust;
 
@@ -55,6 +57,8 @@ pub(super) struct At<'a> {
     id: &'a RequestId,
     actor: Option<&'a Actor>,
     trace: &'a str,
+    /// Whether the rules of `health::OBSERVED_FEATURE` hold. Entries from before it apply as they did.
+    observes: bool,
 }
 
 /// Applies the command at `index`. The same prefix of commands gives the same state on every build.
@@ -72,7 +76,14 @@ pub fn apply_audited(state: &mut State, index: LogIndex, envelope: &Envelope) ->
         return (reply.clone(), None);
     }
     let actor = envelope.actor.as_ref().map(|actor| with_present_role(state, actor));
-    let at = At { index, time: state.time, id: &envelope.id, actor: actor.as_ref(), trace: &envelope.trace };
+    let at = At {
+        index,
+        time: state.time,
+        id: &envelope.id,
+        actor: actor.as_ref(),
+        trace: &envelope.trace,
+        observes: state.floor() >= super::health::OBSERVED_FEATURE,
+    };
     let reply = match change(state, &at, &envelope.command) {
         Ok(rollout) => Reply::Applied { index, rollout },
         Err(rejection) => Reply::Rejected(rejection),
@@ -125,6 +136,7 @@ fn change(state: &mut State, at: &At<'_>, command: &Command) -> Result<Option<Ro
         }
         Command::Outcome { attempt, result } => outcome::outcome(state, at, attempt, result)?,
         Command::Pause { reason } => control::pause(state, at, reason)?,
+        Command::Cancel { step, reason } => control::cancel(state, at, *step, reason)?,
         Command::Resume => control::resume(state, at)?,
         Command::Abort { reason } => control::abort(state, at, reason)?,
         Command::Retry { step } => control::retry(state, at, *step)?,
@@ -137,6 +149,9 @@ fn change(state: &mut State, at: &At<'_>, command: &Command) -> Result<Option<Ro
         Command::GuardOpened { member, opening } => membership::guard_opened(state, member, opening)?,
         Command::Notified(told) => notified::notified(state, at, told),
         Command::Restore { reason, accept_loss } => restore::restore(state, at, reason, *accept_loss)?,
+        Command::Rollback { rollout, reason, accept_loss } => {
+            rollback::rollback(state, at, *rollout, reason, *accept_loss)?
+        }
         Command::Finish { rollout } => return finish::finish(state, at, *rollout).map(Some),
         Command::Takeover { database, to, restore_first, reason } => {
             takeover::takeover(state, at, database, to.as_ref(), *restore_first, reason)?;

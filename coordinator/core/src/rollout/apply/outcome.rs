@@ -173,7 +173,16 @@ fn failed(rollout: &mut Rollout, at: &At<'_>, step: &Step, code: &str, phase: St
         rollout.stop = Some(Stop::Halted { cause, since: at.time });
         return;
     }
-    if step.grant.is_none() && !step.irreversible && rollout.failures <= rollout.plan.policy.max_failures {
+    let cancelled = rollout.is_cancelled(step.id);
+    if cancelled && super::failed_steps(rollout).all(|failed| failed != step.id) {
+        // A rollback was waiting for it.
+        return;
+    }
+    if !cancelled
+        && step.grant.is_none()
+        && !step.irreversible
+        && rollout.failures <= rollout.plan.policy.max_failures
+    {
         set(rollout, step, StepPhase::Pending);
     } else {
         halt(rollout, at, HaltCause::StepFailed { step: step.id, code: code.to_owned() });
@@ -214,7 +223,7 @@ fn settle(rollout: &mut Rollout, at: &At<'_>, step: &Step, read_back: Option<&st
     }
 }
 
-fn clip(text: &str) -> String {
+pub(super) fn clip(text: &str) -> String {
     let mut end = text.len().min(limits::TEXT_MAX);
     while !text.is_char_boundary(end) {
         end -= 1;

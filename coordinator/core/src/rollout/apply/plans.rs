@@ -71,7 +71,7 @@ pub(super) fn start(state: &mut State, at: &At<'_>, plan: &Plan) -> Result<Rollo
     check_plan(plan)?;
     check_bound(state, plan)?;
     clean_up::check(state, plan).map_err(Rejection::StalePlan)?;
-    let approvals = check_approvals(state, plan, actor)?;
+    let approvals = check_approvals(state, &plan.hash, &plan.policy, actor)?;
     let fresh = |step: &Step| StepRecord {
         attempt: crate::ids::Attempt(0),
         phase: if step.ends_stay { StepPhase::NotNeeded } else { StepPhase::Pending },
@@ -85,6 +85,8 @@ pub(super) fn start(state: &mut State, at: &At<'_>, plan: &Plan) -> Result<Rollo
         amended: Vec::new(),
         by: actor.clone(),
         approvals,
+        rollback: None,
+        cancelled: BTreeMap::new(),
         started: at.time,
         trace: at.trace.to_owned(),
         course: Course::Forward { no_return: None, pause: None },

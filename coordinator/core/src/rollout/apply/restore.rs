@@ -54,6 +54,9 @@ pub(super) fn restore(
         owed.state = OwedState::Owed;
     }
     let ids: Vec<_> = rollout.plan.restore.iter().map(|step| step.id).collect();
+    if at.observes && !begins {
+        ids.iter().for_each(|id| super::contradiction::repeat_before(rollout, *id));
+    }
     begin_steps(rollout, &ids, begins);
     rollout.stop = None;
     Ok(())

@@ -190,10 +190,11 @@ pub(in crate::rollout) fn may_regrant(
     let untouched = grant.verdict == Some(Verdict::Untouched);
     match may_take_over(rollout, database) {
         Ok(Takeover::Further) if untouched || restores => Ok(Takeover::Further),
-        Ok(_) => Err(no(database, "it was not judged untouched")),
-        Err(Rejection::RestoreNeeded) if restores => {
+
+        Ok(Takeover::Record) | Err(Rejection::RestoreNeeded) if restores => {
             may_restore_first(rollout, database).map(|()| Takeover::Restored)
         }
+        Ok(_) => Err(no(database, "it was not judged untouched")),
         Err(other) => Err(other),
     }
 }

@@ -1,6 +1,7 @@
 //! The facts that people approved the plan for have changed since.
 
 use super::{Sight, Wait};
+use crate::rollout::advice::{Advice, Choice};
 use crate::{
     plan::{ActionKind, Direction, Step},
     rollout::{state::Rollout, word::Word},
@@ -11,7 +12,10 @@ pub(super) fn holds(sight: &Sight<'_>, step: &Step) -> Option<Wait> {
     Some(Wait::for_person(
         Word::FactsChanged,
         format!("facts the approval rests on have changed: {difference}"),
-        "lockkeeper abort, then plan and approve anew",
+        [Advice {
+            effect: "revert the temporary changes; then plan and approve again".to_owned(),
+            ..Choice::Abort.into()
+        }],
     ))
 }
 

@@ -1,8 +1,9 @@
 //! The last attempt at a step failed.
 
 use super::{Wait, remedy, twin, upgrade};
+use crate::rollout::advice::Choice;
 use crate::{
-    plan::{ActionKind, Direction, Step, Who},
+    plan::{ActionKind, Step, Who},
     rollout::{
         marks::TWIN_GROUP,
         state::{Rollout, StepPhase},
@@ -19,12 +20,11 @@ pub(in crate::rollout) fn wait(rollout: &Rollout, step: &Step, code: &str, text:
     {
         return upgrade::failed(rollout, step, database, code, text);
     }
-    let also = rollout.may_restore() && rollout.way() != Direction::Restore;
-    let restore = also.then(|| "lockkeeper restore --reason R".to_owned());
+    let restore = remedy::rollback(rollout).filter(|_| rollout.may_restore());
     let without = match &step.who {
         Who::Member(member) => remedy::without(rollout, member),
         Who::Executor | Who::ExecutorNotHolder | Who::Holder(_) => remedy::without_balancer(step),
     };
-    let retry = format!("lockkeeper retry {}", step.id);
+    let retry = Choice::Retry { step: step.id };
     Wait::for_person(code, text, remedy::or(retry, without.into_iter().chain(restore)))
 }

@@ -3,7 +3,8 @@
 //! The serial run keeps a second member from being taken out; here those count as out, too, whose agents are silent and
 //! who are owed their place. Time and silence only ever make it wait.
 
-use super::{Sight, Wait};
+use super::{Sight, Wait, remedy};
+use crate::rollout::advice::manual;
 use crate::{
     ids::MemberName,
     plan::{ActionKind, Direction, OwedKey, Step, Target},
@@ -24,7 +25,8 @@ pub(super) fn holds(sight: &Sight<'_>, step: &Step) -> Option<Wait> {
         let text =
             format!("{member} has not been heard of for {}, it stays where it is", facts.silence(member));
         // An excluded member serves nobody, so nobody is missed.
-        return (!rollout.excluded.has(member)).then(|| Wait::for_person(Word::MemberAway, text, REMEDY));
+        return (!rollout.excluded.has(member))
+            .then(|| Wait::for_person(Word::MemberAway, text, remedy::away(rollout, member)));
     }
     let servers = &rollout.plan.targets.balancers.get(balancer)?.servers;
     let (away, present): (Vec<&MemberName>, Vec<&MemberName>) =
@@ -39,6 +41,6 @@ pub(super) fn holds(sight: &Sight<'_>, step: &Step) -> Option<Wait> {
         let text = format!(
             "without {member} only {left} would be left in {balancer}, the floor is {floor}; missing: {away}"
         );
-        Wait::for_person(Word::CapacityFloor, text, REMEDY)
+        Wait::for_person(Word::CapacityFloor, text, [manual(REMEDY)])
     })
 }

@@ -1,6 +1,7 @@
 //! A rollout that waited before its outage, for a window or a person, is not begun on what was seen when it was applied.
 
 use super::{Sight, Wait};
+use crate::rollout::advice::{Choice, manual};
 use crate::{
     plan::{Direction, Phase, Step},
     rollout::{state::Rollout, word::Word},
@@ -26,7 +27,7 @@ pub(super) fn holds(sight: &Sight<'_>, step: &Step) -> Option<Wait> {
         LastLook::Stops(why) => Wait::for_person(
             Word::LastLook,
             format!("users are still served, because this would stop the rollout: {why}"),
-            "put it in order, and the rollout goes on by itself within a minute; or lockkeeper abort",
+            [manual("fix that, and the rollout goes on by itself within a minute"), Choice::Abort.into()],
         ),
     })
 }

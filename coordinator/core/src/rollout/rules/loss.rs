@@ -4,6 +4,7 @@
 //! count is of rows written, so it is never below the number of acknowledged writes.
 
 use super::{Refusal, Survey, Wait};
+use crate::rollout::advice::{Advice, Choice};
 use crate::{
     plan::{Action, Step, StepValue},
     rollout::{
@@ -48,7 +49,8 @@ pub fn loss(rollout: &Rollout) -> Loss {
 /// A restore would give something up that nobody accepted to lose. The acceptance is bound to the count: another number, also a
 /// higher one, accepts something else.
 pub(super) fn refuses<'a>(survey: &Survey<'a>, step: &Step) -> Option<Refusal<'a>> {
-    if !matches!(step.action, Action::RestoreDatabase(_)) {
+    let announced = survey.rollout.rollback.as_ref().is_some_and(|rollback| rollback.loss_accepted);
+    if announced || !matches!(step.action, Action::RestoreDatabase(_)) {
         return None;
     }
     let accepted = match &survey.rollout.course {
@@ -62,13 +64,12 @@ pub(super) fn refuses<'a>(survey: &Survey<'a>, step: &Step) -> Option<Refusal<'a
     };
     (accepted != Some(needed)).then(|| {
         Refusal::new(Rejection::LossNotAccepted { rows }, move |_, text| {
-            Wait::for_person(Word::LossNotAccepted, text, acceptance(rows))
+            Wait::for_person(Word::LossNotAccepted, text, [Choice::AcceptLoss { rows }.into()])
         })
     })
 }
 
 /// What a person writes to accept a loss.
 pub fn acceptance(rows: Option<u64>) -> String {
-    let rows = rows.map_or("all".to_owned(), |rows| rows.to_string());
-    format!("lockkeeper restore --reason R --accept-loss {rows}")
+    Advice::from(Choice::AcceptLoss { rows }).command
 }

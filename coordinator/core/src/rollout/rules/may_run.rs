@@ -2,6 +2,7 @@
 //! own. So a database whose schema may have changed stays shut.
 
 use super::{Refusal, Survey, Wait};
+use crate::rollout::advice::{Choice, manual};
 use crate::{
     plan::{ActionKind, Step},
     rollout::{rejection::Rejection, why::Owner, word::Word},
@@ -15,14 +16,13 @@ pub(super) fn refuses<'a>(survey: &Survey<'a>, step: &Step) -> Option<Refusal<'a
     let member = rollout.excluded.may_run.first()?;
     let rejection = Rejection::MayRun { step: step.id, member: member.clone() };
     Some(Refusal::new(rejection, move |facts, text| {
-        let off = format!("lockkeeper exclude {member} --powered-off --reason R");
+        let off = Choice::Exclude { member: member.clone(), powered_off: true };
         if facts.is_alive(member, rollout) {
-            let remedy =
-                format!("nothing to do: its agent stops it now; if it does not, stop it there, then {off}");
+            let remedy = [off.after("nothing to do: its agent stops it now; if it does not, stop it there")];
             let owner = Owner::Agent(member.to_string());
             return Wait { owner, ..Wait::for_person(Word::MayRun, text, remedy) };
         }
-        let remedy = format!("switch its host off, then {off}; or bring its agent back, which stops it");
+        let remedy = [off.after("switch its host off"), manual("bring its agent back, which stops it")];
         Wait::for_person(Word::MayRun, text, remedy)
     }))
 }

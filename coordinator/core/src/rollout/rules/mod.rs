@@ -9,13 +9,14 @@ mod facts;
 pub(super) mod failed;
 mod floor;
 mod grant;
+pub(super) mod health;
 pub mod last_look;
 pub mod loss;
 mod may_run;
 pub mod notice;
 mod order;
 pub(super) mod owed;
-mod remedy;
+pub(super) mod remedy;
 pub(super) mod serial;
 pub(super) mod stopped;
 mod twin;
@@ -25,7 +26,7 @@ mod upgrader;
 pub mod window;
 pub(super) mod worker;
 
-use super::{next::Facts, rejection::Rejection, state::Rollout, why::Owner};
+use super::{advice::Advice, next::Facts, rejection::Rejection, state::Rollout, why::Owner};
 use crate::plan::{Direction, Step};
 use std::cell::OnceCell;
 
@@ -40,27 +41,31 @@ pub(super) struct Wait {
     pub text: String,
     /// Who can end it.
     pub owner: Owner,
-    /// How.
-    pub remedy: String,
+    /// How, the best first.
+    pub actions: Vec<Advice>,
     /// Whether it holds back a step that is due; [`NoticeKind::Hold`](crate::cluster::NoticeKind::Hold) tells of that.
     pub holds: bool,
 }
 
 impl Wait {
     /// It lasts until a person does something.
-    pub fn for_person(code: impl Into<String>, text: impl Into<String>, remedy: impl Into<String>) -> Self {
+    pub fn for_person(
+        code: impl Into<String>,
+        text: impl Into<String>,
+        actions: impl IntoIterator<Item = Advice>,
+    ) -> Self {
         Self {
             code: code.into(),
             text: text.into(),
             owner: Owner::Person,
-            remedy: remedy.into(),
+            actions: actions.into_iter().collect(),
             holds: false,
         }
     }
 
     /// It ends by itself.
     pub fn for_rollout(code: impl Into<String>, text: impl Into<String>) -> Self {
-        Self { owner: Owner::Rollout, ..Self::for_person(code, text, "nothing to do") }
+        Self { owner: Owner::Rollout, ..Self::for_person(code, text, []) }
     }
 }
 
@@ -127,18 +132,25 @@ pub(super) struct Sight<'a> {
     budget: Option<window::Budget<'a>>,
     /// None once users are out.
     last_look: Option<&'a last_look::LastLook>,
+    unconfirmed: OnceCell<Option<Wait>>,
 }
 
 /// Why a step that is due waits; none if this rule lets it go on.
 type SightRule = fn(&Sight<'_>, &Step) -> Option<Wait>;
 
 /// What the log cannot tell, in the order in which people are told.
-const BY_SIGHT: &[SightRule] = &[facts::holds, floor::holds, window::holds, last_look::holds];
+const BY_SIGHT: &[SightRule] = &[facts::holds, floor::holds, window::holds, last_look::holds, health::holds];
 
 impl<'a> Sight<'a> {
     pub fn of(rollout: &'a Rollout, facts: &'a Facts) -> Self {
         let last_look = facts.last_look.as_ref().filter(|_| last_look::is_before_outage(rollout));
-        Self { rollout, facts, budget: window::Budget::of(rollout, facts), last_look }
+        Self {
+            rollout,
+            facts,
+            budget: window::Budget::of(rollout, facts),
+            last_look,
+            unconfirmed: OnceCell::new(),
+        }
     }
 
     /// The first reason why a step that is due does not begin now.

@@ -1,6 +1,7 @@
 //! Whoever shall be told of something was not reached.
 
 use super::Wait;
+use crate::rollout::advice::manual;
 use crate::{
     rollout::{
         limits,
@@ -22,8 +23,8 @@ pub fn undelivered(state: &State, since: LogTime) -> Vec<Why> {
             (Owner::Person, "it is not sent again")
         };
         let text = format!("not taken at try {}, {more}: {error}", delivery.tries);
-        let remedy = "mend the program that [[notify]] names; it must be on every voter";
-        let wait = Wait { owner, ..Wait::for_person(Word::NoticeFailed, text, remedy) };
+        let remedy = "fix the program that [[notify]] names; it must be on every voter";
+        let wait = Wait { owner, ..Wait::for_person(Word::NoticeFailed, text, [manual(remedy)]) };
         Why::new(format!("notice {key}"), delivery.at, wait)
     });
     told.collect()

@@ -1,6 +1,7 @@
 //! Steps before it are not done.
 
 use super::{Refusal, Survey, WAYS, Wait, remedy};
+use crate::rollout::advice::manual;
 use crate::{
     ids::StepId,
     plan::{Direction, Step, Target},
@@ -29,7 +30,11 @@ fn wait(rollout: &Rollout, facts: &Facts, step: StepId, waits_for: StepId, text:
         && !facts.is_alive(member, rollout)
     {
         let back = format!("bring {member}'s agent back: it has step {waits_for}");
-        return Wait::for_person(Word::Order, text, remedy::or(back, remedy::without(rollout, member)));
+        return Wait::for_person(
+            Word::Order,
+            text,
+            remedy::or(manual(back), remedy::without(rollout, member)),
+        );
     }
     Wait::for_rollout(Word::Order, text)
 }

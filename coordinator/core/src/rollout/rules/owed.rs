@@ -2,6 +2,7 @@
 //! schema, so an abort leaves it out.
 
 use super::Wait;
+use crate::rollout::advice::Choice;
 use crate::rollout::{apply::may_finish, rejection::Rejection, state::Rollout, why::Why, word::Word};
 
 pub(in crate::rollout) fn waits(rollout: &Rollout) -> Vec<Why> {
@@ -10,7 +11,7 @@ pub(in crate::rollout) fn waits(rollout: &Rollout) -> Vec<Why> {
     }
     let owed = rollout.owed_open().map(|(key, owed)| {
         let text = format!("taken from {:?} by step {}, and no step gives it back", owed.captured, owed.step);
-        let remedy = format!("put it right by hand, then lockkeeper owed accept {key} --reason R");
+        let remedy = [Choice::AcceptOwed { key: key.clone() }.after("put it right by hand")];
         Why::new(key.to_string(), owed.since, Wait::for_person(Word::StillOwed, text, remedy))
     });
     owed.collect()

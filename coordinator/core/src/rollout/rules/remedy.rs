@@ -1,24 +1,83 @@
-//! What a person can do, as the exact command. Asks the same questions as `apply`, so that what is advised is accepted.
+//! Advice that several rules give. Asks the same questions as `apply`, so that what is advised is accepted.
 
 use crate::{
     ids::MemberName,
-    plan::Step,
-    rollout::{apply::may_exclude, excluded::worked, state::Rollout},
+    plan::{ActionKind, Direction, Step, StepValue},
+    rollout::{
+        advice::{Advice, Choice, manual},
+        apply::may_exclude,
+        excluded::worked,
+        rollback::Method,
+        state::{Rollout, StepPhase},
+    },
 };
 
-/// A remedy with what else a person may do.
-pub(super) fn or(remedy: String, others: impl IntoIterator<Item = String>) -> String {
-    let others: Vec<String> = others.into_iter().collect();
-    if others.is_empty() { remedy } else { format!("{remedy} (or: {})", others.join(", or: ")) }
+/// What comes before most retries.
+pub(super) const FIX: &str = "fix the cause";
+
+/// The best advice, with what else a person may do.
+pub(super) fn or(best: impl Into<Advice>, others: impl IntoIterator<Item = Advice>) -> Vec<Advice> {
+    [best.into()].into_iter().chain(others).collect()
+}
+
+/// For a member whose agent is silent.
+pub(super) fn away(rollout: &Rollout, member: &MemberName) -> Vec<Advice> {
+    or(manual(format!("bring {member}'s agent back")), without(rollout, member))
 }
 
 /// How a rollout goes on without a member, if it can.
-pub(super) fn without(rollout: &Rollout, member: &MemberName) -> Option<String> {
-    may_exclude(rollout, member, true).is_ok().then(|| format!("lockkeeper exclude {member} --reason R"))
+pub(super) fn without(rollout: &Rollout, member: &MemberName) -> Option<Advice> {
+    let exclude = Choice::Exclude { member: member.clone(), powered_off: false };
+    may_exclude(rollout, member, false).ok()?;
+    Some(Advice { admin: may_exclude(rollout, member, true).is_err(), ..exclude.into() })
 }
 
 /// How a rollout goes on without the balancer that a step works.
-pub(super) fn without_balancer(step: &Step) -> Option<String> {
+pub(super) fn without_balancer(step: &Step) -> Option<Advice> {
     let balancer = worked(step)?;
-    Some(format!("lockkeeper exclude --balancer {balancer} --reason R, if it is gone for good"))
+    Some(
+        Choice::ExcludeBalancer { balancer: balancer.clone() }
+            .after(format!("if {balancer} is gone for good")),
+    )
+}
+
+/// How a rollout returns to the old release, if it can.
+pub(in crate::rollout) fn rollback(rollout: &Rollout) -> Option<Advice> {
+    let (plan, method) = (&rollout.plan, rollout.rollback_method());
+    let restores = method == Method::Restore;
+    if rollout.way() != Direction::Forward || (restores && plan.restore.is_empty()) {
+        return None;
+    }
+    if !restores && (plan.adopt.is_some() || plan.from == plan.to) {
+        return Some(Choice::Abort.into());
+    }
+    let opened = plan
+        .targets
+        .databases
+        .keys()
+        .any(|name| rollout.outputs.contains_key(&StepValue::OpenedMark.of(name)));
+    let loss = if restores && opened { "it first says what would be lost" } else { "no data is lost" };
+    Some(Advice { effect: format!("return to {}; {loss}", plan.from), ..Choice::Rollback { method }.into() })
+}
+
+/// What can be done about any step that an agent has, or has failed at.
+pub(in crate::rollout) fn of_attempt(
+    rollout: &Rollout,
+    step: &Step,
+    agent_lives: impl Fn(&MemberName) -> bool,
+) -> Vec<Advice> {
+    use ActionKind::{ChangeSetting, RestoreSetting, Run, StartService, StopService, UpgradeDatabase};
+    let prints = matches!(
+        step.action.kind(),
+        UpgradeDatabase | Run | StartService | StopService | ChangeSetting | RestoreSetting
+    );
+    let logs = prints.then(|| Choice::Logs { step: step.id }.into());
+    let cancel = (!rollout.is_cancelled(step.id)).then(|| Choice::Cancel { step: step.id }.into());
+    match rollout.phase(step.id) {
+        Some(StepPhase::Assigned { member, .. }) if agent_lives(member) => {
+            logs.into_iter().chain(cancel).collect()
+        }
+        Some(StepPhase::Failed { member, .. }) if agent_lives(member) => logs.into_iter().collect(),
+        _ => Vec::new(),
+    }
 }

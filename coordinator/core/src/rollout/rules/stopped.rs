@@ -1,6 +1,7 @@
 //! The rollout as a whole stands still: a person paused it, or something is wrong.
 
 use super::{Wait, failed, remedy, twin, upgrade};
+use crate::rollout::advice::Choice;
 use crate::{
     ids::MemberName,
     plan::ActionKind,
@@ -19,7 +20,7 @@ pub(in crate::rollout) fn wait(rollout: &Rollout, facts: &Facts) -> Option<(LogT
     match rollout.status() {
         Status::Paused(Decision { by, reason, since }) => {
             let text = format!("paused by {by}: {reason}");
-            Some((since, Wait::for_person(Word::Paused, text, "lockkeeper resume")))
+            Some((since, Wait::for_person(Word::Paused, text, [Choice::Resume.into()])))
         }
         Status::Halted { cause, since } => Some((since, halted(rollout, facts, &cause))),
         Status::Running
@@ -45,25 +46,24 @@ fn halted(rollout: &Rollout, facts: &Facts, cause: &HaltCause) -> Wait {
     {
         return failed::wait(rollout, step, code, &text);
     }
-    let next = failed.map_or("lockkeeper resume".to_owned(), |step| format!("lockkeeper retry {}", step.id));
+    let next = failed.map_or(Choice::Resume, |step| Choice::Retry { step: step.id });
     if let HaltCause::MemberLost { member, .. } | HaltCause::UpgraderLost { member, .. } = cause
         && is_back(rollout, facts, member)
     {
-        return Wait::for_person(code, format!("{text}; {member}'s agent is back"), next);
+        return Wait::for_person(code, format!("{text}; {member}'s agent is back"), [next.into()]);
     }
     let (first, without) = match cause {
-        HaltCause::StepFailed { .. } => {
-            ("mend the cause".to_owned(), failed.and_then(remedy::without_balancer))
-        }
+        HaltCause::StepFailed { .. } => (remedy::FIX.to_owned(), failed.and_then(remedy::without_balancer)),
         HaltCause::MemberLost { member, .. } | HaltCause::NoAnswer { member, .. } => {
             (format!("bring {member}'s agent back"), remedy::without(rollout, member))
         }
+        HaltCause::MemberFailed { member, .. } => (remedy::FIX.to_owned(), remedy::without(rollout, member)),
         HaltCause::UpgraderLost { member, .. } => (format!("bring {member}'s agent back"), None),
         HaltCause::OwedDiffers { key } => (format!("put {key} right by hand"), None),
         HaltCause::Recovered { .. } => ("let the lost members join anew".to_owned(), None),
         HaltCause::TwinGroup { .. } => return twin::wait(rollout, code, &text),
     };
-    Wait::for_person(code, text, remedy::or(format!("{first}, then {next}"), without))
+    Wait::for_person(code, text, remedy::or(next.after(first), without))
 }
 
 /// Whether its agent was heard. That it counts as alive is too little: a new leader lets everybody count so for a while.

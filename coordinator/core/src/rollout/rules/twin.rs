@@ -1,6 +1,7 @@
 //! Another group under the same name has acted on a database. Which of both is the real one only people know.
 
 use super::Wait;
+use crate::rollout::advice::Choice;
 use crate::rollout::{
     apply::{failed_steps, may_retry},
     state::Rollout,
@@ -11,12 +12,12 @@ pub(super) fn wait(rollout: &Rollout, code: &str, text: &str) -> Wait {
     // Several steps may have met the other group. An upgrade is tried again only when its grant is closed.
     let accepted = failed_steps(rollout).find(|step| may_retry(rollout, *step).is_ok());
     let then = match accepted.or_else(|| failed_steps(rollout).next()) {
-        Some(step) => format!("retry {step}"),
-        None => "resume".to_owned(),
+        Some(step) => Choice::Retry { step },
+        None => Choice::Resume,
     };
     let remedy = format!(
         "if this group is the copy: switch all of it off; if it is the original: switch the copy off, take group {cluster} out of \
-         the database's ledger as `lockkeeper explain twin-group` says, then lockkeeper {then}"
+         the database's ledger as `lockkeeper explain twin-group` says"
     );
-    Wait::for_person(code, text, remedy)
+    Wait::for_person(code, text, [then.after(remedy)])
 }

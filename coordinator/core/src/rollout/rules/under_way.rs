@@ -1,11 +1,11 @@
 //! An agent has the step.
 
 use super::{Wait, remedy};
+use crate::rollout::advice::{Advice, Choice, manual};
 use crate::{
     ids::MemberName,
     plan::Step,
     rollout::{
-        apply::may_exclude,
         command::BlockedReport,
         excluded::FORGOTTEN_NODE,
         next::Facts,
@@ -23,7 +23,7 @@ pub(in crate::rollout) fn wait(rollout: &Rollout, facts: &Facts, step: &Step) ->
         let remedy = if report.is_missed() {
             missed(rollout, member)
         } else {
-            report.remedy.clone() + &perhaps_excluded(rollout, report)
+            vec![manual(report.remedy.clone() + &perhaps_excluded(rollout, report))]
         };
         // An agent sees who is out of the balancer for other reasons.
         let holds = report.code == Word::CapacityFloor.as_str();
@@ -41,7 +41,7 @@ pub(in crate::rollout) fn wait(rollout: &Rollout, facts: &Facts, step: &Step) ->
         // Its command waits for somebody, and nobody can tell from outside whether that is over.
         let text = format!("a person has to do something on {member}, heard of {silent} ago{late}");
         let remedy = format!("on {member}: {}", step.dialog().join("; "));
-        return Some(Wait::for_person(Word::ByHand, text, remedy));
+        return Some(Wait::for_person(Word::ByHand, text, [manual(remedy)]));
     }
     let seen = blocked.as_ref().map(|b| format!("; not proven yet: {}", b.text)).unwrap_or_default();
     let text = format!("{member} works on it, heard of {silent} ago{late}{seen}");
@@ -61,16 +61,15 @@ fn perhaps_excluded(rollout: &Rollout, blocked: &BlockedReport) -> String {
 }
 
 /// For an agent that is missed while it closes a grant, which everything else waits for.
-pub(super) fn missed(rollout: &Rollout, member: &MemberName) -> String {
-    let exclude = may_exclude(rollout, member, false).is_ok().then(|| {
-        let who = if may_exclude(rollout, member, true).is_ok() { "" } else { "an admin may: " };
-        format!("{who}lockkeeper exclude {member} --reason R")
-    });
+pub(super) fn missed(rollout: &Rollout, member: &MemberName) -> Vec<Advice> {
     let witness = !rollout.plan.bound.members.contains_key(member);
     let remove = witness.then(|| {
         let keeps = rollout.plan.targets.databases.keys().any(|d| rollout.keeper(d) == Some(member));
-        let loss = if keeps { ", which gives up the backup set on it" } else { "" };
-        format!("lockkeeper member remove {member} --reason R{loss}")
+        Choice::RemoveMember { member: member.clone() }.after(if keeps {
+            "if you can do without the backup on it"
+        } else {
+            ""
+        })
     });
-    remedy::or(format!("bring {member}'s agent back"), exclude.or(remove))
+    remedy::away(rollout, member).into_iter().chain(remove).collect()
 }

@@ -2,7 +2,8 @@
 //!
 //! Asks the same questions as `apply`, so that what is advised is accepted.
 
-use super::{Wait, under_way};
+use super::{Wait, remedy, under_way};
+use crate::rollout::advice::Choice;
 use crate::{
     ids::DatabaseName,
     plan::{ActionKind, Step},
@@ -22,18 +23,17 @@ pub(super) fn failed(
     code: &str,
     text: &str,
 ) -> Wait {
-    let retry = format!("lockkeeper retry {}", step.id);
+    let retry = Choice::Retry { step: step.id };
     let lost = rollout.grants.get(database).is_some_and(|grant| grant.lost);
     // Nobody gets another grant before this one is closed.
-    let close = failed_close(rollout, database)
-        .map(|close| format!("mend the cause, then lockkeeper retry {}", close.id));
+    let close =
+        failed_close(rollout, database).map(|close| Choice::Retry { step: close.id }.after(remedy::FIX));
     match after_grant(rollout, database, code, text) {
         Some(wait) if !lost && may_take_over(rollout, database) == Ok(Takeover::Further) => {
-            let remedy = format!("mend the cause, then {retry} (or: {})", wait.remedy);
-            Wait { remedy, ..wait }
+            Wait { actions: remedy::or(retry.after(remedy::FIX), wait.actions), ..wait }
         }
         Some(wait) => wait,
-        None => Wait::for_person(code, text, close.unwrap_or(retry)),
+        None => Wait::for_person(code, text, [close.unwrap_or(retry.into())]),
     }
 }
 
@@ -80,21 +80,24 @@ pub(super) fn after_grant(
         let first = if next == Takeover::Restored { "its proven set is restored, then " } else { "" };
         return by_itself(format!("{judged}: {first}another grant follows, as the plan says"));
     }
-    let command = format!("lockkeeper takeover {database} --reason R");
+    let takeover = |restore_first| Choice::Takeover { database: database.clone(), restore_first }.into();
+    let again = may_restore_first(rollout, database).is_ok().then(|| takeover(true));
+    let back = remedy::rollback(rollout);
+    // A tool that failed by itself would most likely fail again on the same data.
+    let from_backup = if grant.lost { [again, back] } else { [back, again] }.into_iter().flatten();
     match may_take_over(rollout, database) {
-        Ok(Takeover::Further | Takeover::Restored) => by_person(judged, command),
-        Ok(Takeover::Record) => by_person(format!("{judged}: the command records that"), command),
+        Ok(Takeover::Further | Takeover::Restored) => by_person(judged, vec![takeover(false)]),
+        Ok(Takeover::Record) => {
+            let text = format!(
+                "{database} has the new schema version, but its migration did not report success and may be half done; {} is locked out",
+                grant.member
+            );
+            let overrule = Choice::AcceptMigration { database: database.clone() }
+                .after("if you have verified that the migration is complete");
+            by_person(text, from_backup.chain([overrule]).collect())
+        }
         Err(Rejection::RestoreNeeded) => {
-            let back = format!("lockkeeper restore --reason R (back to {})", rollout.plan.from);
-            let on = format!("lockkeeper takeover {database} --restore-first --reason R");
-            // A tool that failed by itself would most likely fail again on the same data.
-            let remedy = match (may_restore_first(rollout, database), rollout.may_restore()) {
-                (Ok(()), true) if !grant.lost => format!("{back}, or: {on}"),
-                (Ok(()), true) => format!("{on}, or: {back}"),
-                (Ok(()), false) => on,
-                (Err(_), _) => back,
-            };
-            by_person(format!("{judged}, and its tool does not resume"), remedy)
+            by_person(format!("{judged}, and its tool does not resume"), from_backup.collect())
         }
         Err(_) => None,
     }

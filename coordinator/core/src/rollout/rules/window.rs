@@ -5,6 +5,7 @@
 //! member's pass through a rolling plan counts as one piece: once it is out it is brought back in, whatever the clock says.
 
 use super::{Sight, Wait};
+use crate::rollout::advice::{Advice, Choice, manual};
 use crate::{
     cluster::Window,
     plan::{Direction, OwedKey, Phase, Step, longest, outage},
@@ -86,7 +87,10 @@ pub(super) fn holds(sight: &Sight<'_>, step: &Step) -> Option<Wait> {
         Some(Wait::for_person(
             Word::Window,
             format!("with its way back it takes {need}, longer than the window {window} is"),
-            "lockkeeper abort, then widen [window] and plan anew",
+            [Advice {
+                effect: "revert the temporary changes; then widen [window] and plan again".to_owned(),
+                ..Choice::Abort.into()
+            }],
         ))
     }
 }
@@ -166,7 +170,7 @@ fn is_inside(rollout: &Rollout, step: &Step) -> bool {
 
 fn until_open(text: String, again: Millis) -> Wait {
     Wait {
-        remedy: "nothing to do: it goes on when the window opens; or lockkeeper abort".to_owned(),
+        actions: vec![manual("nothing to do: it goes on when the window opens"), Choice::Abort.into()],
         ..Wait::for_rollout(Word::Window, format!("{text}; it opens in {again}"))
     }
 }
@@ -175,6 +179,6 @@ fn unsure(window: &Window, why: &str) -> Wait {
     Wait::for_person(
         Word::ClockSkew,
         format!("whether the window {window} is open cannot be said: {why}"),
-        "set the voters' clocks right (chronyc tracking); the rollout then goes on by itself",
+        [manual("set the voters' clocks right (chronyc tracking); the rollout then goes on by itself")],
     )
 }

@@ -1,6 +1,7 @@
 //! Nobody who may do the step is heard of.
 
 use super::{Wait, executor, remedy, upgrader};
+use crate::rollout::advice::manual;
 use crate::{
     ids::MemberName,
     plan::{Step, Who},
@@ -43,7 +44,7 @@ pub(in crate::rollout) fn choose(rollout: &Rollout, facts: &Facts, step: &Step) 
     chosen.map_err(|(word, text)| {
         let without =
             if let Who::Member(member) = &step.who { remedy::without(rollout, member) } else { None };
-        let remedy = remedy::or("bring its agent back, see lockkeeper members".to_owned(), without);
+        let remedy = remedy::or(manual("bring its agent back, see lockkeeper members"), without);
         // Who waits for a grant waits for its first step.
         Wait { holds: word != Word::NoGrant, ..Wait::for_person(word, text, remedy) }
     })

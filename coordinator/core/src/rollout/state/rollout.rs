@@ -3,9 +3,9 @@
 use super::{Approval, Course, Grant, Owed, StepPhase, StepRecord, Stop};
 use crate::{
     identity::Actor,
-    ids::{DatabaseName, Generation, LogIndex, MemberName, PlanHash, RolloutId, StepId},
+    ids::{Attempt, DatabaseName, Generation, LogIndex, MemberName, PlanHash, RolloutId, StepId},
     plan::{OwedKey, Plan, SharedTarget},
-    rollout::{excluded::Excluded, limits},
+    rollout::{excluded::Excluded, limits, rollback::RollbackRecord},
     time::LogTime,
 };
 use serde::{Deserialize, Serialize};
@@ -26,6 +26,8 @@ pub struct Rollout {
     pub by: Actor,
     /// The approvals that counted; empty if it began while an agent of 0.2.0 or older was there.
     pub approvals: Vec<Approval>,
+    /// What `lockkeeper rollback` has decided about it.
+    pub rollback: Option<RollbackRecord>,
     /// When.
     pub started: LogTime,
     /// `traceparent` of the call that started it, empty for none.
@@ -36,6 +38,8 @@ pub struct Rollout {
     pub stop: Option<Stop>,
     /// Every step of every way.
     pub steps: BTreeMap<StepId, StepRecord>,
+    /// By step the last attempt that a person cancelled.
+    pub cancelled: BTreeMap<StepId, Attempt>,
     /// Executors of shared targets.
     pub executors: BTreeMap<SharedTarget, MemberName>,
     /// Upgrade grants by database: the latest of each.
@@ -76,6 +80,11 @@ impl Rollout {
     /// Where a step stands.
     pub fn phase(&self, id: StepId) -> Option<&StepPhase> {
         self.record(id).map(|record| &record.phase)
+    }
+
+    /// Whether a person has cancelled the latest attempt at a step.
+    pub fn is_cancelled(&self, id: StepId) -> bool {
+        self.record(id).is_some_and(|record| self.cancelled.get(&id) == Some(&record.attempt))
     }
 
     /// Whether a step is settled.

@@ -44,7 +44,7 @@ impl Rollout {
     }
 
     /// Who took the backup set of a database: it lies on that host, unless the executors share their directory of backups.
-    pub(in crate::rollout) fn keeper(&self, database: &DatabaseName) -> Option<&MemberName> {
+    pub fn keeper(&self, database: &DatabaseName) -> Option<&MemberName> {
         self.plan.steps.iter().find_map(|step| match (&step.action, &self.record(step.id)?.phase) {
             (Action::Backup(backup), StepPhase::Done { member, .. }) if backup.database == *database => {
                 Some(member)

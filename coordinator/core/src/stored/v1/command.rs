@@ -183,6 +183,15 @@ enum CommandV1 {
         reference: String,
         credential: String,
     },
+    Rollback {
+        rollout: u64,
+        reason: String,
+        accept_loss: bool,
+    },
+    Cancel {
+        step: u32,
+        reason: String,
+    },
 }
 
 #[derive(Serialize, Deserialize)]
@@ -249,6 +258,7 @@ enum HaltV1 {
     OwedDiffers { key: String },
     Recovered { generation: u64 },
     TwinGroup { step: u32 },
+    MemberFailed { member: String, step: u32, text: String },
 }
 
 impl EnvelopeV1 {
@@ -390,6 +400,9 @@ impl HaltV1 {
             HaltCause::OwedDiffers { key } => HaltV1::OwedDiffers { key: key.0 },
             HaltCause::Recovered { generation } => HaltV1::Recovered { generation: generation.0 },
             HaltCause::TwinGroup { step } => HaltV1::TwinGroup { step: step.0 },
+            HaltCause::MemberFailed { member, step, text } => {
+                HaltV1::MemberFailed { member: member.to_string(), step: step.0, text: text.to_string() }
+            }
         }
     }
 
@@ -408,6 +421,9 @@ impl HaltV1 {
             HaltV1::OwedDiffers { key } => HaltCause::OwedDiffers { key: OwedKey(key) },
             HaltV1::Recovered { generation } => HaltCause::Recovered { generation: Generation(generation) },
             HaltV1::TwinGroup { step } => HaltCause::TwinGroup { step: StepId(step) },
+            HaltV1::MemberFailed { member: m, step, text } => {
+                HaltCause::MemberFailed { member: member(&m)?, step: StepId(step), text }
+            }
         })
     }
 }

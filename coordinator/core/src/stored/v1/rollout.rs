@@ -2,10 +2,11 @@
 
 use crate::{
     identity::Actor,
-    ids::{DatabaseName, Generation, MemberName, PlanHash, RolloutId, StepId},
+    ids::{Attempt, DatabaseName, Generation, MemberName, PlanHash, RolloutId, StepId},
     plan::{OwedKey, Plan, SharedTarget},
     rollout::{
         Course, Excluded, Rollout, Status, StepRecord, Stop,
+        rollback::RollbackRecord,
         state::{Approval, Decision, Event, Grant, Owed, Restore, pairs},
     },
     time::LogTime,
@@ -24,11 +25,15 @@ struct RolloutV1 {
     by: Actor,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     approvals: Vec<Approval>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    rollback: Option<RollbackRecord>,
     started: LogTime,
     trace: String,
     #[serde(getter = "Rollout::status")]
     status: Status,
     steps: BTreeMap<StepId, StepRecord>,
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    cancelled: BTreeMap<StepId, Attempt>,
     #[serde(with = "pairs")]
     executors: BTreeMap<SharedTarget, MemberName>,
     grants: BTreeMap<DatabaseName, Grant>,
@@ -98,11 +103,13 @@ impl From<RolloutV1> for Rollout {
             amended: stored.amended,
             by: stored.by,
             approvals: stored.approvals,
+            rollback: stored.rollback,
             started: stored.started,
             trace: stored.trace,
             course,
             stop,
             steps: stored.steps,
+            cancelled: stored.cancelled,
             executors: stored.executors,
             grants: stored.grants,
             successors: stored.successors,

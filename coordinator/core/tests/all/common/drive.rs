@@ -37,6 +37,8 @@ pub struct Group {
     pub hours: Option<Hours>,
     /// How the last look before the outage stands.
     pub last_look: Option<LastLook>,
+    /// What agents report of their applications; none: they are not asked.
+    pub health: Option<BTreeMap<MemberName, lockkeeper_core::observe::Health>>,
     requests: u64,
 }
 
@@ -81,6 +83,7 @@ impl Group {
             keeps_login: true,
             hours: None,
             last_look: None,
+            health: None,
             requests: 0,
         };
         let cluster = ClusterId("c-1".into());
@@ -259,6 +262,7 @@ impl Group {
             strayed: Vec::new(),
             window: self.hours.clone(),
             last_look: self.last_look.clone(),
+            health: self.health.clone(),
         }
     }
 

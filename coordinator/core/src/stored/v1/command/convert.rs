@@ -58,6 +58,10 @@ impl CommandV1 {
                 CommandV1::Outcome { attempt: AttemptV1::of(&attempt), result: ResultV1::of(&result) }
             }
             Command::Pause { reason } => CommandV1::Pause { reason },
+            Command::Rollback { rollout, reason, accept_loss } => {
+                CommandV1::Rollback { rollout: rollout.0, reason, accept_loss }
+            }
+            Command::Cancel { step, reason } => CommandV1::Cancel { step: step.0, reason },
             Command::Resume => CommandV1::Resume,
             Command::Abort { reason } => CommandV1::Abort { reason },
             Command::Retry { step } => CommandV1::Retry { step: step.0 },
@@ -173,6 +177,10 @@ impl CommandV1 {
                 Command::Outcome { attempt: attempt.thaw()?, result: result.thaw()? }
             }
             CommandV1::Pause { reason } => Command::Pause { reason },
+            CommandV1::Rollback { rollout, reason, accept_loss } => {
+                Command::Rollback { rollout: RolloutId(rollout), reason, accept_loss }
+            }
+            CommandV1::Cancel { step, reason } => Command::Cancel { step: StepId(step), reason },
             CommandV1::Resume => Command::Resume,
             CommandV1::Abort { reason } => Command::Abort { reason },
             CommandV1::Retry { step } => Command::Retry { step: StepId(step) },

@@ -1,0 +1,173 @@
+//! `lockkeeper rollback`.
+
+use super::{Scene, follow, parse_visible, reply};
+use crate::{
+    connect::Session,
+    error::CliError,
+    exit::Exit,
+    out,
+    render::{self, moment::Moment},
+};
+use lockkeeper_core::{
+    version::Version,
+    view::{StatusView, rollback::RollbackView},
+};
+use lockkeeper_proto::client::operator::{OperatorClient, ViewKind};
+use std::time::Duration;
+
+/// Return to the previous release, during an upgrade or after it.
+///
+/// Before the database was migrated it aborts. After that it restores the backup, and first says how old that is and about how
+/// much would be lost. After a rolling upgrade it switches one member after another back. Once the rollout has ended, a rollback
+/// needs the same approvals as a plan; it is possible until a clean-up or the backup of a later upgrade.
+#[derive(Debug, clap::Args)]
+#[command(after_long_help = HELP)]
+pub struct Args {
+    /// Why, or a ticket; kept in the history.
+    #[arg(long, default_value = "", hide_default_value = true)]
+    reason: String,
+    /// Only if this is the version that returns. Also needed to go back past a rollout that was itself taken back.
+    #[arg(long, value_name = "VERSION")]
+    to: Option<Version>,
+    /// Only say what it would do and lose.
+    #[arg(long, conflicts_with_all = ["approve", "follow"])]
+    dry_run: bool,
+    /// Approve it, and do not start it.
+    #[arg(long, conflicts_with = "follow")]
+    approve: bool,
+    /// Do not ask; this accepts the loss. It asks where data may be lost, and once the rollout has ended.
+    #[arg(short, long)]
+    yes: bool,
+    /// Start although a problem was found.
+    #[arg(long)]
+    anyway: bool,
+    /// Show its progress until it ends or halts.
+    #[arg(long)]
+    follow: bool,
+    /// Print the announcement as JSON. Without --dry-run the rollback still starts.
+    #[arg(long, conflicts_with = "follow")]
+    json: bool,
+}
+
+const HELP: &str = "\
+Changes: members and databases return to the old version; that cannot be called back. Repeated, it tries failed steps again.
+Ctrl-C: once it has begun it goes on without this command. While it waits for a migration, the rollout stays paused.
+Exit codes: 0 begun, approved or shown; 1 error; 3 a problem was found; 4 rejected (LK3005: not approved; LK3042: nothing to
+  roll back); with --follow 5 if it halts.
+Example:
+  lockkeeper rollback --dry-run
+  lockkeeper rollback --approve --reason INC-4712
+  lockkeeper rollback --reason 'logins fail since the upgrade' --follow";
+
+/// A migration is paused, then its login is removed, then the restore begins.
+const REQUESTS_MAX: usize = 4;
+
+pub async fn run(scene: &Scene, args: Args) -> Result<Exit, CliError> {
+    let (session, to) = (scene.session()?, args.to.as_ref().map(ToString::to_string).unwrap_or_default());
+    let json = session
+        .look("check the rollback", async |client: OperatorClient| client.rollback_preview(to.clone()).await)
+        .await?;
+    let view: RollbackView = parse_visible("rollback", &json)?;
+    out::data(&if args.json {
+        render::json::pretty(&json)
+    } else {
+        render::rollback::text(&view, &Moment::system())
+    })?;
+    if args.approve {
+        return approve(scene, &session, &view, &args.reason).await;
+    }
+    if !view.problems.is_empty() && !args.anyway {
+        out::say("nothing was changed; fix the problems, or start all the same with --anyway");
+        return Ok(Exit::Blocked);
+    }
+    if args.dry_run {
+        return Ok(Exit::Done);
+    }
+    if view.approved_by.len() < view.approvals_needed as usize {
+        out::say(
+            "rejected[LK3005]: the rollback is not approved; an approver runs: lockkeeper rollback --approve",
+        );
+        return Ok(Exit::Rejected);
+    }
+    if !args.yes && (view.loses_data || view.ended.is_some()) {
+        out::confirm(&format!("Return to {}?", view.to))?;
+    }
+    for _ in 0..REQUESTS_MAX {
+        let id = reply::request_id();
+        let ask = async |client: OperatorClient| {
+            client.rollback(id.clone(), view.rollout.0, args.reason.clone(), view.loses_data).await
+        };
+        let applied = match reply::applied(scene, session.change("roll back", ask).await?, Exit::Error) {
+            Ok(applied) => applied,
+            Err(exit) => return Ok(exit),
+        };
+        if !has_begun(&session, &view).await? {
+            continue;
+        }
+        if args.follow {
+            return follow::follow(
+                scene,
+                &session,
+                view.rollout,
+                applied.index,
+                follow::Format::for_reader(scene),
+            )
+            .await;
+        }
+        out::say(&format!(
+            "rollout {} goes back to {}; follow with: lockkeeper status --watch",
+            view.rollout, view.to
+        ));
+        return Ok(Exit::Done);
+    }
+    out::say(
+        "the rollback has not begun, because the migrating node is not locked out; see lockkeeper status --why",
+    );
+    Ok(Exit::Blocked)
+}
+
+async fn approve(
+    scene: &Scene,
+    session: &Session,
+    view: &RollbackView,
+    reason: &str,
+) -> Result<Exit, CliError> {
+    if view.approvals_needed == 0 {
+        out::say("this rollback needs no approval");
+        return Ok(Exit::Done);
+    }
+    let id = reply::request_id();
+    let ask = async |client: OperatorClient| {
+        client.approve_rollback(id.clone(), view.rollout.0, reason.to_owned()).await
+    };
+    if let Err(exit) = reply::applied(scene, session.change("approve the rollback", ask).await?, Exit::Error)
+    {
+        return Ok(exit);
+    }
+    out::say(&format!("approved; next, an operator runs: lockkeeper rollback --to {} --follow", view.to));
+    Ok(Exit::Done)
+}
+
+/// Whether the rollout goes back. If it was only paused, answers when no step is under way any more.
+async fn has_begun(session: &Session, view: &RollbackView) -> Result<bool, CliError> {
+    let mut told = None;
+    loop {
+        let status: StatusView = parse_visible("status", &session.view(ViewKind::Status, true).await?)?;
+        let rollout =
+            status.rollout.filter(|rollout| rollout.id == view.rollout.0).ok_or(CliError::NoRollout)?;
+        match rollout.current.first() {
+            _ if rollout.goes_back => return Ok(true),
+            // The leader has yet to hand the step out.
+            None if told != Some(0) => told = Some(0),
+            None => return Ok(false),
+            Some(step) if told.replace(step.step) != Some(step.step) => {
+                out::say(&format!(
+                    "paused; waiting for step {0} ({1} on {2}) to end; lockkeeper cancel {0} ends it now",
+                    step.step, step.action, step.member
+                ));
+            }
+            Some(_) => {}
+        }
+        tokio::time::sleep(Duration::from_secs(1)).await;
+    }
+}

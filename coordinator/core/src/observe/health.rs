@@ -1,0 +1,100 @@
+//! Whether a member's application serves, as its own agent observes it.
+
+use crate::{
+    cluster::DatabaseSpec,
+    fault::{Fault, FaultCode},
+    ids::DatabaseName,
+    plan::action::{Probe, ServiceAction},
+    time::Millis,
+    version::Version,
+};
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+
+/// An application that should be running, and how its release is recognised.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct ExpectedService {
+    /// The service, with the version that it should have.
+    pub service: ServiceAction,
+    /// Directories of that release and of those that it could be mistaken for.
+    pub releases: BTreeMap<String, Version>,
+}
+
+/// What an agent checks of its application, again and again.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct HealthQuery {
+    /// What should run.
+    pub expected: ExpectedService,
+    /// What must pass.
+    pub probes: Vec<Probe>,
+    /// The databases, whose paths commands may name.
+    pub databases: BTreeMap<DatabaseName, DatabaseSpec>,
+}
+
+/// The result of a health check.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum HealthState {
+    /// It runs and passes its checks.
+    Healthy,
+    /// It runs and does not pass them, or is another release.
+    Failing,
+    /// It does not run.
+    Stopped,
+    /// Nothing could tell.
+    #[default]
+    #[serde(other)]
+    Unknown,
+}
+
+impl HealthState {
+    /// The word in views.
+    pub const fn word(self) -> &'static str {
+        match self {
+            Self::Healthy => "healthy",
+            Self::Failing => "failing",
+            Self::Stopped => "stopped",
+            Self::Unknown => "unknown",
+        }
+    }
+
+    /// Whether it was seen not to serve.
+    pub const fn is_failure(self) -> bool {
+        matches!(self, Self::Failing | Self::Stopped)
+    }
+}
+
+/// One observation.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Health {
+    /// What was found.
+    pub state: HealthState,
+    /// The reason, unless it is healthy.
+    pub text: String,
+    /// The release that the running process belongs to; none if nothing tells.
+    pub running: Option<Version>,
+    /// How long ago the check began, in milliseconds.
+    pub age: Millis,
+    /// Names the progress of the rollout at that moment; empty outside of one. Only compared.
+    pub round: String,
+}
+
+impl Health {
+    /// The same observation, so much later.
+    #[must_use]
+    pub fn aged(self, by: Millis) -> Self {
+        Self { age: Millis(self.age.0.saturating_add(by.0)), ..self }
+    }
+}
+
+impl Fault {
+    /// Of these members only the installed version is known.
+    pub fn release_unknown(members: &[&str]) -> Self {
+        let text = format!(
+            "nothing tells which release runs on {}; only the installed one is known",
+            members.join(", ")
+        );
+        Fault::new(FaultCode::ReleaseUnknown, text)
+            .help("let the health check expect {version} in the application's answer")
+    }
+}

@@ -1,0 +1,28 @@
+//! What the command of an attempt has printed, as its host keeps it.
+
+use crate::ids::{Attempt, RolloutId, StepId};
+use serde::{Deserialize, Serialize};
+
+/// Which output is wanted. Numbers only, so it cannot name another file.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct OutputQuery {
+    /// Of which rollout.
+    pub rollout: RolloutId,
+    /// Of which step.
+    pub step: StepId,
+    /// Of which attempt.
+    pub attempt: Attempt,
+    /// From which byte on.
+    pub offset: u64,
+}
+
+/// A part of it, with secrets masked.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct OutputPart {
+    /// Standard output and error.
+    pub text: String,
+    /// The offset of the next part.
+    pub next: u64,
+    /// Whether that may be there already.
+    pub more: bool,
+}

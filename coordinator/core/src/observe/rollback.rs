@@ -1,0 +1,34 @@
+//! What a host is asked before a rollback, while users are still served.
+
+use crate::{cluster::DatabaseSpec, ids::DatabaseName};
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+
+/// What the rollback needs of one host.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+pub struct RollbackQuery {
+    /// Directories that must still be there: the old release, the old shared files.
+    pub directories: Vec<String>,
+    /// The databases whose backups this host has taken.
+    pub databases: BTreeMap<DatabaseName, DatabaseSpec>,
+    /// What the rollout's steps have noted.
+    pub outputs: BTreeMap<String, String>,
+}
+
+/// The host's answer.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RollbackFacts {
+    /// What would stop the rollback with users out.
+    pub problems: Vec<String>,
+    /// By database what has been written since the upgrade.
+    pub written: BTreeMap<DatabaseName, WrittenRows>,
+}
+
+/// Rows that were inserted, updated or deleted, by the server's counters.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct WrittenRows {
+    /// In all; none if the server cannot tell.
+    pub rows: Option<u64>,
+    /// By table, as far as it can.
+    pub tables: BTreeMap<String, u64>,
+}

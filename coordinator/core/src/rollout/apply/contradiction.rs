@@ -1,0 +1,65 @@
+//! Steps that were done, and that later evidence takes back.
+
+use super::{At, outcome};
+use crate::{
+    ids::StepId,
+    plan::{Action, ActionKind, Direction, Step, StepValue},
+    rollout::{
+        command::HaltCause,
+        health::restart_mark,
+        state::{Rollout, StepPhase},
+        word::Word,
+    },
+};
+
+/// The code of a step that found the database changed since its backup.
+const WRITTEN_SINCE_BACKUP: &str = "LK5223";
+
+/// Turns a done step into a failed one. False if it is not done.
+pub(super) fn refute(rollout: &mut Rollout, at: &At<'_>, id: StepId, word: Word, text: &str) -> bool {
+    let Some(record) = rollout.steps.get_mut(&id) else { return false };
+    let StepPhase::Done { member, token, .. } = record.phase.clone() else { return false };
+    let text = outcome::clip(text);
+    let note = format!("no longer true: {word}: {text}");
+    record.phase = StepPhase::Failed { member, token, at: at.time, code: word.into(), text, verdict: None };
+    rollout.failures = rollout.failures.saturating_add(1);
+    rollout.note(at.index, at.time, Some(id), note);
+    true
+}
+
+/// Halts if what was read after the migrating node left contradicts the success that it reported.
+pub(super) fn check_migration(rollout: &mut Rollout, at: &At<'_>, step: &Step) {
+    let Action::UpgradeDatabase(upgrade) = &step.action else { return };
+    let Some(read) = rollout.outputs.get(&StepValue::Judge.of(&upgrade.database)) else { return };
+    let (before, after, read) = (upgrade.schema.before.trim(), upgrade.schema.after.trim(), read.trim());
+    let contradicts = if after.is_empty() {
+        // `database::left` adds to an unchanged version that something else was written.
+        !before.is_empty() && read.split(" as before, but ").next().map(str::trim) == Some(before)
+    } else {
+        read != after
+    };
+    let text = format!("the migration of {} succeeded, but now its schema reads {read}", upgrade.database);
+    if contradicts && refute(rollout, at, step.id, Word::MigrationLost, &text) {
+        outcome::halt(rollout, at, HaltCause::StepFailed { step: step.id, code: Word::MigrationLost.into() });
+    }
+}
+
+/// Makes due again what the failed step `id` relies on and may have found untrue: the start before a health check, or a backup.
+pub(super) fn repeat_before(rollout: &mut Rollout, id: StepId) {
+    let (Some(step), Some(StepPhase::Failed { code, .. })) = (rollout.step(id), rollout.phase(id)) else {
+        return;
+    };
+    let start = rollout.start_before(step).map(|start| start.id).filter(|start| rollout.is_done(*start));
+    let stale =
+        code == WRITTEN_SINCE_BACKUP && rollout.way() == Direction::Forward && rollout.no_return().is_none();
+    let of_backup = |earlier: &&Step| {
+        let kinds = [ActionKind::ProveNoWriters, ActionKind::Backup, ActionKind::ProveBackup];
+        stale && earlier.id < id && earlier.target == step.target && kinds.contains(&earlier.action.kind())
+    };
+    let again: Vec<StepId> =
+        rollout.plan.steps.iter().filter(of_backup).map(|step| step.id).chain(start).collect();
+    rollout.outputs.extend(start.map(|start| (restart_mark(start), String::new())));
+    for id in again {
+        rollout.steps.entry(id).and_modify(|record| record.phase = StepPhase::Pending);
+    }
+}

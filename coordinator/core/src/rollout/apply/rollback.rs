@@ -1,0 +1,105 @@
+//! Takes a rollout back from whichever state it is in; see [`crate::rollout::rollback`].
+
+use super::{At, active, approvals::check_approvals, control, restore};
+use crate::{
+    identity::Right,
+    ids::RolloutId,
+    plan::{ActionKind, Direction},
+    rollout::{
+        excluded::about,
+        loss::UNCOUNTED,
+        rejection::Rejection,
+        rollback::{Method, RollbackRecord, approval_subject, candidate},
+        state::{GrantState, Rollout, State, StepPhase, Stop},
+    },
+};
+
+pub(super) fn rollback(
+    state: &mut State,
+    at: &At<'_>,
+    id: RolloutId,
+    reason: &str,
+    accept_loss: bool,
+) -> Result<(), Rejection> {
+    at.decider(Right::Operate, reason)?;
+    // A refusal half-way must leave nothing changed.
+    let mut next = state.clone();
+    if next.rollout.as_ref().is_none_or(|active| active.id != id) {
+        reopen(&mut next, at, id)?;
+    }
+    let rollout = active(&mut next)?;
+    match rollout.rollback_method() {
+        Method::Restore if rollout.grants.values().any(|grant| grant.state != GrantState::Closed) => {
+            close_attempts(rollout);
+            control::pause(&mut next, at, "for a rollback, which can begin when the migration has ended")?;
+        }
+        Method::Restore => {
+            rollout.rollback.get_or_insert_default().loss_accepted |= accept_loss;
+            restore::restore(&mut next, at, reason, accept_loss.then_some(UNCOUNTED))?;
+        }
+        Method::Abort | Method::SwitchBack => {
+            if rollout.way() == Direction::Forward {
+                control::abort(&mut next, at, reason)?;
+            }
+            undo_all(active(&mut next)?, at);
+        }
+    }
+    cancel_health_checks(active(&mut next)?);
+    *state = next;
+    Ok(())
+}
+
+fn reopen(state: &mut State, at: &At<'_>, id: RolloutId) -> Result<(), Rejection> {
+    let from = state.history.iter().find(|past| past.id == id).map(|past| &past.plan.from);
+    let mut rollout = candidate(state, from)?.clone();
+    let Some(Stop::Ended { at: ended }) = rollout.stop.take().filter(|_| rollout.id == id) else {
+        return Err(Rejection::NoRollback(format!("rollout {} has come after it", rollout.id)));
+    };
+    let (by, (subject, policy)) = (at.actor(Right::Operate)?, approval_subject(state, &rollout));
+    rollout.approvals.extend(check_approvals(state, &subject, &policy, by)?);
+    rollout.rollback = Some(RollbackRecord { ended_before: Some(ended), loss_accepted: false });
+    rollout.generation = state.group.as_ref().map_or(rollout.generation, |group| group.generation);
+    rollout.note(at.index, at.time, None, format!("opened again by {} for a rollback", by.name));
+    state.approvals.remove(&subject);
+    state.history.retain(|past| past.id != id);
+    state.rollout = Some(rollout);
+    Ok(())
+}
+
+/// Locks migrating nodes out, but not in the middle of a migration; a closing that failed is tried again.
+fn close_attempts(rollout: &mut Rollout) {
+    let (plan, busy) = (rollout.plan.clone(), rollout.is_migrating());
+    for step in plan.steps.iter().filter(|step| !busy && step.action.kind() == ActionKind::CloseGrant) {
+        let grant = step.grant.as_ref().and_then(|database| rollout.grants.get_mut(database));
+        let Some(grant) = grant.filter(|grant| grant.state != GrantState::Closed) else { continue };
+        grant.state = GrantState::Closing;
+        if let Some(record) =
+            rollout.steps.get_mut(&step.id).filter(|r| matches!(r.phase, StepPhase::Failed { .. }))
+        {
+            record.phase = StepPhase::Pending;
+        }
+    }
+}
+
+/// An abort leaves members alone that a rolling upgrade is through with; a rollback does not. Failed steps are tried again.
+fn undo_all(rollout: &mut Rollout, at: &At<'_>) {
+    let (plan, switched) = (rollout.plan.clone(), rollout.switched());
+    for step in plan.undo.iter().filter(|step| about(step).is_some_and(|member| switched.contains(member))) {
+        if rollout.phase(step.id) == Some(&StepPhase::NotNeeded) && !rollout.is_spared(step) {
+            rollout.steps.entry(step.id).and_modify(|record| record.phase = StepPhase::Pending);
+        }
+    }
+    for failed in control::failed_steps(rollout).collect::<Vec<_>>() {
+        control::make_ready(rollout, at, failed);
+    }
+    rollout.stop = None;
+}
+
+/// The rollback waits for steps that are under way, and the health check of a bad release takes its whole time limit.
+fn cancel_health_checks(rollout: &mut Rollout) {
+    for step in rollout.plan.steps.iter().filter(|step| step.action.kind() == ActionKind::Prove) {
+        let running =
+            rollout.steps.get(&step.id).filter(|record| matches!(record.phase, StepPhase::Assigned { .. }));
+        rollout.cancelled.extend(running.map(|record| (step.id, record.attempt)));
+    }
+}

@@ -1,0 +1,161 @@
+//! What `lockkeeper rollback` would take back now, and how.
+//!
+//! A rollout that has ended is opened again and takes the rollback steps of its own plan, which were approved with it. So it keeps
+//! its backup, its number and its history, and agents do nothing that they would not do before the end.
+
+use super::{
+    rejection::Rejection,
+    state::{Rollout, State, Status, StepPhase},
+};
+use crate::{
+    cluster::ClusterSpec,
+    ids::{Digest, MemberName, PlanHash},
+    plan::{ActionKind, Direction, PlanPolicy, Step, Strategy, Target},
+    time::LogTime,
+    version::Version,
+};
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
+
+/// The feature of [`Command::Rollback`](super::Command::Rollback) and [`Command::Cancel`](super::Command::Cancel).
+pub const ROLLBACK_FEATURE: u32 = 8;
+
+/// How a rollout is taken back.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Method {
+    /// No database was migrated: the temporary changes are reverted.
+    Abort,
+    /// All members are stopped, and the backup is restored.
+    Restore,
+    /// Of a rolling upgrade: one member after another gets the old release.
+    SwitchBack,
+}
+
+/// What a rollout keeps of a rollback.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RollbackRecord {
+    /// When the rollout had ended before, if it had.
+    pub ended_before: Option<LogTime>,
+    /// The loss was announced and accepted while users still wrote, so it is not asked about again with users out.
+    pub loss_accepted: bool,
+}
+
+impl Rollout {
+    /// How it would be taken back now.
+    pub fn rollback_method(&self) -> Method {
+        match self.plan.strategy {
+            Strategy::Rolling if self.plan.from != self.plan.to => Method::SwitchBack,
+            Strategy::Offline if self.no_return().is_some() => Method::Restore,
+            Strategy::Offline | Strategy::Rolling => Method::Abort,
+        }
+    }
+
+    /// Members that a rolling upgrade has given the new release and not taken it from.
+    pub(super) fn switched(&self) -> BTreeSet<MemberName> {
+        let of = |steps: &[Step], counts: &dyn Fn(&Step) -> bool| -> BTreeSet<MemberName> {
+            let switches =
+                steps.iter().filter(|step| step.action.kind() == ActionKind::SwitchRelease && counts(step));
+            switches
+                .filter_map(|step| {
+                    if let Target::Member(member) = &step.target { Some(member.clone()) } else { None }
+                })
+                .collect()
+        };
+        &of(&self.plan.steps, &|step| self.is_tried(step.id) && !self.is_spared(step))
+            - &of(&self.plan.undo, &|step| self.is_done(step.id))
+    }
+
+    /// Whether an agent has a step of a migration attempt. A restore has to wait for its end.
+    pub fn is_migrating(&self) -> bool {
+        let assigned = |step: &Step| matches!(self.phase(step.id), Some(StepPhase::Assigned { .. }));
+        self.plan.steps.iter().any(|step| step.grant.is_some() && assigned(step))
+    }
+
+    fn has_tried(&self, kind: ActionKind) -> bool {
+        self.plan.steps.iter().any(|step| step.action.kind() == kind && self.is_tried(step.id))
+    }
+}
+
+/// The rollout that a rollback is about: the active one, else the last that changed the version.
+///
+/// Only with `to` does it look past one that was taken back already, so that repeating the command never goes a version further.
+pub fn candidate<'a>(state: &'a State, to: Option<&Version>) -> Result<&'a Rollout, Rejection> {
+    let found = state.rollout.as_ref().map_or_else(|| last_upgrade(state, to.is_some()), Ok);
+    let found = found.map_err(Rejection::NoRollback)?;
+    match to {
+        Some(to) if *to != found.plan.from => Err(Rejection::NoRollback(format!(
+            "rollout {} leads back to {}, not to {to}",
+            found.id, found.plan.from
+        ))),
+        Some(_) | None => Ok(found),
+    }
+}
+
+fn last_upgrade(state: &State, further: bool) -> Result<&Rollout, String> {
+    for rollout in state.history.iter().rev() {
+        let (id, plan) = (rollout.id, &rollout.plan);
+        if rollout.has_tried(ActionKind::CleanUp) {
+            return Err(format!("the clean-up {id} has accepted the last upgrade"));
+        }
+        if plan.adopt.is_some() {
+            return Err(format!("rollout {id} adopted an upgrade that was made by hand, and has no backup"));
+        }
+        let stands = match rollout.rollback_method() {
+            Method::SwitchBack => !rollout.switched().is_empty(),
+            Method::Restore => matches!(rollout.status(), Status::Completed { .. }),
+            Method::Abort => false,
+        };
+        if stands {
+            return still_fits(state, rollout).map(|()| rollout.as_ref());
+        }
+        if rollout.way() == Direction::Forward && plan.from != plan.to {
+            return Err(format!("the plan of rollout {id} has no steps that lead back to {}", plan.from));
+        }
+        if rollout.way() != Direction::Forward && (!further || rollout.has_tried(ActionKind::Backup)) {
+            return Err(format!(
+                "rollout {id} is {} already, and the members have {}",
+                rollout.status().word(),
+                plan.from
+            ));
+        }
+    }
+    Err("the log knows of no upgrade".to_owned())
+}
+
+/// Its steps must still reach every member, server and database.
+fn still_fits(state: &State, rollout: &Rollout) -> Result<(), String> {
+    let plan = &rollout.plan;
+    if let Some(member) = state.excluded.keys().find(|member| !rollout.excluded.has(member)) {
+        return Err(format!(
+            "{member} was excluded after the upgrade; include it, and exclude it again once the rollback has begun"
+        ));
+    }
+    let spec: &ClusterSpec = &state.config.as_ref().ok_or("no cluster file is in force")?.spec;
+    let now: BTreeSet<_> =
+        spec.members.keys().filter(|member| !state.excluded.contains_key(*member)).collect();
+    let then: BTreeSet<_> =
+        plan.bound.members.keys().filter(|member| !rollout.excluded.has(member)).collect();
+    if let Some(member) = now.symmetric_difference(&then).next() {
+        return Err(format!("{member} was added, included or removed after the upgrade"));
+    }
+    let databases = spec.databases.iter().map(|(name, d)| (name, &d.name, &d.instances));
+    let balancers = spec.balancers.iter().map(|(name, b)| (name, &b.kind));
+    if !databases.eq(plan.targets.databases.iter().map(|(name, d)| (name, &d.name, &d.instances)))
+        || !balancers.eq(plan.targets.balancers.iter().map(|(name, b)| (name, &b.kind)))
+    {
+        return Err("the cluster file names other databases or balancers than at the upgrade".to_owned());
+    }
+    Ok(())
+}
+
+/// What is approved for the rollback of a rollout that has ended, and the policy in force for that. Another cluster file voids it.
+pub fn approval_subject(state: &State, rollout: &Rollout) -> (PlanHash, PlanPolicy) {
+    let mut policy = rollout.plan.policy.clone();
+    if let Some(config) = &state.config {
+        (policy.approvals, policy.four_eyes) = (config.spec.policy.approvals, config.spec.policy.four_eyes);
+    }
+    let version = state.config.as_ref().map_or(0, |config| config.version);
+    let subject = format!("rollback\n{}\n{}\n{version}", rollout.id, rollout.plan.hash);
+    (PlanHash(Digest::of(subject.as_bytes()).0), policy)
+}

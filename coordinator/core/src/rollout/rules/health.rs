@@ -1,0 +1,56 @@
+//! Members that are back in service are checked again before the next one is taken out, and before the rollout completes.
+
+use super::{Sight, Wait, remedy};
+use crate::{
+    ids::{MemberName, StepId},
+    observe::Health,
+    plan::{ActionKind, Direction, Step},
+    rollout::{command::HaltCause, excluded::about, next::Facts, state::Rollout, word::Word},
+};
+
+/// Each member in service with its health check, and its agent's report if that is of the present round.
+fn reports<'a>(rollout: &'a Rollout, facts: &'a Facts) -> Vec<(&'a MemberName, StepId, Option<&'a Health>)> {
+    let Some(all) =
+        facts.health.as_ref().filter(|_| rollout.way() == Direction::Forward && rollout.goes_on())
+    else {
+        return Vec::new();
+    };
+    let round = rollout.progress();
+    let report =
+        |member| all.get(member).filter(|health| health.round == round && facts.is_alive(member, rollout));
+    rollout.serving().into_iter().map(|(member, check)| (member, check.id, report(member))).collect()
+}
+
+/// A member that passed its health check and no longer does.
+pub(in crate::rollout) fn failure(rollout: &Rollout, facts: &Facts) -> Option<HaltCause> {
+    reports(rollout, facts).into_iter().find_map(|(member, step, health)| {
+        let health = health.filter(|health| health.state.is_failure())?;
+        Some(HaltCause::MemberFailed { member: member.clone(), step, text: health.text.clone() })
+    })
+}
+
+/// A member whose report is still missing.
+pub(in crate::rollout) fn unconfirmed(rollout: &Rollout, facts: &Facts) -> Option<Wait> {
+    let missing = reports(rollout, facts).into_iter().filter(|(_, _, health)| health.is_none());
+    let member = missing.map(|(member, ..)| member).min_by_key(|member| facts.is_alive(member, rollout))?;
+    if facts.is_alive(member, rollout) {
+        return Some(Wait::for_rollout(
+            Word::Recheck,
+            format!("the health of {member} is being checked again"),
+        ));
+    }
+    let text = format!(
+        "whether {member} still serves is unknown: its agent has been silent for {}",
+        facts.silence(member)
+    );
+    Some(Wait::for_person(Word::MemberAway, text, remedy::away(rollout, member)))
+}
+
+pub(super) fn holds(sight: &Sight<'_>, step: &Step) -> Option<Wait> {
+    if step.action.kind() != ActionKind::Drain
+        || about(step).is_some_and(|member| sight.rollout.excluded.has(member))
+    {
+        return None;
+    }
+    sight.unconfirmed.get_or_init(|| unconfirmed(sight.rollout, sight.facts)).clone()
+}

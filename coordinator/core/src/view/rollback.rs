@@ -1,0 +1,162 @@
+//! `rollback --dry-run`: what a rollback would do and lose.
+
+use crate::{
+    cluster::WayBack,
+    identity::Right,
+    ids::{DatabaseName, MemberName, RolloutId},
+    observe::{HostFacts, RollbackQuery, WrittenRows},
+    plan::{Action, Direction, StepValue, Who},
+    rollout::{
+        Rollout, State, StepPhase, Stop,
+        rollback::{Method, approval_subject},
+    },
+    time::LogTime,
+    version::Version,
+};
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+
+/// `rollback --json`.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RollbackView {
+    /// The rollout that is taken back.
+    pub rollout: RolloutId,
+    /// Its state now.
+    pub state: String,
+    /// When it ended, if it has.
+    pub ended: Option<LogTime>,
+    /// The version that is left.
+    pub from: Version,
+    /// The version that returns.
+    pub to: Version,
+    /// How.
+    pub method: Method,
+    /// The backups that are restored.
+    pub backups: BTreeMap<DatabaseName, BackupView>,
+    /// Whether a database has been open since its backup, so that data may be lost.
+    pub loses_data: bool,
+    /// Whether the rollout goes back already.
+    pub begun: bool,
+    /// Whether a migration has to end first.
+    pub migrating: bool,
+    /// How many people must approve.
+    pub approvals_needed: u32,
+    /// Who has.
+    pub approved_by: Vec<String>,
+    /// What would stop it with users out.
+    pub problems: Vec<String>,
+    /// Whether another cluster file is in force than the one whose commands it runs.
+    pub cluster_file_changed: bool,
+}
+
+/// One backup.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct BackupView {
+    /// When it was taken.
+    pub taken: LogTime,
+    /// On which host.
+    pub host: MemberName,
+    /// What a restore of it would lose now.
+    pub lost: WrittenRows,
+    /// Whether the newer database is kept beside the restored one.
+    pub keeps_newer: bool,
+}
+
+/// What `member` is asked; none if the rollback needs nothing of it, or has begun.
+pub fn rollback_query(rollout: &Rollout, member: &MemberName) -> Option<RollbackQuery> {
+    let (steps, restores) = match rollout.rollback_method() {
+        Method::Restore if rollout.way() == Direction::Forward => (&rollout.plan.restore, true),
+        Method::SwitchBack => (&rollout.plan.undo, false),
+        Method::Restore | Method::Abort => return None,
+    };
+    let own = Who::Member(member.clone());
+    let keeps = |database: &DatabaseName| restores && rollout.keeper(database) == Some(member);
+    let releases = steps.iter().filter_map(|step| match &step.action {
+        Action::SwitchRelease(switch) if step.who == own => Some(switch.directory.clone()),
+        _ => None,
+    });
+    let files = rollout.plan.steps.iter().filter_map(|step| match &step.action {
+        Action::CopyFiles(copy) if !copy.ahead && keeps(&copy.database) => Some(copy.from.clone()),
+        _ => None,
+    });
+    let mut databases = rollout.plan.targets.databases.clone();
+    databases.retain(|name, _| keeps(name));
+    let needed = !databases.is_empty() || rollout.plan.bound.members.contains_key(member);
+    let outputs = if databases.is_empty() { BTreeMap::new() } else { rollout.outputs.clone() };
+    (needed && !rollout.excluded.has(member)).then(|| RollbackQuery {
+        directories: releases.chain(files).collect(),
+        databases,
+        outputs,
+    })
+}
+
+/// `answers` are those to [`rollback_query`], with each member's installed version.
+pub fn rollback(
+    state: &State,
+    rollout: &Rollout,
+    answers: &BTreeMap<MemberName, Result<HostFacts, String>>,
+) -> RollbackView {
+    let (plan, method) = (&rollout.plan, rollout.rollback_method());
+    let ended = if let Some(Stop::Ended { at }) = rollout.stop { Some(at) } else { None };
+    let opened = |database: &DatabaseName| rollout.outputs.contains_key(&StepValue::OpenedMark.of(database));
+    let backups = plan.steps.iter().filter(|_| method == Method::Restore).filter_map(|step| {
+        let (Action::Backup(backup), StepPhase::Done { member, began, .. }) =
+            (&step.action, rollout.phase(step.id)?)
+        else {
+            return None;
+        };
+        let counted =
+            || answers.get(member)?.as_ref().ok()?.rollback.as_ref()?.written.get(&backup.database).cloned();
+        let none = WrittenRows { rows: Some(0), tables: BTreeMap::new() };
+        let lost = if opened(&backup.database) { counted().unwrap_or_default() } else { none };
+        let keeps_newer = plan.targets.databases.get(&backup.database)?.way_back != WayBack::Snapshot;
+        Some((backup.database.clone(), BackupView { keeps_newer, taken: *began, host: member.clone(), lost }))
+    });
+    let backups: BTreeMap<_, _> = backups.collect();
+    let mut problems = Vec::new();
+    for (member, answer) in answers {
+        match answer {
+            Ok(facts) => {
+                problems.extend(
+                    facts
+                        .rollback
+                        .iter()
+                        .flat_map(|facts| &facts.problems)
+                        .map(|text| format!("{member}: {text}")),
+                );
+                problems
+                    .extend(facts.late.iter().map(|late| format!("{member} could not check {late} in time")));
+                let known =
+                    |found: &&String| [&plan.from, &plan.to].iter().any(|version| version.as_str() == *found);
+                let other = facts.version.iter().flatten().find(|found| ended.is_some() && !known(found));
+                problems.extend(other.map(|found| format!("{member} has {found} by now, not {}", plan.to)));
+            }
+            Err(why) => {
+                problems.push(format!("{member} does not answer, and would have to be excluded: {why}"))
+            }
+        }
+    }
+    let (subject, policy) = approval_subject(state, rollout);
+    let signed = state.approvals.get(&subject).into_iter().flatten().map(|approval| &approval.actor);
+    let signed = signed
+        .filter(|by| state.trust.role_within(&by.name, by.role).is_some_and(|role| role.may(Right::Approve)));
+    RollbackView {
+        rollout: rollout.id,
+        state: rollout.status().word().to_owned(),
+        ended,
+        from: plan.to.clone(),
+        to: plan.from.clone(),
+        method,
+        loses_data: backups.keys().any(opened),
+        backups,
+        begun: ended.is_none() && rollout.way() != Direction::Forward,
+        migrating: method == Method::Restore && rollout.is_migrating(),
+        approvals_needed: if ended.is_some() { policy.approvals } else { 0 },
+        approved_by: signed.map(|by| by.name.clone()).collect(),
+        problems,
+        cluster_file_changed: state
+            .config
+            .as_ref()
+            .is_some_and(|config| config.digest.0 != plan.bound.cluster_digest),
+    }
+}

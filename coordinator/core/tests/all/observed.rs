@@ -1,0 +1,193 @@
+//! Evidence of failure outweighs an earlier success, and the advised retry repeats what it has to.
+
+use crate::common::{
+    SAMPLE,
+    drive::{BEFORE, Group, bad, done, person},
+    member,
+    night::Night,
+};
+use lockkeeper_core::{
+    identity::Role,
+    observe::{Health, HealthState},
+    plan::{Action, ActionKind, Strategy},
+    rollout::{
+        Command, OutcomeResult, Owner, StepPhase,
+        health::{OBSERVED_FEATURE, round},
+        notices::errands,
+        why,
+    },
+    time::LogTime,
+};
+
+fn started(file: &str, strategy: Strategy, to: &str) -> Group {
+    let mut group = Group::new(file);
+    group.learn(OBSERVED_FEATURE);
+    group.health = Some([].into());
+    group.approve_and_start(&group.plan_by(strategy, to));
+    group.work(|_| false);
+    group
+}
+
+/// Every agent that runs checks its application now, then the rollout goes as far as it can.
+fn report(group: &mut Group, dead: &[&str]) {
+    let reports = group.up.iter().filter_map(|name| {
+        let state = if dead.contains(&name.as_str()) { HealthState::Stopped } else { HealthState::Healthy };
+        Some((name.clone(), Health { state, round: round(&group.state, name)?, ..Health::default() }))
+    });
+    group.health = Some(reports.collect());
+    group.work(|_| false);
+}
+
+fn first_wait(group: &mut Group) -> (String, Owner) {
+    let facts = group.facts();
+    let first = why(&group.state, &facts).remove(0);
+    (first.code, first.owner)
+}
+
+/// Retries the failed step; answers what is done until the rollout stands again.
+fn retry(group: &mut Group) -> Vec<ActionKind> {
+    let rollout = group.state.rollout.clone().unwrap();
+    let (step, _) = rollout.steps.iter().find(|(_, r)| matches!(r.phase, StepPhase::Failed { .. })).unwrap();
+    let from = group.log.len();
+    group.must(Some(&person("ola", Role::Operator)), Command::Retry { step: *step });
+    group.work(|_| false);
+    done(group, &rollout.plan, from)
+}
+
+#[test]
+fn it_does_not_complete_over_a_dead_member_and_retry_starts_that() {
+    let mut group = started(SAMPLE, Strategy::Offline, "26.5.0");
+    assert_eq!(first_wait(&mut group), ("recheck".into(), Owner::Rollout));
+    report(&mut group, &["n2"]);
+    assert_eq!(first_wait(&mut group), ("member-failed".into(), Owner::Person));
+    assert_eq!(retry(&mut group), [ActionKind::StartService, ActionKind::Prove]);
+    assert_eq!(first_wait(&mut group).0, "recheck", "the earlier reports count no more");
+    report(&mut group, &[]);
+    assert_eq!(group.state.history[0].status().word(), "completed");
+}
+
+#[test]
+fn a_silent_member_holds_the_end_until_it_is_excluded() {
+    let mut group = started(SAMPLE, Strategy::Offline, "26.5.0");
+    group.up.remove(&member("n3"));
+    group.clock += 60_000;
+    report(&mut group, &[]);
+    assert_eq!(first_wait(&mut group), ("member-away".into(), Owner::Person));
+    let exclude = Command::Exclude { member: member("n3"), reason: "gone".into(), powered_off: false };
+    group.must(Some(&person("ola", Role::Operator)), exclude);
+    group.work(|_| false);
+    report(&mut group, &[]);
+    assert!(group.state.rollout.is_none());
+}
+
+#[test]
+fn no_further_member_is_taken_out_after_an_earlier_one_died() {
+    let mut group = started(SAMPLE, Strategy::Rolling, "20.6.1");
+    let plan = group.state.rollout.as_ref().unwrap().plan.clone();
+    let drains =
+        |group: &Group| done(group, &plan, 0).into_iter().filter(|kind| *kind == ActionKind::Drain).count();
+    assert_eq!(drains(&group), 1);
+    report(&mut group, &[]);
+    assert_eq!(drains(&group), 2);
+    report(&mut group, &["n1"]);
+    assert_eq!((drains(&group), first_wait(&mut group).0.as_str()), (2, "member-failed"));
+}
+
+#[test]
+fn a_member_that_fails_soon_after_completion_raises_a_notice() {
+    let file = SAMPLE.replace("[policy]\n", "[policy]\nwatch = \"1h\"\n")
+        + "\n[[notify]]\non = [\"halt\"]\nrun = [\"/bin/true\"]\n";
+    let mut group = started(&file, Strategy::Offline, "26.5.0");
+    report(&mut group, &[]);
+    report(&mut group, &["n2"]);
+    let facts = group.facts();
+    let told = |later| {
+        errands(&group.state, &facts, LogTime(group.clock + later)).iter().any(|e| e.notice.subject == "n2")
+    };
+    assert_eq!([told(3_599_000), told(3_600_000)], [true, false]);
+}
+
+#[test]
+fn a_migration_that_is_gone_at_the_next_reading_halts() {
+    let written = format!("{BEFORE} as before, but it was written");
+    for (feature, after, read, halts) in [
+        (OBSERVED_FEATURE, "26", BEFORE, true),
+        (OBSERVED_FEATURE, "26", "24", true),
+        (OBSERVED_FEATURE, "", written.as_str(), true),
+        (OBSERVED_FEATURE, "", "24", false),
+        // Entries of 0.2.0 apply as they did.
+        (6, "26", BEFORE, false),
+    ] {
+        let mut group = Group::new(SAMPLE);
+        group.learn(feature);
+        let mut plan = group.plan("26.5.0");
+        for step in &mut plan.steps {
+            if let Action::UpgradeDatabase(upgrade) = &mut step.action {
+                upgrade.schema.after = after.into();
+            }
+        }
+        group.approve_and_start(&group.bound_here(plan.clone()));
+        group.left = read.into();
+        group.work(|_| false);
+        assert_eq!(done(&group, &plan, 0).contains(&ActionKind::OpenDoor), !halts, "{after:?} {read}");
+        if halts && read == BEFORE {
+            group.left = "26".into();
+            assert!(
+                retry(&mut group).contains(&ActionKind::UpgradeDatabase) && group.state.rollout.is_none()
+            );
+        }
+    }
+}
+
+#[test]
+fn a_lost_migration_is_not_done_by_its_schema_version_alone() {
+    let mut night = Night::of_builds(OBSERVED_FEATURE, |_| {});
+    night.lose("26");
+    let ola = person("ola", Role::Operator);
+    assert_eq!(crate::common::night::code(&night.group.commit(Some(&ola), Command::Resume)), "LK3023");
+    let database = "main".parse().unwrap();
+    night.group.must(
+        Some(&ola),
+        Command::Takeover { database, to: None, restore_first: false, reason: "verified".into() },
+    );
+    assert!(!night.halted());
+}
+
+#[test]
+fn retry_repeats_a_stale_backup_and_the_start_before_a_failed_check() {
+    use ActionKind::{Backup, Prove, ProveBackup, ProveNoWriters, ShutDoor, StartService};
+    let stale = OutcomeResult::Failed { code: "LK5223".into(), text: String::new(), verdict: None };
+    for (kind, failure, repeated) in [
+        (ProveBackup, stale, &[ProveNoWriters, Backup, ProveBackup][..]),
+        (ShutDoor, bad(None), &[ShutDoor]),
+        (Prove, bad(None), &[StartService, Prove]),
+    ] {
+        let mut night = Night::of_builds(OBSERVED_FEATURE, |_| {});
+        let attempt = night.until(kind).attempt;
+        night.group.outcome(&attempt, failure);
+        assert_eq!(&retry(&mut night.group)[..repeated.len()], repeated);
+    }
+}
+
+#[test]
+fn a_failed_member_can_be_excluded() {
+    let mut group = started(SAMPLE, Strategy::Offline, "26.5.0");
+    report(&mut group, &["n2"]);
+    group.must(
+        Some(&person("ola", Role::Operator)),
+        Command::Exclude { member: member("n2"), reason: "broken".into(), powered_off: false },
+    );
+    group.work(|_| false);
+    report(&mut group, &[]);
+    assert!(group.state.rollout.is_none());
+}
+
+#[test]
+fn the_plan_may_answer_a_lost_migration_that_wrote_its_version() {
+    let mut night = Night::of_builds(OBSERVED_FEATURE, |plan| {
+        plan.policy.on_upgrader_loss = lockkeeper_core::cluster::OnUpgraderLoss::RestoreAndRegrant
+    });
+    night.lose("26");
+    night.until(ActionKind::RestoreDatabase);
+    assert!(!night.halted());
+}

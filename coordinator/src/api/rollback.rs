@@ -1,0 +1,75 @@
+//! Rollbacks at the API. The request names a rollout and nothing to execute.
+
+use super::{
+    Api,
+    answer::{bad, group_status},
+    plans::{in_force, precondition},
+    rights,
+};
+use crate::planning;
+use lockkeeper_core::{
+    identity::Actor,
+    ids::{MemberName, RolloutId},
+    observe::FactsQuery,
+    rollout::{
+        Command,
+        rollback::{Method, ROLLBACK_FEATURE, approval_subject, candidate},
+    },
+    version::Version,
+    view::rollback::{rollback, rollback_query},
+};
+use lockkeeper_proto::{pb::OperatorRollbackRequest, port::Group as _};
+use tonic::{Request, Status};
+
+impl Api {
+    pub(super) async fn rollback_json(&self, to: &str) -> Result<String, Status> {
+        let to = (!to.is_empty()).then(|| Version::new(to)).transpose().map_err(|e| bad("to", e))?;
+        let view = self.group.read().await.map_err(|e| group_status(&e))?;
+        let state = &view.state;
+        let rollout = candidate(state, to.as_ref()).map_err(|no| precondition(no.code(), no.to_string()))?;
+        let (config, profile) = in_force(state)?;
+        let query = |member: &MemberName| {
+            let version = profile
+                .version_query(&config.spec, member)
+                .ok()
+                .filter(|_| config.spec.members.contains_key(member));
+            Ok(FactsQuery { rollback: rollback_query(rollout, member), version, ..FactsQuery::default() })
+        };
+        let answers =
+            planning::asked_of(self, state, |member| rollback_query(rollout, member).is_some(), query).await;
+        serde_json::to_string(&rollback(state, rollout, &answers))
+            .map_err(|e| Status::internal(e.to_string()))
+    }
+
+    pub(super) async fn rollback_approval(
+        &self,
+        by: &Actor,
+        request: &Request<OperatorRollbackRequest>,
+    ) -> Result<Command, Status> {
+        let (asked, view) = (request.get_ref(), self.group.read().await.map_err(|e| group_status(&e))?);
+        let rollout = view.state.history.iter().find(|past| past.id.0 == asked.rollout);
+        let rollout = rollout
+            .ok_or_else(|| bad("rollout", "only the rollback of one that has ended needs an approval"))?;
+        let (plan, policy) = approval_subject(&view.state, rollout);
+        rights::counts(by, &policy)?;
+        let reference = format!("rollback of rollout {} {}", rollout.id, asked.reason).trim_end().to_owned();
+        Ok(Command::Approve { plan, reference, credential: rights::credential(request) })
+    }
+
+    pub(super) fn rollback_command(&self, asked: OperatorRollbackRequest) -> Command {
+        let OperatorRollbackRequest { rollout, reason, accept_loss, .. } = asked;
+        let state = self.group.follow().borrow().state.clone();
+        // A rollout that an earlier release began goes back by that release's commands.
+        let older = state
+            .rollout
+            .as_ref()
+            .filter(|active| active.id.0 == rollout && state.floor() < ROLLBACK_FEATURE);
+        match older.map(|active| active.rollback_method()) {
+            Some(Method::Abort) => Command::Abort { reason },
+            Some(Method::Restore) => Command::Restore { reason, accept_loss: None },
+            Some(Method::SwitchBack) | None => {
+                Command::Rollback { rollout: RolloutId(rollout), reason, accept_loss }
+            }
+        }
+    }
+}

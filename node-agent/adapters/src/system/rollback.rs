@@ -1,0 +1,55 @@
+//! Whether this host still has what a rollback needs, and what that would lose. Changes nothing.
+
+use super::{SystemHost, blocking};
+use lockkeeper_agent::host::Failure;
+use lockkeeper_core::{
+    ids::DatabaseName,
+    observe::{RollbackFacts, RollbackQuery},
+    plan::StepValue,
+};
+use lockkeeper_database::backup::set::BackupSet;
+use std::path::{Path, PathBuf};
+
+/// A backup up to this size is read whole. Of a larger one only the sizes are compared; the restore reads it before it changes anything.
+const READ_UP_TO: u64 = 1 << 30;
+
+impl SystemHost {
+    pub(super) async fn before_rollback(&self, query: &RollbackQuery) -> RollbackFacts {
+        let mut facts = RollbackFacts::default();
+        let gone = query.directories.iter().filter(|directory| !Path::new(directory).is_dir());
+        facts.problems.extend(gone.map(|directory| format!("{directory} is gone")));
+        let engines = self.engines.for_one_look();
+        for (name, spec) in &query.databases {
+            if spec.engine.capabilities().backups_on_executor
+                && let Err(failure) = check_backup(name, query).await
+            {
+                facts.problems.push(format!("the backup of {name} cannot be used: {failure}"));
+            }
+            let written =
+                async { Ok::<_, Failure>(engines.open(name, spec)?.written_rows(&query.outputs).await?) };
+            match written.await {
+                Ok(written) => drop(facts.written.insert(name.clone(), written)),
+                Err(failure) => facts.problems.push(format!("{name} cannot be read: {failure}")),
+            }
+        }
+        facts
+    }
+}
+
+async fn check_backup(database: &DatabaseName, query: &RollbackQuery) -> Result<(), Failure> {
+    let noted = |value: StepValue| query.outputs.get(&value.of(database)).cloned();
+    let (directory, digest) =
+        (PathBuf::from(noted(StepValue::BackupSet).unwrap_or_default()), noted(StepValue::BackupDigest));
+    blocking(move || {
+        let set = BackupSet::expected(&directory, digest.as_ref())?;
+        let files = &set.manifest.files;
+        let sizes_fit = files
+            .iter()
+            .all(|(name, file)| directory.join(name).metadata().is_ok_and(|found| found.len() == file.bytes));
+        if !sizes_fit || files.values().map(|file| file.bytes).sum::<u64>() <= READ_UP_TO {
+            set.verify()?;
+        }
+        Ok(())
+    })
+    .await
+}

@@ -1,0 +1,135 @@
+//! The application's account, in whose place the temporary login migrates.
+
+use super::{
+    Maria, MariaDb, handover,
+    principals::accounts,
+    privileges::{owners_taken, principal},
+    session::Session,
+    sql,
+};
+use crate::{
+    Answer, DatabaseCode, acts::Reach as _, advisory::logins::Logins as _, door::login::is_temporary,
+    purpose::Purpose,
+};
+use lockkeeper_agent::host::Work;
+use lockkeeper_core::{cluster::DatabaseSpec, plan::StepValue};
+use std::collections::BTreeSet;
+
+/// What the views, triggers and routines of a database usually need of their definer. Roles do not count: none is active there.
+pub(super) const OWNS: [&str; 6] = ["SELECT", "INSERT", "UPDATE", "DELETE", "EXECUTE", "TRIGGER"];
+
+impl MariaDb {
+    pub(super) async fn lend(&self, session: &Session, work: &Work, login: &str) -> Answer<()> {
+        let taken = owners_taken(session, &work.cluster, &self.spec.name).await?;
+        if let Ok(application) = account(session, &self.spec, taken).await? {
+            copy_grants(session, &self.spec, &application, login).await?;
+        }
+        // Without it the application's views cannot be altered, nor its account named as a definer. It allows any definer, so a
+        // process that will serve users does not get it; a migration tool runs on a host that has the administrator's password.
+        if !work.inputs.contains_key(&StepValue::StayPlanned.of(&self.name))
+            && let Err(error) =
+                session.try_rows(&format!("grant set user on *.* to {}", sql::account(login))).await?
+        {
+            tracing::warn!(error, "the temporary login does not get SET USER");
+        }
+        Ok(())
+    }
+
+    pub(super) async fn retire(&self, session: &Session, logins: &[String]) -> Answer<()> {
+        for login in logins {
+            // Gone, or still in use by a first start.
+            if Maria::is_off(session, login).await? != Some(true) {
+                continue;
+            }
+            match account(session, &self.spec, Vec::new()).await? {
+                Ok(heir) => {
+                    let inside = self.inside(&self.find().await?, &self.spec.name, Purpose::Restore).await?;
+                    handover::hand_over(&inside, login, &heir).await?;
+                }
+                Err(why) => tracing::warn!(login, why, "it keeps what the migration created"),
+            }
+            Maria::unmake(session, &self.spec, login).await?;
+        }
+        Ok(())
+    }
+
+    /// For `check`: to whom the objects of a migration will belong.
+    pub(super) async fn heir(&self, session: &Session) -> Answer<String> {
+        match account(session, &self.spec, Vec::new()).await? {
+            Ok([user, host]) => Ok(format!(
+                "{user}@{host} will own the views, routines and triggers that a migration creates"
+            )),
+            Err(why) if self.spec.access.application.is_empty() => Ok(format!(
+                "a locked temporary login will own the views, routines and triggers that a migration creates: {why}"
+            )),
+            Err(why) => Err(DatabaseCode::LoginName
+                .refuse(format!("application = {:?}: {why}", self.spec.access.application))),
+        }
+    }
+}
+
+/// Login and host of that account: the one that the cluster file names, else the only one that fits. The error says why there is
+/// none. `taken` are further candidates, whose privileges the lockout holds.
+async fn account(
+    session: &Session,
+    spec: &DatabaseSpec,
+    taken: Vec<[String; 2]>,
+) -> Answer<Result<[String; 2], String>> {
+    let mighty = accounts(session, &spec.name).await?.into_iter().filter(|account| account.opens);
+    let mighty: BTreeSet<String> = mighty.map(|account| account.login).collect();
+    let (database, owns) =
+        (sql::literal(&spec.name), OWNS.map(|right| format!("{right}_priv = 'Y'")).join(" and "));
+    let query = format!(
+        "select user, host from mysql.db where {database} like db and host <> '' and {owns} order by host <> '%', 1, 2"
+    );
+    let mut owners = [session.texts::<2>(&query).await?, taken].concat();
+    owners.retain(|[login, _]| {
+        !mighty.contains(login)
+            && match spec.access.application.as_str() {
+                "" => {
+                    !is_temporary(login)
+                        && !spec.infrastructure.iter().any(|declared| declared.login == *login)
+                }
+                named => named == login,
+            }
+    });
+    let logins = Vec::from_iter(owners.iter().map(|[login, _]| login.as_str()).collect::<BTreeSet<_>>());
+    Ok(match (owners.first(), logins.len()) {
+        (Some(owner), 1) => Ok(owner.clone()),
+        (Some(_), _) => Err(format!(
+            "{} could be the application's account; name it: application = \"LOGIN\"",
+            logins.join(" or ")
+        )),
+        (None, _) => Err(format!("no account of the application has {} on {}.*", OWNS.join(", "), spec.name)),
+    })
+}
+
+/// Gives `login` the privileges and roles of the application's account, also those on other databases.
+async fn copy_grants(
+    session: &Session,
+    spec: &DatabaseSpec,
+    [user, host]: &[String; 2],
+    login: &str,
+) -> Answer<()> {
+    let (from, to) = (format!(" TO {}@{}", sql::name(user), sql::name(host)), sql::account(login));
+    for line in session.column(&format!("show grants for {}", principal(user, host))).await? {
+        // What follows the account is its password and its limits.
+        if let Some((grant, _)) = line.split_once(&from).filter(|_| !line.starts_with("GRANT PROXY ")) {
+            // Such as a privilege on a table that is gone. The migration may well do without.
+            if let Err(error) = session.try_rows(&format!("{grant} TO {to}")).await? {
+                tracing::warn!(
+                    grant,
+                    error,
+                    "the temporary login does not get this privilege of the application"
+                );
+            }
+        } else if let Some((role, _)) = line
+            .rsplit_once(" FOR ")
+            .filter(|_| line.starts_with("SET DEFAULT ROLE ") && spec.owner.is_empty())
+            && let Err(error) = session.try_rows(&format!("{role} FOR {to}")).await?
+        {
+            tracing::warn!(role, error, "the temporary login does not get the application's default role");
+        }
+    }
+    Ok(())
+}

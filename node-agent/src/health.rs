@@ -1,0 +1,59 @@
+//! When this member's application is checked: at once in each round of a rollout, and else on a timer.
+
+use crate::facts::HostObserver;
+use lockkeeper_core::{
+    ids::MemberName,
+    observe::{FactsQuery, Health, HostFacts},
+    profile::Profile,
+    rollout::{State, health},
+    time::{BootTime, LogTime, Millis},
+    version::Version,
+};
+use lockkeeper_proto::port::Observer as _;
+
+/// During a rollout, and while its result is watched.
+const OFTEN: Millis = Millis::from_secs(10);
+/// At other times: a check may start a program of the site's.
+const SELDOM: Millis = Millis::from_secs(30);
+
+/// The last result, with when its check began and under which version of the cluster file.
+#[derive(Default)]
+pub(crate) struct Monitor(Option<(BootTime, u64, Health)>);
+
+impl Monitor {
+    /// The health of `me`, checked again if that is due; none while it is not expected to serve.
+    pub(crate) async fn health(
+        &mut self,
+        observer: &HostObserver,
+        (state, profile): (&State, Option<&Profile>),
+        me: &MemberName,
+        facts: &HostFacts,
+    ) -> Option<Health> {
+        let (last, clock) = (self.0.take(), &observer.clock);
+        let (round, config) = (health::round(state, me)?, state.config.as_ref()?);
+        if !config.spec.members.contains_key(me) {
+            return None;
+        }
+        let watched = state.rollout.is_some() || health::watched(state, LogTime(clock.wall_ms())).is_some();
+        let recent = last.filter(|(at, version, health)| {
+            let every = if watched || health.state.is_failure() { OFTEN } else { SELDOM };
+            health.round == round && *version == config.version && clock.boot().since(*at) < every
+        });
+        let (at, health) = match recent {
+            Some((at, _, health)) => (at, health),
+            None => {
+                let installed = facts.version.clone().and_then(|version| Version::new(version.ok()?).ok());
+                let health =
+                    profile.and_then(|profile| health::query(state, profile, me, installed.as_ref()));
+                let at = clock.boot();
+                let seen = match health {
+                    Some(_) => observer.observe(&FactsQuery { health, ..FactsQuery::default() }).await.health,
+                    None => None,
+                };
+                (at, Health { round, ..seen.unwrap_or_default() })
+            }
+        };
+        self.0 = Some((at, config.version, health.clone()));
+        Some(health.aged(clock.boot().since(at)))
+    }
+}
