@@ -211,7 +211,7 @@ impl Api {
 
     /// The plan by which the rollout that stands still can go on, and what is made again by it.
     pub(super) async fn amend_plan(&self) -> Result<OperatorPlanReply, Status> {
-        let view = self.group.read().await.map_err(|e| group_status(&e))?;
+        let view = self.announced().await?;
         let Some(rollout) = &view.state.rollout else {
             return Err(precondition("LK3002", "no rollout is active, so there is no plan to amend".into()));
         };
@@ -232,7 +232,7 @@ impl Api {
 
     /// The plan that removes what earlier rollouts left. The log says what that is, so nobody is asked to look.
     pub(super) async fn clean_up_plan(&self) -> Result<OperatorPlanReply, Status> {
-        let view = self.group.read().await.map_err(|e| group_status(&e))?;
+        let view = self.announced().await?;
         let state = &view.state;
         let group = state.group.as_ref();
         let group = group.ok_or_else(|| precondition("LK3001", "the group is not initialised".into()))?;

@@ -35,7 +35,10 @@ impl Api {
         actor: &Actor,
         request: OperatorTrialRequest,
     ) -> Result<OperatorTrialReply, Status> {
-        let view = self.announced().await?;
+        let view = match request.to.as_str() {
+            "" => self.group.read().await.map_err(|e| super::answer::group_status(&e))?,
+            _ => self.announced().await?,
+        };
         let state = &view.state;
         let named = match request.member.as_str() {
             "" => None,

@@ -189,7 +189,10 @@ fn fenced(page: &str) -> Vec<String> {
         } else if inside {
             let prompts = ["$ ", "n1# ", "n2# "];
             let typed = prompts.into_iter().find_map(|prompt| line.strip_prefix(prompt));
-            lines.push(typed.unwrap_or(line).to_owned());
+            let line = typed.unwrap_or(line);
+            // Advice that the program prints has its explanation in a second column.
+            let advice = line.split_once("   ").filter(|_| typed.is_none() && !line.contains(" --"));
+            lines.push(advice.map_or(line, |(call, _)| call).to_owned());
         }
     }
     lines

@@ -114,7 +114,10 @@ async fn a_step_is_explained_as_json_by_what_status_and_the_plan_hold_of_it() {
     assert_eq!(json["rollout"], status["rollout"]["id"]);
     assert_eq!(json["step"], twelfth(&status["rollout"]["steps"]));
     // The first is about the rollout.
-    assert_eq!(json["why"], Value::from(vec![status["rollout"]["why"][1].clone()]));
+    let mut why = status["rollout"]["why"][1].clone();
+    // An agent of 0.2.0 names none.
+    why["actions"] = Value::Array(Vec::new());
+    assert_eq!(json["why"], Value::from(vec![why]));
     assert_eq!(json["planned"], Value::Null);
     let planned = bed.run(&["explain", "12", "--plan", "night.plan", "--json"]).await.ends(0).json();
     assert_eq!(planned["step"], json["step"]);

@@ -177,9 +177,9 @@ async fn the_holder_upgrades_the_file_of_its_grant_and_the_members_serve_it() {
     let prove = Prove { member: member(), probes, settle: pace, interval: pace, by_hand: Vec::new() };
     let proof = carry_out(&host, &bed.work(9, 31, Action::Prove(prove))).await.unwrap();
     assert!(proof.evidence.contains("= 2"), "{proof:?}");
-    // Nothing is left to do for another attempt.
+    // The version alone does not tell another attempt that the tool succeeded, and the tool is not run twice.
     let again = bed.upgrade(TOOL, environment());
-    assert!(matches!(host.precheck(&super::support::again(&again)).await, Precheck::AlreadyDone(_)));
+    assert!(matches!(host.precheck(&super::support::again(&again)).await, Precheck::Mismatch { .. }));
     assert_eq!(bed.runs(), 1);
 }
 
@@ -199,7 +199,7 @@ async fn an_upgrade_outlives_its_agent_and_is_not_run_twice() {
 }
 
 #[tokio::test]
-async fn an_exit_status_is_no_proof_in_either_direction() {
+async fn success_needs_both_the_exit_status_and_the_schema() {
     let bed = Bed::granted().await;
     let host = bed.host();
     let idle = bed.upgrade("exit 0", environment());
@@ -211,8 +211,9 @@ async fn an_exit_status_is_no_proof_in_either_direction() {
     let failure = host.perform(&crash, &|_| {}).await.unwrap_err();
     assert!(failure.text.contains("status 7") && failure.text.contains("untouched (schema 1)"), "{failure}");
     let grumble = next(&next(&bed.upgrade(&format!("{TOOL}; echo sorry >&2; exit 1"), environment())));
-    let done = carry_out(&host, &grumble).await.unwrap();
-    assert!(done.evidence.contains("although") && done.evidence.contains("sorry"), "{done:?}");
+    let failure = carry_out(&host, &grumble).await.unwrap_err();
+    assert!(failure.code == "LK5002" && failure.text.contains("sorry"), "{failure}");
+    assert!(matches!(host.postcheck(&grumble).await, Postcheck::Refuted(_)));
 }
 
 /// Whoever works a dialog reads on that host what to do there.

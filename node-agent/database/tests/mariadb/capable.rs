@@ -4,9 +4,10 @@ use super::bed::{Bed, wait_for};
 use lockkeeper_core::cluster::{AdminLogin, SecretRef};
 use lockkeeper_database::DatabaseAdapter;
 
-const ACTS: [&str; 7] = [
+const ACTS: [&str; 8] = [
     "make and drop a login",
     "keep everybody out",
+    "find the application's account",
     "end a session",
     "see every write",
     "dump and restore a table",
