@@ -219,7 +219,7 @@ fn each_law_catches_its_own_damage() {
             plan.steps.swap(shut, upgrade);
             plan.steps[shut].id = a;
             plan.steps[upgrade].id = b;
-            plan.steps[shut].after = vec![StepId(12)];
+            plan.steps[shut].after = vec![StepId(a.0 - 1)];
             plan.steps[upgrade].after = vec![StepId(13)];
         }
         caught(&plan, *law);

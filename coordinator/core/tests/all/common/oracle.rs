@@ -125,6 +125,11 @@ impl Oracle {
                 self.restoring = true;
                 self.accepted = accept_loss.or(self.accepted);
             }
+            Command::Rollback { accept_loss, .. } if self.no_return && self.running.is_empty() => {
+                self.renewed.clear();
+                self.restoring = true;
+                self.accepted = accept_loss.then_some(u64::MAX).or(self.accepted);
+            }
             Command::Finish { .. } => {
                 let done = after.history.back().expect("finish moves it to the history");
                 assert!(done.owed.values().all(|o| !o.state.is_open()), "owed_settled");
@@ -187,7 +192,7 @@ impl Oracle {
         }
     }
 
-    /// Whether what was read last is neither the schema before nor the one after, and the tool cannot go on with it.
+    /// Whether what was read last is not the schema before, and the tool cannot go on with it.
     fn is_touched(&self, rollout: &Rollout, database: &DatabaseName) -> bool {
         let upgrade = rollout.plan.steps.iter().find_map(|step| match &step.action {
             Action::UpgradeDatabase(a) if a.database == *database => Some(a),
@@ -195,8 +200,7 @@ impl Oracle {
         });
         let upgrade = upgrade.expect("a grant belongs to an upgrade");
         let left = self.left.get(database).expect("closed before the next").as_deref();
-        let known = [&upgrade.schema.before, &upgrade.schema.after].map(|value| Some(value.as_str()));
-        !upgrade.resumes && !known.contains(&left)
+        !upgrade.resumes && left != Some(upgrade.schema.before.as_str())
     }
 
     /// A step of the restore on the way forward: only what was decided upon, by somebody else than the last holder, while
