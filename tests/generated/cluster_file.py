@@ -1,0 +1,97 @@
+"""The cluster file of a site, and the mistakes in it."""
+
+import json
+from typing import Any
+
+from . import restore_points
+from .application import CACHE_PORT
+from .choices import Choices
+from .hosts import BALANCER, DATABASE, MEMBERS, OTHER
+
+Table = dict[str, Any]
+CONTROL = "/srv/bin/control"
+MISSING_PROGRAM = "/srv/bin/shopctl"
+
+
+def toml(value: Any) -> str:
+    if isinstance(value, dict):
+        return "{ " + ", ".join(f"{key} = {toml(item)}" for key, item in value.items()) + " }"
+    if isinstance(value, list):
+        return "[" + ", ".join(map(toml, value)) + "]"
+    return json.dumps(value)
+
+
+def database(choices: Choices, engine: str, port: int) -> Table:
+    table: Table = {
+        "engine": engine,
+        "instances": [f"{DATABASE}:{port}"],
+        "name": "shop",
+        "admin": {"user": "lockkeeper", "password": "file:/srv/lockkeeper/password"},
+        "infrastructure": [{"login": login} for login in (["root", "mysql"] if engine == "mariadb" else ["postgres"])],
+        "backups": "/srv/lockkeeper/backups",
+        "executors": ["n1"],  # so n2 migrates and starts first, in every run
+    }
+    if choices["backup"] != "dump":
+        table["way_back"] = choices["backup"]
+    if choices["backup"] == "program":
+        table["backup_command"] = ["/srv/bin/backup", DATABASE, str(restore_points.PORT)]
+    if choices["pooler"] == "pgbouncer":
+        table["poolers"] = [DATABASE]
+    if choices["client"] == "monitor":
+        # Before PostgreSQL 15 every login may create tables, and one that can write needs host and program.
+        where = {"host": OTHER, "program": "shop"} if choices["engine"] == "postgres-13" else {}
+        table["infrastructure"].append({"login": "monitor"} | where)
+    return table
+
+
+def parameters(choices: Choices) -> Table:
+    services = {
+        "command": {verb: [CONTROL, verb] for verb in ("start", "stop", "status")},
+        "process": {"command": [CONTROL, "run"]},
+    }
+    table: Table = {
+        "release": {"directory": "/srv/app"},
+        "service": {"kind": choices["service"]} | services[choices["service"]],
+        "schema": {"query": "select version from meta", "after": "2"},
+        "upgrade": {"command": ["{release}/migrate.py", "{credential.file}"], "template": "/srv/etc/migration.json"},
+        "ready": {"http": "http://{member.host}:8080/health", "settle": "500ms", "within": "12s"},
+    }
+    if choices["layout"] == "copied":
+        table["release"]["source"] = "/srv/source/{version}"
+    if choices["layout"] == "directory":
+        table["version"] = {"file": "/srv/app/current/VERSION"}
+    if choices["mistake"] != "none":
+        start, verb = ("start", "start") if choices["service"] == "command" else ("command", "run")
+        group, key, value = {
+            "health-of-balancer": ("ready", "http", f"http://{BALANCER}/health"),
+            "health-of-one": ("ready", "http", f"http://{MEMBERS['n1']}:8080/health"),
+            "one-text": ("service", start, [f"{CONTROL} {verb}"]),
+            "schema-after": ("schema", "after", "3"),
+            "start-program": ("service", start, [MISSING_PROGRAM, verb]),
+            "stop-program": ("service", "stop", [MISSING_PROGRAM, "stop"]),
+            "no-template": ("upgrade", "template", "/srv/etc/migrate.json"),
+        }[choices["mistake"]]
+        table[group][key] = value
+    return table
+
+
+def text(choices: Choices, engine: str, port: int, trial_services: bool) -> str:
+    tables = {
+        "members": {name: {"address": f"{address}:7440"} for name, address in MEMBERS.items()},
+        "policy": {"lost_after": "60s", "capacity_floor": 0},
+        "balancers.front": {
+            "kind": "haproxy",
+            "socket": f"tcp://{BALANCER}:9999",
+            "backend": "shop",
+            "servers": {name: name for name in MEMBERS},
+            "drain": {"wait": "2s"},
+        },
+        "databases.main": database(choices, engine, port),
+        "parameters": parameters(choices),
+    }
+    if choices["tool"] == "needs-cache" and trial_services:
+        tables["trial"] = {"services": [{"command": ["/srv/bin/cache.py"], "port": CACHE_PORT}]}
+    lines = ['cluster = "shop"', 'profile = "generic"']
+    for name, table in tables.items():
+        lines += ["", f"[{name}]", *(f"{key} = {toml(value)}" for key, value in table.items())]
+    return "\n".join(lines) + "\n"
