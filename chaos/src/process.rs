@@ -19,8 +19,8 @@ use lockkeeper_agent::{
 use lockkeeper_coordinator::{
     api::LocalRights,
     assembly::{Coordinator, Parts},
-    machine::SharedTrail,
-    presence::HostReport,
+    group::machine::SharedTrail,
+    peers::presence::HostReport,
     raft::{Blocking, Marker, RaftHandle, ScopeLayer, Simulation, Store, StoreError, StoreMarker, Tuning},
 };
 use lockkeeper_core::{
@@ -198,7 +198,7 @@ impl Process {
     async fn watch_raft(
         &self,
         raft: RaftHandle,
-        mut leadership: watch::Receiver<lockkeeper_coordinator::consensus::Leadership>,
+        mut leadership: watch::Receiver<lockkeeper_coordinator::group::consensus::Leadership>,
     ) {
         let mut status = raft.status();
         let (mut vote, mut leading, mut snapshot) = (None, (0, false), None);

@@ -4,25 +4,25 @@
 //! handed in: the runtime's randomness, the store's disk, the dialer, the incoming connections, the clock.
 
 use crate::{
-    alarm::Alarm,
     api::{Api, LocalEnrolment, LocalRenewal, LocalRights, group_service, operator_service},
     console::Guests,
-    flight::Flight,
-    greeting::Greeting,
-    incumbents::Incumbents,
-    last_look::LastLooks,
+    group::local_group::LocalGroup,
+    group::machine::StateMachine,
+    group::raft_consensus::RaftConsensus,
     leader::Leader,
-    links::Links,
-    local_group::LocalGroup,
-    machine::StateMachine,
+    leader::flight::Flight,
+    peers::alarm::Alarm,
+    peers::greeting::Greeting,
+    peers::incumbents::Incumbents,
+    peers::links::Links,
+    peers::presence::{HostReport, Presence},
+    peers::sight::Sightings,
     pki::{Keys, enrol::enrol_service, renew::renew_service},
-    presence::{HostReport, Presence},
+    preflight::recheck::LastLooks,
     raft::{
         OneOfEach, RaftHandle, RaftService, Runtime, ScopeLayer, Setup, StartError, Store, Tuning,
         start as start_raft,
     },
-    raft_consensus::RaftConsensus,
-    sight::Sightings,
 };
 use futures::future::BoxFuture;
 use lockkeeper_core::ids::{Incarnation, MemberName};

@@ -2,27 +2,20 @@
 //!
 //! Decides nothing: the planner does, and it is pure.
 
-use crate::{
-    addresses,
-    api::Api,
-    gate::Gate,
-    limits, preflight,
-    questions::{
-        application, balancers_of, databases, is_executor, may_look, needed, of_upgrader, own_query, query,
-        settings, tools, upgraded_by,
-    },
-    sight::Sightings,
-};
+use crate::{api::Api, limits, peers::gate::Gate, peers::sight::Sightings};
 use futures::future::join_all;
 use lockkeeper_core::{
-    cluster::ClusterSpec,
     fault::Report,
     ids::{BalancerName, DatabaseName, Digest, MemberName},
     lint::lint,
-    observe::{APPLICATION, FactsQuery, ForeignLocks, HostFacts, first_difference},
+    observe::{FactsQuery, ForeignLocks, HostFacts, first_difference},
     plan::{
         self, Observed, ObservedDatabase, ObservedMember, Plan, PlanInput, PlanReport, Strategy, Timings,
         trial::TrialHistory,
+    },
+    preflight::{
+        self, Looks,
+        questions::{databases, may_look, own_query, query},
     },
     profile::{Profile, ProfileCatalog},
     rollout::{
@@ -41,9 +34,6 @@ use lockkeeper_proto::{
 };
 use std::collections::BTreeMap;
 use tonic::Status;
-
-/// What one agent said, or why nothing.
-pub type Looks = BTreeMap<MemberName, Result<HostFacts, String>>;
 
 /// The catalog with the profile that the cluster file in force brought along.
 pub fn catalog(config: &Config) -> ProfileCatalog {
@@ -93,123 +83,9 @@ pub async fn difference(
     })
 }
 
-/// Asks every enrolled agent to look, and to try by harmless real acts what it would have to do; while a rollout is
-/// under way only to look, for the acts of two would meet. `plan` is the one that is about to begin, so that nothing acts yet.
-/// Nobody restores the structure of the `spared` databases.
-pub async fn try_out(
-    api: &Api,
-    state: &State,
-    config: &Config,
-    profile: &Profile,
-    plan: Option<&Plan>,
-    spared: &[DatabaseName],
-) -> Looks {
-    let heard = api.sightings.view(api.clock.boot());
-    let restores = restorers(api, state, &config.spec, &heard);
-    let idle = state.rollout.is_none() || plan.is_some();
-    let needed = plan.map(needed).unwrap_or_default();
-    let tools = plan.map(|plan| tools(plan, &needed)).unwrap_or_default();
-    let mut looks = asked(api, state, |member| {
-        let of_others = restores.iter().filter(|(_, by)| *by != member).map(|(name, _)| name);
-        let elsewhere = of_others.chain(spared).cloned().collect();
-        // Nothing is asked of whoever is left out, and its application stays off.
-        let takes_part = !state.excluded.contains_key(member);
-        let prove = (idle && takes_part).then(|| balancers_of(&config.spec, member));
-        let settings = settings(&config.spec, profile, member)?;
-        let enter = upgraded_by(&config.spec, profile, member);
-        let installed = heard.get(member).and_then(|heard| heard.app_version.as_deref());
-        let application = application(&config.spec, profile, member, installed)?;
-        let asked = query(&config.spec, profile, member, plan.map(|plan| &plan.to))?;
-        Ok(FactsQuery {
-            prove,
-            settings,
-            enter,
-            elsewhere,
-            needed: of_upgrader(plan, member, &needed),
-            tools: of_upgrader(plan, member, &tools),
-            application,
-            balancers: balancers_of(&config.spec, member),
-            locks: true,
-            ..asked
-        })
-    })
-    .await;
-    let changed = changed(&looks, &heard);
-    let serves =
-        |member: &MemberName| idle && !state.excluded.contains_key(member) && changed.contains_key(member);
-    let again = asked_of(api, state, serves, |member| {
-        let application =
-            application(&config.spec, profile, member, changed.get(member).map(String::as_str))?;
-        Ok(FactsQuery { prove: Some(BTreeMap::new()), application, ..FactsQuery::default() })
-    });
-    for (member, look) in again.await {
-        if let (Ok(now), Some(Ok(before))) = (look, looks.get_mut(&member)) {
-            before.proofs.retain(|proof| proof.subject != APPLICATION);
-            before.proofs.extend(now.proofs);
-        }
-    }
-    addresses::ask(api, state, &config.spec, &mut looks).await;
-    looks
-}
-
-/// Members that have another version than they told last, as after an upgrade by hand a moment ago: they were asked to serve as the
-/// old one.
-fn changed(looks: &Looks, heard: &BTreeMap<MemberName, Sighting>) -> BTreeMap<MemberName, String> {
-    let told = |member: &MemberName| heard.get(member).and_then(|heard| heard.app_version.as_ref());
-    let version = |look: &Result<HostFacts, String>| look.as_ref().ok()?.version.clone()?.ok();
-    let now = looks.iter().filter_map(|(member, look)| Some((member.clone(), version(look)?)));
-    now.filter(|(member, version)| told(member) != Some(version)).collect()
-}
-
-/// Who tries by a restore whether a database would come back: one agent for each, this one if it may. Where nobody is known to
-/// live, every agent tries, and the server lets one of them.
-fn restorers(
-    api: &Api,
-    state: &State,
-    spec: &ClusterSpec,
-    heard: &BTreeMap<MemberName, Sighting>,
-) -> BTreeMap<DatabaseName, MemberName> {
-    let chosen = spec.databases.iter().filter_map(|(name, database)| {
-        let may = |member: &MemberName| {
-            is_executor(spec, &database.executors, member) && !state.excluded.contains_key(member)
-        };
-        let other = || state.nodes.keys().find(|member| may(member) && is_heard(heard.get(*member)));
-        let by = if may(&api.me) { Some(&api.me) } else { other() };
-        Some((name.clone(), by?.clone()))
-    });
-    chosen.collect()
-}
-
 /// Whether a member gave a sign of life a moment ago.
 pub(crate) fn is_heard(sighting: Option<&Sighting>) -> bool {
     sighting.and_then(|sighting| sighting.silent_ms).is_some_and(|silent| silent < limits::LIVES.0)
-}
-
-/// Asks every enrolled agent for all that a diagnosis wants; without a cluster file for its machine alone.
-pub async fn examine(api: &Api, state: &State) -> Looks {
-    let config = state.config.as_deref();
-    let catalog = config.map(catalog);
-    let profile =
-        config.zip(catalog.as_ref()).and_then(|(config, catalog)| catalog.get(&config.spec.profile));
-    let mut looks = asked(api, state, |member| {
-        let mut asked = FactsQuery::default();
-        if let Some((config, profile)) = config.zip(profile) {
-            asked = if *member == api.me {
-                own_query(&config.spec, profile, member)?
-            } else {
-                FactsQuery {
-                    balancers: balancers_of(&config.spec, member),
-                    ..query(&config.spec, profile, member, None)?
-                }
-            };
-        }
-        Ok(FactsQuery { locks: true, machine: true, ..asked })
-    })
-    .await;
-    if let Some(config) = config {
-        addresses::ask(api, state, &config.spec, &mut looks).await;
-    }
-    looks
 }
 
 /// Asks one agent alone.
@@ -490,6 +366,3 @@ pub fn bound_difference(rollout: &Rollout, sightings: &Sightings) -> Option<Stri
             .then(|| format!("{member} has version {found}, not {}", bound.version))
     })
 }
-
-#[cfg(test)]
-mod tests;

@@ -3,8 +3,8 @@
 #![allow(clippy::unwrap_used, reason = "tests")]
 
 use lockkeeper_coordinator::{
-    consensus::Leadership,
-    voters::{Change, change},
+    group::consensus::Leadership,
+    leader::voters::{Change, change},
 };
 use lockkeeper_core::{
     ids::{Digest, Incarnation, MemberName, NodeId},

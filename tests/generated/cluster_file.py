@@ -6,6 +6,7 @@ from typing import Any
 from . import restore_points
 from .application import CACHE_PORT
 from .choices import Choices
+from .databases import POOLER_PORT
 from .hosts import BALANCER, DATABASE, MEMBERS, OTHER
 
 Table = dict[str, Any]
@@ -75,7 +76,7 @@ def parameters(choices: Choices) -> Table:
     return table
 
 
-def text(choices: Choices, engine: str, port: int, trial_services: bool) -> str:
+def text(choices: Choices, engine: str, port: int, knows_new_keys: bool) -> str:
     tables = {
         "members": {name: {"address": f"{address}:7440"} for name, address in MEMBERS.items()},
         "policy": {"lost_after": "60s", "capacity_floor": 0},
@@ -89,8 +90,11 @@ def text(choices: Choices, engine: str, port: int, trial_services: bool) -> str:
         "databases.main": database(choices, engine, port),
         "parameters": parameters(choices),
     }
-    if choices["tool"] == "needs-cache" and trial_services:
+    if choices["tool"] == "needs-cache" and knows_new_keys:
         tables["trial"] = {"services": [{"command": ["/srv/bin/cache.py"], "port": CACHE_PORT}]}
+    if choices["pooler"] == "pgbouncer" and knows_new_keys:
+        console = f"host={DATABASE} port={POOLER_PORT} dbname=pgbouncer user=app password=app"
+        tables["databases.main"]["pooler_reset"] = ["psql", console, "-c", "KILL shop", "-c", "RESUME shop"]
     lines = ['cluster = "shop"', 'profile = "generic"']
     for name, table in tables.items():
         lines += ["", f"[{name}]", *(f"{key} = {toml(value)}" for key, value in table.items())]

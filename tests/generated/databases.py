@@ -109,6 +109,7 @@ class Postgres:
             "[databases]",
             f"shop = host={DATABASE}",
             "[pgbouncer]",
+            "admin_users = app",
             f"listen_addr = {DATABASE}",
             f"listen_port = {POOLER_PORT}",
             "unix_socket_dir =",

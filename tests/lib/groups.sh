@@ -7,6 +7,7 @@ declare -A about=(
   [adapters]="databases, balancers, services and files on real servers"
   [simulation]="a quarter of the simulation's seeds, and those that once failed"
   [end-to-end]="about ten whole rollouts: Keycloak, Kinto, MariaDB, a trial, a clone, the console, earlier releases' files"
+  [sites]="five generated sites: do check and trial predict the rollout?"
   [agents]="real agents on loopback: certificates, windows, refusals, kills"
   [postgres-versions]="check, trial, restore, upgrade and planted damages on other major versions; needs micromamba"
   [kinto]="the other rollouts of Kinto, and upgrades by hand that the oracle must tell apart"
@@ -23,7 +24,7 @@ declare -A about=(
   [windows]="an agent on Windows, under Wine"
   [packages]="the packages on Debian 11 and 12; with UBUNTU_MIRROR also on Ubuntu 18.04"
 )
-default_groups=(lint unit adapters simulation end-to-end)
+default_groups=(lint unit adapters simulation end-to-end sites)
 other_groups=(agents postgres-versions kinto demo mixed-builds clones simulation-long hosts schemas products installing samples
   windows exhaustive packages)
 # These have no deadlines, and run beside the others.
@@ -80,6 +81,7 @@ run_group() {
   windows) each tests/windows 'tests/windows products' ;;
   # With the program that ships, which is built for old distributions.
   packages) env -u LOCKKEEPER_BIN tests/packages ;;
+  sites) each 'tests/sites --self-test' 'tests/sites --jobs 2 --seed 7 --seed 12 --seed 27 --seed 35 --seed 53' ;;
   mixed-builds | schemas) "tests/$1" ;;
   named)
     if cut -f5 "$work/tests.tests" | grep -F "$text" >/dev/null; then

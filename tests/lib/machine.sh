@@ -12,7 +12,7 @@ for_databases=(postgresql postgresql-client postgresql-15-cron pgbouncer pgbackr
 # A balancer, namespaces and their firewall, clients, a clock that races.
 for_hosts=(haproxy iproute2 nftables curl socat faketime systemd)
 # A browser for the console, the checker of alert rules, the packer of earlier releases' samples.
-for_end_to_end=(chromium prometheus zstd)
+for_end_to_end=(chromium prometheus python3-psycopg2 python3-pymysql zstd)
 
 # Tests start Python thousands of times, and a version manager's wrapper takes longer than Python does.
 if python=$(python3 -c 'import sys; print(sys.executable)' 2>/dev/null) && ! [ "$python" -ef "$(command -v python3)" ]; then

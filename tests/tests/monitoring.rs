@@ -45,7 +45,8 @@ fn the_dashboard_asks_what_prometheus_understands() {
 #[test]
 fn only_metrics_that_agents_serve_are_asked_for() {
     let served =
-        fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../coordinator/src/metrics.rs")).unwrap();
+        fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../coordinator/src/telemetry/metrics.rs"))
+            .unwrap();
     for file in ["alerts.yml", "dashboard.json"] {
         let text = fs::read_to_string(format!("{FOLDER}/{file}")).unwrap();
         let names = text

@@ -2,7 +2,7 @@
 
 use super::{ether::Ether, replica::Replies};
 use async_trait::async_trait;
-use lockkeeper_coordinator::consensus::{Consensus, ConsensusError, Leadership, Seat};
+use lockkeeper_coordinator::group::consensus::{Consensus, ConsensusError, Leadership, Seat};
 use lockkeeper_core::ids::{LogIndex, MemberName, NodeId};
 use std::{sync::Arc, time::Duration};
 use tokio::sync::{oneshot, watch};

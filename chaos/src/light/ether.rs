@@ -11,8 +11,8 @@ use super::{
 };
 use crate::watch::Watch;
 use lockkeeper_coordinator::{
-    consensus::{ConsensusError, Leadership},
-    machine::StateMachine,
+    group::consensus::{ConsensusError, Leadership},
+    group::machine::StateMachine,
 };
 use lockkeeper_core::ids::{LogIndex, MemberName, NodeId};
 use rand::{Rng as _, SeedableRng as _, rngs::StdRng};

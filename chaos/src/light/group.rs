@@ -2,7 +2,7 @@
 
 use super::{ether::Ether, messages::Ask};
 use async_trait::async_trait;
-use lockkeeper_coordinator::{consensus::ConsensusError, limits, local_group::LocalGroup};
+use lockkeeper_coordinator::{group::consensus::ConsensusError, group::local_group::LocalGroup, limits};
 use lockkeeper_core::{
     ids::{LogIndex, MemberName},
     rollout::Reply,

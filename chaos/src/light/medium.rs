@@ -6,8 +6,8 @@ use super::{
 };
 use crate::watch::{Seen, Watch};
 use lockkeeper_coordinator::{
-    consensus::{ConsensusError, Leadership},
-    machine::StateMachine,
+    group::consensus::{ConsensusError, Leadership},
+    group::machine::StateMachine,
     raft::Machine as _,
 };
 use lockkeeper_core::ids::{LogIndex, MemberName, NodeId};

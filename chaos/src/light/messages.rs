@@ -1,6 +1,6 @@
 //! What processes of the light tier say to each other.
 
-use lockkeeper_coordinator::{consensus::ConsensusError, sight::Beat};
+use lockkeeper_coordinator::{group::consensus::ConsensusError, peers::sight::Beat};
 use lockkeeper_core::{
     ids::{LogIndex, MemberName},
     plan::Strategy,

@@ -22,16 +22,16 @@ use lockkeeper_agent::{
     task::TaskError,
 };
 use lockkeeper_coordinator::{
-    consensus::ConsensusError,
-    flight::Flight,
-    last_look::LastLooks,
+    group::consensus::ConsensusError,
+    group::local_group::LocalGroup,
+    group::machine::StateMachine,
     leader::Leader,
+    leader::flight::Flight,
     limits,
-    local_group::LocalGroup,
-    machine::StateMachine,
+    peers::presence::HostReport,
+    peers::sight::{Beat, Sightings},
     planning::{self, PlanRequest},
-    presence::HostReport,
-    sight::{Beat, Sightings},
+    preflight::recheck::LastLooks,
 };
 use lockkeeper_core::{
     observe::FactsQuery,
@@ -254,7 +254,7 @@ impl Inside {
             strayed: Vec::new(),
             window: None,
             last_look: None,
-            health: lockkeeper_coordinator::sight::health(&view.state, &self.sightings.view(now)),
+            health: lockkeeper_coordinator::peers::sight::health(&view.state, &self.sightings.view(now)),
         });
         let voters = self.local.consensus().leadership().borrow().voter_names();
         let status = view::status(&view.state, stamp, &voters, &self.sightings.view(now), &facts);
@@ -278,7 +278,7 @@ impl Inside {
         let config = state.config.clone().ok_or("no cluster file is in force")?;
         let catalog = planning::catalog(&config);
         let profile = catalog.get(&config.spec.profile).ok_or("there is no such profile")?;
-        let mut looks = planning::Looks::new();
+        let mut looks = lockkeeper_core::preflight::Looks::new();
         for member in state.nodes.keys() {
             let Process { world, clock, power, .. } = &self.process;
             let host = FakeHost::new(member.clone(), world.clone(), clock.clone(), power.clone());

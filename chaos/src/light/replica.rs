@@ -1,7 +1,7 @@
 //! One member's replica: applies what the log feeds it, by the shipped state machine.
 
 use super::messages::Fed;
-use lockkeeper_coordinator::{machine::StateMachine, raft::Machine as _};
+use lockkeeper_coordinator::{group::machine::StateMachine, raft::Machine as _};
 use lockkeeper_core::ids::LogIndex;
 use std::{
     collections::BTreeMap,

@@ -7,7 +7,8 @@ use crate::{
     story::Story,
     world::{OLD, Tool},
 };
-use lockkeeper_coordinator::planning::{self, Looks, PlanRequest};
+use lockkeeper_coordinator::planning::{self, PlanRequest};
+use lockkeeper_core::preflight::Looks;
 use lockkeeper_core::{
     cluster::read_cluster,
     identity::{Actor, Role},
@@ -86,7 +87,11 @@ pub fn start() -> Result<(Vec<MemberName>, State), String> {
     let (plan, _) = made.map_err(|report| report.text())?;
     let approve = Command::Approve { plan: plan.hash.clone(), reference: "CHG-1".into(), credential: None };
     commit(&mut state, person("ada", Role::Admin), approve);
-    match commit(&mut state, person("ola", Role::Operator), Command::Apply { plan: Box::new(plan) }) {
+    match commit(
+        &mut state,
+        person("ola", Role::Operator),
+        Command::Apply { plan: Box::new(plan), skipped: [].into() },
+    ) {
         Reply::Applied { .. } => Ok((cluster.members, state)),
         Reply::Rejected(rejection) => Err(rejection.to_string()),
     }

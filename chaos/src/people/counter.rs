@@ -55,7 +55,7 @@ impl Counter {
     /// Starts a plan.
     pub async fn apply(&self, id: String, plan: String) -> Result<Answer, Status> {
         match self {
-            Counter::Client(client) => client.apply(id, plan, false).await,
+            Counter::Client(client) => client.apply(id, plan, false, Vec::new()).await,
             Counter::Office(office) => office.apply(id, &plan).await,
         }
     }

@@ -102,7 +102,7 @@ impl InMachine {
                 self.applied.set(self.applied.get() + 1);
                 state.audit.count += u64::from(self.applied.get().is_multiple_of(DRIFTS_EVERY));
             }
-            (Planted::ApplyUnapproved, Command::Apply { plan }) => {
+            (Planted::ApplyUnapproved, Command::Apply { plan, .. }) => {
                 let Some(actor) = &envelope.actor else { return };
                 let signed = (0..plan.policy.approvals).map(|number| {
                     let actor = lockkeeper_core::identity::Actor {

@@ -4,7 +4,7 @@
 use crate::error::CliError;
 use lockkeeper_agent::identity::stored;
 use lockkeeper_coordinator::{
-    machine::StateMachine,
+    group::machine::StateMachine,
     raft::{Offline, Upto},
 };
 use lockkeeper_core::rollout::State;

@@ -18,6 +18,7 @@ pub mod observe;
 pub mod page;
 pub mod path;
 pub mod plan;
+pub mod preflight;
 pub mod profile;
 pub mod record;
 pub mod rollout;

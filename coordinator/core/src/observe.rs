@@ -12,6 +12,7 @@ pub use health::{ExpectedService, Health, HealthQuery, HealthState};
 pub use output::{OutputPart, OutputQuery};
 pub use rollback::{RollbackFacts, RollbackQuery, WrittenRows};
 
+use crate::step::{ActionKind, HostCondition};
 use crate::{
     cluster::{BalancerSpec, DatabaseSpec},
     ids::{BalancerName, DatabaseName, MemberName, SettingName},
@@ -31,6 +32,9 @@ use std::{
 /// What facts are wanted.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct FactsQuery {
+    /// What steps will need of this host.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub requires: Vec<Requirement>,
     /// What an attempt has printed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub output: Option<OutputQuery>,
@@ -66,10 +70,10 @@ pub struct FactsQuery {
     /// tells enough.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub elsewhere: BTreeSet<DatabaseName>,
-    /// With `prove`: by database the files without which its upgrade cannot run on this host.
+    /// Between agents of which one is older than 0.3.0, in place of `requires`: by database the files of its migration.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub needed: BTreeMap<DatabaseName, BTreeSet<String>>,
-    /// With `prove`: by database the tool that upgrades it.
+    /// As `needed`: by database the tool that migrates it.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub tools: BTreeMap<DatabaseName, ToolQuery>,
     /// With `prove`: this member's application, which should serve.
@@ -87,9 +91,23 @@ pub struct FactsQuery {
     /// What to do about a trial of an upgrade.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub trial: Option<TrialAsk>,
+    /// From which byte on the output of the last trial is wanted.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub trial_output: Option<u64>,
     /// Addresses of sessions, of which this host is to tell its own.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub addresses: BTreeSet<String>,
+}
+
+/// A precondition of a step, for its host.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Requirement {
+    /// What the step acts on.
+    pub subject: String,
+    /// Its kind.
+    pub step: ActionKind,
+    /// What must hold.
+    pub condition: HostCondition,
 }
 
 /// A vendor's tool that has to work at once, with users out.

@@ -2,7 +2,7 @@
 //! address, and at when it was last heard.
 
 use super::Api;
-use crate::{incumbents::Speaker, limits};
+use crate::{limits, peers::incumbents::Speaker};
 use lockkeeper_core::{ids::MemberName, time::Millis};
 use lockkeeper_proto::{
     client::group::{Claimed, GroupClient},

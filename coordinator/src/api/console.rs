@@ -165,7 +165,7 @@ impl Api {
                 service.approve(request).await
             }
             Ask::Apply { plan } => {
-                let message = OperatorApplyRequest { request_id, plan, anyway: false };
+                let message = OperatorApplyRequest { request_id, plan, anyway: false, skip: Vec::new() };
                 service.apply(by(actor, message)).await
             }
             Ask::Pause { reason: why } => service.pause(by(actor, reason(why))).await,

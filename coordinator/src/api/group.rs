@@ -4,7 +4,7 @@ use super::{
     Api,
     claim::{claim, copy_heard},
 };
-use crate::{consensus::ConsensusError, incumbents::Speaker, limits, sight::Beat};
+use crate::{group::consensus::ConsensusError, limits, peers::incumbents::Speaker, peers::sight::Beat};
 use futures::Stream;
 use lockkeeper_core::{
     identity::Role,

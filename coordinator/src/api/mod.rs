@@ -12,7 +12,7 @@ mod leave;
 mod logs;
 mod operator;
 mod people;
-mod plans;
+pub(crate) mod plans;
 mod quarantine;
 mod records;
 mod renewal;
@@ -33,8 +33,9 @@ pub use renewal::LocalRenewal;
 pub use rights::LocalRights;
 
 use crate::{
-    console::Guests, flight::Flight, incumbents::Incumbents, links::Links, local_group::LocalGroup,
-    machine::SharedTrail, pki::Keys, raft::RaftHandle, sight::Sightings, turn::Turn,
+    console::Guests, group::local_group::LocalGroup, group::machine::SharedTrail, leader::flight::Flight,
+    leader::turn::Turn, peers::incumbents::Incumbents, peers::links::Links, peers::sight::Sightings,
+    pki::Keys, raft::RaftHandle,
 };
 use lockkeeper_core::{ids::MemberName, rollout::Facts};
 use lockkeeper_proto::{

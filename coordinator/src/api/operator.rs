@@ -17,6 +17,7 @@ use lockkeeper_core::{
     rollout::{Command, Reply, TrustCommand},
     stored,
 };
+use lockkeeper_proto::pb::OperatorCheckRequest;
 use lockkeeper_proto::{
     pb::{
         OperatorAcceptOwedRequest, OperatorApplyRequest, OperatorApproveRequest, OperatorCaRotateRequest,
@@ -32,6 +33,7 @@ use lockkeeper_proto::{
     },
     port::Group as _,
 };
+use std::collections::BTreeSet;
 use std::{pin::Pin, sync::Arc};
 use tonic::{Request, Response, Status};
 
@@ -178,10 +180,10 @@ impl Operator for OperatorApi {
 
     async fn check(
         &self,
-        request: Request<OperatorViewRequest>,
+        request: Request<OperatorCheckRequest>,
     ) -> Result<Response<OperatorCheckReply>, Status> {
         self.actor(&request, Right::Read)?;
-        self.0.check().await.map(Response::new)
+        self.0.check(&request.get_ref().to).await.map(Response::new)
     }
 
     async fn trial(
@@ -215,7 +217,7 @@ impl Operator for OperatorApi {
         };
         rights::counts(&actor, &plan.policy)?;
         // Nobody shall put a name under what can't be applied any more.
-        if let Err(faults) = self.0.check_fresh(&plan).await? {
+        if let Err(faults) = self.0.may_start(&plan, None).await? {
             return Ok(faulty(faults));
         }
         let credential = credential.filter(|_| self.0.lists_credentials());
@@ -231,15 +233,12 @@ impl Operator for OperatorApi {
             Ok(plan) => plan,
             Err(refusal) => return Ok(Response::new(refusal)),
         };
-        let looked = if r.anyway || self.0.refuses_start(&actor, &plan) {
-            self.0.check_fresh(&plan).await?
-        } else {
-            self.0.last_look(&plan).await?
-        };
-        if let Err(faults) = looked {
+        let skipped = BTreeSet::from_iter(r.skip);
+        let checks = !r.anyway && !self.0.refuses_start(&actor, &plan);
+        if let Err(faults) = self.0.may_start(&plan, checks.then(|| skipped.clone())).await? {
             return Ok(faulty(faults));
         }
-        self.changed(r.request_id, actor, span, Command::Apply { plan: Box::new(plan) }).await
+        self.changed(r.request_id, actor, span, Command::Apply { plan: Box::new(plan), skipped }).await
     }
 
     async fn pause(&self, request: Request<OperatorReasonRequest>) -> Changed {

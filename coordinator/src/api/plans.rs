@@ -3,16 +3,16 @@
 
 use super::{Api, answer::group_status};
 use crate::{
-    doctor, limits, obstacles,
-    planning::{self, Looks, PlanRequest},
-    preflight::{self, Finding, FindingVerdict},
+    planning::{self, PlanRequest},
+    preflight::Preflight,
 };
 use lockkeeper_core::{
-    cluster::{ClusterSpec, read_cluster},
-    fault::{FaultCode, Report},
+    cluster::read_cluster,
+    fault::{Fault, FaultCode, Report, Severity},
     identity::Actor,
-    ids::{ClusterId, DatabaseName, LogIndex, RequestId, StepId},
-    plan::{self, Glyphs, Plan, PlanReport, Strategy, check_fresh, read_timings},
+    ids::{ClusterId, LogIndex, RequestId, StepId},
+    plan::{self, Glyphs, Plan, PlanReport, Strategy, read_timings},
+    preflight::{self, Finding, FindingVerdict, gate},
     profile::{Profile, ProfileCatalog},
     rollout::{
         Command, Envelope, Reply, Rollout, State,
@@ -39,7 +39,7 @@ pub(super) fn precondition(code: &'static str, text: String) -> Status {
 }
 
 /// The cluster file in force, and the profile it names.
-pub(super) fn in_force(state: &State) -> Result<(Arc<Config>, Profile), Status> {
+pub(crate) fn in_force(state: &State) -> Result<(Arc<Config>, Profile), Status> {
     let none = || precondition("LK3108", "no cluster file is in force; lockkeeper cluster apply FILE".into());
     let config = state.config.clone().ok_or_else(none)?;
     let name = &config.spec.profile;
@@ -49,19 +49,6 @@ pub(super) fn in_force(state: &State) -> Result<(Arc<Config>, Profile), Status> 
 }
 
 impl Api {
-    /// Whether what the plan rests on is still so; what nobody can look at is not known to differ.
-    pub(super) async fn check_fresh(&self, plan: &Plan) -> Result<Result<(), String>, Status> {
-        self.look_before(plan, false).await
-    }
-
-    /// The last look while everybody is served: the same, and all that `check` tries.
-    pub(super) async fn last_look(&self, plan: &Plan) -> Result<Result<(), String>, Status> {
-        match self.look_before(plan, true).await? {
-            Ok(()) => Ok(self.tried(plan).await),
-            refused => Ok(refused),
-        }
-    }
-
     /// Whether the log refuses this plan whatever is seen, such as one that nobody approved: then the agents need not try anything.
     pub(super) fn refuses_start(&self, actor: &Actor, plan: &Plan) -> bool {
         let mut state = State::clone(&self.group.follow().borrow().state);
@@ -70,92 +57,36 @@ impl Api {
             time: LogTime(self.clock.wall_ms()),
             actor: Some(actor.clone()),
             trace: String::new(),
-            command: Command::Apply { plan: Box::new(plan.clone()) },
+            command: Command::Apply { plan: Box::new(plan.clone()), skipped: [].into() },
         };
         let next = LogIndex(state.applied.0 + 1);
         matches!(apply(&mut state, next, &envelope), Reply::Rejected(_))
     }
 
-    async fn look_before(&self, plan: &Plan, last: bool) -> Result<Result<(), String>, Status> {
+    /// The preflight checks of `apply` but for the `skipped` findings. None: only whether what the plan rests on is still so.
+    pub(super) async fn may_start(
+        &self,
+        plan: &Plan,
+        skipped: Option<BTreeSet<String>>,
+    ) -> Result<Result<(), String>, Status> {
         let view = self.group.read().await.map_err(|e| group_status(&e))?;
         // A plan that is running already is attached to, however far it got; so is one that amends it.
         let runs = |r: &Rollout| r.plan.hash == plan.hash || plan.parent.as_ref() == Some(&r.plan.hash);
         if view.state.rollout.as_ref().is_some_and(runs) {
             return Ok(Ok(()));
         }
-        Ok(self.stops(&view.state, plan, last, &[]).await.map_err(|report| report.text()))
-    }
-
-    /// What stops a plan at this moment; `last`: tried by real acts, as users would be out next. No such act makes
-    /// a database on the servers of the `spared` ones.
-    pub(crate) async fn stops(
-        &self,
-        state: &State,
-        plan: &Plan,
-        last: bool,
-        spared: &[DatabaseName],
-    ) -> Result<(), Report> {
-        let Some(config) = state.config.clone() else { return Ok(()) };
-        let catalog = planning::catalog(&config);
-        let Some(profile) = catalog.get(&config.spec.profile) else { return Ok(()) };
-        let looks = if last {
-            self.try_out_patiently(state, &config, profile, plan, spared).await
-        } else {
-            planning::look(self, state, &config, profile, Some(&plan.to)).await
+        let (config, profile) = in_force(&view.state)?;
+        let mut checks = Preflight::new(self, &view.state, &config, &profile, Some(plan));
+        let (looks, findings) = match skipped {
+            Some(skipped) => {
+                checks.skipped = skipped;
+                let (looks, mut findings) = checks.run().await;
+                findings.extend(checks.trials(&looks));
+                (looks, findings)
+            }
+            None => (planning::look(self, &view.state, &config, &profile, Some(&plan.to)).await, Vec::new()),
         };
-        let now = LogTime(self.clock.wall_ms());
-        let (mut observed, _) = planning::observed(state, &looks, now);
-        if state.rollout.as_ref().is_some_and(|rollout| rollout.plan.hash == plan.hash) {
-            observed = obstacles::of_those_left(observed, plan);
-        }
-        check_fresh(plan, &observed)?;
-        obstacles::refuse(&looks, plan)?;
-        if !last {
-            return Ok(());
-        }
-        let mut findings = preflight::findings(state, &config.spec, &looks, now);
-        findings.extend(self.who_stays(state, &config.spec, &looks).await);
-        findings.extend(obstacles::nobody_in(&looks, plan));
-        findings.extend(obstacles::unseen(&looks, plan));
-        obstacles::would_stop(&findings, plan)
-    }
-
-    /// Asks again while hosts are still at something that the plan needs: they go on with it between two looks.
-    async fn try_out_patiently(
-        &self,
-        state: &State,
-        config: &Config,
-        profile: &Profile,
-        plan: &Plan,
-        spared: &[DatabaseName],
-    ) -> Looks {
-        let begun = self.clock.boot();
-        loop {
-            let looks = planning::try_out(self, state, config, profile, Some(plan), spared).await;
-            let findings = || preflight::findings(state, &config.spec, &looks, LogTime(self.clock.wall_ms()));
-            if !obstacles::is_undecided(&looks, findings, plan)
-                || self.clock.boot().since(begun) >= limits::LOOK_PATIENCE
-            {
-                return looks;
-            }
-            self.clock.sleep(limits::LOOK_PAUSE).await;
-        }
-    }
-
-    /// Sessions of nobody's that are there again a moment later: a tool that asks now and then stops no rollout.
-    async fn who_stays(&self, state: &State, spec: &ClusterSpec, looks: &Looks) -> Vec<Finding> {
-        let mut seen = preflight::all_locks(spec, looks);
-        if doctor::strangers(state, spec, looks, &seen).is_empty() {
-            return Vec::new();
-        }
-        self.clock.sleep(limits::STRANGER_STAYS).await;
-        let again = planning::foreign_locks(self, state).await;
-        for (name, locks) in &mut seen {
-            if let Some(Ok(again)) = again.get(name) {
-                locks.writers.retain(|writer| again.writers.contains(writer));
-            }
-        }
-        doctor::strangers(state, spec, looks, &seen)
+        Ok(checks.decide(&looks, &findings).map_err(|report| report.text()))
     }
 
     /// The command that puts a cluster file into force, or the file's rendered faults.
@@ -241,38 +172,44 @@ impl Api {
         Ok(planned(made.map_err(|report| (report, Vec::new()))))
     }
 
-    /// Preflight: looks at everything a plan would need, without a version in mind.
-    pub(super) async fn check(&self) -> Result<OperatorCheckReply, Status> {
+    /// The preflight checks of the upgrade to the version `to`, or of any next one if that is empty.
+    pub(super) async fn check(&self, to: &str) -> Result<OperatorCheckReply, Status> {
         let view = self.announced().await?;
         let state = &view.state;
         let (config, profile) = in_force(state)?;
-        let looks = planning::try_out(self, state, &config, &profile, None, &[]).await;
-        let mut findings = preflight::findings(state, &config.spec, &looks, LogTime(self.clock.wall_ms()));
-        findings.extend(doctor::strangers(
+        let (mut plan, mut faults) = (None, Vec::new());
+        if !to.is_empty() && state.rollout.is_none() {
+            let to = Version::new(to).map_err(|error| precondition("LK1102", format!("--to: {error}")))?;
+            match self.plan_from(state, &PlanRequest::new(&to)).await? {
+                Ok((made, _)) => plan = Some(made),
+                Err((report, _)) => faults = report.faults,
+            }
+        }
+        let checks = Preflight::new(self, state, &config, &profile, plan.as_ref());
+        let (looks, mut findings) = checks.run().await;
+        findings.extend(faults.into_iter().map(unplannable));
+        // For a plan it says what `apply` would say.
+        for finding in findings.iter_mut().filter(|finding| plan.is_some() && checks.stops(finding)) {
+            finding.verdict = FindingVerdict::Blocked;
+        }
+        let [blocked, warnings] = [FindingVerdict::Blocked, FindingVerdict::Warning]
+            .map(|verdict| preflight::count(&findings, verdict));
+        findings.extend(preflight::remarks(
             state,
             &config.spec,
             &looks,
-            &preflight::all_locks(&config.spec, &looks),
+            &self.sightings.view(self.clock.boot()),
         ));
-        let blocked = preflight::count(&findings, FindingVerdict::Blocked);
-        let warnings = preflight::count(&findings, FindingVerdict::Warning);
-        // Told, but no reason to end otherwise: it stands in no rollout's way, and scripts go on from a `check` without warnings.
-        findings.extend(doctor::uncut(&looks));
-        let unknown = doctor::health::release_unknown(&self.sightings.view(self.clock.boot()), None);
-        findings.extend(unknown.map(|fault| Finding {
-            subject: "application".to_owned(),
-            verdict: FindingVerdict::Warning,
-            text: fault.message,
-            code: fault.code.to_string(),
-            remedy: fault.help,
-        }));
-        findings.extend(doctor::out(state, &config.spec, &looks));
-        Ok(OperatorCheckReply {
-            json: serde_json::json!({ "findings": findings }).to_string(),
-            text: preflight::text(&findings),
-            blocked,
-            warnings,
-        })
+        // A trial usually comes after the check, which must not keep a script from running it.
+        findings.extend(
+            checks
+                .trials(&looks)
+                .into_iter()
+                .map(|finding| Finding { verdict: FindingVerdict::Warning, ..finding }),
+        );
+        let json =
+            serde_json::json!({ "findings": findings, "to": (!to.is_empty()).then_some(to) }).to_string();
+        Ok(OperatorCheckReply { json, text: preflight::summary(&findings), blocked, warnings })
     }
 
     pub(super) async fn plan_from(
@@ -288,9 +225,9 @@ impl Api {
         let mut made = planning::made(group, &config, &profile, &observed, wish);
         if let (Ok((plan, report)), None) = (&mut made, wish.amends) {
             let sightings = self.sightings.view(self.clock.boot());
-            report.warnings.extend(doctor::health::release_unknown(&sightings, Some(plan)));
-            match obstacles::refuse(&looks, plan) {
-                Ok(()) => report.warnings.extend(obstacles::warn(&looks, plan)),
+            report.warnings.extend(preflight::release_unknown(&sightings, Some(plan)));
+            match gate::refuse(&looks, plan) {
+                Ok(()) => report.warnings.extend(gate::warn(&looks, plan)),
                 Err(report) => return Ok(Err((report, Vec::new()))),
             }
         }
@@ -350,4 +287,12 @@ fn faulty(report: &Report, notes: &[String]) -> OperatorPlanReply {
 pub(super) fn with_notes(report: &Report, notes: &[String]) -> String {
     let notes: String = notes.iter().map(|note| format!("note: {note}\n")).collect();
     report.text() + &notes
+}
+
+fn unplannable(fault: Fault) -> Finding {
+    let verdict =
+        if fault.severity == Severity::Error { FindingVerdict::Blocked } else { FindingVerdict::Warning };
+    let text =
+        if fault.found.is_empty() { fault.message } else { format!("{}: {}", fault.message, fault.found) };
+    Finding::new("plan", verdict, fault.code.to_string(), text, fault.help)
 }

@@ -1,7 +1,7 @@
 //! The flight recorder at the API: the text of a record, cut into pieces that fit into messages.
 
 use super::{Api, answer::group_status};
-use crate::recording::{self, Beside};
+use crate::group::recording::{self, Beside};
 use lockkeeper_core::record;
 use lockkeeper_proto::port::{GroupError, View};
 use tonic::Status;

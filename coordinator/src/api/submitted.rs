@@ -43,7 +43,7 @@ impl Api {
         } else if config.spec.window.is_some() {
             planning::trials(self, state).await
         } else {
-            planning::Looks::new()
+            lockkeeper_core::preflight::Looks::new()
         };
         let (now, _) = planning::observed(state, &looks, LogTime(self.clock.wall_ms()));
         match authorise(state, &profile, &plan, &now) {

@@ -5,8 +5,8 @@ use super::{
     plans::{precondition, with_notes},
 };
 use crate::planning::{self, PlanRequest};
+use crate::preflight::Preflight;
 use lockkeeper_core::{
-    fault::Report,
     identity::Actor,
     ids::MemberName,
     observe::FactsQuery,
@@ -53,6 +53,9 @@ impl Api {
                 let earlier = known.earlier(LogTime(self.clock.wall_ms()));
                 Ok(Tried { trials: known.last(), earlier, ..Tried::default() })
             }
+            ("", Some(member)) if request.output.is_some() => {
+                self.trial_output(state, member, request.output).await
+            }
             ("", Some(member)) => self.told(state, member, request.end.then_some(TrialAsk::End)).await,
             (to, named) => match Version::new(to) {
                 Ok(to) => self.try_upgrade(state, actor, &to, named, &request).await?,
@@ -91,14 +94,17 @@ impl Api {
         };
         let [most_active, rate] = [request.most_active, request.rate].map(|n| (n > 0).then_some(n));
         let room = (request.room > 0).then_some(request.room);
-        let order = match trial::order(&plan, &member) {
+        let (config, profile) = super::plans::in_force(state)?;
+        let order = match trial::order(&plan, &member, &config.spec.trial) {
             Ok(order) => TrialOrder { most_active, rate, room, by: actor.name.clone(), ..order },
             Err(report) => return Ok(Err(report.text())),
         };
         // Who names a trial server wants no copy beside the live database, not even one of its structure.
         let spared = plan.targets.databases.iter().filter(|(_, spec)| spec.trial_server.is_some());
-        let spared: Vec<_> = spared.map(|(name, _)| name.clone()).collect();
-        let in_the_way = match self.stops(state, &plan, true, &spared).await {
+        let mut checks = Preflight::new(self, state, &config, &profile, Some(&plan));
+        checks.spared = spared.map(|(name, _)| name.clone()).collect();
+        let (looks, findings) = checks.run().await;
+        let in_the_way = match checks.decide(&looks, &findings) {
             Ok(()) => Vec::new(),
             Err(report) => report
                 .faults
@@ -116,17 +122,27 @@ impl Api {
         }))
     }
 
-    /// Whether trials speak against beginning a plan: one that failed or is under way, and none where the cluster file asks for one.
-    pub(super) async fn tried(&self, plan: &Plan) -> Result<(), String> {
-        let state = self.group.follow().borrow().state.clone();
-        // It is running already, or goes on.
-        if state.rollout.is_some() {
-            return Ok(());
-        }
-        let asked = state.config.as_ref().is_some_and(|config| config.spec.policy.trial);
-        let known = self.known(&state).await;
-        let faults = trial::against(plan, &known, LogTime(self.clock.wall_ms()), asked);
-        if faults.is_empty() { Ok(()) } else { Err(Report::new(faults, String::new()).text()) }
+    async fn trial_output(
+        &self,
+        state: &State,
+        member: MemberName,
+        offset: Option<u64>,
+    ) -> Result<Tried, String> {
+        let facts = planning::ask(
+            self,
+            state,
+            &member,
+            &FactsQuery { trial_output: offset, ..FactsQuery::default() },
+        )
+        .await;
+        let part = facts
+            .and_then(|facts| facts.output.transpose())
+            .map_err(|why| format!("{member} did not answer: {why}"))?;
+        Ok(Tried {
+            member: Some(member),
+            output: part.map(|part| (part.text, part.next)),
+            ..Tried::default()
+        })
     }
 
     async fn known(&self, state: &State) -> TrialHistory {

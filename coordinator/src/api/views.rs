@@ -1,7 +1,8 @@
 //! The views behind `status`, `members`, `owed`, `locks`, `history`, `audit` and `cluster show`, with whose knowledge they are.
 
 use super::Api;
-use crate::{doctor, planning, sight::told_sights, window};
+use crate::{leader::window, peers::sight::told_sights, planning};
+use lockkeeper_core::preflight::doctor;
 use lockkeeper_core::{
     ids::MemberName,
     rollout::{Facts, State},
@@ -68,7 +69,7 @@ impl Api {
             strayed: Vec::new(),
             window: window::of(state).map(|window| window::hours(window, self.clock.wall_ms())),
             last_look: None,
-            health: crate::sight::health(state, sightings),
+            health: crate::peers::sight::health(state, sightings),
         })
     }
 
@@ -108,7 +109,7 @@ impl Api {
     pub(super) async fn doctor_json(&self, view: &View) -> String {
         let voters = self.group.consensus().leadership().borrow().voter_names();
         let begun = LogTime(self.clock.wall_ms());
-        let looks = planning::examine(self, &view.state).await;
+        let looks = crate::preflight::examine(self, &view.state).await;
         let asked = (begun, LogTime(self.clock.wall_ms()));
         let stamp = self.stamp(view);
         json(&doctor::diagnose(doctor::Seen {

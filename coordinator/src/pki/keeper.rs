@@ -2,6 +2,7 @@
 //! in time, and tells the group what it shows. One path for the first boot, an expired certificate and a roll-over.
 
 use lockkeeper_core::ids::{Digest, Incarnation, MemberName, RequestId};
+pub use lockkeeper_core::preflight::WARN_BELOW;
 use lockkeeper_core::rollout::trust::{CertificateReport, RollOverStage, TrustCommand};
 use lockkeeper_core::rollout::{Command, Reply, State};
 use lockkeeper_core::time::{LogTime, Millis};
@@ -24,9 +25,6 @@ const LOOK_EVERY: Millis = Millis::from_secs(60);
 /// Pause after a failure. A node whose certificate has expired takes no part until it is renewed, and its peers may only
 /// just be starting.
 const RETRY: Millis = Millis::from_secs(2);
-
-/// From when on people are warned: renewal has been due for two weeks then, so it does not happen by itself.
-pub const WARN_BELOW: Millis = Millis::from_secs(7 * 24 * 3600);
 
 /// One key of a peer.
 const FETCH_DEADLINE: std::time::Duration = std::time::Duration::from_secs(3);

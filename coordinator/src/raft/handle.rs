@@ -16,7 +16,7 @@ use super::status::{RaftStatus, Standing};
 use super::store::Store;
 use super::tuning::{BadTuning, Tuning};
 use super::types::{Production, Simulation};
-use crate::alarm::Alarm;
+use crate::peers::alarm::Alarm;
 use futures::future::BoxFuture;
 use lockkeeper_core::ids::{LogIndex, MemberName, NodeId};
 use lockkeeper_proto::port::Instance;

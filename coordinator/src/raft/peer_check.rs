@@ -1,7 +1,7 @@
 //! Whether a connection belongs to the node that a call says it comes from.
 
 use super::refusal::Refusal;
-use crate::incumbents::{Incumbents, Speaker};
+use crate::peers::incumbents::{Incumbents, Speaker};
 use lockkeeper_proto::port::Clock;
 use lockkeeper_proto::transport::{PeerIdentity, PeerInfo};
 use lockkeeper_proto::wire::raft::Header;

@@ -2,7 +2,7 @@
 
 use super::limits::{MESSAGE_BYTES_MAX, REDIAL_PAUSE};
 use super::local::Local;
-use crate::alarm::Alarm;
+use crate::peers::alarm::Alarm;
 use lockkeeper_core::ids::NodeId;
 use lockkeeper_proto::pb::raft_client::RaftClient;
 use lockkeeper_proto::transport::{Dialer, ExpectedPeer};

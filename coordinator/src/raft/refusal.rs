@@ -1,6 +1,6 @@
 //! Why a call of a peer was refused before Raft saw it.
 
-use crate::incumbents::Rivalry;
+use crate::peers::incumbents::Rivalry;
 use lockkeeper_core::ids::{ClusterId, Generation, Incarnation, MemberName, NodeId};
 use lockkeeper_proto::transport::coded_status;
 use lockkeeper_proto::wire::raft::{Party, WireError};

@@ -357,23 +357,7 @@ impl<'a> Step<'a> {
             Action::CloseGrant(_) => Ok(Step::CloseGrant),
             Action::OpenDoor(_) => Ok(Step::OpenDoor),
             Action::RestoreDatabase(action) => Ok(Step::RestoreDatabase(action)),
-            Action::StageRelease(_)
-            | Action::SwitchRelease(_)
-            | Action::Drain(_)
-            | Action::Admit(_)
-            | Action::StopService(_)
-            | Action::StartService(_)
-            | Action::UpgradeDatabase(_)
-            | Action::JudgeSchema(_)
-            | Action::MaintenanceOn(_)
-            | Action::MaintenanceOff(_)
-            | Action::ChangeSetting(_)
-            | Action::RestoreSetting(_)
-            | Action::KeepSetting(_)
-            | Action::CleanUp(_)
-            | Action::CopyFiles(_)
-            | Action::Prove(_)
-            | Action::Run(_) => Err(DatabaseCode::Unsupported
+            _ => Err(DatabaseCode::Unsupported
                 .refuse(format!("{} is no action of a database adapter", action.kind()))),
         }
     }

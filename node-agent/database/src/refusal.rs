@@ -88,11 +88,13 @@ pub enum DatabaseCode {
     TwinGroup,
     /// The server that shall hold the copy of a trial cannot.
     TrialServer,
+    /// An index was left invalid. Only a warning.
+    InvalidIndex,
 }
 
 impl DatabaseCode {
     /// Every code, in the order of its number.
-    pub const ALL: [DatabaseCode; 40] = [
+    pub const ALL: [DatabaseCode; 41] = [
         DatabaseCode::StaleToken,
         DatabaseCode::ForgottenNode,
         DatabaseCode::PreparedTransaction,
@@ -133,6 +135,7 @@ impl DatabaseCode {
         DatabaseCode::BackupUnproven,
         DatabaseCode::TwinGroup,
         DatabaseCode::TrialServer,
+        DatabaseCode::InvalidIndex,
     ];
 
     /// The code as it is shown, and the name of its page.
@@ -178,6 +181,7 @@ impl DatabaseCode {
             DatabaseCode::BackupUnproven => "LK5238",
             DatabaseCode::TwinGroup => "LK5239",
             DatabaseCode::TrialServer => "LK5240",
+            DatabaseCode::InvalidIndex => "LK5241",
         }
     }
 
@@ -224,6 +228,7 @@ impl DatabaseCode {
             DatabaseCode::BackupUnproven => "backup-unproven",
             DatabaseCode::TwinGroup => "twin-group",
             DatabaseCode::TrialServer => "trial-server",
+            DatabaseCode::InvalidIndex => "invalid-index",
         }
     }
 
@@ -280,7 +285,8 @@ impl DatabaseCode {
             | DatabaseCode::BackupMixed
             | DatabaseCode::BackupUnproven
             | DatabaseCode::TwinGroup
-            | DatabaseCode::TrialServer => None,
+            | DatabaseCode::TrialServer
+            | DatabaseCode::InvalidIndex => None,
         }
     }
 

@@ -6,7 +6,10 @@ use rustls_pki_types::ServerName;
 use std::{
     io,
     path::Path,
-    sync::{Arc, Mutex, PoisonError},
+    sync::{
+        Arc, Mutex, PoisonError,
+        atomic::{AtomicBool, Ordering},
+    },
     time::Duration,
 };
 use tokio::{
@@ -34,12 +37,20 @@ pub struct Route {
     pub login: String,
     /// Why a session was not let through, if one was not: then a tool that fails tells nothing.
     pub refused: Refused,
+    /// Whether other logins come too. The live server checks their passwords, and they get a session of the trial's login.
+    pub admits_application: Arc<AtomicBool>,
 }
 
 impl Route {
+    /// See [`crate::TrialCopy::admit_application`].
+    pub fn admit_application(&self) {
+        self.admits_application.store(true, Ordering::Relaxed);
+        self.refused.0.lock().unwrap_or_else(PoisonError::into_inner).take();
+    }
+
     /// Refuses whoever comes with another login: that one may get into the live database.
     pub fn is_login(&self, login: &[u8]) -> Result<(), String> {
-        if login == self.login.as_bytes() {
+        if login == self.login.as_bytes() || self.admits_application.load(Ordering::Relaxed) {
             return Ok(());
         }
         Err(format!(

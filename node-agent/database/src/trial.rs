@@ -2,7 +2,7 @@
 
 use super::{Answer, Disks, Refusal};
 use async_trait::async_trait;
-use lockkeeper_core::plan::trial::TrialPart;
+use lockkeeper_core::plan::trial::{Outline, TrialPart};
 use secrecy::SecretString;
 use std::collections::BTreeMap;
 #[cfg(unix)]
@@ -65,6 +65,15 @@ pub trait TrialCopy: Send + Sync {
     /// Takes sessions that ask for the live database to the copy, for as long as it is waited for.
     async fn relay(&self, listener: Arrivals);
 
+    /// From now on the relay also takes the application's own logins there. Earlier refusals are forgotten.
+    fn admit_application(&self);
+
+    /// What the copy lacks of the live database, for people.
+    fn differences(&self) -> Vec<String>;
+
+    /// Its tables now.
+    async fn outline(&self) -> Answer<Outline>;
+
     /// Why a session of the tool was not taken there, if one was not.
     fn refused(&self) -> Option<String>;
 
@@ -110,4 +119,14 @@ impl<E: super::acts::Dialect> super::acts::LoginAdapter<E> {
     pub(super) fn trial_directory(&self) -> Answer<std::path::PathBuf> {
         Ok(self.backups()?.join(format!(".trial-{}", self.name)))
     }
+}
+
+/// From rows of table, kind, name and definition.
+#[cfg(unix)]
+pub(super) fn outline(parts: Vec<[String; 4]>) -> Outline {
+    let mut tables = Outline::new();
+    for [table, kind, name, definition] in parts {
+        tables.entry(table).or_default().parts.insert((kind, name), definition);
+    }
+    tables
 }

@@ -42,6 +42,7 @@ mod postgres {
     mod pooler;
     mod privileges;
     mod recent;
+    mod relay;
     mod restore;
     mod restore_point;
     mod schemas;

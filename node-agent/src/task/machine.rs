@@ -134,34 +134,7 @@ pub struct Impossible {
 /// Whether an action may be started again when it is not known how far its first start went. Every action is made so
 /// that it can, except the upgrade of a database, whose every attempt needs its own grant.
 pub const fn is_repeatable(kind: ActionKind) -> bool {
-    match kind {
-        ActionKind::UpgradeDatabase => false,
-        ActionKind::StageRelease
-        | ActionKind::SwitchRelease
-        | ActionKind::Drain
-        | ActionKind::Admit
-        | ActionKind::StopService
-        | ActionKind::StartService
-        | ActionKind::ProveNoWriters
-        | ActionKind::Backup
-        | ActionKind::ProveBackup
-        | ActionKind::ShutDoor
-        | ActionKind::MintCredential
-        | ActionKind::AdmitHolder
-        | ActionKind::CloseGrant
-        | ActionKind::OpenDoor
-        | ActionKind::RestoreDatabase
-        | ActionKind::JudgeSchema
-        | ActionKind::MaintenanceOn
-        | ActionKind::MaintenanceOff
-        | ActionKind::CopyFiles
-        | ActionKind::ChangeSetting
-        | ActionKind::RestoreSetting
-        | ActionKind::KeepSetting
-        | ActionKind::CleanUp
-        | ActionKind::Prove
-        | ActionKind::Run => true,
-    }
+    kind.properties().repeatable
 }
 
 /// Where an attempt begins, by what the journal holds of it.

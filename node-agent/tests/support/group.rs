@@ -92,7 +92,7 @@ impl Log {
         }
         self.must(Command::SetCluster { text, profile: String::new(), spec: Box::new(spec) });
         self.state.trust.feature_floor = plan.feature();
-        self.must(Command::Apply { plan: Box::new(plan) });
+        self.must(Command::Apply { plan: Box::new(plan), skipped: [].into() });
     }
 
     fn must(&mut self, command: Command) {

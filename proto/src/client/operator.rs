@@ -222,8 +222,8 @@ impl OperatorClient {
     }
 
     /// Looks whether a plan could be carried out.
-    pub async fn check(&self) -> Result<Checked, Status> {
-        let request = timed(OperatorViewRequest { linearizable: true }, LOOK_DEADLINE);
+    pub async fn check(&self, to: String) -> Result<Checked, Status> {
+        let request = timed(crate::pb::OperatorCheckRequest { linearizable: true, to }, LAST_LOOK_DEADLINE);
         let r = self.0.clone().check(request).await?.into_inner();
         Ok(Checked { json: r.json, text: r.text, blocked: r.blocked, warnings: r.warnings })
     }
@@ -265,8 +265,14 @@ impl OperatorClient {
     }
 
     /// Starts a plan, or attaches to it; `anyway` also if the last look found something that would stop it.
-    pub async fn apply(&self, id: String, plan: String, anyway: bool) -> Result<Answer, Status> {
-        let request = timed(OperatorApplyRequest { request_id: id, plan, anyway }, LAST_LOOK_DEADLINE);
+    pub async fn apply(
+        &self,
+        id: String,
+        plan: String,
+        anyway: bool,
+        skip: Vec<String>,
+    ) -> Result<Answer, Status> {
+        let request = timed(OperatorApplyRequest { request_id: id, plan, anyway, skip }, LAST_LOOK_DEADLINE);
         answer(&self.0.clone().apply(request).await?.into_inner())
     }
 

@@ -12,9 +12,9 @@ use super::{
 use anyhow::{Result, bail, ensure};
 use lockkeeper_coordinator::{
     api::{Api, group_service, operator_service},
-    greeting::Greeting,
+    group::local_group::LocalGroup,
     limits::{BEAT_EVERY, MESSAGE_MAX},
-    local_group::LocalGroup,
+    peers::greeting::Greeting,
 };
 use lockkeeper_core::{
     ids::{LogIndex, RequestId},
@@ -78,7 +78,7 @@ pub async fn figures(members: u64) -> Result<Vec<Figure>> {
     served.spawn(peer_server().add_service(service).serve_with_incoming(accepted.peers));
     let client = OperatorClient::new(channel, MESSAGE_MAX);
     let begun = Instant::now();
-    client.check().await?;
+    client.check(String::new()).await?;
     let mut figures =
         vec![Figure::ms(format!("check with {members} members, none greeted yet"), begun.elapsed())];
     let Api { me, links, clock, .. } = leader.clone();
@@ -113,7 +113,7 @@ async fn timed(client: &OperatorClient, members: u64) -> Result<Vec<Figure>> {
     let [mut check, mut plan, mut status] = <[Samples; 3]>::default();
     for _ in 0..TIMES {
         let begun = Instant::now();
-        let checked = client.check().await?;
+        let checked = client.check(String::new()).await?;
         check.push(begun.elapsed());
         ensure!(checked.text.contains(&format!("{members} of {members} agents could")), "{}", checked.text);
         let begun = Instant::now();

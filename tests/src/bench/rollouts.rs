@@ -69,7 +69,11 @@ pub async fn overhead(trio: &mut Trio, text: &str, count: u32) -> Result<Overhea
         let views = trio.voters[0].coordinator.group.follow();
         let watching = tokio::spawn(timeout(ROLLOUT_WITHIN, watch_over(views, hash)));
         let begun = Instant::now();
-        trio.must(Some(&person("ola", Role::Operator)), Command::Apply { plan: Box::new(plan) }).await?;
+        trio.must(
+            Some(&person("ola", Role::Operator)),
+            Command::Apply { plan: Box::new(plan), skipped: [].into() },
+        )
+        .await?;
         let Ok(watched) = watching.await? else {
             let view = trio.voters[0].coordinator.group.follow().borrow().clone();
             bail!("the rollout did not end in time; it waits at {:?}", waiting(&view.state));

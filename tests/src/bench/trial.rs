@@ -94,7 +94,7 @@ pub fn figures(tps: &str, rates: &[String], servers: Servers) -> Result<Vec<Figu
         words.extend(["--rate", rate].into_iter().filter(|_| rate != FULL));
         let time = during(|| {
             let ran = bed.hosts()[0].run(WITHIN, &site.argv(OLA, &words))?;
-            ensure!(ran.stdout.contains("succeeded"), "{}{}", ran.stdout, ran.stderr);
+            ensure!(ran.stdout.contains(": passed"), "{}{}", ran.stdout, ran.stderr);
             Ok(())
         })?;
         trials.entry(rate).or_default().push(time);

@@ -12,8 +12,8 @@ use lockkeeper_agent::{
 use lockkeeper_coordinator::{
     api::LocalRights,
     assembly::{Coordinator, Parts},
+    peers::presence::HostReport,
     pki::{IssuingCa, Keys, PrivateKey, RootCa, Validity},
-    presence::HostReport,
     raft::{Blocking, Marker, Production, Store, StoreMarker, Tuning},
 };
 use lockkeeper_core::{

@@ -83,7 +83,7 @@ fn an_upgrade_of_mariadb_is_tried_on_a_copy_while_the_application_writes() -> Re
     let before = site.sql(server)?;
     let tried = site.group.must(&["trial", "--to", "2.0"])?.stdout;
     println!("{tried}");
-    ensure!(tried.contains("succeeded") && tried.contains("schema 1 -> 2"), "{tried}");
+    ensure!(tried.contains(": passed") && tried.contains("schema 1 -> 2"), "{tried}");
     ensure!(site.sql(server)? == before && site.tries()?.is_empty(), "the trial left something");
     let planned = plan(&site.group, &["--to", "2.0"])?;
     ensure!(planned.contains("the copy was upgraded"), "{planned}");

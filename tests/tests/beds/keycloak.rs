@@ -46,16 +46,25 @@ fn broken_and_restored(bed: &Keycloak, site: &Site) -> Result<()> {
     bed.make_room()
 }
 
-/// The first start of the new release, by day and on a copy: it finds no other node, and none of them finds it.
+/// The new release on a copy, first with a mistake in its configuration: it finds no other node, and none of them finds it.
 fn tried(bed: &Keycloak, site: &Site) -> Result<()> {
-    let ran = site.as_person(bed, 0, OLA, &["trial", "--to", bed.target()])?;
-    ensure!(
-        ran.code == 0 && ran.stdout.contains("succeeded"),
-        "exit {}: {}{}",
-        ran.code,
-        ran.stdout,
-        ran.stderr
-    );
+    let file = format!("/opt/keycloak/{}/conf/keycloak.conf", bed.target());
+    let trial = |change: &str, code| {
+        for member in &bed.members {
+            member.run(WITHIN, &["sh", "-c", change, &file])?.ok()?;
+        }
+        let ran = site.as_person(bed, 0, OLA, &["trial", "--to", bed.target()])?;
+
+        ensure!(ran.code == code, "{ran:?}");
+        Ok(site.json(bed, 0, &["trial", "--json"])?["trials"]["main"]["report"].clone())
+    };
+    let broken = trial(
+        "{ cat $0; echo proxy-headers=edge; } >/run/broken.conf && chmod 644 /run/broken.conf && mount --bind /run/broken.conf $0",
+        3,
+    )?;
+    ensure!(broken["errors"].to_string().contains("proxy-headers"), "{broken:#}");
+    let sound = trial("umount $0", 0)?;
+    ensure!(sound["start"] == "healthy", "{sound:#}");
     Ok(())
 }
 

@@ -36,16 +36,21 @@ fn an_upgrade_is_tried_on_a_copy_and_nobody_notices() -> Result<()> {
     let schema = bed.postgres.schema_version()?;
     let server = bed.postgres.ask("postgres", SERVER)?;
     let before = bed.members.iter().map(files).collect::<Result<Vec<_>>>()?;
+    a_broken_configuration_fails_the_start(&bed, &site)?;
+
     let words = ["trial", "--to", NEW, "--on", "n2"];
 
     let ran = site.as_person(&bed, 0, OLA, &[&words[..], &["--rate", "2"]].concat())?;
     println!("{}{}", ran.stderr, ran.stdout);
     ensure!(ran.stdout.contains("at 2 MB/s"), "{}{}", ran.stdout, ran.stderr);
     ensure!(ran.code == 0, "the trial ended with {}:\n{}{}", ran.code, ran.stdout, ran.stderr);
+    ensure!(ran.stdout.contains("on n2: passed") && ran.stdout.contains("schema 23 -> 26"), "{}", ran.stdout);
+
+    let report = &site.json(&bed, 0, &["trial", "--json"])?["trials"]["main"]["report"];
     ensure!(
-        ran.stdout.contains("on n2: succeeded") && ran.stdout.contains("schema 23 -> 26"),
-        "{}",
-        ran.stdout
+        report["start"] == "healthy"
+            && report["changes"].as_array().is_some_and(|all| all.iter().any(|one| one["kind"] == "index")),
+        "{report:#}"
     );
 
     // What this very data does to the migration is known before the night.
@@ -87,6 +92,24 @@ fn an_upgrade_is_tried_on_a_copy_and_nobody_notices() -> Result<()> {
     Ok(())
 }
 
+/// The migration has a file of its own, so only the start can tell.
+fn a_broken_configuration_fails_the_start(bed: &Bed, site: &Site) -> Result<()> {
+    let edit = |how| bed.members[2].host.run(LOOK_WITHIN, &["sed", "-i", how, "/etc/kinto/kinto.ini"])?.ok();
+    edit("s/kinto.core.storage/kinto.gone.storage/")?;
+    let ran = site.as_person(bed, 0, OLA, &["trial", "--to", NEW, "--on", "n3", "--json"])?;
+    edit("s/kinto.gone.storage/kinto.core.storage/")?;
+    let report = &serde_json::from_str::<serde_json::Value>(&ran.stdout)?["trials"]["main"]["report"];
+
+    ensure!(
+        ran.code == 3
+            && report["start"] == "unhealthy"
+            && report["errors"].to_string().contains("kinto.gone"),
+        "{ran:?}"
+    );
+    ensure!(site.operator(bed, &["trial", "--output"])?.contains("Traceback"));
+    Ok(())
+}
+
 /// After a trial that succeeded, one that failed and one that told nothing, all on the second member.
 fn the_failure_outlives_what_its_host_knows(bed: &Bed, site: &mut Site) -> Result<()> {
     wait_for("three trials in the audit", LOOK_WITHIN, || {
@@ -109,6 +132,11 @@ fn the_failure_outlives_what_its_host_knows(bed: &Bed, site: &mut Site) -> Resul
     let ran = site.as_person(bed, 0, OLA, &["apply", file, "--yes"])?;
     let said = ran.stdout + &ran.stderr;
     ensure!(ran.code != 0 && said.contains("was tried on a copy on n2 and failed"), "{said}");
+    ensure!(site.as_person(bed, 0, OLA, &["apply", file, "--yes", "--skip", "LK8011:other"])?.code == 4);
+    site.operator(bed, &["apply", file, "--yes", "--skip", "lk8011:main"])?;
+    wait_for("the audit to name what was skipped", LOOK_WITHIN, || {
+        Ok(site.operator(bed, &["audit", "show", "--json"])?.contains("LK8011:main").then_some(()))
+    })?;
     Ok(())
 }
 

@@ -179,7 +179,9 @@ impl Args {
 }
 
 async fn guarded(scene: &Scene, config: &Path, command: &[OsString]) -> Result<Exit, CliError> {
-    let look = if config.exists() {
+    let look = if lockkeeper_adapters::exec::apart::is_inside() {
+        Look::nobody("this is the sandbox of a trial".to_owned())
+    } else if config.exists() {
         match home::settings(scene, config)? {
             Ok(settings) => look(&settings).await,
             // Where the data is, and so what is known, cannot be told.

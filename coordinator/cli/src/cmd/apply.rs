@@ -22,9 +22,12 @@ pub struct Args {
     /// Do not ask. Needed where nobody can be asked.
     #[arg(long)]
     yes: bool,
-    /// Start without the last look, although something may stop the rollout (LK2069).
+    /// Start without the preflight checks, although something may stop the rollout (LK2069).
     #[arg(long)]
     anyway: bool,
+    /// Start despite this finding of the preflight checks; the others still count. Audited; may be repeated.
+    #[arg(long, value_name = "CODE[:SUBJECT]", conflicts_with = "anyway", value_parser = finding)]
+    skip: Vec<String>,
     /// Print JSON: the accepted rollout, and with --follow the status after each change.
     #[arg(long)]
     json: bool,
@@ -58,7 +61,7 @@ pub async fn run(scene: &Scene, args: Args) -> Result<Exit, CliError> {
     if !args.json {
         out::say(if args.anyway { ANYWAY } else { "looking once more at everything that the plan needs" });
     }
-    let (rollout, index) = match start(scene, &session, &text, args.anyway).await? {
+    let (rollout, index) = match start(scene, &session, &text, args.anyway, &args.skip).await? {
         Ok(started) => started,
         Err(exit) => return Ok(exit),
     };
@@ -83,12 +86,24 @@ pub async fn start(
     session: &Session,
     text: &str,
     anyway: bool,
+    skip: &[String],
 ) -> Result<Result<(RolloutId, LogIndex), Exit>, CliError> {
     let id = reply::request_id();
-    let apply = async |client: OperatorClient| client.apply(id.clone(), text.to_owned(), anyway).await;
+    let apply =
+        async |client: OperatorClient| client.apply(id.clone(), text.to_owned(), anyway, skip.to_vec()).await;
     let answer = session.change("apply the plan", apply).await?;
     // The rollout is named after the entry that started it, so a missing name is that entry.
     let named =
         |applied: reply::Applied| (applied.rollout.unwrap_or(RolloutId(applied.index.0)), applied.index);
     Ok(reply::applied(scene, answer, Exit::Rejected).map(named))
+}
+
+fn finding(text: &str) -> Result<String, &'static str> {
+    let (code, subject) = text.split_at(text.find(':').unwrap_or(text.len()));
+    let title = crate::pages::page(code).and_then(|page| page.strip_prefix("# ")?.split_once(':'));
+    match title {
+        None => Err("no finding has this code; `lockkeeper check` shows the codes"),
+        Some(("LK2069", _)) => Err("name the finding's own code, which follows `--skip` in the refusal"),
+        Some((code, _)) => Ok(format!("{code}{}", subject.trim_end_matches(':'))),
+    }
 }

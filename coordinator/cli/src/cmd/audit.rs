@@ -11,7 +11,7 @@ use crate::{
 };
 use clap::Subcommand;
 use lockkeeper_coordinator::{
-    machine::StateMachine,
+    group::machine::StateMachine,
     raft::{Offline, Upto},
 };
 use lockkeeper_core::{

@@ -2,12 +2,19 @@
 
 use super::Scene;
 use crate::{error::CliError, exit::Exit, out, render};
+use lockkeeper_core::preflight::{self, Finding};
 use lockkeeper_proto::client::operator::OperatorClient;
 
 /// Preflight: look at every member, database and balancer, and say what would stand in a rollout's way.
 #[derive(Debug, clap::Args)]
 #[command(after_long_help = HELP)]
 pub struct Args {
+    /// Check the plan for this version, as `apply` will: also the new release's programs and files.
+    #[arg(long, value_name = "VERSION")]
+    to: Option<String>,
+    /// List the checks that passed too.
+    #[arg(long)]
+    all: bool,
     /// Print the findings as JSON.
     #[arg(long)]
     json: bool,
@@ -27,13 +34,27 @@ Changes: nothing that outlives the check.
 Ctrl-C: ends this command only.
 Exit codes: 0 all in order; 1 error; 2 warnings only; 3 something would block a rollout.
 Example:
-  lockkeeper check && lockkeeper plan --to 26.5.0 -o night.plan";
+  lockkeeper check --to 26.5.0 && lockkeeper plan --to 26.5.0 -o night.plan";
+
+#[derive(serde::Deserialize)]
+struct Checked {
+    findings: Vec<Finding>,
+    to: Option<String>,
+}
 
 pub async fn run(scene: &Scene, args: Args) -> Result<Exit, CliError> {
-    let look = async |client: OperatorClient| client.check().await;
+    let look = async |client: OperatorClient| client.check(args.to.clone().unwrap_or_default()).await;
     let checked = scene.session()?.look("check the cluster", look).await?;
+    if args.to.is_some() && super::parse::<Checked>("the check", &checked.json)?.to.is_none() {
+        out::say("this agent is older than 0.3.0 and does not know --to; update it, or leave --to out");
+        return Ok(Exit::Error);
+    }
     if args.json {
         out::data(&render::json::pretty(&checked.json))?;
+    } else if args.all {
+        let Checked { mut findings, .. } = super::parse_visible("the check", &checked.json)?;
+        findings.sort_by_key(|finding| std::cmp::Reverse(finding.verdict));
+        out::view(&preflight::text(&findings))?;
     } else {
         out::view(&checked.text)?;
     }

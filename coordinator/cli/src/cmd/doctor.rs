@@ -8,12 +8,12 @@ use crate::{
     render::{doctor, moment::Moment},
 };
 use lockkeeper_adapters::system::machine;
-use lockkeeper_coordinator::{
-    doctor::{DoctorView, Seen, diagnose, machine as of_machine},
-    planning::Looks,
+use lockkeeper_core::{ids::LogIndex, time::LogTime, view::Stamp};
+use lockkeeper_core::{
+    preflight::Looks,
+    preflight::doctor::{DoctorView, Seen, diagnose, machine as of_machine},
     preflight::{Finding, FindingVerdict},
 };
-use lockkeeper_core::{ids::LogIndex, time::LogTime, view::Stamp};
 use lockkeeper_proto::client::operator::ViewKind;
 use std::{collections::BTreeMap, path::Path};
 

@@ -10,9 +10,9 @@ use crate::{
 };
 use clap::Subcommand;
 use lockkeeper_coordinator::{
-    machine::StateMachine,
+    group::machine::StateMachine,
+    group::recording::{self, Beside},
     raft::{Offline, Upto},
-    recording::{self, Beside},
 };
 use lockkeeper_core::record::{self, Script};
 use lockkeeper_proto::client::operator::OperatorClient;

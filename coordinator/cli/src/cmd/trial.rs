@@ -29,6 +29,9 @@ pub struct Args {
     /// (default: 2GB). Disks of the host that tries are watched by themselves.
     #[arg(long, value_name = "SIZE", requires = "to", value_parser = room)]
     room: Option<u64>,
+    /// Print all that the migration and the new release printed in the last trial.
+    #[arg(long, conflicts_with_all = ["to", "json"])]
+    output: bool,
     /// Print what came of it as JSON.
     #[arg(long)]
     json: bool,
@@ -36,8 +39,9 @@ pub struct Args {
 
 const HELP: &str = "\
 Does by day what the night will do to each database, while users work: backs it up, restores that as
-a database of its own, compares both, makes a login, and lets the vendor's tool upgrade the copy. The
-tool reaches nothing but the copy, and what it writes to files is thrown away. Then the copy is
+a database of its own, compares both, makes a login, and lets the vendor's tool upgrade the copy. Then it
+starts the new release on the copy and runs its health check. Both reach nothing but the copy, and what
+they write to files is thrown away. Then the copy is
 dropped. What `lockkeeper check` finds in the way is named too. The next plan takes its forecast
 from the trial.
 
@@ -45,8 +49,8 @@ Changes: only the log, which keeps the result. The server reads the whole databa
   holds a copy, unless the cluster file names a trial_server and a standby for that. The trial is
   broken off before it fills a disk of its host, and once it has taken nine tenths of --room.
 Ctrl-C: breaks the trial off and removes the copy.
-Exit codes: 0 the copies were upgraded, and nothing is in the way; 1 error; 2 it tells nothing of
-  the night, as it was broken off or cannot be done here; 3 the rollout would fail or be stopped.
+Exit codes: 0 passed, and nothing is in the way; 1 error; 2 inconclusive: it was broken off, or its sandbox may be the
+  cause of a failure; 3 the rollout would fail or be stopped.
 Example:
   lockkeeper trial --to 26.5.0 && lockkeeper plan --to 26.5.0 -o night.plan";
 
@@ -67,6 +71,7 @@ pub async fn run(scene: &Scene, args: Args) -> Result<Exit, CliError> {
         to: args.to.clone().unwrap_or_default(),
         member: args.on.unwrap_or_default(),
         end: false,
+        output: None,
         most_active: args.stop_if_load.unwrap_or_default(),
         rate: args.rate.unwrap_or_default(),
         room: args.room.unwrap_or_default(),
@@ -82,6 +87,9 @@ pub async fn run(scene: &Scene, args: Args) -> Result<Exit, CliError> {
         }
     };
     let tried: Tried = parse_visible("the trial", &begun)?;
+    if args.output {
+        return output(&session, &tried).await;
+    }
     if args.to.is_none() {
         return shown(scene, &tried, args.json, Exit::Done);
     }
@@ -158,4 +166,36 @@ fn shown(scene: &Scene, tried: &Tried, as_json: bool, exit: Exit) -> Result<Exit
         out::view(&render::trial::text(tried, scene.paint()))?;
     }
     Ok(exit)
+}
+
+async fn output(session: &Session, known: &Tried) -> Result<Exit, CliError> {
+    let Some(last) = known.trials.values().max_by_key(|trial| trial.began) else {
+        out::say("no upgrade was tried yet: lockkeeper trial --to VERSION");
+        return Ok(Exit::Error);
+    };
+    let mut offset = 0;
+    loop {
+        let wish = OperatorTrialRequest {
+            member: last.on.to_string(),
+            output: Some(offset),
+            ..OperatorTrialRequest::default()
+        };
+        let part = match ask(session, wish).await? {
+            Ok(json) => super::parse::<Tried>("the trial", &json)?
+                .output
+                .ok_or_else(|| format!("{} has no output of its last trial", last.on)),
+            Err(why) => Err(why),
+        };
+        match part {
+            Ok((_, next)) if next <= offset => return Ok(Exit::Done),
+            Ok((text, next)) => {
+                out::exactly(&render::visible::lines(&text))?;
+                offset = next;
+            }
+            Err(why) => {
+                out::say(&why);
+                return Ok(Exit::Error);
+            }
+        }
+    }
 }

@@ -10,7 +10,7 @@ use lockkeeper_agent::{
     settings::Machine,
 };
 use lockkeeper_coordinator::{
-    local_group::LocalGroup,
+    group::local_group::LocalGroup,
     raft::{Blocking, Marker, RaftHandle, Store, StoreMarker},
 };
 use lockkeeper_core::{

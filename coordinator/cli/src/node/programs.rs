@@ -5,7 +5,7 @@ use lockkeeper_adapters::{
     mail,
     notify::{chat, post, run},
 };
-use lockkeeper_coordinator::notices::Messenger;
+use lockkeeper_coordinator::leader::notices::Messenger;
 use lockkeeper_core::{cluster::Receiver, page::Message, rollout::notices::Notice};
 use std::collections::BTreeMap;
 

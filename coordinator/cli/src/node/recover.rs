@@ -10,7 +10,7 @@ use lockkeeper_agent::{
     settings::Settings,
 };
 use lockkeeper_coordinator::{
-    machine::StateMachine,
+    group::machine::StateMachine,
     raft::{Founding, Marker, Offline, Store, StoreMarker, Upto},
 };
 use lockkeeper_core::{

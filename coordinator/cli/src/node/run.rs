@@ -23,12 +23,12 @@ use lockkeeper_coordinator::{
     api::LocalRights,
     assembly::{Coordinator, Parts},
     console,
-    machine::StateMachine,
-    metrics::{self, MetricsSource},
-    notices::Notices,
+    group::machine::StateMachine,
+    leader::notices::Notices,
+    peers::presence::HostReport,
     pki::{Keys, PkiStore, keeper::Keeper, revocations},
-    presence::HostReport,
     raft::{Blocking, Marker, Offline, Production, Store, StoreMarker, Tuning, Upto},
+    telemetry::metrics::{self, MetricsSource},
     telemetry::{Telemetry, TelemetryConfig, tree},
 };
 use lockkeeper_core::{decode, plan::ActionKind, rollout::trust::FEATURE};

@@ -2,7 +2,7 @@
 //! nothing is said where nobody asked, as under a unit of another `Type=` or started by hand.
 
 use lockkeeper_agent::{clock::SystemClock, facts::Sight, node::JournalTurn};
-use lockkeeper_coordinator::{raft::RaftHandle, sight::Sightings};
+use lockkeeper_coordinator::{peers::sight::Sightings, raft::RaftHandle};
 use lockkeeper_core::{
     ids::MemberName,
     time::{BootTime, Millis},

@@ -16,7 +16,7 @@ use lockkeeper_agent::{
     settings::Settings,
 };
 use lockkeeper_coordinator::{
-    claim::{Answer, Claim},
+    peers::claim::{Answer, Claim},
     pki::PkiStore,
 };
 use lockkeeper_core::ids::MemberName;

@@ -1,8 +1,8 @@
 //! `doctor` as text: what is wrong, what to do, and what was not looked at.
 
 use super::{moment::Moment, source};
-use lockkeeper_coordinator::{
-    doctor::DoctorView,
+use lockkeeper_core::{
+    preflight::doctor::DoctorView,
     preflight::{FindingVerdict, count, text as findings},
 };
 

@@ -3,13 +3,13 @@
 use super::paint::Paint;
 use lockkeeper_core::{
     ids::DatabaseName,
-    plan::trial::{Trial, TrialVerdict, Tried, size},
+    plan::trial::{StartState, Trial, TrialReport, TrialVerdict, Tried, size},
 };
 
 /// What is being done, a line for each database.
 pub fn under_way(tried: &Tried) -> Vec<String> {
     let going = tried.trials.iter().filter(|(_, trial)| trial.end.is_none());
-    going.map(|(database, trial)| format!("{}: {} ({database})", trial.on, trial.part.told())).collect()
+    going.map(|(database, trial)| format!("{}: {} ({database})", trial.on, doing(trial))).collect()
 }
 
 /// What came of them.
@@ -49,14 +49,39 @@ fn one(database: &DatabaseName, trial: &Trial, paint: Paint) -> String {
     if let Some(end) = &trial.end {
         text.push_str(&format!("    {}\n", end.told));
     }
+    text.extend(report(&trial.report).iter().map(|line| format!("    {line}\n")));
     text
 }
 
 fn came(trial: &Trial, paint: Paint) -> String {
     match trial.end.as_ref().map(|end| end.verdict) {
-        None => trial.part.told().to_owned(),
-        Some(TrialVerdict::Succeeded) => paint.good("succeeded"),
-        Some(TrialVerdict::Failed) => paint.bad("FAILED, as the night would"),
-        Some(TrialVerdict::Open) => "tells nothing of the night".to_owned(),
+        None => doing(trial).to_owned(),
+        Some(TrialVerdict::Succeeded) => paint.good("passed"),
+        Some(TrialVerdict::Failed) => paint.bad("FAILED"),
+        Some(TrialVerdict::Open) => "inconclusive".to_owned(),
     }
+}
+
+fn doing(trial: &Trial) -> &'static str {
+    if trial.report.start.is_some() { "starting the new release" } else { trial.part.told() }
+}
+
+fn report(report: &TrialReport) -> Vec<String> {
+    const CHANGES_SHOWN: usize = 20;
+    let mut lines: Vec<String> = report.errors.iter().map(|line| format!("| {line}")).collect();
+    if !lines.is_empty() {
+        lines.push("the full output: lockkeeper trial --output".to_owned());
+    }
+    if report.start == Some(StartState::Healthy) {
+        lines.push("the new release started on the copy and passed its health check".to_owned());
+    }
+    lines.extend(report.refused.iter().map(|what| format!("refused by the sandbox: {what}")));
+    lines.extend(report.notes.iter().map(|note| format!("note: {note}")));
+    let changes = report.changes.iter().take(CHANGES_SHOWN);
+    lines.extend(changes.map(|one| {
+        format!("{:<7}  {:<6}  {}  {}", one.change, one.kind, one.name, one.detail).trim_end().to_owned()
+    }));
+    let more = report.changes.len().saturating_sub(CHANGES_SHOWN) as u64 + report.more_changes;
+    lines.extend((more > 0).then(|| format!("and {more} more changes: lockkeeper trial --json")));
+    lines
 }

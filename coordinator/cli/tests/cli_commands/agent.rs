@@ -220,7 +220,10 @@ impl Operator for Service {
         self.ask(wish, |s| s.plan.clone())
     }
 
-    async fn check(&self, _: Request<OperatorViewRequest>) -> Answer<OperatorCheckReply> {
+    async fn check(
+        &self,
+        _: Request<lockkeeper_proto::pb::OperatorCheckRequest>,
+    ) -> Answer<OperatorCheckReply> {
         self.ask("check".to_owned(), |s| s.check.clone())
     }
 

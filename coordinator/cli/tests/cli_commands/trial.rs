@@ -20,9 +20,9 @@ async fn a_trial_is_told_part_by_part_and_ends_with_what_it_tells() {
     let bed = Bed::new();
     let agent = bed.agent(IDLE);
     for (verdict, in_the_way, code, word) in [
-        ("succeeded", "", 0, "succeeded"),
+        ("succeeded", "", 0, "passed"),
         ("failed", "", 3, "FAILED"),
-        ("open", "", 2, "tells nothing"),
+        ("open", "", 2, "inconclusive"),
         ("succeeded", "\"a stranger\"", 3, "a stranger"),
     ] {
         let begun = known("backup", None, in_the_way);

@@ -7,6 +7,7 @@ mod databases;
 mod notify;
 mod parameters;
 mod policy;
+mod trial;
 mod values;
 mod window;
 
@@ -66,6 +67,7 @@ fn cluster(top: &Section<'_>, profiles: &ProfileCatalog) -> Option<ClusterSpec> 
     let policy = policy::read(top);
     let window = window::read(top);
     let notify = notify::read(top);
+    let trial = trial::read(top);
     let balancers = balancers::read(top);
     let databases = databases::read(top);
     let (parameters, refused) = parameters::read(top, profile.as_ref().and_then(|(_, p)| *p));
@@ -90,6 +92,7 @@ fn cluster(top: &Section<'_>, profiles: &ProfileCatalog) -> Option<ClusterSpec> 
         policy: draft.policy.policy,
         window,
         notify,
+        trial,
         balancers: draft.balancers.into_iter().map(|(name, b)| (name, b.spec)).collect(),
         databases: draft.databases.into_iter().map(|(name, d)| (name, d.spec)).collect(),
         parameters: draft.parameters.into_iter().map(|(key, (value, _))| (key, value)).collect(),

@@ -1,9 +1,10 @@
 //! Law: the holder of a grant never works its own door: a frozen holder could not shut it.
 
 use super::{Case, broken, broken_whole};
+use crate::step::properties::Performer;
 use crate::{
     fault::{Fault, FaultCode},
-    plan::{ActionKind, SharedTarget, Step, Target, Who},
+    plan::{SharedTarget, Step, Target, Who},
 };
 
 /// Whether a member's agent does it to its own host.
@@ -13,32 +14,12 @@ fn own(step: &Step) -> bool {
 
 pub(super) fn law(case: &Case<'_>, faults: &mut Vec<Fault>) {
     for step in case.every_step() {
-        let right = match step.action.kind() {
-            ActionKind::AdmitHolder | ActionKind::CloseGrant => step.who == Who::ExecutorNotHolder,
-            ActionKind::MintCredential | ActionKind::UpgradeDatabase => matches!(&step.who, Who::Holder(_)),
-            ActionKind::ProveNoWriters
-            | ActionKind::Backup
-            | ActionKind::ProveBackup
-            | ActionKind::ShutDoor
-            | ActionKind::OpenDoor
-            | ActionKind::RestoreDatabase
-            | ActionKind::JudgeSchema
-            | ActionKind::CopyFiles
-            | ActionKind::MaintenanceOn
-            | ActionKind::MaintenanceOff
-            | ActionKind::Drain
-            | ActionKind::Admit => step.who == Who::Executor,
-            ActionKind::StageRelease
-            | ActionKind::SwitchRelease
-            | ActionKind::StopService
-            | ActionKind::StartService
-            | ActionKind::CleanUp
-            | ActionKind::Prove => own(step),
-            // On one member, or once for what all share.
-            ActionKind::Run
-            | ActionKind::ChangeSetting
-            | ActionKind::RestoreSetting
-            | ActionKind::KeepSetting => match step.target {
+        let right = match step.action.kind().properties().by {
+            Performer::BesideMigrator => step.who == Who::ExecutorNotHolder,
+            Performer::Migrator => matches!(&step.who, Who::Holder(_)),
+            Performer::Server | Performer::Shared => step.who == Who::Executor,
+            Performer::Member => own(step),
+            Performer::MemberOrShared => match step.target {
                 Target::Database(_) => step.who == Who::Executor,
                 Target::Member(_) | Target::Balancer(_, _) | Target::Maintenance(_) => own(step),
             },

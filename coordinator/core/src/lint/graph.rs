@@ -130,31 +130,7 @@ fn number(step: &Step) -> usize {
 /// The backup set an action is about.
 pub(super) fn set(action: &Action) -> Option<&str> {
     match action {
-        Action::Backup(a)
-        | Action::ProveBackup(a)
-        | Action::ProveNoWriters(a)
-        | Action::ShutDoor(a)
-        | Action::MintCredential(a)
-        | Action::AdmitHolder(a)
-        | Action::CloseGrant(a)
-        | Action::OpenDoor(a)
-        | Action::RestoreDatabase(a) => Some(&a.set),
         Action::CopyFiles(copy) => Some(&copy.set),
-        Action::StageRelease(_)
-        | Action::SwitchRelease(_)
-        | Action::Drain(_)
-        | Action::Admit(_)
-        | Action::StopService(_)
-        | Action::StartService(_)
-        | Action::UpgradeDatabase(_)
-        | Action::JudgeSchema(_)
-        | Action::MaintenanceOn(_)
-        | Action::MaintenanceOff(_)
-        | Action::ChangeSetting(_)
-        | Action::RestoreSetting(_)
-        | Action::KeepSetting(_)
-        | Action::CleanUp(_)
-        | Action::Prove(_)
-        | Action::Run(_) => None,
+        other => other.on_database().map(|step| step.set.as_str()),
     }
 }

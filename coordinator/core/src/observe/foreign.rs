@@ -17,6 +17,9 @@ pub struct ForeignLocks {
     /// Sessions that can write, are not ours and not declared as infrastructure. The members' own are among them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub writers: Vec<Writer>,
+    /// The logins among theirs that a lockout would leave as they are.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub unstoppable: Vec<String>,
     /// What could not be read, each with the reason.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub unread: Vec<String>,

@@ -71,6 +71,13 @@ pub fn commands(plan: &Plan) -> Vec<PlannedCommand> {
         }
     }
     for (name, database) in &plan.targets.databases {
+        if !database.access.pooler_reset.is_empty() {
+            add(
+                executors(plan, &SharedTarget::Database(name.clone())),
+                format!("pooler of {name}"),
+                &database.access.pooler_reset,
+            );
+        }
         if let WayBack::Program(command) = &database.way_back {
             add(executors(plan, &SharedTarget::Database(name.clone())), format!("backup of {name}"), command);
         }
@@ -87,7 +94,8 @@ fn executors(plan: &Plan, target: &SharedTarget) -> Vec<MemberName> {
     plan.policy.executors.iter().filter(|(of, _)| of == target).flat_map(|(_, who)| who.clone()).collect()
 }
 
-fn hosts(plan: &Plan, step: &Step) -> Vec<MemberName> {
+/// The agents that may get a step.
+pub(crate) fn hosts(plan: &Plan, step: &Step) -> Vec<MemberName> {
     match &step.who {
         Who::Member(member) => vec![member.clone()],
         Who::Holder(database) => plan.policy.upgraders.get(database).cloned().unwrap_or_default(),

@@ -334,7 +334,7 @@ impl<'a> Expansion<'a> {
         let mut made: Vec<Made> = Vec::new();
         for (kind, who) in around {
             let Some(action) = self.taken(frame, build.database_action(kind, database)) else { return };
-            made.push(Made::new(action, Target::Database(database.clone()), who, limits::defaults(kind)));
+            made.push(Made::new(action, Target::Database(database.clone()), who, kind.properties().limits));
         }
         made.insert(2, upgrade);
         for mut step in made {
@@ -394,7 +394,7 @@ impl<'a> Expansion<'a> {
     }
 
     fn limits(&mut self, template: &StepTemplate, kind: ActionKind) -> (Deadline, Millis) {
-        let (mut deadline, mut estimate) = limits::defaults(kind);
+        let (mut deadline, mut estimate) = kind.properties().limits;
         if !template.by_hand.is_empty() {
             deadline = limits::BY_HAND;
         }

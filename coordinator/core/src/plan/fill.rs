@@ -1,7 +1,11 @@
 //! Whether every text of a profile can be filled in from a cluster file: the planner's expansion with versions made
 //! up, so that `cluster check` tells today what `plan` would complain about at night.
 
-use super::{Observed, ObservedDatabase, ObservedMember, PlanInput, Strategy, expand::Expansion, plausible};
+use super::{
+    Observed, ObservedDatabase, ObservedMember, PlanInput, Step, Strategy,
+    expand::{Expansion, Ways},
+    plausible,
+};
 use crate::{
     fault::Fault,
     ids::{ClusterId, DatabaseName, Digest, MemberName},
@@ -14,6 +18,29 @@ use std::collections::BTreeMap;
 /// What could not be filled in, or cannot be right.
 pub(crate) fn unfilled(profile: &Profile, cluster: &ClusterSpec) -> Vec<Fault> {
     let (Ok(from), Ok(to)) = (Version::new("1"), Version::new("2")) else { return Vec::new() };
+    let (ways, mut faults) = expanded(profile, cluster, &from, &to);
+    faults.extend(profile.ladder_of(cluster).err().map(|fault| *fault));
+    if faults.is_empty() {
+        faults = plausible::doubts(ways.steps.iter().chain(&ways.undo).chain(&ways.restore));
+    }
+    faults
+}
+
+pub(crate) fn eligible(profile: &Profile, cluster: &ClusterSpec) -> BTreeMap<DatabaseName, Vec<MemberName>> {
+    let may: Vec<MemberName> = cluster
+        .members
+        .iter()
+        .filter(|(_, spec)| match &profile.upgrader {
+            Eligible::Any => true,
+            Eligible::Pinned(role) => spec.labels.get("role") == Some(role),
+        })
+        .map(|(name, _)| name.clone())
+        .collect();
+    cluster.databases.keys().map(|d| (d.clone(), may.clone())).collect()
+}
+
+/// The steps of an offline upgrade, as far as they follow from the files alone.
+fn expanded(profile: &Profile, cluster: &ClusterSpec, from: &Version, to: &Version) -> (Ways, Vec<Fault>) {
     let member = ObservedMember { version: Some(from.clone()), reachable: true, ..ObservedMember::default() };
     let observed = Observed {
         members: cluster.members.keys().map(|m| (m.clone(), member.clone())).collect(),
@@ -29,31 +56,24 @@ pub(crate) fn unfilled(profile: &Profile, cluster: &ClusterSpec) -> Vec<Fault> {
         profile,
         observed: &observed,
         strategy: Strategy::Offline,
-        to: &to,
+        to,
         parent: None,
         adopt: false,
         timings: None,
     };
     let upgraders = eligible(profile, cluster);
-    let mut expansion = Expansion::new(&input, &from, &upgraders);
+    let mut expansion = Expansion::new(&input, from, &upgraders);
     expansion.every_way();
-    let (ways, mut faults) = expansion.finish();
-    faults.extend(profile.ladder_of(cluster).err().map(|fault| *fault));
-    if faults.is_empty() {
-        faults = plausible::doubts(ways.steps.iter().chain(&ways.undo).chain(&ways.restore));
-    }
-    faults
+    expansion.finish()
 }
 
-fn eligible(profile: &Profile, cluster: &ClusterSpec) -> BTreeMap<DatabaseName, Vec<MemberName>> {
-    let may: Vec<MemberName> = cluster
-        .members
-        .iter()
-        .filter(|(_, spec)| match &profile.upgrader {
-            Eligible::Any => true,
-            Eligible::Pinned(role) => spec.labels.get("role") == Some(role),
-        })
-        .map(|(name, _)| name.clone())
-        .collect();
-    cluster.databases.keys().map(|d| (d.clone(), may.clone())).collect()
+/// Those steps forward, of an abort and of a restore.
+pub(crate) fn sketch(
+    profile: &Profile,
+    cluster: &ClusterSpec,
+    from: &Version,
+    to: &Version,
+) -> [Vec<Step>; 3] {
+    let (ways, _) = expanded(profile, cluster, from, to);
+    [ways.steps, ways.undo, ways.restore]
 }

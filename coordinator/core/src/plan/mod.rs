@@ -36,10 +36,11 @@ pub use crate::{
 };
 pub use adopt::Adoption;
 pub use build::{ready_of, service_of};
+pub(crate) use commands::hosts;
 pub use commands::{PlannedCommand, commands};
 pub use diff::{Difference, bound_differences, check_fresh, diff};
 pub use file::read_plan;
-pub(crate) use fill::unfilled;
+pub(crate) use fill::{eligible, sketch, unfilled};
 pub use hash::{hash, render};
 pub use observed::{Observed, ObservedDatabase, ObservedMember, PlanInput, Proven, Servers};
 pub use planner::plan;

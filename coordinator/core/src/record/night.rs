@@ -129,7 +129,10 @@ impl Night {
     }
 
     fn start(&mut self, plan: &Plan) {
-        self.commit(Some(people::operator()), Command::Apply { plan: Box::new(plan.clone()) });
+        self.commit(
+            Some(people::operator()),
+            Command::Apply { plan: Box::new(plan.clone()), skipped: [].into() },
+        );
     }
 
     fn script(self) -> Script {

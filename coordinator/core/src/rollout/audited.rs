@@ -86,7 +86,7 @@ fn about(command: &Command) -> String {
             format!("cluster file {}", crate::ids::Digest::of(text.as_bytes()))
         }
         Command::Approve { plan, .. } => format!("plan {plan}"),
-        Command::Apply { plan } => {
+        Command::Apply { plan, .. } => {
             format!("plan {}: {} {} -> {}", plan.hash, plan.cluster, plan.from, plan.to)
         }
         Command::SetExecutor { rollout, target, member } => {
@@ -173,6 +173,9 @@ fn trusted(command: &TrustCommand) -> String {
 fn why(command: &Command) -> String {
     match command {
         Command::Approve { reference, .. } => reference.clone(),
+        Command::Apply { skipped, .. } if !skipped.is_empty() => {
+            format!("skips {}", Vec::from_iter(skipped.iter().map(String::as_str)).join(", "))
+        }
         Command::Pause { reason }
         | Command::Abort { reason }
         | Command::AcceptOwed { reason, .. }

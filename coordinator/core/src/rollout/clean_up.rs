@@ -13,7 +13,7 @@ use crate::{
         self, Action, ActionKind, BoundFacts, BoundMember, Phase, Plan, PlanPolicy, PlanReport, Step,
         Strategy, Target, Targets, Who,
         action::{CleanUp, Leftover},
-        limits, planner,
+        planner,
     },
     profile::Profile,
     time::LogTime,
@@ -256,7 +256,7 @@ pub fn make(
 
 /// One directory on one host; they wait for nothing.
 fn step(id: StepId, member: MemberName, gone: CleanUp) -> Step {
-    let (deadline, estimate) = limits::defaults(ActionKind::CleanUp);
+    let (deadline, estimate) = ActionKind::CleanUp.properties().limits;
     Step {
         id,
         // So that people read every directory on a line of its own.

@@ -87,6 +87,9 @@ pub enum Command {
     Apply {
         /// The whole plan.
         plan: Box<Plan>,
+        /// The findings of the preflight checks that the person has waived.
+        #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+        skipped: BTreeSet<String>,
     },
     /// The leader makes one agent the executor of a shared target.
     SetExecutor {
@@ -392,7 +395,8 @@ impl Command {
     pub fn feature(&self) -> u32 {
         match self {
             Command::Trust(command) => command.feature(),
-            Command::Apply { plan } => plan.feature(),
+            Command::Apply { plan, skipped } if !skipped.is_empty() => plan.feature().max(8),
+            Command::Apply { plan, .. } => plan.feature(),
             Command::SetCluster { spec, .. } if spec.balancers.values().any(|b| b.admit_at_once) => 6,
             Command::SetCluster { spec, .. } if spec.databases.values().any(|d| d.trial_server.is_some()) => {
                 6

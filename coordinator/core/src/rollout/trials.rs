@@ -29,6 +29,10 @@ pub fn untold_trials(state: &State, me: &MemberName, ended: &TrialHistory) -> Ve
     let new = ended.iter().filter(|(database, trial)| trial.on == *me && !state.trials.has(database, trial));
     let commands = new.filter_map(|(database, trial)| {
         let mut trial = Box::new(trial.clone());
+        // An older agent would drop it.
+        if state.floor() < super::health::OBSERVED_FEATURE {
+            trial.report = Default::default();
+        }
         let told = &mut trial.end.as_mut()?.told;
         told.truncate(told.floor_char_boundary(TEXT_MAX));
         let kept = with(state, database, &trial).ok()?.has(database, &trial);

@@ -1,6 +1,7 @@
 //! What a checked cluster file says. Nothing here is optional that the program relies on.
 
 use super::Engine;
+use super::trial::TrialSettings;
 use super::{ClientAddress, Notify, Window};
 use crate::{
     ids::{BalancerName, ClusterName, DatabaseName, MemberName, ProfileName},
@@ -30,6 +31,9 @@ pub struct ClusterSpec {
     /// Whom to tell of what.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub notify: Vec<Notify>,
+    /// What trials have in their sandbox.
+    #[serde(default, skip_serializing_if = "TrialSettings::is_empty")]
+    pub trial: TrialSettings,
     /// Balancers by name.
     pub balancers: BTreeMap<BalancerName, BalancerSpec>,
     /// Databases by name.
@@ -219,6 +223,9 @@ pub struct Access {
     /// PostgreSQL: addresses of poolers, which keep sessions of the application after it was stopped.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub poolers: BTreeSet<ClientAddress>,
+    /// The command that makes them drop their clients, before the database is unlocked: a pooler holds statements back meanwhile.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub pooler_reset: Vec<String>,
     /// SQL Server: for each member the account of Windows that is enabled for its grant, in place of a minted login. No two
     /// members have the same, so that one who lost its grant cannot come back under another's.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]

@@ -6,6 +6,7 @@ mod client_address;
 mod cluster;
 mod engine;
 mod notify;
+pub mod trial;
 mod voters;
 pub mod window;
 

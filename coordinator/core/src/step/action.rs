@@ -77,35 +77,19 @@ impl Action {
         matches!(self, Action::CopyFiles(CopyFiles { ahead: true, .. }))
     }
 
-    /// The action's word in profiles, plans, logs and metrics.
-    pub const fn kind(&self) -> ActionKind {
+    /// The database and the backup that it is about, if the database's adapter carries it out by itself.
+    pub const fn on_database(&self) -> Option<&DatabaseAction> {
         match self {
-            Action::StageRelease(_) => ActionKind::StageRelease,
-            Action::SwitchRelease(_) => ActionKind::SwitchRelease,
-            Action::Drain(_) => ActionKind::Drain,
-            Action::Admit(_) => ActionKind::Admit,
-            Action::StopService(_) => ActionKind::StopService,
-            Action::StartService(_) => ActionKind::StartService,
-            Action::ProveNoWriters(_) => ActionKind::ProveNoWriters,
-            Action::Backup(_) => ActionKind::Backup,
-            Action::ProveBackup(_) => ActionKind::ProveBackup,
-            Action::ShutDoor(_) => ActionKind::ShutDoor,
-            Action::MintCredential(_) => ActionKind::MintCredential,
-            Action::AdmitHolder(_) => ActionKind::AdmitHolder,
-            Action::UpgradeDatabase(_) => ActionKind::UpgradeDatabase,
-            Action::CloseGrant(_) => ActionKind::CloseGrant,
-            Action::OpenDoor(_) => ActionKind::OpenDoor,
-            Action::Prove(_) => ActionKind::Prove,
-            Action::Run(_) => ActionKind::Run,
-            Action::RestoreDatabase(_) => ActionKind::RestoreDatabase,
-            Action::JudgeSchema(_) => ActionKind::JudgeSchema,
-            Action::MaintenanceOn(_) => ActionKind::MaintenanceOn,
-            Action::MaintenanceOff(_) => ActionKind::MaintenanceOff,
-            Action::CopyFiles(_) => ActionKind::CopyFiles,
-            Action::ChangeSetting(_) => ActionKind::ChangeSetting,
-            Action::RestoreSetting(_) => ActionKind::RestoreSetting,
-            Action::KeepSetting(_) => ActionKind::KeepSetting,
-            Action::CleanUp(_) => ActionKind::CleanUp,
+            Action::ProveNoWriters(step)
+            | Action::Backup(step)
+            | Action::ProveBackup(step)
+            | Action::ShutDoor(step)
+            | Action::MintCredential(step)
+            | Action::AdmitHolder(step)
+            | Action::CloseGrant(step)
+            | Action::OpenDoor(step)
+            | Action::RestoreDatabase(step) => Some(step),
+            _ => None,
         }
     }
 }

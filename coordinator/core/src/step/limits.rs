@@ -1,6 +1,6 @@
 //! Default limits of steps, each with its reason. A profile may set others; nothing is without one.
 
-use super::{ActionKind, Deadline};
+use super::Deadline;
 use crate::time::Millis;
 
 /// The most steps of a plan. A thousand members with two balancers and two databases make about 9,000.
@@ -44,54 +44,9 @@ pub(crate) fn measured(limits: Deadline, took: Millis) -> Deadline {
     Deadline { soft, hard }
 }
 
-const fn of(soft: u64, hard: u64, estimate_ms: u64) -> (Deadline, Millis) {
+pub(super) const fn of(soft: u64, hard: u64, estimate_ms: u64) -> (Deadline, Millis) {
     (Deadline { soft: Millis::from_secs(soft), hard: Millis::from_secs(hard) }, Millis(estimate_ms))
 }
 
-const MINUTE: u64 = 60;
-const HOUR: u64 = 60 * MINUTE;
-
-/// Limits and estimate of a step whose profile says none. No estimate knows how large anything is: that is measured, by a
-/// rehearsal, and a plan whose window relies on estimates says so.
-pub const fn defaults(kind: ActionKind) -> (Deadline, Millis) {
-    match kind {
-        // Copies and hashes some GiB over a slow disk.
-        ActionKind::StageRelease => of(5 * MINUTE, HOUR, 40_000),
-        // The files of years, over a network, read three times.
-        ActionKind::CopyFiles => of(HOUR, 24 * HOUR, 60_000),
-        // The files of years, over a network.
-        ActionKind::CleanUp => of(HOUR, 24 * HOUR, 10_000),
-        // One rename.
-        ActionKind::SwitchRelease => of(10, MINUTE, 100),
-        // The planner adds the drain's own wait.
-        ActionKind::Drain => of(30, MINUTE, 1_000),
-        // Waits until the balancer's own checks pass twice.
-        ActionKind::Admit => of(30, 5 * MINUTE, 2_000),
-        ActionKind::StopService => of(MINUTE, 10 * MINUTE, 6_000),
-        ActionKind::StartService => of(MINUTE, 10 * MINUTE, 2_000),
-        // A stranger's session waits for a person, who needs time to find out who it is.
-        ActionKind::ProveNoWriters => of(MINUTE, HOUR, 1_000),
-        // A dump of a large database; a stalled one is noticed by the soft limit.
-        ActionKind::Backup => of(30 * MINUTE, 12 * HOUR, 5_000),
-        // A restore takes three times the dump.
-        ActionKind::ProveBackup => of(HOUR, 24 * HOUR, 10_000),
-        // The same restore once more, and a swap of names.
-        ActionKind::RestoreDatabase => of(HOUR, 24 * HOUR, 10_000),
-        // Killing sessions takes under a second; the margin is for a busy server.
-        ActionKind::ShutDoor | ActionKind::OpenDoor | ActionKind::CloseGrant => of(30, 5 * MINUTE, 1_000),
-        ActionKind::MintCredential | ActionKind::AdmitHolder => of(10, MINUTE, 200),
-        // Ending a vendor's migration half-way does more harm than waiting; a day is beyond any window.
-        ActionKind::UpgradeDatabase => of(30 * MINUTE, 24 * HOUR, 60_000),
-        // Waits until the balancer's own checks of it pass.
-        ActionKind::MaintenanceOn => of(30, 5 * MINUTE, 1_000),
-        ActionKind::MaintenanceOff => of(10, MINUTE, 200),
-        // Replication runs dry before it is off, and that may take its time.
-        ActionKind::ChangeSetting | ActionKind::RestoreSetting => of(5 * MINUTE, 2 * HOUR, 2_000),
-        // Nothing is done.
-        ActionKind::KeepSetting => of(10, MINUTE, 100),
-        // One query.
-        ActionKind::JudgeSchema => of(10, MINUTE, 200),
-        ActionKind::Prove => of(2 * MINUTE, 5 * MINUTE, 5_000),
-        ActionKind::Run => of(5 * MINUTE, HOUR, 30_000),
-    }
-}
+pub(super) const MINUTE: u64 = 60;
+pub(super) const HOUR: u64 = 60 * MINUTE;

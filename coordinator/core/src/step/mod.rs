@@ -5,10 +5,14 @@
 pub mod action;
 mod kind;
 pub mod limits;
+mod precondition;
 mod probe;
+pub mod properties;
 mod value;
 
 pub use action::{Action, ActionKind};
+pub use precondition::{HostCondition, Precondition};
+pub use probe::endpoint;
 pub use value::StepValue;
 
 use crate::{
@@ -120,6 +124,15 @@ pub enum SharedTarget {
 }
 
 impl Step {
+    /// Whether a command of the profile or a person changes the member's host, so that nobody knows what is there afterwards.
+    pub fn may_install(&self) -> bool {
+        let changes = match &self.action {
+            Action::Run(run) => !run.only_looks(),
+            action => action.kind().is_about_setting() || !self.by_hand().is_empty(),
+        };
+        changes && matches!(self.target, Target::Member(_))
+    }
+
     /// What a person does before it is proven, line by line.
     pub fn by_hand(&self) -> &[String] {
         if let Action::Prove(prove) = &self.action { &prove.by_hand } else { &[] }

@@ -73,7 +73,25 @@ pub enum Probe {
     },
 }
 
+/// Host and port of a URL or of `HOST:PORT`.
+pub fn endpoint(address: &str) -> (&str, u16) {
+    let (scheme, rest) = address.split_once("://").unwrap_or(("", address));
+    let authority =
+        rest.split(['/', '?']).next().and_then(|part| part.rsplit('@').next()).unwrap_or_default();
+    let named = authority.rsplit_once(':').and_then(|(host, port)| Some((host, port.parse().ok()?)));
+    let (host, port) = named.unwrap_or((authority, if scheme == "https" { 443 } else { 80 }));
+    (host.trim_matches(['[', ']']), port)
+}
+
 impl Probe {
+    /// The URL or the `HOST:PORT` that it asks.
+    pub fn address(&self) -> Option<&str> {
+        match self {
+            Probe::Http { url: address, .. } | Probe::Tcp { address, .. } => Some(address),
+            _ => None,
+        }
+    }
+
     /// Whether it tells how the application is now. Others are about its start, its files or its database.
     pub const fn is_repeatable(&self) -> bool {
         matches!(self, Probe::Http { .. } | Probe::Tcp { .. } | Probe::Command { .. })

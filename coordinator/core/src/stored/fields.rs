@@ -41,7 +41,7 @@ pub fn check_readable(state: &State, command: &Command) -> Result<(), Rejection>
 /// The highest feature among the fields that `command` would put into the log.
 pub fn fields_feature(command: &Command) -> u32 {
     let (name, json) = match command {
-        Command::Apply { plan } => ("Plan", serde_json::to_vec(plan)),
+        Command::Apply { plan, .. } => ("Plan", serde_json::to_vec(plan)),
         Command::SetCluster { spec, .. } => ("ClusterSpec", serde_json::to_vec(spec)),
         Command::TrialEnded { trial, .. } => ("Trial", serde_json::to_vec(trial)),
         // These are frozen structs, to which no field can be added.

@@ -91,7 +91,10 @@ fn start(night: &mut Night, change: impl FnOnce(&mut Plan)) -> Reply {
     plan.hash = hash(&plan);
     let approve = Command::Approve { plan: plan.hash.clone(), reference: "CHG-2".into(), credential: None };
     night.group.must(Some(&person("bea", Role::Approver)), approve);
-    night.group.commit(Some(&person("ola", Role::Operator)), Command::Apply { plan: Box::new(plan) })
+    night.group.commit(
+        Some(&person("ola", Role::Operator)),
+        Command::Apply { plan: Box::new(plan), skipped: [].into() },
+    )
 }
 
 #[test]
@@ -135,7 +138,7 @@ fn another_way_is_refused_and_named() {
     assert!(found == "LK3038" && text.contains("main is another database"), "{text}");
     let (found, _) = refused(&start(&mut night, |plan| plan.parent = Some(PlanHash("another".into()))));
     assert_eq!(found, "LK3003");
-    let unsigned = Command::Apply { plan: Box::new(night.group.amended()) };
+    let unsigned = Command::Apply { plan: Box::new(night.group.amended()), skipped: [].into() };
     let ola = person("ola", Role::Operator);
     assert_eq!(code(&night.group.commit(Some(&ola), unsigned)), "LK3005", "it is approved like any other");
     assert!(night.halted());
@@ -162,6 +165,6 @@ fn an_amended_plan_without_its_rollout_starts_nothing() {
     let mut group = Group::new(SAMPLE);
     let approve = Command::Approve { plan: plan.hash.clone(), reference: "CHG-2".into(), credential: None };
     group.must(Some(&person("bea", Role::Approver)), approve);
-    let apply = Command::Apply { plan: Box::new(plan) };
+    let apply = Command::Apply { plan: Box::new(plan), skipped: [].into() };
     assert_eq!(code(&group.commit(Some(&person("ola", Role::Operator)), apply)), "LK3038");
 }

@@ -61,7 +61,11 @@ impl Site {
             Command::Approve { plan: plan.hash.clone(), reference: String::new(), credential: None },
         );
         matches!(
-            commit("ola", Role::Operator, Command::Apply { plan: Box::new(plan.clone()) }),
+            commit(
+                "ola",
+                Role::Operator,
+                Command::Apply { plan: Box::new(plan.clone()), skipped: [].into() }
+            ),
             Reply::Applied { .. }
         )
     }

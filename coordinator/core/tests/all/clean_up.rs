@@ -56,7 +56,10 @@ fn directories(group: &Group) -> Vec<String> {
 fn apply(group: &mut Group, plan: &Plan) -> Reply {
     let approve = Command::Approve { plan: plan.hash.clone(), reference: "CHG-9".into(), credential: None };
     group.must(Some(&person("bea", Role::Approver)), approve);
-    group.commit(Some(&person("ola", Role::Operator)), Command::Apply { plan: Box::new(plan.clone()) })
+    group.commit(
+        Some(&person("ola", Role::Operator)),
+        Command::Apply { plan: Box::new(plan.clone()), skipped: [].into() },
+    )
 }
 
 /// The log does not name it as left any more.

@@ -36,7 +36,11 @@ fn content_is_copied_right_before_the_outage_and_finished_in_it() {
     let plan = planned(&sample("alfresco"));
     let outage = plan.steps.iter().position(|step| step.phase == Phase::Outage).unwrap();
     assert_eq!(places(&plan), [outage - 1]);
-    assert_eq!(Command::Apply { plan: Box::new(plan.clone()) }.feature(), 4, "release 0.1.0 cannot read it");
+    assert_eq!(
+        Command::Apply { plan: Box::new(plan.clone()), skipped: [].into() }.feature(),
+        4,
+        "release 0.1.0 cannot read it"
+    );
     // Whoever takes the copy of the day for that of the set would lose what users wrote since.
     let mut wrong = plan.clone();
     for step in &mut wrong.steps {

@@ -26,6 +26,7 @@ pub fn tried(verdict: TrialVerdict, ago: Millis) -> Trial {
     let (plan, _) = planned(Trials::new());
     let end = LogTime(plan.observed.0 - ago.0);
     Trial {
+        report: Default::default(),
         way: TrialWay::of(&plan),
         on: member("n2"),
         by: String::new(),
@@ -82,10 +83,10 @@ fn a_plan_takes_the_databases_times_from_a_trial_of_the_same_way_in_the_last_day
 fn a_trial_that_failed_or_goes_on_speaks_against_beginning_and_none_only_where_one_is_asked_for() {
     let (plan, _) = planned(Trials::new());
     let against = |trials: &Trials, asked| {
-        let faults = trial::against(&plan, &history(trials), plan.observed, asked);
+        let faults = lockkeeper_core::preflight::gate::trials(&plan, &history(trials), plan.observed, asked);
         faults
             .iter()
-            .map(|fault| format!("{} {}", fault.code.as_str(), fault.found))
+            .map(|fault| format!("{} {}", fault.code.as_str(), fault.text))
             .collect::<Vec<_>>()
             .join("\n")
     };
@@ -93,7 +94,7 @@ fn a_trial_that_failed_or_goes_on_speaks_against_beginning_and_none_only_where_o
     for asked in [false, true] {
         assert!(against(&known(tried(TrialVerdict::Succeeded, Millis(0))), asked).is_empty());
         let failed = against(&known(tried(TrialVerdict::Failed, Millis(0))), asked);
-        assert!(failed.starts_with("LK2069") && failed.contains("so it was"), "{failed}");
+        assert!(failed.starts_with("LK8011") && failed.contains("so it was"), "{failed}");
         assert!(against(&known(going.clone()), asked).contains("under way on n2"));
     }
     for nothing in [
@@ -109,16 +110,17 @@ fn a_trial_that_failed_or_goes_on_speaks_against_beginning_and_none_only_where_o
 #[test]
 fn what_is_tried_is_what_the_plan_does_to_its_databases() {
     let (plan, _) = planned(Trials::new());
-    let order = trial::order(&plan, &member("n2")).unwrap_or_else(|report| panic!("{report}"));
+    let order =
+        trial::order(&plan, &member("n2"), &Default::default()).unwrap_or_else(|report| panic!("{report}"));
     let upgrades = plan.steps.iter().filter(|step| step.action.kind() == ActionKind::UpgradeDatabase).count();
     assert_eq!((order.upgrades.len(), order.way), (upgrades, TrialWay::of(&plan)));
     assert_eq!(order.release, None, "it is staged by the operator");
 
     let mut other = plan.clone();
     other.targets.databases.get_mut(&main()).unwrap().engine = Engine::Mariadb;
-    assert!(trial::order(&other, &member("n2")).is_ok());
+    assert!(trial::order(&other, &member("n2"), &Default::default()).is_ok());
     other.targets.databases.get_mut(&main()).unwrap().engine = Engine::Sqlserver;
-    let refused = trial::order(&other, &member("n2")).unwrap_err().text();
+    let refused = trial::order(&other, &member("n2"), &Default::default()).unwrap_err().text();
     assert!(refused.contains("LK2070") && refused.contains("main is a database of neither"), "{refused}");
 }
 
@@ -156,9 +158,10 @@ fn a_trial_that_went_slowly_or_by_a_program_forecasts_the_upgrade_alone() {
     let seen = Observed { trials: trials.clone(), ..observed(&spec, "20.6.1", BEFORE) };
     let (plan, _) = plan(&spec, &seen, "26.5.0").unwrap_or_else(|report| panic!("{report}"));
     assert_eq!(estimates(&plan), wanted);
-    assert!(trial::against(&plan, &trials, plan.observed, false).is_empty());
+    assert!(lockkeeper_core::preflight::gate::trials(&plan, &trials, plan.observed, false).is_empty());
     for others in [Trials::new(), tried_by(WayBack::Dump), tried_by(by("/bin/other"))] {
-        let untried = trial::against(&plan, &history(&others), plan.observed, false);
+        let untried =
+            lockkeeper_core::preflight::gate::trials(&plan, &history(&others), plan.observed, false);
         assert_eq!(untried.iter().map(|fault| fault.code.as_str()).collect::<Vec<_>>(), ["LK2071"]);
     }
 }
@@ -185,11 +188,59 @@ fn a_backup_that_no_trial_timed_is_called_so_and_a_copy_grows_with_the_database(
 #[test]
 fn what_a_busy_host_tells_of_another_trial_is_not_taken_for_this_one() {
     let (plan, _) = planned(Trials::new());
-    let order = trial::order(&plan, &member("n2")).unwrap_or_else(|report| panic!("{report}"));
+    let order =
+        trial::order(&plan, &member("n2"), &Default::default()).unwrap_or_else(|report| panic!("{report}"));
     let last = tried(TrialVerdict::Succeeded, Millis(0));
     let going = Trial { end: None, ..last.clone() };
     let another = Trial { way: TrialWay { to: version("26.6.0"), ..TrialWay::of(&plan) }, ..going.clone() };
     assert!(!order.is_under_way(&known(Trial { by: "bea".into(), ..going.clone() })));
     assert!(!order.is_under_way(&known(Trial { rate: Some(5), ..going.clone() })));
     assert_eq!([going, last, another].map(|trial| order.is_under_way(&known(trial))), [true, false, false]);
+}
+
+#[test]
+fn a_failure_is_the_upgrades_own_unless_the_sandbox_may_be_its_cause() {
+    use TrialVerdict::{Failed, Open};
+    for (output, refused, verdict, shown) in [
+        ("begin\nERROR: duplicate key\n\tat Errors.java\nbye", "", Failed, "ERROR: duplicate key"),
+        ("cancelled: pass --yes\n", "", Failed, "cancelled: pass --yes"),
+        ("no cache", "a connection to 10.0.0.9:6379", Open, "no cache"),
+        ("x: Read-only file system", "", Open, "x: Read-only file system"),
+        ("cannot open /mnt/store/a", "", Open, "cannot open /mnt/store/a"),
+    ] {
+        let mut report = trial::TrialReport::default();
+        assert_eq!(
+            report.blame(output, refused.lines().map(str::to_owned).collect(), &["/mnt/store".into()]),
+            verdict,
+            "{output}"
+        );
+        assert_eq!((report.errors, report.refused.is_empty()), (vec![shown.to_owned()], verdict == Failed));
+    }
+}
+
+#[test]
+fn the_new_release_is_started_behind_its_link_unless_the_cluster_file_says_no() {
+    let (plan, _) = planned(Trials::new());
+    let read = |text: &str| {
+        lockkeeper_core::cluster::read_cluster(
+            "c.toml",
+            &format!("{}\n[trial]\n{text}", crate::common::SAMPLE),
+            &lockkeeper_core::profile::ProfileCatalog::built_in(),
+        )
+    };
+    let start =
+        |text| trial::order(&plan, &member("n2"), &read(text).unwrap().0.trial).unwrap().setup.start.unwrap();
+    let started = start("services = [{ command = ['redis-server'], port = 6379 }]").unwrap();
+    assert_eq!(started.switches[0].directory, "/opt/kinto/26.5.0");
+    assert_eq!(started.until.probes[0].address(), Some("http://10.77.0.12:8888/v1/__heartbeat__"));
+    assert!(start("start = false").is_err());
+    for wrong in [
+        "start = []",
+        "services = [{ command = ['x'] }]",
+        "hosts = ['a b']",
+        "database_ports = [0]",
+        "service = []",
+    ] {
+        assert!(read(wrong).is_err(), "{wrong}");
+    }
 }

@@ -6,7 +6,7 @@ use crate::{
 };
 use lockkeeper_core::{
     ids::{DatabaseName, LogIndex, RequestId},
-    plan::trial::{self, FRESH, TRIALS_KEPT, Trial, TrialEnd, TrialHistory, TrialVerdict, TrialWay, Trials},
+    plan::trial::{FRESH, TRIALS_KEPT, Trial, TrialEnd, TrialHistory, TrialVerdict, TrialWay, Trials},
     rollout::{
         Command, Envelope, Rejection, Reply, apply_audited, limits::TEXT_MAX, trust::FEATURE, untold_trials,
     },
@@ -41,7 +41,10 @@ fn tell(group: &mut Group, ended: &TrialHistory) -> usize {
 /// What `apply` would say.
 fn against(trials: &TrialHistory, asked: bool) -> String {
     let (plan, _) = planned(Trials::new());
-    trial::against(&plan, trials, plan.observed, asked).iter().map(|fault| fault.found.clone()).collect()
+    lockkeeper_core::preflight::gate::trials(&plan, trials, plan.observed, asked)
+        .iter()
+        .map(|fault| fault.text.clone())
+        .collect()
 }
 
 #[test]

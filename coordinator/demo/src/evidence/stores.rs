@@ -2,7 +2,7 @@
 
 use anyhow::Context as _;
 use lockkeeper_coordinator::{
-    machine::StateMachine,
+    group::machine::StateMachine,
     raft::{Machine, MachineError, Offline, SnapshotJob, Upto},
 };
 use lockkeeper_core::{

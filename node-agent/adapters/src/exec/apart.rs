@@ -10,6 +10,7 @@ use super::{
 };
 use crate::code::HostCode;
 use lockkeeper_agent::host::Failure;
+use lockkeeper_core::{plan::action::SwitchRelease, spec::trial::TrialService};
 use lockkeeper_platform::process;
 use serde::{Deserialize, Serialize};
 use std::{
@@ -26,14 +27,43 @@ pub struct Apart {
     pub servers: Vec<(String, u16)>,
     /// Directories that are to be seen elsewhere: from and to.
     pub seen_at: Vec<(PathBuf, PathBuf)>,
+    /// Where what is written goes, so that the next command finds it; none: below the job's own directory.
+    pub layers: Option<PathBuf>,
+    /// Links that are switched inside.
+    pub switches: Vec<SwitchRelease>,
+    /// Further names that lead here.
+    pub hosts: Vec<String>,
+    /// Started before the command.
+    pub services: Vec<TrialService>,
+    /// Ports of the command's own, which refuse its health check until it is ready.
+    pub own_ports: Vec<u16>,
+    /// The command may end well and leave the application running.
+    pub daemon: bool,
+}
+
+/// Beside [`PLACE`], a line for each connection or name that the sandbox refused.
+pub const REFUSED: &str = "refused";
+
+/// The same for each mount that it could not show.
+pub const HIDDEN: &str = "hidden";
+
+/// In each layer, a link to the directory below it.
+pub const LOWER: &str = "lower";
+
+/// Exists only in a sandbox.
+pub(super) const MARK: &str = "/.lockkeeper-trial";
+
+/// Whether this process runs in one.
+pub fn is_inside() -> bool {
+    cfg!(unix) && Path::new(MARK).exists()
 }
 
 /// The file that says so.
 pub(super) const PLACE: &str = "apart.json";
 
 /// Its own network, processes and files; they end with the first of its processes, and that with the program which made them.
-const UNSHARE: [&str; 7] =
-    ["--net", "--mount", "--pid", "--ipc", "--fork", "--kill-child=KILL", "--propagation=private"];
+const UNSHARE: [&str; 8] =
+    ["--net", "--uts", "--mount", "--pid", "--ipc", "--fork", "--kill-child=KILL", "--propagation=private"];
 
 impl Apart {
     /// Where the database's sessions arrive, in a place below `dir`.

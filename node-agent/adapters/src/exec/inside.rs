@@ -1,17 +1,22 @@
 //! The inside of a place apart, made by the runner that will run a command there: every address leads to this network, which only knows
 //! the database's relay; every file can be read, and what is written lies in a layer that is thrown away.
 
+mod processes;
+mod refusals;
+
+pub(super) use processes::Services;
+
 use super::{
-    apart::{Apart, PLACE},
+    apart::{Apart, HIDDEN, LOWER, MARK, PLACE},
     spool::read_json,
 };
 use std::{
-    collections::BTreeSet,
+    collections::{BTreeMap, BTreeSet},
     fs,
     io::{self, Write as _},
     os::unix::{
         ffi::OsStrExt as _,
-        fs::{MetadataExt as _, chown, chroot},
+        fs::{FileTypeExt as _, MetadataExt as _, chown, chroot},
     },
     path::{Component, Path, PathBuf},
     process::Command,
@@ -23,8 +28,8 @@ use tokio::{
     task::JoinSet,
 };
 
-/// File systems that take a layer above them. Others are only read.
-const LAYERED: [&str; 9] = ["ext2", "ext3", "ext4", "xfs", "btrfs", "zfs", "f2fs", "tmpfs", "overlay"];
+/// Mounts that hold no files of an application. The first stands for one that nobody has asked for yet.
+const NOT_LAYERED: [&str; 3] = ["autofs", "nsfs", "rpc_pipefs"];
 
 /// Directories of the kernel's, each made in its own way.
 const KERNELS: [&str; 3] = ["/proc", "/sys", "/dev"];
@@ -53,7 +58,10 @@ pub(super) fn enter(dir: &Path) -> io::Result<Apart> {
     let _without_ipv6_nobody_uses_it = run("ip", &["-6", "route", "add", "local", "::/0", "dev", "lo"]);
     let root = dir.join("root");
     let mounts = mounts(&fs::read("/proc/self/mountinfo")?);
-    let mut layers = Layers { dir, root: &root, next: 0 };
+    let layers =
+        Layers { dir, root: &root, kept: apart.layers.clone().unwrap_or_else(|| dir.join("layers")) };
+    // A unit may have the right to listen there.
+    let _older_kernel = fs::write("/proc/sys/net/ipv4/ip_unprivileged_port_start", "0");
     fs::create_dir_all(&root)?;
     layers.above(Path::new("/"))?;
     for mount in mounts.iter().filter(|mount| !is_apart(&mount.at, dir)) {
@@ -70,6 +78,11 @@ pub(super) fn enter(dir: &Path) -> io::Result<Apart> {
     fs::write("/proc/self/oom_score_adj", FIRST_TO_GO)?;
     chroot(&root)?;
     std::env::set_current_dir("/")?;
+    fs::write(MARK, "")?;
+    for switch in &apart.switches {
+        crate::files::switch::switch(Path::new(&switch.link), &switch.directory)
+            .map_err(|failure| io::Error::other(failure.text))?;
+    }
     Ok(apart)
 }
 
@@ -84,9 +97,10 @@ fn mounts(info: &[u8]) -> BTreeSet<Mount> {
     let mounts = text.lines().filter_map(|line| {
         let (before, after) = line.split_once(" - ")?;
         let (at, kind) = (before.split(' ').nth(4)?, after.split(' ').next()?);
-        Some(Mount { at: plain(at), kind: kind.to_owned() })
+        Some((plain(at), kind.to_owned()))
     });
-    mounts.collect()
+    // Of several in one place the last is seen.
+    mounts.collect::<BTreeMap<_, _>>().into_iter().map(|(at, kind)| Mount { at, kind }).collect()
 }
 
 /// A path as the kernel writes it: blanks and the like as three octal digits.
@@ -113,7 +127,7 @@ fn plain(written: &str) -> PathBuf {
 struct Layers<'d> {
     dir: &'d Path,
     root: &'d Path,
-    next: u32,
+    kept: PathBuf,
 }
 
 impl Layers<'_> {
@@ -124,9 +138,8 @@ impl Layers<'_> {
     }
 
     /// What is there, with a layer of its own above it that takes all changes.
-    fn above(&mut self, lower: &Path) -> io::Result<()> {
-        let layer = self.dir.join("layers").join(self.next.to_string());
-        self.next += 1;
+    fn above(&self, lower: &Path) -> io::Result<()> {
+        let layer = self.kept.join(blake3::hash(lower.as_os_str().as_bytes()).to_hex().as_str());
         let (upper, work) = (layer.join("upper"), layer.join("work"));
         let words = [lower, &upper, &work].map(|path| path.display().to_string());
         if words.iter().any(|word| word.contains(SPECIAL)) {
@@ -135,6 +148,7 @@ impl Layers<'_> {
         for path in [&upper, &work] {
             fs::create_dir_all(path)?;
         }
+        let _of_an_earlier_command = std::os::unix::fs::symlink(lower, layer.join(LOWER));
         // The topmost directory is seen as the layer has it.
         let there = fs::metadata(lower)?;
         chown(&upper, Some(there.uid()), Some(there.gid()))?;
@@ -142,41 +156,57 @@ impl Layers<'_> {
         let [lower_word, upper, work] = words;
         let options = format!("lowerdir={lower_word},upperdir={upper},workdir={work}");
         let to = self.new_place(lower).display().to_string();
-        run("mount", &["-t", "overlay", "-o", &options, "overlay", &to])
+        // Without the first option a directory cannot be renamed.
+        run("mount", &["-t", "overlay", "-o", &format!("redirect_dir=on,{options}"), "overlay", &to])
+            .or_else(|_| run("mount", &["-t", "overlay", "-o", &options, "overlay", &to]))
     }
 
-    fn mount(&mut self, mount: &Mount) -> io::Result<()> {
+    /// A socket or a pipe of the host can be used through a read-only mount too, but not through a layer.
+    fn mount(&self, mount: &Mount) -> io::Result<()> {
         let (at, to) = (&mount.at, self.new_place(&mount.at));
         // Hidden by another one.
-        let Ok(there) = fs::metadata(at) else { return Ok(()) };
         if !to.exists() {
             return Ok(());
         }
-        if there.is_dir() && LAYERED.contains(&mount.kind.as_str()) && self.above(at).is_ok() {
-            return Ok(());
+        match fs::metadata(at).ok().filter(|_| !NOT_LAYERED.contains(&mount.kind.as_str())) {
+            Some(there) if there.is_dir() && self.above(at).is_ok() => Ok(()),
+            Some(there) if there.is_file() => read_only(&at.display().to_string(), &to.display().to_string()),
+            _ => writeln!(
+                fs::File::options().create(true).append(true).open(self.dir.join(HIDDEN))?,
+                "{}",
+                at.display()
+            ),
         }
-        let (at, to) = (at.display().to_string(), to.display().to_string());
-        // Sockets of what runs there could be reached.
-        if at.starts_with("/run") && there.is_dir() {
-            return run("mount", &["-t", "tmpfs", "tmpfs", &to]);
-        }
-        run("mount", &["--bind", &at, &to])?;
-        run("mount", &["-o", "remount,bind,ro", &to])
     }
 
     fn kernels(&self) -> io::Result<()> {
         let [proc, sys, dev] = KERNELS.map(|path| self.new_place(Path::new(path)).display().to_string());
         run("mount", &["-t", "proc", "proc", &proc])?;
-        run("mount", &["--bind", "/sys", &sys])?;
-        run("mount", &["-o", "remount,bind,ro", &sys])?;
+        for settings in ["sys", "sysrq-trigger", "irq", "bus", "fs"].map(|name| format!("{proc}/{name}")) {
+            if Path::new(&settings).exists() {
+                read_only(&settings, &settings)?;
+            }
+        }
+        read_only("/sys", &sys)?;
         run("mount", &["--rbind", "/dev", &dev])?;
+        for entry in fs::read_dir(&dev)?.flatten().filter(|entry| {
+            entry
+                .path()
+                .symlink_metadata()
+                .is_ok_and(|found| found.file_type().is_socket() || found.file_type().is_fifo())
+        }) {
+            run("mount", &["--bind", "/dev/null", &entry.path().display().to_string()])?;
+        }
         let shared = format!("{dev}/shm");
         if Path::new(&shared).is_dir() { run("mount", &["-t", "tmpfs", "tmpfs", &shared]) } else { Ok(()) }
     }
 
     /// Shows a directory or file of the host itself.
     fn show(&self, from: &Path, at: &Path) -> io::Result<()> {
-        let to = self.new_place(at);
+        // From here an absolute link would lead to the host's own files.
+        let real =
+            at.ancestors().find_map(|part| Some(part.canonicalize().ok()?.join(at.strip_prefix(part).ok()?)));
+        let to = self.new_place(real.as_deref().unwrap_or(at));
         if !to.exists() {
             fs::create_dir_all(&to)?;
         }
@@ -189,12 +219,18 @@ fn names(layers: &Layers<'_>, apart: &Apart) -> io::Result<()> {
     let known = Path::new("/etc/hosts");
     let mut text = fs::read(known).unwrap_or_default();
     let is_name = |host: &&String| !host.starts_with('/') && host.parse::<std::net::IpAddr>().is_err();
-    for host in apart.servers.iter().map(|(host, _)| host).filter(is_name) {
+    let own = rustix::system::uname().nodename().to_string_lossy().into_owned();
+    for host in apart.servers.iter().map(|(host, _)| host).chain(&apart.hosts).chain([&own]).filter(is_name) {
         writeln!(text, "\n127.0.0.1 {host}")?;
     }
     let ours = layers.dir.join("hosts");
     fs::write(&ours, text)?;
     if known.exists() { layers.show(&ours, known) } else { Ok(()) }
+}
+
+fn read_only(from: &str, to: &str) -> io::Result<()> {
+    run("mount", &["--bind", from, to])?;
+    run("mount", &["-o", "remount,bind,ro", to])
 }
 
 fn run(program: &str, words: &[&str]) -> io::Result<()> {
@@ -210,6 +246,7 @@ fn run(program: &str, words: &[&str]) -> io::Result<()> {
 pub(super) async fn serve(dir: &Path, apart: &Apart) -> io::Result<JoinSet<()>> {
     let relay = Apart::socket(dir);
     let mut doors = JoinSet::new();
+    refusals::watch(dir, apart)?;
     let ports: BTreeSet<u16> =
         apart.servers.iter().filter(|(host, _)| !host.starts_with('/')).map(|(_, port)| *port).collect();
     for port in ports {
@@ -232,6 +269,7 @@ pub(super) async fn serve(dir: &Path, apart: &Apart) -> io::Result<JoinSet<()>> 
         fs::create_dir_all(directory)?;
         let _of_the_live_one = fs::remove_file(&socket);
         let (listener, relay) = (UnixListener::bind(&socket)?, relay.clone());
+        fs::set_permissions(&socket, std::os::unix::fs::PermissionsExt::from_mode(0o777))?;
         doors.spawn(async move {
             loop {
                 if let Some((stream, _)) = kept(listener.accept().await).await {

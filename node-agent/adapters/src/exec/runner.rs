@@ -113,22 +113,29 @@ fn run_unit(spool: Spool, apart: Option<Apart>) -> Result<(), RunnerError> {
         .build()
         .map_err(|e| RunnerError::Io("starting the runtime", e))?;
     let done = runtime.block_on(async {
-        // It serves for as long as the command runs.
-        let _doors = match &apart {
-            None => None,
-            Some(apart) => Some(
-                inside::serve(spool.dir(), apart)
-                    .await
-                    .map_err(|e| RunnerError::Io("listening for the database", e))?,
-            ),
-        };
-        unit(spool).await
+        let Some(apart) = &apart else { return unit(spool, None).await };
+        let _doors = inside::serve(spool.dir(), apart)
+            .await
+            .map_err(|e| RunnerError::Io("listening for the database", e))?;
+        let services = inside::Services::start(apart)
+            .await
+            .map_err(|e| RunnerError::Io("starting trial.services", e))?;
+        unit(spool, apart.daemon.then_some(&services)).await
     });
     starting::nobody_waits(runtime);
     done
 }
 
-async fn unit(spool: Spool) -> Result<(), RunnerError> {
+/// With `beside`, a command that ends well has not ended until all that it has left in the sandbox has.
+async fn ended(child: &mut Child, beside: Option<&inside::Services>) -> io::Result<ExitStatus> {
+    let status = child.wait().await?;
+    if let Some(services) = beside.filter(|_| status.success()) {
+        services.alone().await;
+    }
+    Ok(status)
+}
+
+async fn unit(spool: Spool, beside: Option<&inside::Services>) -> Result<(), RunnerError> {
     let io = |what| move |e| RunnerError::Io(what, e);
     let mut agent = BufReader::new(starting::from_agent().map_err(io("taking standard input"))?);
     let mut told_to_end =
@@ -146,21 +153,29 @@ async fn unit(spool: Spool) -> Result<(), RunnerError> {
     let end = match start(&job, &spool, &tails) {
         Err(error) => End::NotStarted(error.to_string()),
         Ok((mut child, readers)) => {
+            let mut missing = String::new();
             let mut end = tokio::select! {
                 // The command's own end first: after a stand-still of the host its limit may be over and its agent gone as
                 // well, and what was done must not be called cut off.
                 biased;
-                status = child.wait() => match status.map_or_else(|e| End::NotStarted(e.to_string()), how) {
+                status = ended(&mut child, beside) => match status.map_or_else(|e| End::NotStarted(e.to_string()), how) {
+                    End::Exited(0) if beside.is_some() => End::Early("ended".to_owned()),
                     End::Exited(code) if job.until.is_some() => End::Early(format!("ended with status {code}")),
                     End::Signalled(signal) if job.until.is_some() => End::Early(format!("was ended by signal {signal}")),
                     end => end,
                 },
-                end = proven(through) => end,
+                end = proven(through, &mut missing) => end,
                 () = tokio::time::sleep(job.timeout.into()) => End::TimedOut,
                 () = agent_gone(&mut agent, job.on_agent_loss) => End::AgentLost,
                 () = &mut told_to_end => End::Killed,
                 never = tails.follow() => never,
             };
+            if beside.is_some() && end == End::TimedOut {
+                end = End::Refuted(
+                    crate::HostCode::CommandTimedOut
+                        .failure(format!("its health check did not pass within {}: {missing}", job.timeout)),
+                );
+            }
             let stays = job.stays() && matches!(end, End::Through(_));
             if !stays
                 && matches!(

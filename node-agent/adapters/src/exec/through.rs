@@ -33,7 +33,7 @@ impl Through {
 }
 
 /// Comes back when the command has done its work, or never can. Without anything to wait for it never does.
-pub(super) async fn proven(through: Option<Through>) -> End {
+pub(super) async fn proven(through: Option<Through>, missing: &mut String) -> End {
     let Some(Through { until, marks }) = through else { return std::future::pending().await };
     let (values, databases) = (Values::default(), BTreeMap::new());
     let around = Surroundings { values: &values, databases: &databases, marks: &marks };
@@ -43,7 +43,7 @@ pub(super) async fn proven(through: Option<Through>) -> End {
         match pursue(&until.probes, pace, &around, &mut progress).await {
             Finding::Settled(evidence) => return End::Through(evidence),
             Finding::Never(failure) => return End::Refuted(failure),
-            Finding::NotYet(_) => {}
+            Finding::NotYet(why) => *missing = why,
         }
     }
 }

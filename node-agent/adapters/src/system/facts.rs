@@ -5,7 +5,7 @@ use super::{
     SystemHost, balancer, blocking,
     engines::{Alone, Engines},
     looking::{Looking, Overdue, to_its_end},
-    serving,
+    precondition,
     setting::printed,
 };
 use crate::{
@@ -103,6 +103,9 @@ impl SystemHost {
         let own = query.addresses.iter().filter(|address| address.parse().is_ok_and(is_own));
         facts.addresses = (!query.addresses.is_empty()).then(|| own.cloned().collect());
         facts.output = query.output.as_ref().and_then(|output| self.output(output));
+        if let Some(offset) = query.trial_output {
+            facts.output = self.trial_output(offset);
+        }
         if let Some(health) = &query.health {
             facts.health = Some(self.health(health).await);
         }
@@ -119,7 +122,19 @@ impl SystemHost {
             .filter(|_| query.prove.is_some())
             .map(|a| self.serves(query, a))
             .into();
-        let (installed, databases, balancers, settings, proven, isolation, machine, application, ()) = tokio::join!(
+        let (
+            required,
+            installed,
+            databases,
+            balancers,
+            settings,
+            proven,
+            isolation,
+            machine,
+            application,
+            (),
+        ) = tokio::join!(
+            looking.at("", "what its steps need", required(query)),
             looking.at("", "its version", installed),
             self.databases(query, &looking),
             balancers(query, &looking),
@@ -142,9 +157,7 @@ impl SystemHost {
         facts.proofs.extend(settings);
         facts.proofs.extend(proven);
         facts.proofs.extend(application.flatten());
-        facts.proofs.extend(serving::needs(query));
-        let worked = query.application.as_ref().filter(|_| query.prove.is_some());
-        facts.proofs.extend(worked.and_then(serving::unworkable));
+        facts.proofs.extend(required.into_iter().flatten());
         facts.late = looking.late();
         facts
     }
@@ -216,7 +229,12 @@ async fn look_at_database(
             let tried = try_out(adapter, engines.trial(name), restores);
             let acts = looking.at_slow((subject, "the trial"), &slow.acts, question, tried).await?;
             let acts = acts.unwrap_or_default();
-            seen.proofs.extend(acts.into_iter().map(|(act, seen)| proof(subject, act, seen)));
+            seen.proofs.extend(acts.into_iter().map(|(act, seen)| match seen {
+                Err(warning) if warning.code == DatabaseCode::InvalidIndex.as_str() => {
+                    Proof { warns: true, ..proof(subject, act, Ok(warning.to_string())) }
+                }
+                seen => proof(subject, act, seen),
+            }));
         }
         Ok(_) => {}
         Err(failure) => {
@@ -324,7 +342,7 @@ async fn ask(subject: &str, name: &SettingName, command: &CommandSpec, limit: Mi
     proof(subject, &format!("look at {name}"), seen.map(|value| format!("it is {value}")))
 }
 
-fn proof(subject: &str, act: &str, seen: Result<String, Failure>) -> Proof {
+pub(super) fn proof(subject: &str, act: &str, seen: Result<String, Failure>) -> Proof {
     Proof {
         subject: subject.to_owned(),
         act: act.to_owned(),
@@ -332,4 +350,13 @@ fn proof(subject: &str, act: &str, seen: Result<String, Failure>) -> Proof {
         by: String::new(),
         warns: false,
     }
+}
+
+async fn required(query: &FactsQuery) -> Vec<Proof> {
+    let needs = lockkeeper_core::preflight::questions::requirements(query);
+    if needs.is_empty() {
+        return Vec::new();
+    }
+    let evaluated = blocking(move || Ok(needs.into_iter().map(precondition::proof).collect())).await;
+    evaluated.unwrap_or_else(|failure| vec![proof(APPLICATION, "check what its steps need", Err(failure))])
 }

@@ -18,6 +18,8 @@ mod login_file;
 mod looking;
 pub mod machine;
 mod output;
+mod pooler;
+mod precondition;
 mod prove;
 mod release;
 mod rollback;
@@ -233,6 +235,7 @@ impl Host for SystemHost {
             | Action::CloseGrant(step)
             | Action::OpenDoor(step)
             | Action::RestoreDatabase(step) => {
+                pooler::reset(work).await?;
                 self.engines.of(&work.targets, &step.database)?.perform(work).await
             }
         }
@@ -254,27 +257,7 @@ impl Host for SystemHost {
                         self.ended(work, &step.write, &result)
                     }
                     Action::Run(step) => self.ended(work, &step.command, &result),
-                    Action::StageRelease(_)
-                    | Action::SwitchRelease(_)
-                    | Action::Drain(_)
-                    | Action::Admit(_)
-                    | Action::Prove(_)
-                    | Action::JudgeSchema(_)
-                    | Action::CopyFiles(_)
-                    | Action::CleanUp(_)
-                    | Action::MaintenanceOn(_)
-                    | Action::MaintenanceOff(_)
-                    | Action::KeepSetting(_)
-                    | Action::UpgradeDatabase(_)
-                    | Action::ProveNoWriters(_)
-                    | Action::Backup(_)
-                    | Action::ProveBackup(_)
-                    | Action::ShutDoor(_)
-                    | Action::MintCredential(_)
-                    | Action::AdmitHolder(_)
-                    | Action::CloseGrant(_)
-                    | Action::OpenDoor(_)
-                    | Action::RestoreDatabase(_) => Err(HostCode::SpoolDamaged.failure(format!(
+                    _ => Err(HostCode::SpoolDamaged.failure(format!(
                         "{} never runs in a unit, but one was recorded",
                         work.action.kind()
                     ))),

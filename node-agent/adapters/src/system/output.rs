@@ -12,6 +12,11 @@ use std::{
 const PART_MAX: u64 = 256 << 10;
 
 impl SystemHost {
+    /// None if no trial has run here.
+    pub(super) fn trial_output(&self, offset: u64) -> Option<Result<OutputPart, String>> {
+        Some(part(File::open(self.tries.output()).ok()?, offset).map_err(|error| error.to_string()))
+    }
+
     /// None if the attempt was not made here, or ran no command.
     pub(super) fn output(&self, query: &OutputQuery) -> Option<Result<OutputPart, String>> {
         let prefix = name_prefix(query.rollout, query.step, query.attempt);

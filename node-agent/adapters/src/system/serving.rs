@@ -1,9 +1,8 @@
 //! Whether this host's application serves now, as a rollout would have to prove it: a wrong letter in that proof is to be found
 //! while users are served.
 
-use super::{SystemHost, beside::Beside, login_file};
+use super::{SystemHost, beside::Beside};
 use crate::{
-    HostCode, exec,
     probe::{
         Surroundings,
         settle::{Finding, Pace, Progress, pursue},
@@ -12,9 +11,8 @@ use crate::{
 };
 use lockkeeper_agent::host::{FactsQuery, Proof};
 use lockkeeper_core::{
-    ids::DatabaseName,
     observe::{APPLICATION, ApplicationQuery},
-    plan::action::{Probe, ServiceSpec},
+    plan::action::Probe,
     time::Millis,
 };
 use std::collections::BTreeMap;
@@ -69,60 +67,6 @@ impl SystemHost {
 /// Whether the application itself has to answer: a command may say the same without it.
 fn is_asked(ready: &[Probe]) -> bool {
     ready.iter().any(|probe| matches!(probe, Probe::Http { .. } | Probe::Tcp { .. }))
-}
-
-/// Whether what the upgrade of each database needs is on this host, and its login would come through: any member that may upgrade
-/// can be the one.
-pub(super) fn needs(query: &FactsQuery) -> Vec<Proof> {
-    if query.prove.is_none() {
-        return Vec::new();
-    }
-    let proof = |database: &DatabaseName, act: &str, seen| Proof {
-        subject: database.to_string(),
-        act: act.to_owned(),
-        seen,
-        by: String::new(),
-        warns: false,
-    };
-    let there = |file: &String| std::fs::metadata(file).map_err(|error| format!("{file}: {error}"));
-    let files = query.needed.iter().map(|(database, files)| {
-        let all = files.iter().try_for_each(|file| there(file).map(drop));
-        let tool = || {
-            let program = query.tools.get(database).map(|tool| &tool.program).filter(|name| !name.is_empty());
-            program.map_or(Ok(()), |name| startable(name))
-        };
-        proof(
-            database,
-            "find what its upgrade needs",
-            all.and_then(|()| tool()).map(|()| "all is there".to_owned()),
-        )
-    });
-    // One that is missing was told.
-    let told = query.tools.iter().filter(|(_, tool)| there(&tool.login).is_ok());
-    let logins = told.map(|(database, tool)| {
-        let seen = login_file::try_out(&tool.login).map_err(|f| f.to_string());
-        proof(database, "tell its upgrade the login", seen)
-    });
-    files.chain(logins).collect()
-}
-
-fn startable(program: &str) -> Result<(), String> {
-    exec::startable(program).map_err(|why| HostCode::CommandNotStarted.failure(why).to_string())
-}
-
-/// Why the running application could not be stopped or started again, as far as a look at the programs tells.
-pub(super) fn unworkable(application: &ApplicationQuery) -> Option<Proof> {
-    // What Lockkeeper starts itself it has started before.
-    let ServiceSpec::Command { start, stop, .. } = &application.service.service else { return None };
-    let programs = [stop, start].into_iter().filter(|command| !command.shell).filter_map(|c| c.argv.first());
-    let why = programs.map(|program| startable(program)).find_map(Result::err)?;
-    Some(Proof {
-        subject: APPLICATION.to_owned(),
-        act: "stop and start it".to_owned(),
-        seen: Err(why),
-        by: String::new(),
-        warns: false,
-    })
 }
 
 /// What the probes see, or what is missing.

@@ -7,7 +7,8 @@
 use super::{SystemHost, engines::Engines};
 use futures::future::join_all;
 use lockkeeper_agent::host::{Failure, Precheck, Work};
-use lockkeeper_core::{cluster::DatabaseSpec, ids::DatabaseName, plan::Action};
+use lockkeeper_core::step::properties::Fencing;
+use lockkeeper_core::{cluster::DatabaseSpec, plan::Action};
 use lockkeeper_database::{Answer, DatabaseAdapter, DatabaseCode, Refusal};
 use std::{pin::Pin, sync::Arc, time::Duration};
 
@@ -28,35 +29,23 @@ enum Duty {
 
 fn duty(engines: &Engines, work: &Work) -> Result<Duty, Failure> {
     let every = || engines.all(&work.targets).map(|all| all.into_values().collect());
-    let of = |name: &DatabaseName| engines.of(&work.targets, name).map(|adapter| vec![adapter]);
-    Ok(match &work.action {
-        Action::StageRelease(_)
-        | Action::SwitchRelease(_)
-        | Action::StopService(_)
-        | Action::Prove(_)
-        | Action::JudgeSchema(_)
-        | Action::CleanUp(_)
-        | Action::MintCredential(_) => Duty::Nothing,
-        Action::StartService(_)
-        | Action::Run(_)
-        | Action::ChangeSetting(_)
-        | Action::RestoreSetting(_)
-        | Action::KeepSetting(_) => Duty::Look(every()?),
-        // The holder may have no login but its own; its executor marked the admission.
-        Action::UpgradeDatabase(step) => Duty::Mark(of(&step.database)?),
-        Action::Drain(_) | Action::Admit(_) | Action::MaintenanceOn(_) | Action::MaintenanceOff(_) => {
+    let database = match &work.action {
+        Action::UpgradeDatabase(step) => Some(&step.database),
+        Action::CopyFiles(step) => Some(&step.database),
+        other => other.on_database().map(|step| &step.database),
+    };
+    let marked = || match database {
+        Some(name) => engines.of(&work.targets, name).map(|adapter| vec![adapter]),
+        None => {
             let worked = work.targets.databases.iter().filter(|(_, spec)| works_ledger(work, spec));
-            Duty::Must(worked.map(|(name, spec)| engines.open(name, spec)).collect::<Result<_, _>>()?)
+            worked.map(|(name, spec)| engines.open(name, spec)).collect()
         }
-        Action::ProveNoWriters(step)
-        | Action::Backup(step)
-        | Action::ProveBackup(step)
-        | Action::ShutDoor(step)
-        | Action::AdmitHolder(step)
-        | Action::CloseGrant(step)
-        | Action::OpenDoor(step)
-        | Action::RestoreDatabase(step) => Duty::Must(of(&step.database)?),
-        Action::CopyFiles(step) => Duty::Must(of(&step.database)?),
+    };
+    Ok(match work.action.kind().properties().fencing {
+        Fencing::Unseen => Duty::Nothing,
+        Fencing::Checked => Duty::Look(every()?),
+        Fencing::Attempted => Duty::Mark(marked()?),
+        Fencing::Required => Duty::Must(marked()?),
     })
 }
 

@@ -20,6 +20,7 @@ NAME='changes it' tell sh -c 'echo gone > "$D/own/there"'
 NAME='makes another' tell touch "$D/own/new"
 NAME='reaches a port' tell bash -c 'exec 3<>/dev/tcp/127.0.0.1/$PORT'
 NAME='reaches a socket' tell python3 -c 'import socket, os; socket.socket(socket.AF_UNIX).connect(os.environ["D"] + "/own/socket")'
+NAME='sets the kernel' tell grep -qv ' /proc/sys ro' <(grep ' /proc/sys ' /proc/self/mountinfo || echo)
 NAME='sees a process' tell test -e /proc/$PID/exe
 NAME='asks the database' tell bash -c 'exec 3<>/dev/tcp/db.example/5432; read line <&3; test "$line" = copy'
 "#;
@@ -53,7 +54,7 @@ async fn whatever_runs_apart_reaches_the_copy_alone_and_changes_nothing() {
             session.write_all(b"copy\n").await.unwrap();
         }
     });
-    let apart = Apart { servers: vec![("db.example".into(), 5432)], seen_at: Vec::new() };
+    let apart = Apart { servers: vec![("db.example".into(), 5432)], ..Apart::default() };
     let ran = apart.run(&program(), &place, &Job::new(&spec, Vec::new())).await.unwrap();
     serving.abort();
     assert_eq!(ran.end, End::Exited(0), "{ran:?}");
@@ -64,10 +65,55 @@ async fn whatever_runs_apart_reaches_the_copy_alone_and_changes_nothing() {
         "makes another: yes",
         "reaches a port: no",
         "reaches a socket: no",
+        "sets the kernel: no",
         "sees a process: no",
         "asks the database: yes",
     ];
     assert_eq!(told, wanted, "{}", ran.stderr);
     assert_eq!(fs::read_to_string(own.join("there")).unwrap(), "here\n");
     assert!(!own.join("new").exists());
+    assert_eq!(
+        fs::read_to_string(place.join("refused")).unwrap(),
+        format!("a connection to {}\n", port.local_addr().unwrap())
+    );
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_start_finds_the_files_of_the_migration_and_its_services_and_its_death_is_noticed() {
+    use lockkeeper_core::{
+        plan::action::{Probe, Until},
+        spec::trial::TrialService,
+        time::Millis,
+    };
+    let root = tempfile::tempdir().unwrap();
+    let cache = TrialService {
+        command: ["python3", "-m", "http.server", "6379"].map(str::to_owned).into(),
+        port: 6379,
+    };
+    let apart = Apart {
+        layers: Some(root.path().join("layers")),
+        services: vec![cache],
+        hosts: vec!["cache.example".into()],
+        daemon: true,
+        ..Apart::default()
+    };
+    let probes = vec![Probe::Tcp { address: "127.0.0.1:8080".into(), timeout: Millis(1_000) }];
+    let until = Until {
+        probes,
+        settle: Millis(0),
+        interval: Millis(100),
+        stop_wait: Millis(100),
+        log: String::new(),
+        stays: false,
+    };
+    let run = async |text: &str, until| {
+        let (place, mut spec) = (tempfile::tempdir().unwrap(), script(text));
+        spec.dir = root.path().display().to_string();
+        apart.run(&program(), place.path(), &Job::new(&spec, Vec::new()).until(until)).await.unwrap().end
+    };
+    let start = "setsid bash -c 'test -e migrated && exec 3<>/dev/tcp/cache.example/6379 && python3 -m http.server 8080' >/dev/null 2>&1 &";
+    assert!(matches!(run(start, Some(until.clone())).await, End::Early(_)));
+    run("touch migrated", None).await;
+    assert!(matches!(run(start, Some(until)).await, End::Through(_)));
+    assert!(!root.path().join("migrated").exists());
 }

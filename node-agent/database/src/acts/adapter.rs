@@ -14,6 +14,7 @@ use lockkeeper_agent::host::{Blocked, DatabaseFacts, Failure, Postcheck, Prechec
 use lockkeeper_core::observe::{ForeignLocks, WrittenRows};
 use secrecy::SecretString;
 use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 
 /// What an engine is asked by day.
 #[async_trait]
@@ -123,7 +124,12 @@ where
             Ok(found) => found,
             Err(refusal) => return vec![("reach every instance", Err(refusal.into()))],
         };
-        let tried = self.try_out(&found, restores).await;
+        let mut tried = self.try_out(&found, restores).await;
+        if let Err(refusal) =
+            crate::door::sessions::none_left_prepared(found.session(), &self.spec.name).await
+        {
+            tried.push(("find no prepared transaction", Err(refusal)));
+        }
         tried.into_iter().map(|(what, said)| (what, said.map_err(Failure::from))).collect()
     }
 }
@@ -203,7 +209,19 @@ where
     }
 
     async fn foreign_locks(&self) -> Result<ForeignLocks, Failure> {
-        Ok(self.locks().await?)
+        let mut seen = self.locks().await?;
+        let is_admin = |login: &String| self.spec.admin.as_ref().is_some_and(|admin| admin.user == *login);
+        let mut logins = BTreeSet::from_iter(seen.writers.iter().map(|writer| writer.login.clone()));
+        logins.retain(|login| {
+            is_admin(login) || self.spec.infrastructure.iter().any(|declared| declared.login == *login)
+        });
+        if !logins.is_empty() {
+            let (found, _silent) = self.find_answering(Purpose::Inspect).await?;
+            let kept = self.sorted(&found, None).await?.writing;
+            seen.unstoppable =
+                logins.into_iter().filter(|login| is_admin(login) || kept.contains(login)).collect();
+        }
+        Ok(seen)
     }
 
     // The ledger answers whatever a restore made of the database's name.

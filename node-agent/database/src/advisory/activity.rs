@@ -48,8 +48,8 @@ pub trait Activity: Logins {
     /// Tells the server to end a session; that it is gone already is as good.
     async fn end(session: &Session<Self>, seen: &DatabaseSession) -> Answer<()>;
 
-    /// Refuses when a transaction is prepared in `database`.
-    async fn none_prepared(session: &Session<Self>, database: &str) -> Answer<()>;
+    /// The transactions that are prepared in `database`, for people.
+    async fn prepared(session: &Session<Self>, database: &str) -> Answer<Vec<String>>;
 
     /// Equal texts: nothing was written in `database` in between, as long as the server did not forget anything.
     async fn counter(session: &Session<Self>, database: &str) -> Answer<String>;
@@ -89,7 +89,7 @@ impl<E: Activity> Sessions for Session<E> {
         E::end(self, seen).await
     }
 
-    async fn none_prepared(&self, database: &str) -> Answer<()> {
-        E::none_prepared(self, database).await
+    async fn prepared(&self, database: &str) -> Answer<Vec<String>> {
+        E::prepared(self, database).await
     }
 }

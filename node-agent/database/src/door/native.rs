@@ -34,6 +34,14 @@ pub fn check(text: &str) -> Answer<&str> {
     Err(DatabaseCode::Verifier.refuse("the holder's output is not a verifier of mysql_native_password"))
 }
 
+/// What a client answers to the server's `challenge`.
+pub fn proof(password: &SecretString, challenge: &[u8]) -> [u8; 20] {
+    let mut proof: [u8; 20] = Sha1::digest(password.expose_secret().as_bytes()).into();
+    let mask = Sha1::new().chain_update(challenge).chain_update(Sha1::digest(proof)).finalize();
+    proof.iter_mut().zip(mask).for_each(|(byte, mask)| *byte ^= mask);
+    proof
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

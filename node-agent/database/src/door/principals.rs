@@ -24,6 +24,8 @@ pub struct Sorted {
     pub keep: Vec<String>,
     /// The same by name, but for superusers, whom no door keeps out.
     pub stay: BTreeSet<String>,
+    /// The logins that are left as they are and can write.
+    pub writing: BTreeSet<String>,
     /// Superusers nobody declared.
     pub undeclared_superusers: Vec<String>,
 }
@@ -45,6 +47,9 @@ pub fn sort(
         let mut declared = infrastructure.iter().filter(|entry| entry.login == login).peekable();
         let is_declared = declared.peek().is_some();
         let exact = is_declared && declared.all(|entry| !entry.host.is_empty() && !entry.program.is_empty());
+        if is_declared && (superuser || exact && writers.contains(&login)) {
+            sorted.writing.insert(login.clone());
+        }
         match (superuser, is_declared) {
             (true, false) => sorted.undeclared_superusers.push(account),
             (true, true) => sorted.keep.push(format!("{account} (declared, superuser)")),

@@ -30,8 +30,13 @@ pub trait Sessions: Sync {
     /// Tells the server to end a session; that it is gone already is as good.
     async fn end(&self, seen: &DatabaseSession) -> Answer<()>;
 
-    /// Refuses when a transaction is prepared in `database`.
-    async fn none_prepared(&self, database: &str) -> Answer<()>;
+    /// The transactions that are prepared in `database`, for people.
+    async fn prepared(&self, database: &str) -> Answer<Vec<String>>;
+
+    /// Refuses when there is one.
+    async fn none_prepared(&self, database: &str) -> Answer<()> {
+        refuse_prepared(database, &self.prepared(database).await?)
+    }
 }
 
 /// One session in the database.
@@ -344,6 +349,24 @@ pub fn told(reading: &Reading) -> String {
     text
 }
 
+fn refuse_prepared(database: &str, prepared: &[String]) -> Answer<()> {
+    if prepared.is_empty() {
+        return Ok(());
+    }
+    Err(DatabaseCode::PreparedTransaction.refuse(format!("{database} has {}", prepared.join("; "))))
+}
+
+/// As [`Sessions::none_prepared`] while users work: what is committed within two seconds does not count.
+pub async fn none_left_prepared(session: &impl Sessions, database: &str) -> Answer<()> {
+    let mut left = session.prepared(database).await?;
+    if !left.is_empty() {
+        tokio::time::sleep(Duration::from_secs(2)).await;
+        let later = session.prepared(database).await?;
+        left.retain(|transaction| later.contains(transaction));
+    }
+    refuse_prepared(database, &left)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -377,8 +400,8 @@ mod tests {
             Ok(())
         }
 
-        async fn none_prepared(&self, _database: &str) -> Answer<()> {
-            Ok(())
+        async fn prepared(&self, _database: &str) -> Answer<Vec<String>> {
+            Ok(Vec::new())
         }
     }
 

@@ -25,10 +25,14 @@ use crate::{
     purpose::Purpose,
     relay::{self, Refused, Route},
     throttle::{Rate, Throttle},
-    trial::{loaded, random},
+    trial::{loaded, outline, random},
 };
 use async_trait::async_trait;
-use lockkeeper_core::{cluster::DatabaseSpec, inventory::Inventory, plan::trial::TrialPart};
+use lockkeeper_core::{
+    cluster::DatabaseSpec,
+    inventory::Inventory,
+    plan::trial::{Outline, TrialPart},
+};
 use secrecy::SecretString;
 use std::{collections::BTreeMap, sync::Arc};
 use tokio::net::UnixListener;
@@ -62,6 +66,16 @@ const COUNTED: &str = "
     where c.table_schema = {database} and c.column_default not like '''%' and instr(c.column_default, {sequence}) > 0
       and c.table_name not in (select table_name from information_schema.views where table_schema = {database})";
 
+/// Columns and indexes of tables.
+const PARTS: &str = "
+select table_name, 'column', column_name, concat_ws(' ', column_type, if(is_nullable = 'NO', 'not null', null),
+                                                    concat('default ', nullif(column_default, 'NULL')))
+from information_schema.columns where table_schema = {database}
+  and table_name not in (select table_name from information_schema.views where table_schema = {database})
+union all
+select table_name, 'index', index_name, concat(if(min(non_unique), '', 'unique '), '(', group_concat(column_name order by seq_in_index), ')')
+from information_schema.statistics where table_schema = {database} group by table_name, index_name";
+
 /// Sessions at work, without ours and those of trials.
 const ACTIVE: &str = "
     select count(*) from information_schema.processlist where command in ('Query', 'Execute')
@@ -72,8 +86,9 @@ struct Copy {
     route: Arc<Route>,
     login: Login,
     bytes: u64,
+    differences: Vec<String>,
     /// Keeps others from trying the same.
-    _alone: Found,
+    alone: Found,
 }
 
 #[async_trait]
@@ -93,6 +108,27 @@ impl TrialCopy for Copy {
 
     async fn relay(&self, listener: UnixListener) {
         relay::serve(listener, |tool| pass(tool, self.route.clone(), self.login.clone())).await;
+    }
+
+    fn admit_application(&self) {
+        self.route.admit_application();
+    }
+
+    fn differences(&self) -> Vec<String> {
+        self.differences.clone()
+    }
+
+    async fn outline(&self) -> Answer<Outline> {
+        let (session, copy) = (&self.alone.server.session, &self.route.copy);
+        let mut outline = outline(session.texts(&sql::about(PARTS, copy)).await?);
+        for (name, table) in &mut outline {
+            table.rows[0] = session
+                .value(&format!("select count(*) from {}.{}", sql::name(copy), sql::name(name)))
+                .await?
+                .parse()
+                .unwrap_or(0);
+        }
+        Ok(outline)
     }
 
     fn refused(&self) -> Option<String> {
@@ -141,8 +177,12 @@ impl Copier for MariaDb {
             copy: login.user.clone(),
             login: login.user.clone(),
             refused: Refused::default(),
+            admits_application: Arc::default(),
         });
-        Ok(Copied::Ready(Box::new(Copy { route, login, bytes, _alone: found })))
+        let events = "select concat('the event ', event_name, ' is switched off in the copy') from information_schema.events \
+                      where event_schema = {database} and status = 'ENABLED'";
+        let differences = found.server.session.column(&sql::about(events, &self.spec.name)).await?;
+        Ok(Copied::Ready(Box::new(Copy { route, differences, login, bytes, alone: found })))
     }
 
     async fn disks(&self) -> Answer<Disks> {

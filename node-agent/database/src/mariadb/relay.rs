@@ -21,17 +21,18 @@ use tokio::{
 };
 
 /// Commands, by their first byte.
+const QUIT: u8 = 0x01;
 const USE: u8 = 0x02;
 const QUERY: u8 = 0x03;
 const CHANGE_USER: u8 = 0x11;
 const PREPARE: u8 = 0x16;
 
-/// Errors for a database, table, column or routine that is denied, and for a view that reads one.
-const DENIED: [u16; 5] = [1044, 1142, 1143, 1370, 1356];
+/// Errors for a database, table, column, routine or global privilege that is denied, and for a view that reads one.
+const DENIED: [u16; 6] = [1044, 1227, 1142, 1143, 1370, 1356];
 
 /// One session, to its end.
 pub(super) async fn pass(mut tool: UnixStream, route: Arc<Route>, login: Login) -> io::Result<()> {
-    let server = match timeout(BEGIN_WITHIN, log_in(&mut tool, &route)).await {
+    let server = match timeout(BEGIN_WITHIN, log_in(&mut tool, &route, &login)).await {
         Ok(Ok(server)) => server,
         failed => {
             // A server blocks a host after a hundred log-ins in a row that were broken off, and the application runs there too.
@@ -47,10 +48,8 @@ pub(super) async fn pass(mut tool: UnixStream, route: Arc<Route>, login: Login) 
 }
 
 /// Passes on what both say until the server has let the tool in.
-async fn log_in(tool: &mut UnixStream, route: &Route) -> io::Result<Box<dyn Stream>> {
-    let mut server = TcpStream::connect((route.instance.host.as_str(), route.instance.port)).await?;
-    server.set_nodelay(true)?;
-    let mut greeting = Packet::read(&mut server).await?;
+async fn log_in(tool: &mut UnixStream, route: &Route, login: &Login) -> io::Result<Box<dyn Stream>> {
+    let (server, mut greeting) = greeted(route).await?;
     let encrypts = greeting.hide_encryption();
     greeting.write(tool).await?;
     let said = Packet::read(tool).await.inspect_err(|_| {
@@ -66,25 +65,67 @@ async fn log_in(tool: &mut UnixStream, route: &Route) -> io::Result<Box<dyn Stre
             return Err(io::Error::other(why));
         }
     };
-    // The wish for encryption is one packet more, and every packet of a log-in is counted.
-    let (mut server, ahead): (Box<dyn Stream>, u8) = match &route.instance.tls {
-        None => (Box::new(server), 0),
-        Some(authority) => {
-            Packet { number: said.number, body: hello.encrypted() }.write(&mut server).await?;
-            (encrypt(server, &route.instance, authority).await?, 1)
-        }
-    };
+    // The application's own login has nothing in the copy, so the server only checks its password.
+    let stand_in = (hello.user != route.login.as_bytes()).then(|| hello.clone());
+    if stand_in.is_some() {
+        hello.database.iter_mut().for_each(Vec::clear);
+    }
+    let (mut server, ahead) = secured(server, &mut hello, route).await?;
     let mut next = Packet { number: said.number, body: hello.bytes() };
     loop {
         next.number = next.number.wrapping_add(ahead);
         next.write(&mut server).await?;
         let mut answer = Packet::read(&mut server).await?;
         answer.number = answer.number.wrapping_sub(ahead);
+        if let Some(hello) = stand_in.clone().filter(|_| answer.is_ok()) {
+            Packet { number: 0, body: vec![QUIT] }.write(&mut server).await?;
+            let entered = log_in_for(hello, route, login).await;
+            (server, answer.body) = entered.inspect_err(|error| {
+                route.refused.note(&format!("a session did not get to the copy: {error}"))
+            })?;
+        }
         answer.write(tool).await?;
         if answer.is_ok() || answer.error().is_some() {
             return Ok(server);
         }
         next = Packet::read(tool).await?;
+    }
+}
+
+async fn greeted(route: &Route) -> io::Result<(TcpStream, Packet)> {
+    let mut server = TcpStream::connect((route.instance.host.as_str(), route.instance.port)).await?;
+    server.set_nodelay(true)?;
+    let greeting = Packet::read(&mut server).await?;
+    Ok((server, greeting))
+}
+
+/// Encrypts where the cluster file says so. The wish for that is one packet more, and every packet of a log-in is counted.
+async fn secured(
+    mut server: TcpStream,
+    hello: &mut Hello,
+    route: &Route,
+) -> io::Result<(Box<dyn Stream>, u8)> {
+    let Some(authority) = &route.instance.tls else { return Ok((Box::new(server), 0)) };
+    Packet { number: 1, body: hello.encrypted() }.write(&mut server).await?;
+    Ok((encrypt(server, &route.instance, authority).await?, 1))
+}
+
+/// A session of the trial's login with the abilities of this client, and the server's last answer.
+async fn log_in_for(
+    mut hello: Hello,
+    route: &Route,
+    login: &Login,
+) -> io::Result<(Box<dyn Stream>, Vec<u8>)> {
+    let (server, greeting) = greeted(route).await?;
+    let challenge = greeting.challenge().ok_or_else(|| io::Error::other("the server takes no session"))?;
+    hello.log_in_as(&login.user, &crate::door::native::proof(&login.password, &challenge));
+    let (mut server, ahead) = secured(server, &mut hello, route).await?;
+    Packet { number: 1 + ahead, body: hello.bytes() }.write(&mut server).await?;
+    let answer = Packet::read(&mut server).await?;
+    if answer.is_ok() {
+        Ok((server, answer.body))
+    } else {
+        Err(io::Error::other(answer.error().unwrap_or_default().1))
     }
 }
 

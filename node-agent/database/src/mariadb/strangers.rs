@@ -136,17 +136,9 @@ impl Activity for Maria {
         }
     }
 
-    /// The server does not tell which database a prepared transaction changed, so each one counts.
-    async fn none_prepared(session: &Session, database: &str) -> Answer<()> {
-        let rows = session.rows(PREPARED).await?;
-        let prepared: Vec<String> = rows.into_iter().filter_map(|row| row.into_iter().next_back()?).collect();
-        if prepared.is_empty() {
-            return Ok(());
-        }
-        Err(DatabaseCode::PreparedTransaction.refuse(format!(
-            "the server of {database} has {}: XA COMMIT or XA ROLLBACK each",
-            prepared.join("; ")
-        )))
+    async fn prepared(session: &Session, _database: &str) -> Answer<Vec<String>> {
+        let ids = session.rows(PREPARED).await?.into_iter().filter_map(|row| row.into_iter().next_back()?);
+        Ok(ids.map(|id| format!("{id} on its server: XA COMMIT or XA ROLLBACK it")).collect())
     }
 
     async fn counter(session: &Session, database: &str) -> Answer<String> {

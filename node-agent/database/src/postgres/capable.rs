@@ -77,6 +77,9 @@ impl Checks for Postgres {
             acts.push(("ask the backup program", self.could_save(found).await));
         }
         acts.push(("room on the server", self.server_room(found).await));
+        if let Err(refusal) = async { super::invalid::none(&self.inspector(found).await?).await }.await {
+            acts.push(("find every index valid", Err(refusal)));
+        }
         if let Some(slots) = slots::told(session, &self.spec.name).await.transpose() {
             acts.push(("replication slots", slots));
         }

@@ -1,40 +1,41 @@
 //! A copy of the live database, made while its users work, and a login that is to it what an upgrade's login is at night.
 //!
-//! What belongs to the application's owner in the live database belongs to a role of our own in the copy. A tool that changes a
-//! database or a role by its name is refused then, where it would change the live one.
+//! What belongs to the application's owner in the live database belongs to a role of our own in the copy. So no statement that names a
+//! database or a role can change the live one.
+
+mod hand_over;
+mod outline;
 
 use super::{
     Found, Postgres, digest,
     dump::What,
     ledger::Server,
     login_triggers,
-    relay::pass,
+    relay::{Relay, pass},
     restore::{DUMP, Source, drop_database, settle},
     restore_point::RestorePoint,
     rights::readable,
-    session::{Instance, Login, Purpose, Session, servers_limits},
-    settings::{Settings, written},
-    shared, sql,
+    session::{Login, Purpose, Session, servers_limits},
+    sql,
     structure::unkept,
     trial_server,
 };
 use crate::{
     Answer, Copied, Copier, DatabaseCode, Disks, Refusal, TrialCopy,
-    acts::{Admits, Reach},
+    acts::Reach,
     backup::durable,
-    door::{scram, sessions::PROGRAM},
-    relay::{self, Refused, Route},
+    door::sessions::PROGRAM,
+    relay,
     throttle::Rate,
     trial::{loaded, random},
 };
 use async_trait::async_trait;
-use lockkeeper_core::{cluster::WayBack, plan::trial::TrialPart};
-use secrecy::SecretString;
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    sync::Arc,
-    time::Duration,
+use lockkeeper_core::{
+    cluster::WayBack,
+    plan::trial::{Outline, TrialPart},
 };
+use secrecy::SecretString;
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use tokio::{net::UnixListener, time::Instant};
 
 /// Whether no other trial has `$1` now, which is a database or a whole trial server; it ends with the session.
@@ -55,57 +56,6 @@ const LEFT: &str = "
     select 'role', rolname::text from pg_roles where shobj_description(oid, 'pg_authid') = $1
     order by 1, 2 desc";
 
-/// What the role `$1` owns in the session's database, as `alter … owner` names it. A column's sequence goes with its table, and the
-/// owner of an extension cannot be changed.
-const OWNED: &str = "
-    select format('alter %s %s owner to ', case
-               when i.type in ('function', 'procedure', 'aggregate') then 'routine'
-               when i.type = 'composite type' then 'type'
-               when i.type = 'statistics object' then 'statistics'
-               when i.type = 'procedural language' then 'language'
-               else i.type end, i.identity)
-    from pg_shdepend d, lateral pg_identify_object(d.classid, d.objid, d.objsubid) i
-    where d.dbid = (select oid from pg_database where datname = current_database()) and d.deptype = 'o'
-      and d.refclassid = 'pg_authid'::regclass and d.refobjid = (select oid from pg_roles where rolname = $1)
-      and i.type not in ('extension', 'default acl', 'user mapping', 'subscription', 'foreign-data wrapper', 'event trigger')
-      and not exists (select from pg_depend o where o.classid = d.classid and o.objid = d.objid and o.deptype in ('a', 'i')
-                      and o.classid = 'pg_class'::regclass and o.refclassid = 'pg_class'::regclass and o.refobjsubid > 0)
-    order by i.type <> 'schema', 1";
-
-/// What others let the role `$1` do with their objects.
-const GRANTED: &str = "
-    with o as (select oid from pg_roles where rolname = $1)
-    select format('grant %s on %s %s to ', a.privilege_type, case c.relkind when 'S' then 'sequence' else 'table' end,
-                  c.oid::regclass)
-    from o, pg_class c, aclexplode(c.relacl) a where a.grantee = o.oid and c.relowner <> o.oid
-    union all
-    select format('grant %s on schema %I to ', a.privilege_type, n.nspname)
-    from o, pg_namespace n, aclexplode(n.nspacl) a where a.grantee = o.oid and n.nspowner <> o.oid
-    union all
-    select format('grant %s on routine %s to ', a.privilege_type, p.oid::regprocedure)
-    from o, pg_proc p, aclexplode(p.proacl) a where a.grantee = o.oid and p.proowner <> o.oid";
-
-/// Roles that the role `$1` acts as besides.
-const MEMBER_OF: &str = "
-    select pg_get_userbyid(roleid)::text from pg_auth_members where member = (select oid from pg_roles where rolname = $1)";
-
-/// Those of the roles `$1` that own nothing outside of a single database.
-const HARMLESS: &str = "
-    select r.rolname::text from pg_roles r where r.rolname = any ($1::text[]) and not r.rolcanlogin and not r.rolsuper
-      and not r.rolcreaterole and r.rolname !~ '^pg_(signal|execute|write|read_server|checkpoint|maintain|create)'
-      and not exists (select from pg_database d where d.datdba = r.oid)
-      and not exists (select from pg_tablespace t where t.spcowner = r.oid)";
-
-/// Who may enter the database `$1`, beside its owner.
-const MAY_ENTER: &str = "
-    select distinct case a.grantee when 0 then 'public' else quote_ident(pg_get_userbyid(a.grantee)) end
-    from pg_database d, aclexplode(coalesce(d.datacl, acldefault('d', d.datdba))) a where d.datname = $1";
-
-/// With these a statement in the copy could reach another server.
-const MAPPINGS: &str =
-    "select format('drop user mapping for %s server %I', case u.umuser when 0 then 'public'
-    else quote_ident(u.usename) end, u.srvname) from pg_user_mappings u";
-
 /// Sessions at work, without ours (`$1`) and those of trials.
 const ACTIVE: &str = "
     select count(*)::text from pg_stat_activity where state = 'active' and backend_type = 'client backend'
@@ -116,19 +66,20 @@ const POINT: &str = "point.json";
 
 /// See the module.
 struct Copy {
-    name: String,
-    /// The live database, as a tool's settings name it.
-    live: String,
-    admin: Login,
-    login: Login,
-    /// The server of the copy.
-    instance: Instance,
-    /// The server that the tool is told of, as at night.
-    primary: Instance,
+    relay: Arc<Relay>,
+    differences: Vec<String>,
     servers: Vec<(String, u16)>,
     bytes: u64,
-    refused: Refused,
     locks: Locks,
+}
+
+impl Copy {
+    async fn session(&self, purpose: Purpose) -> Answer<Session> {
+        let Relay { route, admin, .. } = self.relay.as_ref();
+        Session::open(&route.instance, &route.copy, admin, purpose)
+            .await?
+            .ok_or_else(|| vanished(&route.copy))
+    }
 }
 
 /// The sessions that keep others from trying the same, and from using the same trial server.
@@ -151,7 +102,7 @@ impl TrialCopy for Copy {
     }
 
     fn values(&self) -> BTreeMap<String, SecretString> {
-        self.login.values(&self.primary, &self.live)
+        self.relay.login.values(&self.relay.primary, &self.relay.route.live)
     }
 
     fn servers(&self) -> Vec<(String, u16)> {
@@ -159,19 +110,23 @@ impl TrialCopy for Copy {
     }
 
     async fn relay(&self, listener: UnixListener) {
-        let way = Route {
-            instance: self.instance.clone(),
-            live: self.live.clone(),
-            copy: self.name.clone(),
-            login: self.login.user.clone(),
-            refused: self.refused.clone(),
-        };
-        let way = Arc::new(way);
-        relay::serve(listener, |tool| pass(tool, way.clone())).await;
+        relay::serve(listener, |tool| pass(tool, self.relay.clone())).await;
+    }
+
+    fn admit_application(&self) {
+        self.relay.route.admit_application();
+    }
+
+    fn differences(&self) -> Vec<String> {
+        self.differences.clone()
+    }
+
+    async fn outline(&self) -> Answer<Outline> {
+        outline::read(&self.session(Purpose::ReadAll).await?).await
     }
 
     fn refused(&self) -> Option<String> {
-        self.refused.why()
+        self.relay.route.refused.why()
     }
 
     async fn lost(&self) -> Option<Refusal> {
@@ -179,9 +134,7 @@ impl TrialCopy for Copy {
     }
 
     async fn value(&self, sql: &str) -> Answer<String> {
-        let session = Session::open(&self.instance, &self.name, &self.admin, Purpose::Value).await?;
-        let session = session.ok_or_else(|| vanished(&self.name))?;
-        session.operators_value(sql).await
+        self.session(Purpose::Value).await?.operators_value(sql).await
     }
 }
 
@@ -219,24 +172,24 @@ impl Copier for Postgres {
         let handed = async {
             let bytes = copied?;
             forgotten?;
-            Ok((bytes, self.hand_over(&found, &locks, &name, &id).await?))
+            Ok((bytes, self.hand_over(&found, &locks, &name, &id).await))
         };
-        let (bytes, login) = match handed.await {
-            Ok(handed) => handed,
+        let (bytes, (relay, differences)) = match handed.await {
+            Ok((bytes, Ok(handed))) => (bytes, handed),
+            // No rollout does this.
+            Ok((_, Err(refusal))) => {
+                return Ok(Copied::NotApart(format!("the copy could not be prepared: {refusal}")));
+            }
             Err(refusal) => {
                 return Err(trial_server::lost(locks.trial_server.as_ref()).await.unwrap_or(refusal));
             }
         };
         Ok(Copied::Ready(Box::new(Copy {
-            name,
-            live: self.spec.name.clone(),
-            admin: found.copies().1.clone(),
-            login,
-            instance: found.copies().0.clone(),
-            primary: found.primary.instance.clone(),
+            relay: Arc::new(relay),
+            differences,
             servers: self.instances()?.into_iter().map(|instance| (instance.host, instance.port)).collect(),
             bytes,
-            refused: Refused::default(),
+
             locks,
         })))
     }
@@ -416,74 +369,5 @@ impl Postgres {
         };
         let copy = (name, source, left_out.as_slice(), mark.as_str());
         restorer.compare(found, server, &live, Some(rows), copy).await.map(|_| bytes)
-    }
-
-    /// Gives the copy to an owner of its own, and makes the login that acts as it.
-    async fn hand_over(&self, found: &Found, locks: &Locks, name: &str, id: &str) -> Answer<Login> {
-        let (live, server, (instance, admin)) = (&locks.live, locks.copies(), found.copies());
-        let owner = self.owner(live).await?;
-        let ours = format!("lk_trial_owner_{id}");
-        let login = Login::new(format!("lk_trial_{id}"), SecretString::from(random(32)));
-        let path = self.usual_path(found).await?;
-        let settings =
-            Settings::of_application(live, &self.spec, &found.login.user, &owner, &path, &BTreeSet::new())
-                .await?;
-        let (role, user, copy) = (sql::name(&ours), sql::name(&login.user), sql::name(name));
-        let mark = sql::literal(&self.mark_beside(found));
-        let mut statements = vec![
-            format!("create role {role} nologin"),
-            format!("comment on role {role} is {mark}"),
-            format!("grant {role} to current_user"),
-            format!("create role {user}"),
-            format!("comment on role {user} is {mark}"),
-        ];
-        let mut others = live.column(MEMBER_OF, &[&owner]).await?;
-        // On a trial server the same name may be another role's.
-        for each in [live].into_iter().chain(&locks.trial_server) {
-            others = each.column(HARMLESS, &[&others]).await?;
-        }
-        statements.extend(others.iter().map(|other| format!("grant {} to {role}", sql::name(other))));
-        if found.trial_server.is_some() {
-            // The operator's query finds its tables as it does on the live server.
-            let (admin, path) = (sql::name(&admin.user), written("search_path", &path));
-            statements.push(format!("alter role {admin} in database {copy} set search_path to {path}"));
-        }
-        statements.push(self.as_upgrader(
-            &login.user,
-            &ours,
-            &scram::salted(&login.password),
-            name,
-            &settings.statements(&login.user, name),
-        ));
-        // Whoever may enter the live database finds no second one.
-        for other in server.column(MAY_ENTER, &[&name]).await? {
-            statements.push(format!("revoke connect, temporary on database {copy} from {other}"));
-        }
-        statements.extend([
-            format!("alter database {copy} owner to {role}"),
-            format!("grant connect on database {copy} to {user}, {}", sql::name(&admin.user)),
-            format!("alter database {copy} connection limit -1"),
-        ]);
-        server.begin().await?;
-        let made = async {
-            shared::lock(server).await?;
-            server.run(&statements.join("; ")).await
-        };
-        match made.await {
-            Ok(()) => server.commit().await?,
-            Err(refusal) => {
-                server.rollback().await?;
-                return Err(refusal);
-            }
-        }
-        let inside = Session::open(instance, name, admin, Purpose::Restore).await?;
-        let inside = inside.ok_or_else(|| vanished(name))?;
-        inside.without_event_triggers().await?;
-        let mut own: Vec<String> = inside.column(MAPPINGS, &[]).await?;
-        for question in [OWNED, GRANTED] {
-            let of_owner = inside.column(question, &[&owner]).await?;
-            own.extend(of_owner.into_iter().map(|statement| format!("{statement}{role}")));
-        }
-        inside.run_many(&own).await.map(|()| login)
     }
 }

@@ -22,6 +22,7 @@ mod extensions;
 mod foreign;
 mod functions;
 mod further;
+mod invalid;
 mod ledger;
 mod login_triggers;
 mod loss;

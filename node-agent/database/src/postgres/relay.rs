@@ -1,14 +1,19 @@
-//! Takes the sessions of a tool that knows the live database alone to a copy of it: the name of the database is the only thing that
-//! is changed. Whoever asks for another database, or comes with another login, is refused.
+//! Takes the sessions of a tool that knows the live database alone to a copy of it.
+//! Whoever asks for another database, or comes with another login, is refused.
 //!
 //! The tool talks without encryption, on its own host; from here on the connection is what the cluster file says.
 
-use super::session::Instance;
+mod login;
+mod traffic;
+
+pub(super) use traffic::Names;
+
+use super::session::{Instance, Login};
 use crate::relay::{BEGIN_WITHIN, Refused, Route, Stream, UNENCRYPTED, encrypt};
 use bytes::{Buf, BufMut, BytesMut};
 use std::{io, sync::Arc};
 use tokio::{
-    io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, copy_bidirectional},
+    io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt},
     net::{TcpStream, UnixStream},
 };
 
@@ -22,8 +27,23 @@ const BEGIN_MAX: u32 = 10_000;
 /// The longest message before a log-in that is looked at, in bytes.
 const MESSAGE_MAX: u32 = 64 * 1024;
 
+/// How sessions get to one copy.
+pub(super) struct Relay {
+    pub route: Route,
+    /// The live server.
+    pub primary: Instance,
+    /// The trial's login.
+    pub login: Login,
+    /// Stands in for it where `pg_hba.conf` lets new logins into the live database only.
+    pub admin: Login,
+    /// What the trial's login has in the copy, but for its role.
+    pub settings: Vec<[String; 2]>,
+    pub names: Names,
+}
+
 /// One session, to its end.
-pub(super) async fn pass(mut tool: UnixStream, way: Arc<Route>) -> io::Result<()> {
+pub(super) async fn pass(mut tool: UnixStream, relay: Arc<Relay>) -> io::Result<()> {
+    let way = &relay.route;
     let begun = tokio::time::timeout(BEGIN_WITHIN, begin(&mut tool, &way.refused)).await??;
     let wanted = match begun {
         Begin::Cancel(request) => {
@@ -32,17 +52,20 @@ pub(super) async fn pass(mut tool: UnixStream, way: Arc<Route>) -> io::Result<()
         }
         Begin::Session(wanted) => wanted,
     };
-    let request = match redirected(&wanted, &way) {
-        Ok(request) => request,
+    let startup = match Startup::read(&wanted, way) {
+        Ok(startup) => startup,
         Err(why) => {
             way.refused.note(&why);
             return tool.write_all(&refusal(&why)).await;
         }
     };
-    let mut server = tokio::time::timeout(BEGIN_WITHIN, connect(&way.instance)).await??;
-    server.write_all(&request).await?;
-    greet(&mut server, &mut tool).await?;
-    copy_bidirectional(&mut tool, &mut server).await.map(drop)
+    let entered = tokio::time::timeout(BEGIN_WITHIN, login::enter(&mut tool, &startup, &relay)).await?;
+    match entered
+        .inspect_err(|error| way.refused.note(&format!("a session did not get to the copy: {error}")))?
+    {
+        Some(session) => traffic::pass(tool, session, &relay).await,
+        None => Ok(()),
+    }
 }
 
 /// What a client begins with.
@@ -84,38 +107,48 @@ async fn begin(tool: &mut (impl AsyncRead + AsyncWrite + Unpin), refused: &Refus
     }
 }
 
-/// The same begin for the copy, or why not.
-fn redirected(begin: &[u8], way: &Route) -> Result<BytesMut, String> {
-    let (version, rest) = begin.split_at_checked(4).ok_or("it says nothing")?;
-    let mut words = rest.split(|byte| *byte == 0);
-    let (mut user, mut database) = (None, None);
-    let mut kept: Vec<&[u8]> = Vec::new();
-    while let Some(name) = words.next().filter(|name| !name.is_empty()) {
-        let value = words.next().ok_or("a setting has no value")?;
-        match name {
-            b"database" => database = Some(value),
-            b"user" => {
-                user = Some(value);
-                kept.extend([name, value]);
+/// What a client asks for.
+#[derive(Debug)]
+struct Startup<'a> {
+    version: &'a [u8],
+    user: &'a [u8],
+    /// Names and values in turn.
+    settings: Vec<&'a [u8]>,
+}
+
+impl<'a> Startup<'a> {
+    /// Or why it is refused.
+    fn read(begin: &'a [u8], way: &Route) -> Result<Self, String> {
+        let (version, rest) = begin.split_at_checked(4).ok_or("it says nothing")?;
+        let mut words = rest.split(|byte| *byte == 0);
+        let (mut startup, mut database) = (Self { version, user: &[], settings: Vec::new() }, None);
+        while let Some(name) = words.next().filter(|name| !name.is_empty()) {
+            let value = words.next().ok_or("a setting has no value")?;
+            match name {
+                b"database" => database = Some(value),
+                b"user" => startup.user = value,
+                b"replication" => return Err("it asks for a replication connection".to_owned()),
+                _ => startup.settings.extend([name, value]),
             }
-            _ => kept.extend([name, value]),
         }
+        way.is_login(startup.user)?;
+        // Without a name the server takes the login's.
+        way.is_live(database.unwrap_or(startup.user))?;
+        Ok(startup)
     }
-    way.is_login(user.unwrap_or_default())?;
-    // Without a name the server takes the login's.
-    way.is_live(database.or(user).unwrap_or_default())?;
-    kept.extend([b"database".as_slice(), way.copy.as_bytes()]);
-    let mut request = BytesMut::new();
-    request.put_u32(0);
-    request.extend_from_slice(version);
-    for word in kept {
-        request.extend_from_slice(word);
-        request.put_u8(0);
+
+    /// The same for this login and database. The client's settings outweigh `defaults`, and `forced` ones outweigh those.
+    fn request(&self, user: &[u8], database: &str, defaults: &[[String; 2]], forced: &[&str]) -> BytesMut {
+        let words = [b"user", user]
+            .into_iter()
+            .chain(defaults.iter().flatten().map(String::as_bytes))
+            .chain(self.settings.iter().copied());
+        let mut body = self.version.to_vec();
+        for word in words.chain(forced.iter().copied().chain(["database", database, ""]).map(str::as_bytes)) {
+            body.extend(word.iter().chain(&[0]));
+        }
+        framed(0, &body).split_off(1)
     }
-    request.put_u8(0);
-    let length = u32::try_from(request.len()).map_err(|_| "it is too long")?;
-    request.get_mut(..4).ok_or("it is empty")?.copy_from_slice(&length.to_be_bytes());
-    Ok(request)
 }
 
 /// An error as the server would send it.
@@ -141,29 +174,7 @@ fn framed(kind: u8, body: &[u8]) -> BytesMut {
     message
 }
 
-/// Passes the server's first answers on. Where it offers to bind the log-in to its encryption, which the tool does not see, that offer
-/// is left out: a client would take it for an attack.
-async fn greet(
-    server: &mut (impl AsyncRead + Unpin),
-    tool: &mut (impl AsyncWrite + Unpin),
-) -> io::Result<()> {
-    loop {
-        let kind = server.read_u8().await?;
-        let length = server.read_u32().await?;
-        if !(4..=MESSAGE_MAX).contains(&length) {
-            return Err(io::Error::other(format!("an answer of {length} bytes")));
-        }
-        let mut body = vec![0; length as usize - 4];
-        server.read_exact(&mut body).await?;
-        tool.write_all(&framed(kind, &unbound(kind, &body))).await?;
-        // Before it asks who is there, the server only says which protocol it knows.
-        if kind != b'v' {
-            return Ok(());
-        }
-    }
-}
-
-/// Ways to log in, without those that are bound to an encrypted channel.
+/// Ways to log in, without those that are bound to an encryption which the tool does not see: it would take them for an attack.
 fn unbound(kind: u8, body: &[u8]) -> Vec<u8> {
     /// The number of the message that lists them.
     const WAYS: [u8; 4] = [0, 0, 0, 10];
@@ -202,7 +213,18 @@ mod tests {
     fn way() -> Route {
         let instance = Instance::parse("127.0.0.1:5432").unwrap();
         let refused = Refused::default();
-        Route { instance, live: "shop".into(), copy: "lk_trial_1".into(), login: "lk_1".into(), refused }
+        Route {
+            instance,
+            live: "shop".into(),
+            copy: "lk_trial_1".into(),
+            login: "lk_1".into(),
+            refused,
+            admits_application: Arc::default(),
+        }
+    }
+
+    fn redirected(begin: &[u8], way: &Route) -> Result<BytesMut, String> {
+        Startup::read(begin, way).map(|startup| startup.request(startup.user, &way.copy, &[], &[]))
     }
 
     fn begin_of(words: &[&str]) -> Vec<u8> {

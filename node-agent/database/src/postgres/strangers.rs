@@ -47,12 +47,8 @@ impl Sessions for Session {
         self.rows("select pg_terminate_backend($1::text::int)::text", &[&seen.pid]).await.map(drop)
     }
 
-    async fn none_prepared(&self, database: &str) -> Answer<()> {
-        let prepared = self.column(PREPARED, &[&database]).await?;
-        if prepared.is_empty() {
-            return Ok(());
-        }
-        Err(DatabaseCode::PreparedTransaction.refuse(format!("{database} has {}", prepared.join("; "))))
+    async fn prepared(&self, database: &str) -> Answer<Vec<String>> {
+        self.column(PREPARED, &[&database]).await
     }
 }
 

@@ -120,15 +120,12 @@ impl Activity for MsSql {
         }
     }
 
-    async fn none_prepared(session: &Session, database: &str) -> Answer<()> {
-        let prepared = session.column(&PREPARED.replace("{database}", &literal(database))).await?;
-        if prepared.is_empty() {
-            return Ok(());
-        }
-        Err(DatabaseCode::PreparedTransaction.refuse(format!(
-            "{database} has transactions that MS DTC must settle, or KILL 'ID' WITH COMMIT or ROLLBACK: {}",
-            prepared.join(", ")
-        )))
+    async fn prepared(session: &Session, database: &str) -> Answer<Vec<String>> {
+        let ids = session.column(&PREPARED.replace("{database}", &literal(database))).await?;
+        Ok(ids
+            .iter()
+            .map(|id| format!("{id}, which MS DTC must settle, or KILL 'ID' WITH COMMIT or ROLLBACK"))
+            .collect())
     }
 
     async fn counter(session: &Session, database: &str) -> Answer<String> {

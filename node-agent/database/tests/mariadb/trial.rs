@@ -247,3 +247,26 @@ async fn a_server_with_a_replica_gives_no_more_than_the_room_that_was_named() {
     copier.clean().await.unwrap();
     assert_eq!(bed.databases("lk\\_trial"), "");
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_application_gets_the_copy_with_its_own_password_and_changes_are_counted() {
+    let bed = Bed::new();
+    bed.server.sql("", "alter user app@'%' identified by 'own'");
+    let copy = copied(&bed.adapter("n1"), None).await.unwrap();
+    let before = copy.outline().await.unwrap();
+    let write = async |password, sql| tool(&*copy, &["-uapp", password, "appdb", "-e", sql]).await;
+    assert!(write("-pown", "do 1").await.is_err());
+    copy.admit_application();
+    assert!(write("-pwrong", "do 1").await.is_err() && copy.refused().is_none());
+    write(
+        "-pown",
+        "insert into record (body) values ('new'); alter table record add tag int, add index by_tag (tag)",
+    )
+    .await
+    .unwrap();
+    assert!(write("-pown", "insert into appdb.record (body) values ('new')").await.is_err());
+    let changed = lockkeeper_core::plan::trial::changes(&before, &copy.outline().await.unwrap());
+    let changed: Vec<_> = changed.iter().map(|one| (one.name.as_str(), one.detail.as_str())).collect();
+    assert_eq!(changed, [("record", "1"), ("record.tag", "int(11)"), ("record.by_tag", "(tag)")]);
+    assert_eq!(bed.server.sql("appdb", "select count(*) from record"), "500");
+}

@@ -7,7 +7,7 @@ use super::{
     ssh::{Answer, Calls},
 };
 use crate::error::CliError;
-use lockkeeper_coordinator::doctor::DoctorView;
+use lockkeeper_core::preflight::doctor::DoctorView;
 use lockkeeper_core::{
     ids::MemberName,
     setup::{Act, Deed, Host},

@@ -1,11 +1,11 @@
 //! What people and scripts are told: what was so already, what was done, what is left to them, and the next command.
 
 use crate::{error::CliError, exit::Exit, out, render::visible};
-use lockkeeper_coordinator::{
-    doctor::DoctorView,
+use lockkeeper_core::setup::{Act, Seen, Wanted, notes};
+use lockkeeper_core::{
+    preflight::doctor::DoctorView,
     preflight::{Finding, FindingVerdict, text as findings},
 };
-use lockkeeper_core::setup::{Act, Seen, Wanted, notes};
 use serde::Serialize;
 use std::collections::BTreeMap;
 

@@ -325,6 +325,9 @@ fn access(table: &Section<'_>, engine: Option<Engine>) -> Access {
         upgrade_connections: get(|can| can.connection_limit, "upgrade_connections")
             .and_then(|item| item.number(1..=UPGRADE_CONNECTIONS_MAX)),
         poolers: poolers.iter().filter_map(pooler).collect(),
+        pooler_reset: get(|can| can.poolers, "pooler_reset")
+            .and_then(|item| item.texts())
+            .unwrap_or_default(),
         holders: get(|can| can.windows_accounts, "holders")
             .and_then(|item| holders(&item))
             .unwrap_or_default(),

@@ -7,7 +7,6 @@ use crate::{
     plan::{
         Strategy,
         action::{Action, ActionKind, MaintenanceServer},
-        limits,
         step::{Direction, OwedKey, Step, Target, Who},
     },
     profile::model::{On, Stage, StepTemplate, Wait},
@@ -73,7 +72,8 @@ impl Expansion<'_> {
         let target = Target::Maintenance(server.balancer.clone());
         let key = Some(OwedKey(target.to_string()));
         let (owes, settles) = if turns_on { (key, None) } else { (None, key) };
-        let made = Made { owes, settles, ..Made::new(action, target, Who::Executor, limits::defaults(kind)) };
+        let made =
+            Made { owes, settles, ..Made::new(action, target, Who::Executor, kind.properties().limits) };
         self.push(&Frame { stage: &stage, template: &template, way }, made, None, None);
     }
 

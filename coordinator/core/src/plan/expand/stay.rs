@@ -5,7 +5,6 @@ use crate::{
     ids::DatabaseName,
     plan::{
         action::{Action, ActionKind},
-        limits,
         order::Lane,
         stay,
         step::{Direction, Phase, Target, Who},
@@ -55,7 +54,7 @@ impl Expansion<'_> {
             return;
         };
         let made =
-            Made::new(action, Target::Database(database), Who::ExecutorNotHolder, limits::defaults(kind));
+            Made::new(action, Target::Database(database), Who::ExecutorNotHolder, kind.properties().limits);
         self.order.begin(Wait::All);
         self.push(&frame, made, None, None);
         self.order.end();

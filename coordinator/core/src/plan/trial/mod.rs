@@ -2,9 +2,14 @@
 //!
 //! Pure: nothing is tried here. Of a plan only that counts which the upgrade of its databases needs.
 
+mod blame;
 mod history;
+mod report;
+mod setup;
 
 pub use history::{TRIALS_KEPT, TrialHistory};
+pub use report::{Outline, SchemaChange, StartState, TableOutline, TrialReport, changes};
+pub use setup::{TrialSetup, TrialStart};
 
 use super::{
     Action, ActionKind, Plan, Step, Target, Targets, Who,
@@ -48,6 +53,9 @@ pub struct TrialOrder {
     pub release: Option<StageRelease>,
     /// What is run on the copy of each database, one after the other.
     pub upgrades: Vec<UpgradeDatabase>,
+    /// What is done around that.
+    #[serde(default)]
+    pub setup: TrialSetup,
     /// It is broken off when more sessions than this are at work on the server; none: however many.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub most_active: Option<u32>,
@@ -141,6 +149,9 @@ pub struct Trial {
     /// How it ended; none while it is under way.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub end: Option<TrialEnd>,
+    /// What else it has observed.
+    #[serde(default, skip_serializing_if = "TrialReport::is_empty")]
+    pub report: TrialReport,
 }
 
 /// How a trial ended.
@@ -171,6 +182,9 @@ pub struct Tried {
     /// What would stop the rollout at this moment, with its remedy; known to whoever began the trial.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub in_the_way: Vec<String>,
+    /// A part of what the member's last trial has printed, and the offset of the next part, if that was asked.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub output: Option<(String, u64)>,
 }
 
 impl TrialOrder {
@@ -192,7 +206,7 @@ pub enum TrialVerdict {
     Succeeded,
     /// The night would have failed too.
     Failed,
-    /// It tells nothing of the night: it was broken off, or could not be done here.
+    /// Inconclusive: it was broken off, or the sandbox or the copy may be the cause of its failure.
     Open,
 }
 
@@ -230,7 +244,11 @@ fn upgrades(plan: &Plan) -> impl Iterator<Item = &UpgradeDatabase> {
 }
 
 /// What `member` would try of a plan, or why nothing.
-pub fn order(plan: &Plan, member: &MemberName) -> Result<TrialOrder, Report> {
+pub fn order(
+    plan: &Plan,
+    member: &MemberName,
+    settings: &crate::spec::trial::TrialSettings,
+) -> Result<TrialOrder, Report> {
     let refused = |text: &str, found: String, help: &str| {
         Report::one(Fault::new(FaultCode::TrialImpossible, text).found(found).help(help))
     };
@@ -267,6 +285,7 @@ pub fn order(plan: &Plan, member: &MemberName) -> Result<TrialOrder, Report> {
         way: TrialWay::of(plan),
         targets: plan.targets.clone(),
         release: plan.steps.iter().find_map(stages),
+        setup: TrialSetup::of(plan, member, settings),
         upgrades,
         most_active: None,
         rate: None,
@@ -290,19 +309,34 @@ fn counting<'t>(plan: &Plan, trials: &'t TrialHistory, now: LogTime) -> Vec<(Dat
     found
 }
 
+/// Why trials speak against an upgrade of a database.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum TrialObjection {
+    /// One has not ended on this member.
+    UnderWay(MemberName),
+    /// The one that decides has failed.
+    Failed {
+        /// Where.
+        on: MemberName,
+        /// How.
+        told: String,
+    },
+    /// One must have passed.
+    NonePassed,
+}
+
 /// What speaks against beginning a plan, by the trials that are known. `asked`: each upgrade must have been tried.
-pub fn against(plan: &Plan, trials: &TrialHistory, now: LogTime, asked: bool) -> Vec<Fault> {
+pub fn against(
+    plan: &Plan,
+    trials: &TrialHistory,
+    now: LogTime,
+    asked: bool,
+) -> Vec<(DatabaseName, TrialObjection)> {
     let way = TrialWay::of(plan);
     let upgraded: BTreeSet<&DatabaseName> = upgrades(plan).map(|upgrade| &upgrade.database).collect();
-    let again = format!("lockkeeper trial --to {}", plan.to);
-    let faults = upgraded.into_iter().filter_map(|database| {
-        let subject = database.as_str();
+    let objection = |database: &DatabaseName| {
         if let Some(trial) = trials.under_way(database) {
-            return Some(Fault::would_stop(
-                subject,
-                format!("a trial of its upgrade is under way on {}", trial.on),
-                "wait for its end, or break it off with Ctrl-C where it was begun",
-            ));
+            return Some(TrialObjection::UnderWay(trial.on.clone()));
         }
         // The night does not restore what a program keeps, so only a trial by this very program shows that it can be restored.
         let way_back = plan.targets.databases.get(database).map(|spec| &spec.way_back);
@@ -310,18 +344,12 @@ pub fn against(plan: &Plan, trials: &TrialHistory, now: LogTime, asked: bool) ->
         let trial = trials.deciding(database, &way, now);
         let trial = trial.filter(|trial| program.is_none_or(|program| trial.way_back == *program));
         match trial.and_then(|trial| Some((&trial.on, trial.end.as_ref()?))) {
-            Some((on, end)) => (end.verdict == TrialVerdict::Failed).then(|| {
-                let found = format!("this upgrade was tried on a copy on {on} and failed: {}", end.told);
-                Fault::would_stop(subject, found, format!("see to that, then try again: {again}"))
-            }),
-            None => (asked || program.is_some()).then(|| {
-                Fault::new(FaultCode::NotTried, format!("the upgrade of {database} was not tried on a copy"))
-                    .found("no trial of this upgrade in the last 7 days")
-                    .help(format!("{again}; or begin all the same with --anyway"))
-            }),
+            Some((on, end)) => (end.verdict == TrialVerdict::Failed)
+                .then(|| TrialObjection::Failed { on: on.clone(), told: end.told.clone() }),
+            None => (asked || program.is_some()).then_some(TrialObjection::NonePassed),
         }
-    });
-    faults.collect()
+    };
+    upgraded.into_iter().filter_map(|database| Some((database.clone(), objection(database)?))).collect()
 }
 
 /// Gives a plan the times that its databases took in their trials, and answers what people are told of those. Limits stay.
@@ -373,8 +401,8 @@ fn told(database: &DatabaseName, trial: &Trial) -> String {
     let Some(end) = &trial.end else { return format!("{database}: under way on {}", trial.on) };
     let came = match end.verdict {
         TrialVerdict::Succeeded => "the copy was upgraded",
-        TrialVerdict::Failed => "FAILED, as the night would: see lockkeeper trial",
-        TrialVerdict::Open => "tells nothing",
+        TrialVerdict::Failed => "FAILED: see lockkeeper trial",
+        TrialVerdict::Open => "inconclusive",
     };
     let (on, size, whole) = (&trial.on, size(trial.bytes), trial.whole());
     format!("{database}, {} on {on}, {size} in {whole}: {came}", utc(end.at))

@@ -1,6 +1,7 @@
 //! Stages and steps of a profile.
 
 use super::Context;
+use crate::step::properties::{Performer, PlacedBy};
 use crate::{
     document::{Item, Section, closest},
     fault::{Fault, FaultCode},
@@ -255,50 +256,15 @@ fn kind(item: &Item<'_>) -> Option<ActionKind> {
     }
 }
 
-/// Steps of a grant, of the restore, of an adoption and of a clean-up: leaving one out or putting it elsewhere would break the grant or the fixed order
-/// of a restore, so no profile may.
 const fn reserved(kind: ActionKind) -> bool {
-    matches!(
-        kind,
-        ActionKind::MintCredential
-            | ActionKind::AdmitHolder
-            | ActionKind::CloseGrant
-            | ActionKind::RestoreDatabase
-            | ActionKind::JudgeSchema
-            | ActionKind::MaintenanceOn
-            | ActionKind::MaintenanceOff
-            | ActionKind::CleanUp
-    )
+    matches!(kind.properties().placed_by, PlacedBy::Planner)
 }
 
 /// What a kind of step is repeated for.
 const fn natural(kind: ActionKind) -> On {
-    match kind {
-        ActionKind::StageRelease
-        | ActionKind::SwitchRelease
-        | ActionKind::Drain
-        | ActionKind::Admit
-        | ActionKind::StopService
-        | ActionKind::StartService
-        | ActionKind::Prove
-        | ActionKind::ChangeSetting
-        | ActionKind::RestoreSetting
-        | ActionKind::KeepSetting
-        | ActionKind::CleanUp
-        | ActionKind::Run => On::Each,
-        ActionKind::ProveNoWriters
-        | ActionKind::Backup
-        | ActionKind::ProveBackup
-        | ActionKind::ShutDoor
-        | ActionKind::OpenDoor
-        | ActionKind::RestoreDatabase
-        | ActionKind::JudgeSchema
-        | ActionKind::CopyFiles
-        | ActionKind::MaintenanceOn
-        | ActionKind::MaintenanceOff => On::Database,
-        ActionKind::MintCredential
-        | ActionKind::AdmitHolder
-        | ActionKind::UpgradeDatabase
-        | ActionKind::CloseGrant => On::Holder,
+    match kind.properties().by {
+        Performer::Member | Performer::Server | Performer::MemberOrShared => On::Each,
+        Performer::Shared => On::Database,
+        Performer::Migrator | Performer::BesideMigrator => On::Holder,
     }
 }

@@ -109,6 +109,7 @@ fn config(plan: &Plan, at: LogTime) -> Config {
         text: String::new(),
         profile: String::new(),
         spec: ClusterSpec {
+            trial: Default::default(),
             cluster: plan.cluster.clone(),
             profile: plan.bound.profile.clone(),
             voters: Voters::Auto,

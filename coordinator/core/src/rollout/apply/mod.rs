@@ -124,7 +124,7 @@ fn change(state: &mut State, at: &At<'_>, command: &Command) -> Result<Option<Ro
         Command::Approve { plan, reference, credential } => {
             approvals::approve(state, at, plan, reference, credential.as_ref())?
         }
-        Command::Apply { plan } => return plans::start(state, at, plan).map(Some),
+        Command::Apply { plan, skipped } => return plans::start(state, at, plan, skipped).map(Some),
         Command::SetExecutor { rollout, target, member } => {
             assign::set_executor(state, at, *rollout, target, member)?;
         }

@@ -49,8 +49,20 @@ pub(super) fn set_cluster(
     Ok(())
 }
 
-pub(super) fn start(state: &mut State, at: &At<'_>, plan: &Plan) -> Result<RolloutId, Rejection> {
+pub(super) fn start(
+    state: &mut State,
+    at: &At<'_>,
+    plan: &Plan,
+    skipped: &std::collections::BTreeSet<String>,
+) -> Result<RolloutId, Rejection> {
     let actor = at.actor(Right::Operate)?;
+    let waived = Vec::from_iter(skipped.iter().map(String::as_str)).join(", ");
+    if waived.len() > crate::rollout::limits::TEXT_MAX {
+        return Err(Rejection::Limit(format!(
+            "{} bytes of skipped findings",
+            crate::rollout::limits::TEXT_MAX
+        )));
+    }
     if let Some(running) = &state.rollout {
         // The same plan applied twice attaches.
         if running.plan.hash == plan.hash {
@@ -86,6 +98,7 @@ pub(super) fn start(state: &mut State, at: &At<'_>, plan: &Plan) -> Result<Rollo
         by: actor.clone(),
         approvals,
         rollback: None,
+        skipped: skipped.clone(),
         cancelled: BTreeMap::new(),
         started: at.time,
         trace: at.trace.to_owned(),
@@ -102,6 +115,14 @@ pub(super) fn start(state: &mut State, at: &At<'_>, plan: &Plan) -> Result<Rollo
         events: Vec::new(),
     };
     rollout.note(at.index, at.time, None, format!("started by {}: {} -> {}", actor.name, plan.from, plan.to));
+    if !waived.is_empty() {
+        rollout.note(
+            at.index,
+            at.time,
+            None,
+            format!("{} skipped the preflight findings {waived}", actor.name),
+        );
+    }
     state.approvals.remove(&plan.hash);
     state.rollout = Some(rollout);
     Ok(id)

@@ -4,10 +4,11 @@
 //! away. Nothing that was seen before is believed without a fresh look where its effect is supposed to hold still.
 
 use super::{At, outcome};
+use crate::step::properties::AfterRecovery;
 use crate::{
     identity::Right,
     ids::{Generation, MemberName},
-    plan::{ActionKind, Direction, Step, Who},
+    plan::{Direction, Step, Who},
     rollout::{
         command::HaltCause,
         excluded::Exclusion,
@@ -127,37 +128,12 @@ fn stands(rollout: &Rollout, step: &Step, lost: &BTreeSet<MemberName>, by_lost: 
     let holds =
         step.owes.as_ref().and_then(|key| rollout.owed.get(key)).is_some_and(|owed| owed.state.is_open());
     let own = matches!(&step.who, Who::Member(member) if lost.contains(member));
-    match step.action.kind() {
-        ActionKind::Drain
-        | ActionKind::StopService
-        | ActionKind::ShutDoor
-        | ActionKind::MaintenanceOn
-        | ActionKind::ChangeSetting => holds,
-        // A lost member's host may be another one now.
-        ActionKind::StageRelease
-        | ActionKind::SwitchRelease
-        | ActionKind::StartService
-        | ActionKind::Prove => own,
-        ActionKind::ProveNoWriters => rollout.no_return().is_none(),
-        // A look alone, and what follows it rests on what it saw.
-        ActionKind::JudgeSchema => true,
-        // The set lay on a lost host. Past the point of no return another set would be of another state.
-        ActionKind::Backup | ActionKind::ProveBackup => by_lost && rollout.no_return().is_none(),
-        ActionKind::MintCredential
-        | ActionKind::AdmitHolder
-        | ActionKind::UpgradeDatabase
-        | ActionKind::CloseGrant
-        // Names were swapped in one go, or not at all.
-        | ActionKind::RestoreDatabase
-        // They lie where all members reach them; the new release may have written there since.
-        | ActionKind::CopyFiles
-        | ActionKind::OpenDoor
-        | ActionKind::Admit
-        | ActionKind::MaintenanceOff
-        | ActionKind::RestoreSetting
-        | ActionKind::KeepSetting
-        // What is gone is gone, and on another host nothing is found that fits.
-        | ActionKind::CleanUp
-        | ActionKind::Run => false,
+    match step.action.kind().properties().after_recovery {
+        AfterRecovery::WhileInForce => holds,
+        AfterRecovery::IfHostLost => own,
+        AfterRecovery::BeforeNoReturn => rollout.no_return().is_none(),
+        AfterRecovery::IfBackupLost => by_lost && rollout.no_return().is_none(),
+        AfterRecovery::Always => true,
+        AfterRecovery::Never => false,
     }
 }

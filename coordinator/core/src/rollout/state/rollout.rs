@@ -26,6 +26,8 @@ pub struct Rollout {
     pub by: Actor,
     /// The approvals that counted; empty if it began while an agent of 0.2.0 or older was there.
     pub approvals: Vec<Approval>,
+    /// The findings of the preflight checks that were waived at its start.
+    pub skipped: std::collections::BTreeSet<String>,
     /// What `lockkeeper rollback` has decided about it.
     pub rollback: Option<RollbackRecord>,
     /// When.

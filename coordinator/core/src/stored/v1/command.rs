@@ -192,6 +192,11 @@ enum CommandV1 {
         step: u32,
         reason: String,
     },
+    /// As `Apply`, with waived findings.
+    ApplySkipping {
+        plan_json: String,
+        skipped: Vec<String>,
+    },
 }
 
 #[derive(Serialize, Deserialize)]

@@ -25,6 +25,8 @@ struct RolloutV1 {
     by: Actor,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     approvals: Vec<Approval>,
+    #[serde(default, skip_serializing_if = "std::collections::BTreeSet::is_empty")]
+    skipped: std::collections::BTreeSet<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     rollback: Option<RollbackRecord>,
     started: LogTime,
@@ -104,6 +106,7 @@ impl From<RolloutV1> for Rollout {
             by: stored.by,
             approvals: stored.approvals,
             rollback: stored.rollback,
+            skipped: stored.skipped,
             started: stored.started,
             trace: stored.trace,
             course,

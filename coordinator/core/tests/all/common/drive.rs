@@ -182,7 +182,10 @@ impl Group {
         let approve =
             Command::Approve { plan: plan.hash.clone(), reference: "CHG-2".into(), credential: None };
         self.must(Some(&person("bea", Role::Approver)), approve);
-        self.commit(Some(&person("ola", Role::Operator)), Command::Apply { plan: Box::new(plan) })
+        self.commit(
+            Some(&person("ola", Role::Operator)),
+            Command::Apply { plan: Box::new(plan), skipped: [].into() },
+        )
     }
 
     fn planned(
@@ -241,7 +244,10 @@ impl Group {
         let approve =
             Command::Approve { plan: plan.hash.clone(), reference: "CHG-1".into(), credential: None };
         self.must(Some(&person("bea", Role::Approver)), approve);
-        self.must(Some(&person("ola", Role::Operator)), Command::Apply { plan: Box::new(plan.clone()) });
+        self.must(
+            Some(&person("ola", Role::Operator)),
+            Command::Apply { plan: Box::new(plan.clone()), skipped: [].into() },
+        );
     }
 
     pub fn facts(&mut self) -> Facts {

@@ -12,3 +12,18 @@ pub fn enter(_dir: &Path) -> io::Result<Apart> {
 pub async fn serve(_dir: &Path, _apart: &Apart) -> io::Result<()> {
     Err(io::ErrorKind::Unsupported.into())
 }
+
+/// There are none.
+pub enum Services {}
+
+impl Services {
+    /// Refuses.
+    pub async fn start(_apart: &Apart) -> io::Result<Self> {
+        Err(io::ErrorKind::Unsupported.into())
+    }
+
+    /// Never comes to this.
+    pub async fn alone(&self) {
+        match *self {}
+    }
+}

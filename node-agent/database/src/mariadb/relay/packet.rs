@@ -12,6 +12,7 @@ const COMPRESSED: u32 = 1 << 5;
 const PROTOCOL_41: u32 = 1 << 9;
 const ENCRYPTED: u32 = 1 << 11;
 const COUNTED_PROOF: u32 = 1 << 15;
+const NAMES_PLUGIN: u32 = 1 << 19;
 
 /// The fixed part of a client's first packet, in bytes. It begins with what the client can do.
 const FIXED: usize = 32;
@@ -66,6 +67,12 @@ impl Packet {
         Self { number: self.number.wrapping_add(1), body }
     }
 
+    /// The twenty random bytes of a server's greeting, which stand in two parts behind its version.
+    pub fn challenge(&self) -> Option<Vec<u8>> {
+        let (_, rest) = text(&self.body)?;
+        Some([rest.get(4..12)?, rest.get(31..43)?].concat())
+    }
+
     /// Takes encryption and compression out of a server's greeting; whether it offered the first.
     pub fn hide_encryption(&mut self) -> bool {
         // Behind the version's text: its end, the session's number, eight bytes of the challenge and an empty one.
@@ -85,7 +92,7 @@ impl Packet {
 }
 
 /// A client's first packet.
-#[derive(Debug, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Hello {
     can: u32,
     fixed: Vec<u8>,
@@ -129,6 +136,14 @@ impl Hello {
     pub fn encrypted(&mut self) -> Vec<u8> {
         self.can |= ENCRYPTED;
         [&self.can.to_le_bytes()[..], &self.fixed].concat()
+    }
+
+    /// Makes it that of another login, with a proof by `mysql_native_password`.
+    pub fn log_in_as(&mut self, user: &str, proof: &[u8; 20]) {
+        (self.user, self.proof) = (user.into(), [&[20][..], proof].concat());
+        if let Some((_, attributes)) = text(&self.rest).filter(|_| self.can & NAMES_PLUGIN != 0) {
+            self.rest = [b"mysql_native_password\0", attributes].concat();
+        }
     }
 
     /// As it is sent.

@@ -35,7 +35,11 @@ impl CommandV1 {
             Command::Approve { plan, reference, credential: None } => {
                 CommandV1::Approve { plan: plan.0, reference }
             }
-            Command::Apply { plan } => CommandV1::Apply { plan_json: crate::plan::render(&plan) },
+            Command::Apply { plan, skipped } if !skipped.is_empty() => CommandV1::ApplySkipping {
+                plan_json: crate::plan::render(&plan),
+                skipped: skipped.into_iter().collect(),
+            },
+            Command::Apply { plan, .. } => CommandV1::Apply { plan_json: crate::plan::render(&plan) },
             Command::SetExecutor { rollout, target, member } => CommandV1::SetExecutor {
                 rollout: rollout.0,
                 target: TargetV1::of(&target),
@@ -152,7 +156,12 @@ impl CommandV1 {
                 reference,
                 credential: Some(crate::ids::CredentialId(credential)),
             },
+            CommandV1::ApplySkipping { plan_json, skipped } => Command::Apply {
+                skipped: skipped.into_iter().collect(),
+                plan: serde_json::from_slice(plan_json.as_bytes()).map_err(|e| malformed("plan", e))?,
+            },
             CommandV1::Apply { plan_json } => Command::Apply {
+                skipped: [].into(),
                 plan: serde_json::from_slice(plan_json.as_bytes()).map_err(|e| malformed("plan", e))?,
             },
             CommandV1::SetExecutor { rollout, target, member: m } => Command::SetExecutor {

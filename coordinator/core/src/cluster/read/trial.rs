@@ -1,0 +1,47 @@
+//! `[trial]`.
+
+use crate::{
+    document::{Item, Section, is_host},
+    spec::trial::{TrialService, TrialSettings},
+};
+use toml::de::DeValue;
+
+pub(super) fn read(top: &Section<'_>) -> TrialSettings {
+    let Some(table) = top.get("trial").and_then(|item| item.table()) else { return TrialSettings::default() };
+    let list = |key| table.get(key).and_then(|item| item.list()).unwrap_or_default();
+    let start = table.get("start").and_then(|item| match item.value() {
+        DeValue::Boolean(starts) => (!starts).then(Vec::new),
+        _ => command(&item),
+    });
+    let settings = TrialSettings {
+        start,
+        services: list("services").iter().filter_map(service).collect(),
+        hosts: list("hosts").iter().filter_map(host).collect(),
+        database_ports: list("database_ports").iter().filter_map(port).collect(),
+    };
+    table.finish();
+    settings
+}
+
+fn command(item: &Item<'_>) -> Option<Vec<String>> {
+    let words = item.texts()?;
+    if words.is_empty() { item.wrong_type("a program and its arguments") } else { Some(words) }
+}
+
+fn host(item: &Item<'_>) -> Option<String> {
+    let name = item.text()?;
+    if is_host(name) { Some(name.to_owned()) } else { item.wrong_type("a host name without a port") }
+}
+
+fn port(item: &Item<'_>) -> Option<u16> {
+    item.number(1..=65_535)?.try_into().ok()
+}
+
+fn service(item: &Item<'_>) -> Option<TrialService> {
+    let table = item.table()?;
+    let command =
+        table.need("command", "write command = [\"PROGRAM\", \"ARGUMENT\"]").and_then(|item| command(&item));
+    let port = table.need("port", "write the port on which it listens").and_then(|item| port(&item));
+    table.finish();
+    Some(TrialService { command: command?, port: port? })
+}

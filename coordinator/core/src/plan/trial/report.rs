@@ -1,0 +1,132 @@
+//! What a trial has observed besides its verdict.
+
+use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// Changes, lines of each list, and characters of a text that the log keeps of one trial.
+const CHANGES_MAX: usize = 200;
+const LINES_MAX: usize = 12;
+const TEXT_MAX: usize = 400;
+
+/// See the module.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct TrialReport {
+    /// What the migration changed: tables first, then rows, columns and indexes.
+    pub changes: Vec<SchemaChange>,
+    /// How many more there are.
+    pub more_changes: u64,
+    /// What came of starting the new release; none if it was not started.
+    pub start: Option<StartState>,
+    /// What the sandbox or the copy refused.
+    pub refused: Vec<String>,
+    /// What differs from the rollout, or was not tried.
+    pub notes: Vec<String>,
+    /// The error lines of what failed.
+    pub errors: Vec<String>,
+}
+
+/// See [`TrialReport::start`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum StartState {
+    /// Its health check has no result yet.
+    Starting,
+    /// It passed.
+    Healthy,
+    /// It did not.
+    Unhealthy,
+}
+
+/// One thing that the migration changed.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SchemaChange {
+    /// `table`, `column`, `index` or `rows`.
+    pub kind: String,
+    /// The table, or `TABLE.NAME`.
+    pub name: String,
+    /// `added`, `changed` or `removed`.
+    pub change: String,
+    /// The definition, or the number of rows.
+    pub detail: String,
+}
+
+/// The tables of a copy at one moment, by name.
+pub type Outline = BTreeMap<String, TableOutline>;
+
+/// One table.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct TableOutline {
+    /// Definitions of columns and indexes, by kind and name.
+    pub parts: BTreeMap<(String, String), String>,
+    /// Rows inserted, updated and deleted so far. Where only their number is known, that is the first.
+    pub rows: [u64; 3],
+}
+
+/// What differs. The columns and indexes of a table that came or went are not listed.
+pub fn changes(before: &Outline, after: &Outline) -> Vec<SchemaChange> {
+    let mut all = Vec::new();
+    let mut note = |kind: &str, name: &str, change: &str, detail: &str| {
+        all.push(SchemaChange {
+            kind: kind.into(),
+            name: name.into(),
+            change: change.into(),
+            detail: detail.into(),
+        })
+    };
+    for table in before.keys().filter(|table| !after.contains_key(*table)) {
+        note("table", table, "removed", "");
+    }
+    for (table, new) in after {
+        let old = before.get(table);
+        let ([inserted, updated, deleted], was) = (new.rows, old.map_or([0; 3], |old| old.rows));
+        let removed = deleted.saturating_sub(was[2]) + was[0].saturating_sub(inserted);
+        for (change, rows) in [
+            ("added", inserted.saturating_sub(was[0])),
+            ("changed", updated.saturating_sub(was[1])),
+            ("removed", removed),
+        ] {
+            if rows > 0 {
+                note("rows", table, change, &rows.to_string());
+            }
+        }
+        let Some(old) = old else {
+            note("table", table, "added", "");
+            continue;
+        };
+        for part @ (kind, name) in old.parts.keys().chain(new.parts.keys()).collect::<BTreeSet<_>>() {
+            let name = format!("{table}.{name}");
+            match (old.parts.get(part), new.parts.get(part)) {
+                (None, Some(new)) => note(kind, &name, "added", new),
+                (Some(old), None) => note(kind, &name, "removed", old),
+                (Some(old), Some(new)) if old != new => {
+                    note(kind, &name, "changed", &format!("{old} -> {new}"))
+                }
+                _ => {}
+            }
+        }
+    }
+    all.sort_by_key(|change| {
+        ["table", "rows", "column", "index"].iter().position(|kind| *kind == change.kind)
+    });
+    all
+}
+
+impl TrialReport {
+    /// Whether it says nothing, as that of an agent older than 0.3.0.
+    pub fn is_empty(&self) -> bool {
+        *self == Self::default()
+    }
+
+    /// Cuts it to what the log keeps, without repeated lines.
+    pub fn shorten(&mut self) {
+        let clip = |text: &mut String| text.truncate(text.floor_char_boundary(TEXT_MAX));
+        self.more_changes += self.changes.len().saturating_sub(CHANGES_MAX) as u64;
+        self.changes.truncate(CHANGES_MAX);
+        self.changes.iter_mut().for_each(|change| clip(&mut change.detail));
+        for lines in [&mut self.refused, &mut self.notes, &mut self.errors] {
+            let mut seen = BTreeSet::new();
+            lines.iter_mut().for_each(clip);
+            lines.retain(|line| seen.len() < LINES_MAX && seen.insert(line.clone()));
+        }
+    }
+}

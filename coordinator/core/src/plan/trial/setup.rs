@@ -1,0 +1,124 @@
+//! What a trial does around the migration, by the steps that the plan has for the same member.
+
+use crate::{
+    ids::MemberName,
+    plan::{
+        Action, ActionKind, Plan, Step, Target,
+        action::{Probe, ServiceSpec, SwitchRelease, Until},
+    },
+    spec::trial::TrialSettings,
+    time::Millis,
+};
+use serde::{Deserialize, Serialize};
+
+/// PgBouncer's.
+const POOLER_PORT: u16 = 6432;
+
+/// The sandbox is thrown away, so nothing in it needs time to stop.
+const STOP_WAIT: Millis = Millis(200);
+
+/// See the module.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+pub struct TrialSetup {
+    /// From the cluster file.
+    pub settings: TrialSettings,
+    /// Links that are switched before the migration.
+    pub switches: Vec<SwitchRelease>,
+    /// Steps that prepare the migration, and that a trial does not take.
+    pub omitted: Vec<String>,
+    /// How the new release is started, or why it is not; none from an agent older than 0.3.0.
+    pub start: Option<Result<TrialStart, String>>,
+}
+
+/// The start of the new release on the migrated copy.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct TrialStart {
+    /// Links that are switched before it.
+    pub switches: Vec<SwitchRelease>,
+    /// The member's service.
+    pub service: ServiceSpec,
+    /// Its health check.
+    pub until: Until,
+    /// How long that may take to pass.
+    pub within: Millis,
+}
+
+impl TrialSetup {
+    pub(super) fn of(plan: &Plan, member: &MemberName, settings: &TrialSettings) -> Self {
+        let own = |step: &&Step| !matches!(&step.target, Target::Member(other) if other != member);
+        let steps: Vec<&Step> = plan.steps.iter().filter(own).collect();
+        let migration = steps
+            .iter()
+            .position(|step| step.action.kind() == ActionKind::UpgradeDatabase)
+            .unwrap_or_default();
+        let (before, _) = steps.split_at(migration);
+        let mut settings = settings.clone();
+        if settings.database_ports.is_empty()
+            && plan.targets.databases.values().any(|database| !database.access.poolers.is_empty())
+        {
+            settings.database_ports.push(POOLER_PORT);
+        }
+        let start = match &settings.start {
+            Some(command) if command.is_empty() => {
+                Err("the cluster file says trial.start = false".to_owned())
+            }
+            _ if plan.targets.databases.len() > 1 => {
+                Err("it has several databases, and a trial copies one at a time".to_owned())
+            }
+            _ => start(&steps),
+        };
+        Self { settings, switches: switches(before), omitted: omitted(before), start: Some(start) }
+    }
+}
+
+fn start(steps: &[&Step]) -> Result<TrialStart, String> {
+    let first = steps.iter().enumerate().find_map(|(at, step)| match &step.action {
+        Action::StartService(start) => Some((steps.split_at(at), &start.service)),
+        _ => None,
+    });
+    let ((before, after), service) = first.ok_or("the plan does not start it")?;
+    if let Some(step) = omitted(before).first() {
+        return Err(format!("it may need {step}"));
+    }
+    let check = after.iter().find_map(|step| match &step.action {
+        Action::Prove(check) if check.by_hand.is_empty() => Some((check, step.deadline.hard)),
+        _ => None,
+    });
+    let (check, within) = check.ok_or("it has no health check")?;
+    let probes: Vec<Probe> =
+        check.probes.iter().filter(|probe| !matches!(probe, Probe::Sql { .. })).cloned().collect();
+    if probes.is_empty() {
+        return Err("its health check asks only the live database".to_owned());
+    }
+    let log = match service {
+        ServiceSpec::Process { log, .. } => log.clone(),
+        ServiceSpec::Command { .. } | ServiceSpec::Windows(_) => String::new(),
+    };
+    let until = Until {
+        probes,
+        settle: check.settle,
+        interval: check.interval,
+        stop_wait: STOP_WAIT,
+        log,
+        stays: false,
+    };
+    Ok(TrialStart { switches: switches(before), service: service.clone(), until, within })
+}
+
+fn switches(steps: &[&Step]) -> Vec<SwitchRelease> {
+    steps
+        .iter()
+        .filter_map(|step| match &step.action {
+            Action::SwitchRelease(switch) => Some(switch.clone()),
+            _ => None,
+        })
+        .collect()
+}
+
+fn omitted(steps: &[&Step]) -> Vec<String> {
+    let omitted =
+        steps.iter().filter(|step| step.may_install() || step.action.kind() == ActionKind::CopyFiles);
+    omitted
+        .map(|step| format!("step {} ({}), which a trial does not take", step.id, step.action.kind()))
+        .collect()
+}

@@ -1,0 +1,42 @@
+//! What agents last observed of their applications, as findings.
+
+use super::{Finding, FindingVerdict};
+use crate::{
+    fault::Fault,
+    ids::MemberName,
+    observe::HealthState,
+    plan::{Action, Plan},
+    rollout::Word,
+    view::Sighting,
+};
+use std::collections::BTreeMap;
+
+/// Members that should serve and do not. Nobody serving stands in the way.
+pub(super) fn failing(sightings: &BTreeMap<MemberName, Sighting>) -> Vec<Finding> {
+    let all: Vec<_> =
+        sightings.iter().filter_map(|(member, seen)| Some((member, seen.health.as_ref()?))).collect();
+    let nobody_serves = all.iter().all(|(_, health)| health.state.is_failure());
+    let verdict = if nobody_serves { FindingVerdict::Blocked } else { FindingVerdict::Warning };
+    let failing = all.into_iter().filter(|(_, health)| health.state.is_failure()).map(|(member, health)| {
+        let text = format!("its application did not serve {} s ago: {}", health.age.0 / 1000, health.text);
+        let remedy =
+            "read the application's log and start it; after a bad upgrade: lockkeeper rollback --reason TEXT";
+        Finding::new(member.as_str(), verdict, Word::MemberFailed, text, remedy)
+    });
+    failing.collect()
+}
+
+/// A warning about members of which neither the process nor a health check of `plan` tells which release runs.
+pub fn release_unknown(sightings: &BTreeMap<MemberName, Sighting>, plan: Option<&Plan>) -> Option<Fault> {
+    let asks = |plan: &Plan| {
+        let tells = |action: &Action| matches!(action, Action::Prove(check) if check.probes.iter().any(|p| p.expects(plan.to.as_str())));
+        plan.from == plan.to || plan.steps.iter().any(|step| tells(&step.action))
+    };
+    let unknown = sightings.iter().filter(|(_, seen)| {
+        seen.health
+            .as_ref()
+            .is_some_and(|health| health.state == HealthState::Healthy && health.running.is_none())
+    });
+    let names: Vec<&str> = unknown.map(|(member, _)| member.as_str()).collect();
+    (!names.is_empty() && !plan.is_some_and(asks)).then(|| Fault::release_unknown(&names))
+}

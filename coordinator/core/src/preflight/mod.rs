@@ -1,0 +1,76 @@
+//! Preflight: what the steps need ([`Needs`]), what agents are asked for that ([`questions`]), what their answers mean
+//! ([`findings`]), and whether a plan may start ([`gate`]). `check`, `trial`, `apply` and `doctor` all use it.
+
+mod acts;
+mod addresses;
+mod agents;
+mod balancers;
+pub mod code;
+mod databases;
+pub mod doctor;
+mod finding;
+pub mod gate;
+mod health;
+mod machines;
+mod needs;
+pub mod questions;
+
+pub use addresses::Addresses;
+pub use agents::WARN_BELOW;
+pub use databases::{clients, foreign_locks};
+pub use finding::{Finding, FindingVerdict, count, summary, text};
+pub use health::release_unknown;
+pub use needs::Needs;
+
+use crate::{
+    cluster::ClusterSpec,
+    ids::MemberName,
+    observe::{APPLICATION, HostFacts},
+    rollout::State,
+    time::LogTime,
+    view::Sighting,
+};
+use std::collections::BTreeMap;
+
+/// What each agent said, or why nothing.
+pub type Looks = BTreeMap<MemberName, Result<HostFacts, String>>;
+
+/// All that bears on a rollout.
+pub fn findings(state: &State, spec: &ClusterSpec, looks: &Looks, now: LogTime) -> Vec<Finding> {
+    let mut all: Vec<Finding> =
+        spec.agents().filter_map(|(name, _)| agents::agent(state, spec, looks, name)).collect();
+    all.extend(
+        spec.databases.iter().flat_map(|(name, database)| databases::findings(spec, name, database, looks)),
+    );
+    all.extend(clients(state, spec, looks));
+    all.extend(acts::findings(looks));
+    all.extend(agents::certificates(state, now));
+    all.extend(agents::late(looks));
+    all.extend(state.rollout.as_ref().map(|rollout| {
+        let text = format!("rollout {} is {}", rollout.id, rollout.status().word());
+        Finding::new(
+            "rollout",
+            FindingVerdict::Blocked,
+            code::ROLLOUT_ACTIVE,
+            text,
+            "lockkeeper status --why",
+        )
+    }));
+    all
+}
+
+/// What `check` shows without changing its exit code: it stands in no rollout's way, and scripts go on from a clean `check`.
+pub fn remarks(
+    state: &State,
+    spec: &ClusterSpec,
+    looks: &Looks,
+    sightings: &BTreeMap<MemberName, Sighting>,
+) -> Vec<Finding> {
+    let unknown = release_unknown(sightings, None).map(|fault| {
+        Finding::new(APPLICATION, FindingVerdict::Warning, fault.code.to_string(), fault.message, fault.help)
+    });
+    machines::uncut(looks).into_iter().chain(unknown).chain(balancers::out(state, spec, looks)).collect()
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,32 @@
+//! `[trial]`: what a site adds to the sandbox of a trial.
+
+use serde::{Deserialize, Serialize};
+
+/// See the module.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct TrialSettings {
+    /// Starts the new release in place of its service's command; empty: it is not started.
+    pub start: Option<Vec<String>>,
+    /// Started inside, before the migration and before the application.
+    pub services: Vec<TrialService>,
+    /// Names that lead into the sandbox.
+    pub hosts: Vec<String>,
+    /// Ports on which the application reaches its database, besides the server's own.
+    pub database_ports: Vec<u16>,
+}
+
+/// A private instance of something that the application needs, such as a cache.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct TrialService {
+    /// Runs it in the foreground.
+    pub command: Vec<String>,
+    /// It is ready when it listens here.
+    pub port: u16,
+}
+
+impl TrialSettings {
+    /// Whether the cluster file says nothing.
+    pub fn is_empty(&self) -> bool {
+        *self == Self::default()
+    }
+}

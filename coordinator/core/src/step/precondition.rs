@@ -1,0 +1,123 @@
+//! What must hold for a step to work. [`Action::preconditions`](super::Action::preconditions) says which step needs what.
+
+use super::action::{
+    CommandSpec, CredentialDelivery, Probe, Prove, ServiceAction, ServiceSpec, Setting, UpgradeDatabase,
+};
+use crate::{
+    ids::{BalancerName, DatabaseName, SettingName},
+    path::is_absolute,
+};
+use serde::{Deserialize, Serialize};
+
+/// One thing that a step needs, of every agent that may get the step.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Precondition {
+    /// Something on its own host.
+    Host(HostCondition),
+    /// The application's status and its health check agree.
+    Application,
+    /// The agent can set the balancer's servers.
+    Balancer(BalancerName),
+    /// The agent can lock the database, back it up and restore it.
+    Database(DatabaseName),
+    /// Nobody writes once the members are stopped.
+    OnlyMembersWrite(DatabaseName),
+    /// A temporary login gets in from the host, and no other tool holds the migration's lock.
+    Migratable(DatabaseName),
+    /// The command that resets its poolers can be started, if it has one.
+    PoolerReset(DatabaseName),
+    /// The setting can be read and changed.
+    Setting(SettingName),
+}
+
+/// What a host can tell without changing anything.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum HostCondition {
+    /// The system would start this program.
+    Program(String),
+    /// This directory exists.
+    Directory(String),
+    /// This file exists.
+    File(String),
+    /// This is a link, or nothing is there.
+    Link(String),
+    /// This template can be filled in, and has a place for the password.
+    LoginTemplate(String),
+    /// One of these URLs or `HOST:PORT` leads to this host.
+    OwnAddress(Vec<String>),
+}
+
+impl HostCondition {
+    /// The file that it is about, which an earlier step may make.
+    pub const fn path_mut(&mut self) -> Option<&mut String> {
+        match self {
+            Self::Program(path) | Self::Directory(path) | Self::File(path) | Self::LoginTemplate(path) => {
+                Some(path)
+            }
+            Self::Link(_) | Self::OwnAddress(_) => None,
+        }
+    }
+}
+
+/// Whether a path is known before the rollout.
+fn is_fixed(path: &str) -> bool {
+    !path.is_empty() && !["{database.", "{token}", "{setting."].iter().any(|value| path.contains(value))
+}
+
+pub(super) fn directory(path: &str) -> Vec<Precondition> {
+    Vec::from_iter(is_fixed(path).then(|| Precondition::Host(HostCondition::Directory(path.to_owned()))))
+}
+
+pub(super) fn command(command: &CommandSpec) -> Vec<Precondition> {
+    let program = command.argv.first().filter(|_| !command.shell).and_then(|program| {
+        match (is_absolute(program), program.contains('/')) {
+            (false, true) => Some(format!("{}/{program}", command.dir)),
+            (false, false) if command.env.contains_key("PATH") => None,
+            _ => Some(program.clone()),
+        }
+    });
+    let program =
+        program.filter(|program| is_fixed(program)).map(HostCondition::Program).map(Precondition::Host);
+    program.into_iter().chain(directory(&command.dir)).collect()
+}
+
+pub(super) fn service(step: &ServiceAction, starts: bool) -> Vec<Precondition> {
+    let mut needs = match (&step.service, starts) {
+        (ServiceSpec::Process { command: run, .. } | ServiceSpec::Command { start: run, .. }, true)
+        | (ServiceSpec::Command { stop: run, .. }, false) => command(run),
+        (ServiceSpec::Process { .. }, false) | (ServiceSpec::Windows(_), _) => Vec::new(),
+    };
+    needs.push(Precondition::Application);
+    needs
+}
+
+pub(super) fn migration(step: &UpgradeDatabase) -> Vec<Precondition> {
+    let mut needs = command(&step.command);
+    if let CredentialDelivery::FileTemplate { template } = &step.credential {
+        let told_otherwise = step.command.env.values().any(|value| value.contains("{credential.password}"));
+        let condition = if told_otherwise { HostCondition::File } else { HostCondition::LoginTemplate };
+        needs.push(Precondition::Host(condition(template.clone())));
+    }
+    needs.push(Precondition::Migratable(step.database.clone()));
+    needs
+}
+
+pub(super) fn health_check(step: &Prove) -> Vec<Precondition> {
+    // A person may yet install what is asked.
+    if !step.by_hand.is_empty() {
+        return Vec::new();
+    }
+    let programs = step.probes.iter().flat_map(|probe| match probe {
+        Probe::Command { command: run, .. } => command(run),
+        _ => Vec::new(),
+    });
+    let addresses: Vec<String> = step.probes.iter().filter_map(Probe::address).map(str::to_owned).collect();
+    programs
+        .chain((!addresses.is_empty()).then_some(Precondition::Host(HostCondition::OwnAddress(addresses))))
+        .collect()
+}
+
+pub(super) fn setting(step: &Setting) -> Vec<Precondition> {
+    [command(&step.write), vec![Precondition::Setting(step.name.clone())]].concat()
+}

@@ -1,0 +1,100 @@
+//! Sends notices to people while this node leads, and commits what came of each.
+//!
+//! Which are due `core::rollout::notices` says. A leader that dies between sending and committing leaves the notice to the next
+//! one, which sends it again under the same id.
+
+use crate::{group::local_group::LocalGroup, limits};
+use async_trait::async_trait;
+use futures::future::join_all;
+use lockkeeper_core::{
+    cluster::{NoticeKind, Receiver},
+    ids::{MemberName, RequestId},
+    rollout::{
+        Command, Facts,
+        notices::{Errand, Notice, SendResult, errands},
+    },
+    time::{BootTime, LogTime, Millis},
+};
+use lockkeeper_proto::port::{Clock, Group as _, Proposal};
+use std::{collections::BTreeMap, sync::Arc};
+use tokio::sync::watch;
+use tracing::{info, warn};
+
+/// Carries a notice to whoever shall be told.
+#[async_trait]
+pub trait Messenger: Send + Sync + 'static {
+    /// Hands a notice over; why it was not taken, if so. `console` is where people can look.
+    async fn tell(&self, to: &Receiver, notice: &Notice, console: &str) -> Result<(), String>;
+}
+
+/// What the loop needs.
+pub struct Notices {
+    /// This node.
+    pub me: MemberName,
+    /// This node's group.
+    pub group: Arc<LocalGroup>,
+    /// What the leader loop sees; none while this node does not lead.
+    pub facts: watch::Receiver<Option<Facts>>,
+    /// Time.
+    pub clock: Arc<dyn Clock>,
+    /// The way to people.
+    pub messenger: Arc<dyn Messenger>,
+}
+
+impl Notices {
+    /// Runs until its task is ended.
+    pub async fn run(self) {
+        let mut since: BTreeMap<String, BootTime> = BTreeMap::new();
+        loop {
+            self.clock.sleep(limits::NOTICE_TICK).await;
+            let facts = self.facts.borrow().clone();
+            let Some(facts) = facts else {
+                since.clear();
+                continue;
+            };
+            let state = self.group.follow().borrow().state.clone();
+            let now = self.clock.boot();
+            let mut due = errands(&state, &facts, LogTime(self.clock.wall_ms()));
+            since.retain(|key, _| due.iter().any(|errand| errand.key == *key));
+            due.retain(|errand| {
+                let begun = *since.entry(errand.key.clone()).or_insert(now);
+                now.since(begun) >= pause(errand)
+            });
+            join_all(due.iter().map(|errand| self.send(errand))).await;
+            for errand in due {
+                since.remove(&errand.key);
+            }
+        }
+    }
+
+    /// This node's page: it leads, so it lives.
+    fn console(&self) -> String {
+        let state = self.group.follow().borrow().state.clone();
+        let mine = state.nodes.get(&self.me).map(|node| node.address.as_str());
+        format!("https://{}/", mine.unwrap_or_default())
+    }
+
+    async fn send(&self, errand: &Errand) {
+        let Errand { key, to, notice, .. } = errand;
+        let error = self.messenger.tell(to, notice, &self.console()).await.err();
+        match &error {
+            None => info!(notice = %notice.id, %to, "people were told"),
+            Some(why) => warn!(code = "notice-failed", notice = %notice.id, %to, %why, "not taken"),
+        }
+        let command = Command::Notified(SendResult { key: key.clone(), error });
+        let id = RequestId(uuid::Uuid::now_v7().to_string());
+        let proposal = Proposal { id, actor: None, trace: String::new(), command };
+        if let Err(error) = self.group.propose_here(proposal).await {
+            warn!(%error, notice = %notice.id, "what came of a notice is not committed; it will be sent again");
+        }
+    }
+}
+
+/// How long a notice waits before it is sent: a hold may be over in a moment, and who failed gets time to come back.
+fn pause(errand: &Errand) -> Millis {
+    match (errand.tries, errand.notice.kind) {
+        (0, NoticeKind::Hold | NoticeKind::Gate) => limits::NOTICE_HOLD_LASTS,
+        (0, NoticeKind::Halt | NoticeKind::OwedAge | NoticeKind::Done) => Millis(0),
+        (tries, _) => Millis(limits::NOTICE_AGAIN.0 << (tries.min(10) - 1)),
+    }
+}

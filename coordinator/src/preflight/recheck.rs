@@ -1,0 +1,86 @@
+//! Looks again at all that a plan needs, when its rollout has waited before the outage: for its window, or for a person.
+//!
+//! Decides nothing: the core holds the first step that users notice back until this look has ended well.
+
+use super::Preflight;
+use crate::{
+    api::{Api, plans::in_force},
+    limits,
+};
+use futures::future::{BoxFuture, pending};
+use lockkeeper_core::{
+    ids::RolloutId,
+    plan::Plan,
+    rollout::{Facts, LastLook, State, puts_users_out},
+    time::{BootTime, Millis},
+};
+use std::sync::Arc;
+
+/// What one look found.
+struct LookResult {
+    rollout: RolloutId,
+    at: BootTime,
+    /// What would stop the rollout; none: nothing.
+    stops: Option<String>,
+}
+
+/// The looks of one leader. The default asks nobody, and no step waits for it.
+#[derive(Default)]
+pub struct LastLooks {
+    api: Option<Api>,
+    asked: Option<BoxFuture<'static, LookResult>>,
+    seen: Option<LookResult>,
+}
+
+impl LastLooks {
+    /// None has been made yet.
+    pub const fn new(api: Api) -> Self {
+        Self { api: Some(api), asked: None, seen: None }
+    }
+
+    /// How the look before the next step stands; none if it needs none. Begins one where it is due.
+    pub fn before(&mut self, state: &State, facts: &Facts) -> Option<LastLook> {
+        let (api, rollout) = (self.api.as_ref()?, state.rollout.as_ref()?);
+        let waited = Millis(api.clock.wall_ms().saturating_sub(rollout.started.0));
+        if waited < limits::LOOK_HOLDS || !puts_users_out(rollout, facts) {
+            return None;
+        }
+        let seen = self.seen.as_ref().filter(|seen| seen.rollout == rollout.id);
+        let age = seen.map(|seen| facts.now.since(seen.at));
+        let told = seen.and_then(|seen| seen.stops.clone());
+        let holds = if told.is_some() { limits::LOOK_AGAIN } else { limits::LOOK_HOLDS };
+        let is_fresh = age.is_some_and(|age| age < holds);
+        if !is_fresh && self.asked.is_none() {
+            self.asked = Some(Box::pin(look(api.clone(), state.clone(), rollout.id, rollout.plan.clone())));
+        }
+        match told {
+            Some(why) => Some(LastLook::Stops(why)),
+            None if is_fresh => None,
+            None => Some(LastLook::UnderWay),
+        }
+    }
+
+    /// Ends when a look has ended; never while there is none.
+    pub async fn ended(&mut self) {
+        match &mut self.asked {
+            Some(asked) => self.seen = Some(asked.await),
+            None => pending().await,
+        }
+        self.asked = None;
+    }
+}
+
+async fn look(api: Api, state: State, rollout: RolloutId, plan: Arc<Plan>) -> LookResult {
+    let checked = async {
+        let (config, profile) = in_force(&state).ok()?;
+        let mut checks = Preflight::new(&api, &state, &config, &profile, Some(&plan));
+        checks.skipped = state.rollout.as_ref()?.skipped.clone();
+        let (looks, findings) = checks.run().await;
+        checks.decide(&looks, &findings).err()
+    };
+    let stops = checked.await.map(|report| {
+        let faults = report.faults.iter().map(|fault| format!("{}: {}", fault.message, fault.found));
+        faults.collect::<Vec<_>>().join("; ")
+    });
+    LookResult { rollout, at: api.clock.boot(), stops }
+}

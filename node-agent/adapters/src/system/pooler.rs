@@ -1,0 +1,13 @@
+//! A pooler keeps the statements of clients that came during the lockout. They must not arrive after it.
+
+use crate::exec::{Job, direct};
+use lockkeeper_agent::host::{Failure, Work};
+use lockkeeper_core::plan::{Action, limits};
+
+/// Runs the database's `pooler_reset` if `work` unlocks it.
+pub(super) async fn reset(work: &Work) -> Result<(), Failure> {
+    let Action::OpenDoor(step) = &work.action else { return Ok(()) };
+    let command = work.targets.databases.get(&step.database).map(|database| &database.access.pooler_reset);
+    let Some(command) = command.filter(|command| !command.is_empty()) else { return Ok(()) };
+    direct::run(&Job::look(command.clone(), limits::COMMAND)).await?.judge("pooler_reset", &[])
+}

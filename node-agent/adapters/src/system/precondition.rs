@@ -1,0 +1,99 @@
+//! Evaluates what steps need of this host: beforehand for the preflight checks, and at a step that has failed for its cause.
+
+use super::{login_file, machine};
+use crate::{HostCode, exec, files::switch};
+use lockkeeper_agent::host::{Failure, Proof};
+use lockkeeper_core::{
+    observe::Requirement,
+    preflight::code,
+    step::{Action, HostCondition, Precondition, endpoint},
+};
+use std::{net::ToSocketAddrs as _, path::Path};
+
+/// What was seen. Blocks.
+fn evaluate(condition: &HostCondition) -> Result<String, Failure> {
+    let unmet = |code: &str, text| Failure { code: code.to_owned(), text };
+    match condition {
+        HostCondition::Program(path) => exec::startable(path)
+            .map(|()| format!("{path} can be started"))
+            .map_err(|why| HostCode::CommandNotStarted.failure(why)),
+        HostCondition::Directory(path) if Path::new(path).is_file() => {
+            Err(unmet(code::MISSING, format!("{path} is no directory")))
+        }
+        HostCondition::Directory(path) | HostCondition::File(path) => std::fs::metadata(path)
+            .map(|_| format!("{path} is there"))
+            .map_err(|error| unmet(code::MISSING, format!("{path}: {error}"))),
+        HostCondition::Link(path) => {
+            switch::target(Path::new(path)).map(|_| format!("{path} can be switched"))
+        }
+        HostCondition::LoginTemplate(path) => login_file::try_out(path),
+        HostCondition::OwnAddress(addresses) => {
+            let mut resolved =
+                addresses.iter().flat_map(|address| endpoint(address).to_socket_addrs()).flatten();
+            let own = resolved.find(|address| machine::is_own(address.ip().to_canonical()));
+            own.map(|own| format!("{own} is this host")).ok_or_else(|| {
+                unmet(
+                    code::FOREIGN_HEALTH,
+                    format!(
+                        "its health check asks another host: {}; write {{member.host}} there",
+                        addresses.join(", ")
+                    ),
+                )
+            })
+        }
+    }
+}
+
+/// Blocks.
+pub(super) fn proof(need: Requirement) -> Proof {
+    let what = match need.condition {
+        HostCondition::Program(_) => "program",
+        HostCondition::Directory(_) => "directory",
+        HostCondition::File(_) => "file",
+        HostCondition::Link(_) => "link",
+        HostCondition::LoginTemplate(_) => "template",
+        HostCondition::OwnAddress(_) => "address",
+    };
+    super::facts::proof(&need.subject, &format!("{what} of {}", need.step), evaluate(&need.condition))
+}
+
+/// Adds the unmet preconditions to the failure of a command that did not start, of which the system says only "not found".
+pub(super) fn explained(action: &Action, mut failure: Failure) -> Failure {
+    for need in action.preconditions().iter().filter(|_| failure.code == HostCode::CommandNotStarted.as_str())
+    {
+        if let Precondition::Host(condition) = need
+            && let Err(unmet) = evaluate(condition)
+        {
+            failure.text += &format!("; {}", unmet.text);
+        }
+    }
+    failure
+}
+
+#[cfg(all(test, unix))]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_condition_is_met_or_has_its_code() {
+        use HostCondition::{Directory, File, Link, OwnAddress, Program};
+        let root = tempfile::tempdir().unwrap();
+        let path = |name: &str| root.path().join(name).display().to_string();
+        std::fs::write(path("file"), "").unwrap();
+        std::os::unix::fs::symlink(path(""), path("link")).unwrap();
+        for (met, unmet, code) in [
+            (Program("sh".into()), Program("/bin/sh -c".into()), HostCode::CommandNotStarted.as_str()),
+            (Directory(path("link")), Directory(path("file")), code::MISSING),
+            (File(path("file")), File(path("gone")), code::MISSING),
+            (Link(path("link")), Link(path("")), HostCode::ReleaseOccupied.as_str()),
+            (
+                OwnAddress(vec!["http://localhost/up".into()]),
+                OwnAddress(vec!["http://203.0.113.9:80/up".into()]),
+                code::FOREIGN_HEALTH,
+            ),
+        ] {
+            evaluate(&met).unwrap();
+            assert_eq!(evaluate(&unmet).unwrap_err().code, code);
+        }
+    }
+}

@@ -1,0 +1,333 @@
+//! What runs in the sandbox once the copy is there: the migration, then the new release. Each command finds the files that those
+//! before it have written.
+
+use super::{Tries, open, unit, written};
+use crate::{
+    HostCode, clock,
+    exec::{
+        End, Job, RunResult,
+        apart::{Apart, HIDDEN, REFUSED},
+        transcript,
+    },
+    files::stage,
+    system::{
+        blocking,
+        run::what,
+        upgrade::{add_login, credential_name, tool_job},
+    },
+    template::Values,
+};
+use lockkeeper_agent::host::Failure;
+use lockkeeper_core::{
+    ids::{DatabaseName, MemberName},
+    plan::{
+        action::{CommandSpec, OnAgentLoss, Probe, ServiceSpec, StageRelease, Until, UpgradeDatabase},
+        trial::{StartState, TrialOrder, TrialPart, TrialReport, TrialStart, TrialVerdict, changes},
+    },
+    step::endpoint,
+    time::Millis,
+};
+use lockkeeper_database::{
+    Arrivals, TrialCopy,
+    backup::durable::make_private_dir,
+    door::judge::{Judgement, judge, same},
+};
+use lockkeeper_platform::fs::OpenOptionsExt as _;
+use std::{
+    fs,
+    io::Write as _,
+    path::{Path, PathBuf},
+};
+
+/// Where golang-migrate and Flyway remember a failed migration.
+const FAILURE_MARKS: [(&str, &str); 2] =
+    [("schema_migrations", "dirty"), ("flyway_schema_history", "not success")];
+
+/// For a stop command that finds nothing running, and only removes a pid file or a lock.
+const STOP_WITHIN: Millis = Millis::from_secs(15);
+
+type Outcome<T> = Result<T, (TrialVerdict, Failure)>;
+
+pub(super) struct Run<'a> {
+    pub tries: &'a Tries,
+    pub order: &'a TrialOrder,
+    pub database: &'a DatabaseName,
+    pub copy: &'a dyn TrialCopy,
+}
+
+/// The directory of one command. Its output is kept when this is dropped, also by a trial that is broken off.
+struct CommandDir {
+    path: PathBuf,
+    title: String,
+    kept: PathBuf,
+}
+
+impl CommandDir {
+    fn read(&self, file: &str) -> String {
+        String::from_utf8_lossy(&fs::read(self.path.join(file)).unwrap_or_default()).into_owned()
+    }
+
+    fn lines(&self, file: &str) -> Vec<String> {
+        self.read(file).lines().map(str::to_owned).collect()
+    }
+}
+
+impl Drop for CommandDir {
+    fn drop(&mut self) {
+        append(&self.kept, &format!("== {}\n{}\n", self.title, self.read(transcript::FILE)));
+    }
+}
+
+fn append(file: &Path, text: &str) {
+    if let Err(error) = fs::File::options()
+        .create(true)
+        .append(true)
+        .mode(0o600)
+        .open(file)
+        .and_then(|mut file| file.write_all(text.as_bytes()))
+    {
+        tracing::warn!(%error, "the output of a trial is not kept");
+    }
+}
+
+impl Run<'_> {
+    /// Answers what was seen of the schema.
+    pub(super) async fn all(&self) -> Outcome<String> {
+        self.report(|report| report.notes = self.copy.differences());
+        let sandbox = self.sandbox().await?;
+        let before = self.copy.outline().await;
+        let (began, mut told) = (clock::boot(), Vec::new());
+        for (nth, step) in
+            self.order.upgrades.iter().filter(|step| step.database == *self.database).enumerate()
+        {
+            told.push(self.migrate(&sandbox, step, nth).await?);
+        }
+        if let Some(trial) = self.tries.known().get_mut(self.database) {
+            trial.took.insert(TrialPart::UpgradeDatabase, clock::boot().since(began));
+        }
+        let (after, layers) = (self.copy.outline().await, self.layers());
+        let of_root = blocking(move || Ok(written::owned_by_root(&layers))).await.map_err(open)?;
+        self.report(|report| {
+            match (before, after) {
+                (Ok(before), Ok(after)) => report.changes = changes(&before, &after),
+                (Err(refusal), _) | (_, Err(refusal)) => {
+                    report.notes.push(format!("what the migration changed could not be read: {refusal}"))
+                }
+            }
+            report.notes.extend(of_root.iter().map(|file| {
+                format!("the migration leaves {} to root, in a directory of another user", file.display())
+            }));
+        });
+        match &self.order.setup.start {
+            Some(Ok(start)) => self.start(sandbox, start).await?,
+            Some(Err(why)) => self.not_started(why),
+            None => {}
+        }
+        Ok(told.join("; "))
+    }
+
+    fn report<T>(&self, change: impl FnOnce(&mut TrialReport) -> T) -> Option<T> {
+        let mut known = self.tries.known();
+        let report = &mut known.get_mut(self.database)?.report;
+        let answer = change(report);
+        report.shorten();
+        Some(answer)
+    }
+
+    fn not_started(&self, why: &str) {
+        self.report(|report| report.notes.insert(0, format!("the new release was not started: {why}")));
+    }
+
+    fn layers(&self) -> PathBuf {
+        self.tries.place.join("layers")
+    }
+
+    async fn sandbox(&self) -> Outcome<Apart> {
+        let (setup, mut servers) = (&self.order.setup, self.copy.servers());
+        servers.extend(setup.settings.database_ports.iter().map(|port| ("127.0.0.1".to_owned(), *port)));
+        let staged = match &self.order.release {
+            Some(release) => self.staged(release).await.map_err(open)?,
+            None => None,
+        };
+        Ok(Apart {
+            servers,
+            seen_at: Vec::from_iter(staged),
+            layers: Some(self.layers()),
+            switches: setup.switches.clone(),
+            hosts: setup.settings.hosts.clone(),
+            services: setup.settings.services.clone(),
+            ..Apart::default()
+        })
+    }
+
+    /// Where the plan brings the release at night, it is brought beside now, and seen in its place by the tool alone.
+    async fn staged(&self, release: &StageRelease) -> Result<Option<(PathBuf, PathBuf)>, Failure> {
+        let at = PathBuf::from(&release.directory);
+        if at.read_dir().is_ok_and(|mut entries| entries.next().is_some()) {
+            return Ok(None);
+        }
+        let beside = self.tries.place.join("release");
+        let directory = beside.display().to_string();
+        let step = StageRelease { directory, ..release.clone() };
+        blocking(move || stage::stage(&step)).await?;
+        Ok(Some((beside, at)))
+    }
+
+    fn directory(&self, name: &str, title: &str) -> Outcome<CommandDir> {
+        let path = self.tries.place.join(name);
+        make_private_dir(&path)
+            .map_err(|error| open(HostCode::Files.failure(format!("{}: {error}", path.display()))))?;
+        Ok(CommandDir { path, title: format!("{}: {title}", self.database), kept: self.tries.output() })
+    }
+
+    async fn run(&self, mut sandbox: Apart, dir: &CommandDir, job: &Job) -> Outcome<RunResult> {
+        for (host, port) in
+            job.until.iter().flat_map(|until| &until.probes).filter_map(Probe::address).map(endpoint)
+        {
+            sandbox.hosts.push(host.to_owned());
+            sandbox.own_ports.push(port);
+        }
+        let no_relay = |why: &str| open(HostCode::NotApart.failure(format!("the copy's relay: {why}")));
+        let arrivals =
+            Arrivals::bind(Apart::socket(&dir.path)).map_err(|error| no_relay(&error.to_string()))?;
+        tokio::select! {
+            result = sandbox.run(&self.tries.program, &dir.path, job) => result.map_err(open),
+            () = self.copy.relay(arrivals) => Err(no_relay("it ended")),
+        }
+    }
+
+    /// Gives a command's failure its verdict.
+    fn judged<T>(&self, dir: &CommandDir, result: Result<T, Failure>) -> Outcome<T> {
+        let mut refused: Vec<String> = self.copy.refused().into_iter().chain(dir.lines(REFUSED)).collect();
+        let failure = match result {
+            Ok(passed) => {
+                self.report(|report| report.refused.extend(refused));
+                return Ok(passed);
+            }
+            Err(failure) => failure,
+        };
+        refused.extend(self.order.setup.omitted.iter().cloned());
+        let (output, hidden) = (dir.read(transcript::FILE), dir.lines(HIDDEN));
+        Err(match self.report(|report| report.blame(&output, refused, &hidden)) {
+            Some(TrialVerdict::Failed) => (TrialVerdict::Failed, failure),
+            _ => open(HostCode::NotApart.failure(format!("the sandbox may be the cause: {}", failure.text))),
+        })
+    }
+
+    async fn migrate(&self, sandbox: &Apart, step: &UpgradeDatabase, nth: usize) -> Outcome<String> {
+        let dir = self.directory(&nth.to_string(), "migration")?;
+        let job = job(step, self.copy, &dir.path, &self.tries.member)
+            .map_err(|failure| (TrialVerdict::Failed, failure))?;
+        let result = self.run(sandbox.clone(), &dir, &job).await?;
+        self.judged(&dir, self.migrated(step, without_output(result)).await)
+    }
+
+    /// As the rollout judges it.
+    async fn migrated(&self, step: &UpgradeDatabase, result: RunResult) -> Result<String, Failure> {
+        let tool = what(&step.command);
+        result.judge_all(&tool, &step.command)?;
+        let value = self.copy.value(&step.schema.query).await?;
+        for (table, failed) in FAILURE_MARKS {
+            // Most databases have no such table.
+            if self
+                .copy
+                .value(&format!("select count(*) from {table} where {failed}"))
+                .await
+                .is_ok_and(|count| count.trim() != "0")
+            {
+                return Err(HostCode::CommandFailed.failure(format!(
+                    "{tool} reported success, but left the mark of a failed migration in {table}"
+                )));
+            }
+        }
+        let before = if step.schema.before.is_empty() { "unknown" } else { &step.schema.before };
+        let seen = format!("schema {before} -> {}", value.trim());
+        match (judge(&step.schema, &value, true), &result.end) {
+            (Judgement::Finished, End::Through(proof)) => Ok(format!("{seen}, and ready: {proof}")),
+            (Judgement::Finished, _) => Ok(seen),
+            (Judgement::AsBefore, _) if same(&value, &step.schema.after) => Ok(seen),
+            (Judgement::AsBefore, _) => Err(HostCode::CommandFailed
+                .failure(format!("{tool} reported success, but schema.query still answers {before}"))),
+            (Judgement::Touched, _) => Err(HostCode::CommandFailed.failure(format!(
+                "{tool} reported success, but {seen}; schema.after is {:?}",
+                step.schema.after
+            ))),
+        }
+    }
+
+    /// What starts the application, or why that is not known.
+    async fn start_job(&self, sandbox: &Apart, start: &TrialStart) -> Result<Job, String> {
+        let mut values = Values::default();
+        values.plain("token", "trial");
+        let job = |command: &CommandSpec| {
+            values
+                .command(command)
+                .map(|command| Job::new(&command, Vec::new()))
+                .map_err(|failure| failure.text)
+        };
+        match (&self.order.setup.settings.start, &start.service) {
+            (Some(argv), _) => Ok(Job::look(argv.clone(), start.within)),
+            (None, ServiceSpec::Process { command, .. }) => job(command),
+            (None, ServiceSpec::Command { start: command, stop, .. }) => {
+                if let Some(job) = unit::job(command, &start.switches).await {
+                    return job;
+                }
+                let stop = Job { timeout: STOP_WITHIN, on_agent_loss: OnAgentLoss::Kill, ..job(stop)? };
+                let dir = self
+                    .directory("stop", "stop, with nothing running")
+                    .map_err(|(_, failure)| failure.text)?;
+                let _may_complain =
+                    self.run(Apart { services: Vec::new(), ..sandbox.clone() }, &dir, &stop).await;
+                job(command)
+            }
+            (None, ServiceSpec::Windows(_)) => Err("it is a service of Windows".to_owned()),
+        }
+    }
+
+    async fn start(&self, sandbox: Apart, start: &TrialStart) -> Outcome<()> {
+        let job = match self.start_job(&sandbox, start).await {
+            Ok(job) => Job { timeout: start.within, on_agent_loss: OnAgentLoss::Kill, ..job }
+                .until(Some(start.until.clone())),
+            Err(why) => {
+                self.not_started(&format!("{why}; name a command as trial.start"));
+                return Ok(());
+            }
+        };
+        self.report(|report| report.start = Some(StartState::Starting));
+        self.copy.admit_application();
+        let (dir, layers) = (self.directory("start", "start of the new release")?, self.layers());
+        let logs = blocking(move || Ok(written::Logs::of(layers))).await.map_err(open)?;
+        let result =
+            self.run(Apart { switches: start.switches.clone(), daemon: true, ..sandbox }, &dir, &job).await?;
+        let shown = PathBuf::from(&start.until.log);
+        append(
+            &dir.path.join(transcript::FILE),
+            &blocking(move || Ok(logs.added(&shown))).await.map_err(open)?,
+        );
+        let healthy = without_output(result).judge("the new release", &[]);
+        self.report(|report| {
+            report.start = Some(if healthy.is_ok() { StartState::Healthy } else { StartState::Unhealthy })
+        });
+        self.judged(&dir, healthy)
+    }
+}
+
+/// The report has its error lines.
+fn without_output(result: RunResult) -> RunResult {
+    RunResult { stdout: String::new(), stderr: String::new(), ..result }
+}
+
+/// The tool as at night, but for a login of the copy. It ends with its agent.
+fn job(
+    step: &UpgradeDatabase,
+    copy: &dyn TrialCopy,
+    place: &Path,
+    member: &MemberName,
+) -> Result<Job, Failure> {
+    let mut values = Values::default();
+    values.plain("token", "trial");
+    add_login(&mut values, copy.values());
+    let job = tool_job(step, step.command.clone(), values, member, &place.join(credential_name(step)))?;
+    let until = job.until.clone().map(|until| Until { stays: false, ..until });
+    Ok(Job { on_agent_loss: OnAgentLoss::Kill, until, ..job })
+}

@@ -1,0 +1,140 @@
+//! What a migration and the application meet in the copy of a trial, and that none of it reaches the live database.
+
+use super::bed::*;
+use lockkeeper_core::{cluster::Infrastructure, plan::trial::changes};
+use lockkeeper_database::{Arrivals, Copied, DatabaseAdapter as _, TrialCopy};
+use secrecy::ExposeSecret as _;
+use std::process::Stdio;
+
+async fn copied(bed: &Bed) -> Box<dyn TrialCopy> {
+    match bed.adapter("n1").copier().unwrap().copy(None, &|_| {}).await.unwrap() {
+        Copied::Ready(copy) => copy,
+        Copied::NotApart(why) | Copied::Occupied(why) => panic!("{why}"),
+        Copied::Elsewhere => panic!("nobody else tries"),
+    }
+}
+
+/// What psql prints through the relay, or its error.
+async fn client(copy: &dyn TrialCopy, [user, password]: [&str; 2], sql: &str) -> Result<String, String> {
+    let place = tempfile::tempdir().unwrap();
+    let arrivals = Arrivals::bind(place.path().join(".s.PGSQL.5432")).unwrap();
+    let mut psql = tokio::process::Command::new(super::server::bin().join("psql"));
+    psql.args(["-XqAtw", "-p5432", "-dappdb", "-U", user, "-c", sql, "-h"])
+        .arg(place.path())
+        .env("PGPASSWORD", password);
+    let ran = tokio::select! {
+        ran = psql.output() => ran.unwrap(),
+        () = copy.relay(arrivals) => unreachable!("it serves for good"),
+    };
+    let text = |bytes| String::from_utf8(bytes).unwrap().trim().to_owned();
+    if ran.status.success() { Ok(text(ran.stdout)) } else { Err(text(ran.stderr)) }
+}
+
+async fn tool(copy: &dyn TrialCopy, sql: &str) -> Result<String, String> {
+    let values = copy.values();
+    client(copy, ["credential.user", "credential.password"].map(|key| values[key].expose_secret()), sql).await
+}
+
+async fn unmet(bed: &Bed) -> Vec<String> {
+    bed.adapter("n1")
+        .own_capabilities()
+        .await
+        .into_iter()
+        .filter_map(|(_, seen)| Some(seen.err()?.code))
+        .collect()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn migration_and_application_work_on_the_copy_under_either_access_rule() {
+    let bed = Bed::new();
+    bed.server.sql("postgres", "alter role app password 'its own'");
+    let production = || {
+        bed.server.sql("appdb", "select count(*), (select count(*) from pg_db_role_setting where setconfig::text ~ '7777') from record")
+    };
+    let (before, admin) = (production(), &bed.spec.admin.as_ref().unwrap().user);
+    for database in ["all", "appdb"] {
+        bed.server.admits(&format!(
+            "host all {admin} 127.0.0.1/32 scram-sha-256\nhost {database} all 127.0.0.1/32 scram-sha-256\n"
+        ));
+        let copy = copied(&bed).await;
+        let outline = copy.outline().await.unwrap();
+        let migration = "set role app; create table tags (name text); alter table tags owner to app; alter table record add tag int;
+            create index by_tag on record (tag); update record set tag = 1; alter database appdb set work_mem = 7777";
+        tool(&*copy, migration).await.unwrap();
+        let changed = changes(&outline, &copy.outline().await.unwrap());
+        let changed: Vec<String> = changed
+            .iter()
+            .map(|one| format!("{} {} {} {}", one.change, one.kind, one.name, one.detail))
+            .collect();
+        assert_eq!(
+            changed,
+            [
+                "added table tags ",
+                "changed rows record 500",
+                "added column record.tag integer",
+                "added index record.by_tag btree (tag)"
+            ]
+        );
+        assert!(tool(&*copy, "select 1 / 0").await.is_err() && copy.refused().is_none());
+        assert_eq!(tool(&*copy, "reset role; show is_superuser").await.unwrap(), "off");
+        assert_eq!(tool(&*copy, "set role none").await.is_ok(), database == "all");
+        let write = "insert into record (body, tag) values ('new', 2) returning tag";
+        assert!(client(&*copy, ["app", "its own"], write).await.is_err() && copy.refused().is_some());
+        copy.admit_application();
+        assert_eq!(client(&*copy, ["app", "its own"], write).await.unwrap(), "2");
+        assert!(client(&*copy, ["app", "wrong"], write).await.is_err() && copy.refused().is_none());
+        drop(copy);
+        bed.adapter("n1").copier().unwrap().clean().await.unwrap();
+        assert_eq!(production(), before);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_trigger_with_dblink_fails_in_the_copy_and_that_is_the_trials_doing() {
+    let bed = Bed::new();
+    let link = format!("host=127.0.0.1 port={} dbname=appdb user=app password=own", bed.server.port);
+    bed.server.sql("appdb", &format!("alter role app password 'own'; create extension dblink; set role app; create table audit (n int); create table t (n int);
+             create function audited() returns trigger language plpgsql as
+             $$ begin perform dblink_exec('{link}', 'insert into audit values (1)'); return new; end $$;
+             create trigger audited after insert on t execute function audited()"));
+    bed.server.sql("appdb", "insert into t values (1)");
+    let copy = copied(&bed).await;
+    assert!(tool(&*copy, "insert into t values (2)").await.is_err() && copy.refused().is_some());
+    assert!(copy.differences().concat().contains("dblink"));
+    assert_eq!(bed.server.sql("appdb", "select count(*) from audit"), "1");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn what_was_left_in_the_live_database_is_found_beforehand() {
+    let mut bed = Bed::new();
+    assert!(unmet(&bed).await.is_empty());
+    assert!(
+        !bed.server
+            .psql("app", "appdb")
+            .args(["-c", "create unique index concurrently once on record ((1))"])
+            .output()
+            .unwrap()
+            .status
+            .success()
+    );
+    let copy = copied(&bed).await;
+    assert!(tool(&*copy, "create index once on record (id)").await.is_err() && copy.refused().is_none());
+    bed.server.sql("appdb", "begin; prepare transaction 'left'");
+    assert_eq!(unmet(&bed).await, ["LK5241", "LK5203"]);
+
+    bed.spec.infrastructure.push(Infrastructure {
+        login: "app".into(),
+        host: String::new(),
+        program: String::new(),
+    });
+    let mut session = bed.server.psql("app", "appdb").stdin(Stdio::piped()).spawn().unwrap();
+    wait_for("its session", || {
+        bed.server.sql("postgres", "select count(*) from pg_stat_activity where usename = 'app'") == "1"
+    });
+    let is_unstoppable =
+        async || bed.adapter("n1").foreign_locks().await.unwrap().unstoppable.contains(&"app".to_owned());
+    assert!(!is_unstoppable().await);
+    bed.server.sql("postgres", "alter role app superuser");
+    assert!(is_unstoppable().await);
+    session.wait().unwrap();
+}
