@@ -344,7 +344,14 @@ fn aimed(random: &mut StdRng, kind: Kind) -> Option<(Trigger, u64)> {
         Kind::Person(Order::Abort) if random.random_bool(0.8) => {
             Some((Trigger::On(*pick(random, &EARLY), random.random_range(0..200)), 0))
         }
-        Kind::Stranger => Some((Trigger::On(*pick(random, &EARLY), random.random_range(0..100)), 1_500)),
+        Kind::Stranger => {
+            // The backup is taken behind the lockout, where nobody gets in.
+            let at = match *pick(random, &EARLY) {
+                ActionKind::Backup | ActionKind::ProveBackup => ActionKind::ShutDoor,
+                other => other,
+            };
+            Some((Trigger::On(at, random.random_range(0..100)), 1_500))
+        }
         Kind::Misfortune(_) | Kind::Slowness(_) | Kind::Echo(_) => {
             Some((Trigger::After(random.random_range(0..3_000)), 8_000))
         }

@@ -32,7 +32,7 @@ impl FakeHost {
             return Ok(Precheck::Blocked(Blocked {
                 code: "capacity-floor".into(),
                 text: format!("without {} only {left} would be left, the floor is {floor}", step.member),
-                remedy: "put those that are missing back, or lockkeeper abort".into(),
+                remedy: "put those that are missing back".into(),
             }));
         }
         Ok(Precheck::Ready { captured: admin.to_string() })

@@ -372,7 +372,11 @@ impl Host for FakeHost {
                 Some(site) if site.answers().is_some() => HealthState::Healthy,
                 Some(_) | None => HealthState::Stopped,
             };
-            Health { state, ..Health::default() }
+            Health {
+                state,
+                text: if state.is_failure() { "it does not answer".into() } else { String::new() },
+                ..Health::default()
+            }
         });
         HostFacts {
             health,

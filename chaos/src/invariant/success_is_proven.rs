@@ -41,6 +41,8 @@ pub struct SuccessIsProven {
     dead: BTreeSet<MemberName>,
     /// Steps whose tool's last run did not end well.
     failed_tools: BTreeSet<StepId>,
+    /// By step the attempt whose tool ended well. The tool of an earlier one may wake up and be refused after that.
+    succeeded: BTreeMap<StepId, lockkeeper_core::ids::Token>,
 }
 
 impl SuccessIsProven {
@@ -176,10 +178,15 @@ impl Invariant for SuccessIsProven {
                     self.dead.insert(member.clone())
                 }
                 (Fact::Starting { .. }, Some(member), _) => self.dead.remove(member),
-                (Fact::UpgradeEnded { well: false, schema, .. }, _, Some(by)) if *schema == NEW.1 => {
+                (Fact::UpgradeEnded { well: false, schema, .. }, _, Some(by))
+                    if *schema == NEW.1 && self.succeeded.get(&by.step) < Some(&by.token) =>
+                {
                     self.failed_tools.insert(by.step)
                 }
-                (Fact::UpgradeEnded { well: true, .. }, _, Some(by)) => self.failed_tools.remove(&by.step),
+                (Fact::UpgradeEnded { well: true, .. }, _, Some(by)) => {
+                    self.succeeded.insert(by.step, by.token);
+                    self.failed_tools.remove(&by.step)
+                }
                 _ => false,
             };
         }

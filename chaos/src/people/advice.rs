@@ -91,7 +91,10 @@ impl Advice {
 
     /// The first thing that is asked of a person and that a person can do here.
     pub fn next(&self) -> Option<&Choice> {
-        let mut best = self.asked().filter_map(|wait| Some(&wait.actions.first()?.choice));
+        // Whoever took a member out of the balancer does not put it back here.
+        let mut best = self
+            .asked()
+            .filter_map(|wait| Some(&wait.actions.get(usize::from(wait.code == "capacity-floor"))?.choice));
         best.find(|choice| {
             !matches!(choice, Choice::Manual | Choice::Exclude { .. } | Choice::AcceptOwed { .. })
         })

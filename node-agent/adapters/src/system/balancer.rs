@@ -219,8 +219,7 @@ async fn too_few(
             missing.push(format!("{member} ({reading})"));
         }
     }
-    let blocked = || {
-        Blocked {
+    let blocked = || Blocked {
         code: Word::CapacityFloor.into(),
         text: format!(
             "without {} only {left} would be left in {}, the floor is {floor}; missing: {}",
@@ -228,8 +227,7 @@ async fn too_few(
             server.balancer,
             missing.join(", ")
         ),
-        remedy: "put those that are missing back into the balancer; before a point of no return also lockkeeper abort".to_owned(),
-    }
+        remedy: "put those that are missing back into the balancer".to_owned(),
     };
     Ok((left < floor).then(blocked))
 }

@@ -23,7 +23,10 @@ pub(in crate::rollout) fn wait(rollout: &Rollout, facts: &Facts, step: &Step) ->
         let remedy = if report.is_missed() {
             missed(rollout, member)
         } else {
-            vec![manual(report.remedy.clone() + &perhaps_excluded(rollout, report))]
+            remedy::or(
+                manual(report.remedy.clone() + &perhaps_excluded(rollout, report)),
+                remedy::rollback(rollout).filter(|_| report.code == Word::CapacityFloor.as_str()),
+            )
         };
         // An agent sees who is out of the balancer for other reasons.
         let holds = report.code == Word::CapacityFloor.as_str();
