@@ -129,7 +129,7 @@ installed() {
   says 'n1       install lockkeeper' 'n2       join the cluster' 'root key    library-root.pem: keep it away from this machine' \
     'give the files in olga to olga' 'next: lockkeeper --context library check'
   types '[02]' 'lockkeeper check'
-  says 'answers, application 20.6.1' 'dump and restore its structure' 'log in as an upgrade would'
+  says 'checks passed'
   types 0 'lockkeeper operator create olga --role operator'
   says 'olga is operator; give the files in olga to olga, for ~/.config/lockkeeper'
   types 0 'lockkeeper operator create rita --role approver'
@@ -140,7 +140,7 @@ first_night() {
   say "docs/first-night.md"
   types 0 'lockkeeper cluster apply cluster.toml'
   types 0 'lockkeeper trial --to 26.5.0'
-  says 'succeeded' 'schema 23 -> 26'
+  says ': passed' 'passed its health check' 'schema 23 -> 26'
   planned unapproved
   fault busy
   follows 'lockkeeper --context olga/library.toml apply night.plan --follow'

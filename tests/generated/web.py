@@ -57,7 +57,8 @@ def request(method: str, path: str) -> dict[str, Any]:
 
 def served() -> dict[str, str]:
     """The release of each member that users reach."""
-    answers = [request("GET", "/") for _ in range(4 * len(MEMBERS))]
+    # HAProxy may give a member that has just returned many requests in a row.
+    answers = [request("GET", "/") for _ in range(30 * len(MEMBERS))]
     return {answer["member"]: answer["release"] for answer in answers if "error" not in answer}
 
 

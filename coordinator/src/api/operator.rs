@@ -233,7 +233,14 @@ impl Operator for OperatorApi {
             Ok(plan) => plan,
             Err(refusal) => return Ok(Response::new(refusal)),
         };
-        let skipped = BTreeSet::from_iter(r.skip);
+        let mut skipped = BTreeSet::from_iter(r.skip);
+        // For the audit, where every agent can record it. No finding has this code.
+        if r.anyway
+            && self.0.group.follow().borrow().state.floor()
+                >= lockkeeper_core::rollout::health::OBSERVED_FEATURE
+        {
+            skipped.insert("all".to_owned());
+        }
         let checks = !r.anyway && !self.0.refuses_start(&actor, &plan);
         if let Err(faults) = self.0.may_start(&plan, checks.then(|| skipped.clone())).await? {
             return Ok(faulty(faults));

@@ -45,7 +45,9 @@ impl Route {
     /// See [`crate::TrialCopy::admit_application`].
     pub fn admit_application(&self) {
         self.admits_application.store(true, Ordering::Relaxed);
-        self.refused.0.lock().unwrap_or_else(PoisonError::into_inner).take();
+        for noted in [&self.refused.why, &self.refused.last_error] {
+            noted.lock().unwrap_or_else(PoisonError::into_inner).take();
+        }
     }
 
     /// Refuses whoever comes with another login: that one may get into the live database.
@@ -71,18 +73,33 @@ impl Route {
 
 /// See [`Route::refused`].
 #[derive(Debug, Clone, Default)]
-pub struct Refused(Arc<Mutex<Option<String>>>);
+pub struct Refused {
+    why: Arc<Mutex<Option<String>>>,
+    last_error: Arc<Mutex<Option<String>>>,
+}
 
 impl Refused {
+    /// Keeps the server's error if its SQLSTATE is about data, constraints, dependencies, a statement itself or a stored function.
+    pub fn note_error(&self, state: &str, text: &str) {
+        if ["22", "23", "2B", "42", "P0"].iter().any(|class| state.starts_with(class)) {
+            *self.last_error.lock().unwrap_or_else(PoisonError::into_inner) = Some(text.to_owned());
+        }
+    }
+
+    /// The last of those.
+    pub fn last_error(&self) -> Option<String> {
+        self.last_error.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
     /// Keeps the first reason.
     pub fn note(&self, why: &str) {
         // One text, whole after every statement.
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).get_or_insert_with(|| why.to_owned());
+        self.why.lock().unwrap_or_else(PoisonError::into_inner).get_or_insert_with(|| why.to_owned());
     }
 
     /// The first reason.
     pub fn why(&self) -> Option<String> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.why.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 }
 

@@ -77,6 +77,9 @@ pub trait TrialCopy: Send + Sync {
     /// Why a session of the tool was not taken there, if one was not.
     fn refused(&self) -> Option<String>;
 
+    /// The server's last error about a statement or the data, which the live database would give too.
+    fn last_error(&self) -> Option<String>;
+
     /// Says so if the copy lay on a trial server that has gone away since.
     async fn lost(&self) -> Option<Refusal> {
         None

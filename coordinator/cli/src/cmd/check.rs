@@ -9,7 +9,7 @@ use lockkeeper_proto::client::operator::OperatorClient;
 #[derive(Debug, clap::Args)]
 #[command(after_long_help = HELP)]
 pub struct Args {
-    /// Check the plan for this version, as `apply` will: also the new release's programs and files.
+    /// Check the plan for this version: also the new release's programs and files.
     #[arg(long, value_name = "VERSION")]
     to: Option<String>,
     /// List the checks that passed too.

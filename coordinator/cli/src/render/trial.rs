@@ -82,6 +82,8 @@ fn report(report: &TrialReport) -> Vec<String> {
         format!("{:<7}  {:<6}  {}  {}", one.change, one.kind, one.name, one.detail).trim_end().to_owned()
     }));
     let more = report.changes.len().saturating_sub(CHANGES_SHOWN) as u64 + report.more_changes;
-    lines.extend((more > 0).then(|| format!("and {more} more changes: lockkeeper trial --json")));
+    lines.extend(
+        (more > 0).then(|| format!("and {more} more changes; lockkeeper trial --json has the first 200")),
+    );
     lines
 }

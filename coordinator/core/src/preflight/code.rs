@@ -32,3 +32,5 @@ pub const ROLLOUT_ACTIVE: &str = "LK8014";
 pub const UNKNOWN_CLIENT: &str = "LK5202";
 /// A pooler may deliver statements of the old release after the lockout.
 pub const POOLER_QUEUES: &str = "LK8015";
+/// A trial is under way.
+pub const TRIAL_RUNS: &str = "LK8016";

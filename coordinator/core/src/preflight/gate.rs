@@ -118,7 +118,7 @@ pub fn trials(plan: &Plan, known: &TrialHistory, now: LogTime, required: bool) -
         };
         match objection {
             TrialObjection::UnderWay(on) => blocked(
-                code::UNFINISHED,
+                code::TRIAL_RUNS,
                 format!("a trial of its upgrade is under way on {on}"),
                 "wait for its end, or break it off with Ctrl-C where it was begun",
             ),

@@ -205,16 +205,25 @@ fn a_failure_is_the_upgrades_own_unless_the_sandbox_may_be_its_cause() {
         ("begin\nERROR: duplicate key\n\tat Errors.java\nbye", "", Failed, "ERROR: duplicate key"),
         ("cancelled: pass --yes\n", "", Failed, "cancelled: pass --yes"),
         ("no cache", "a connection to 10.0.0.9:6379", Open, "no cache"),
+        ("ERROR: null in tag", "the address of telemetry.example", Failed, "ERROR: null in tag"),
         ("x: Read-only file system", "", Open, "x: Read-only file system"),
         ("cannot open /mnt/store/a", "", Open, "cannot open /mnt/store/a"),
     ] {
         let mut report = trial::TrialReport::default();
         assert_eq!(
-            report.blame(output, refused.lines().map(str::to_owned).collect(), &["/mnt/store".into()]),
+            report.blame(
+                output,
+                refused.lines().map(str::to_owned).collect(),
+                &["/mnt/store".into()],
+                Some("null in tag")
+            ),
             verdict,
             "{output}"
         );
-        assert_eq!((report.errors, report.refused.is_empty()), (vec![shown.to_owned()], verdict == Failed));
+        assert_eq!(
+            (report.errors, report.refused.is_empty()),
+            (vec![shown.to_owned()], verdict == Failed && refused.is_empty())
+        );
     }
 }
 

@@ -131,6 +131,10 @@ impl TrialCopy for Copy {
         Ok(outline)
     }
 
+    fn last_error(&self) -> Option<String> {
+        self.route.refused.last_error()
+    }
+
     fn refused(&self) -> Option<String> {
         self.route.refused.why()
     }

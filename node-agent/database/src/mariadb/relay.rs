@@ -206,6 +206,10 @@ async fn answers(
         let packet = Packet::read(&mut server).await?;
         if let Some((_, text)) = packet.error().filter(|(code, _)| !goes_on && DENIED.contains(code)) {
             route.refused.note(&format!("it reaches for something outside of the copy ({text})"));
+        } else if let Some((_, text)) = packet.error().filter(|_| !goes_on) {
+            route
+                .refused
+                .note_error(&String::from_utf8_lossy(packet.body.get(4..9).unwrap_or_default()), &text);
         }
         goes_on = packet.is_full();
         packet.write(&mut tool).await?;

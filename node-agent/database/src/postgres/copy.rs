@@ -125,6 +125,10 @@ impl TrialCopy for Copy {
         outline::read(&self.session(Purpose::ReadAll).await?).await
     }
 
+    fn last_error(&self) -> Option<String> {
+        self.relay.route.refused.last_error()
+    }
+
     fn refused(&self) -> Option<String> {
         self.relay.route.refused.why()
     }

@@ -87,3 +87,20 @@ pub(super) async fn give_path(copy: &Session, make: &BTreeMap<String, String>, g
     }
     Ok(())
 }
+
+/// Checks that call a function, each with the statement that drops it and those that make it again.
+const CHECKS: &str = "
+select format('alter table %s drop constraint %I', k.conrelid::regclass, k.conname),
+       format('alter table %1$s add constraint %2$I %3$s; comment on constraint %2$I on %1$s is %4$L', k.conrelid::regclass, k.conname,
+              pg_get_constraintdef(k.oid), obj_description(k.oid, 'pg_constraint'))
+from pg_constraint k join pg_class c on c.oid = k.conrelid
+where k.contype = 'c' and k.coninhcount = 0 and k.convalidated and pg_has_role(c.relowner, 'usage')
+  and exists (select from pg_depend d join pg_proc p on p.oid = d.refobjid where d.classid = 'pg_constraint'::regclass
+              and d.objid = k.oid and d.refclassid = 'pg_proc'::regclass and p.probin is null)";
+
+/// A check's function may read a table whose rows come later. Drops such checks, and answers what makes them again.
+pub(super) async fn defer_checks(copy: &Session) -> Answer<Vec<String>> {
+    let (drops, adds): (Vec<_>, Vec<_>) =
+        copy.texts(CHECKS).await?.into_iter().map(|[drop, add]| (drop, add)).unzip();
+    copy.run_many(&drops).await.map(|()| adds)
+}

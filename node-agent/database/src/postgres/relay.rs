@@ -36,6 +36,8 @@ pub(super) struct Relay {
     pub login: Login,
     /// Stands in for it where `pg_hba.conf` lets new logins into the live database only.
     pub admin: Login,
+    /// No stored function could turn such a session back into the administrator.
+    pub may_borrow: bool,
     /// What the trial's login has in the copy, but for its role.
     pub settings: Vec<[String; 2]>,
     pub names: Names,

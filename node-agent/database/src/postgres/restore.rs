@@ -282,7 +282,9 @@ impl Postgres {
         }
         self.load(login, source.dump, copy, list, &["--section=pre-data"]).await?;
         functions::give_path(copy, source.make, true).await?;
+        let checks = functions::defer_checks(copy).await?;
         self.load(login, source.dump, copy, list, &["--section=data", "--section=post-data"]).await?;
+        copy.run_many(&checks).await?;
         functions::give_path(copy, source.make, false).await
     }
 

@@ -58,7 +58,7 @@ async fn migration_and_application_work_on_the_copy_under_either_access_rule() {
         ));
         let copy = copied(&bed).await;
         let outline = copy.outline().await.unwrap();
-        let migration = "set role app; create table tags (name text); alter table tags owner to app; alter table record add tag int;
+        let migration = "set role appowner; create table tags (name text); alter table tags owner to appowner; alter table record add tag int;
             create index by_tag on record (tag); update record set tag = 1; alter database appdb set work_mem = 7777";
         tool(&*copy, migration).await.unwrap();
         let changed = changes(&outline, &copy.outline().await.unwrap());
@@ -93,7 +93,7 @@ async fn migration_and_application_work_on_the_copy_under_either_access_rule() {
 async fn a_trigger_with_dblink_fails_in_the_copy_and_that_is_the_trials_doing() {
     let bed = Bed::new();
     let link = format!("host=127.0.0.1 port={} dbname=appdb user=app password=own", bed.server.port);
-    bed.server.sql("appdb", &format!("alter role app password 'own'; create extension dblink; set role app; create table audit (n int); create table t (n int);
+    bed.server.sql("appdb", &format!("alter role app password 'own'; create extension dblink; set role appowner; create table audit (n int); create table t (n int);
              create function audited() returns trigger language plpgsql as
              $$ begin perform dblink_exec('{link}', 'insert into audit values (1)'); return new; end $$;
              create trigger audited after insert on t execute function audited()"));
@@ -137,4 +137,17 @@ async fn what_was_left_in_the_live_database_is_found_beforehand() {
     bed.server.sql("postgres", "alter role app superuser");
     assert!(is_unstoppable().await);
     session.wait().unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_check_that_reads_a_table_which_is_loaded_later_is_restored() {
+    let bed = Bed::new();
+    bed.server.sql("appdb", "set role appowner; create table z_kinds (name text); insert into z_kinds values ('a');
+         create function is_kind(k text) returns boolean language sql stable as 'select exists (select from z_kinds where name = k)';
+         create table a_things (kind varchar constraint known check (is_kind(kind) and kind in ('a', 'b'))) partition by list (kind);
+         create table a_rest partition of a_things default; comment on constraint known on a_things is 'kept';
+         insert into a_things select 'a' from generate_series(1, 5000); analyze");
+    let copy = copied(&bed).await;
+    assert_eq!(tool(&*copy, "select count(*) from a_things").await.unwrap(), "5000");
+    assert!(tool(&*copy, "insert into a_rest values ('b')").await.is_err() && copy.last_error().is_some());
 }

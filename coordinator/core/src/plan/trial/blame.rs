@@ -3,7 +3,8 @@
 use super::{TrialReport, TrialVerdict};
 
 /// What programs print when they meet a limit of the sandbox that nothing else observes. Commands run in the C locale.
-const SANDBOX_WORDS: [&str; 12] = [
+const SANDBOX_WORDS: [&str; 13] = [
+    "through socket",
     "read-only file system",
     "invalid cross-device link",
     "overlayfs",
@@ -35,9 +36,16 @@ fn lines_with<'a>(output: &'a str, words: &'a [&str]) -> impl Iterator<Item = &'
 
 impl TrialReport {
     /// Notes a command that failed after printing `output`, while the sandbox `refused` these things. `hidden` are directories
-    /// that it could not show.
-    pub fn blame(&mut self, output: &str, mut refused: Vec<String>, hidden: &[String]) -> TrialVerdict {
+    /// that it could not show. A `sql_error` of the database's own that the command reports outweighs all of that.
+    pub fn blame(
+        &mut self,
+        output: &str,
+        mut refused: Vec<String>,
+        hidden: &[String],
+        sql_error: Option<&str>,
+    ) -> TrialVerdict {
         let mut errors: Vec<&str> = lines_with(output, &ERROR_WORDS).collect();
+        let is_own = sql_error.is_some_and(|error| output.contains(error));
         if errors.is_empty() {
             errors = lines_with(output, &[""]).collect();
         }
@@ -53,7 +61,7 @@ impl TrialReport {
                 lines_with(output, &SANDBOX_WORDS).take(1).map(|line| format!("by its output: {line}")),
             );
         }
-        let verdict = if refused.is_empty() { TrialVerdict::Failed } else { TrialVerdict::Open };
+        let verdict = if is_own || refused.is_empty() { TrialVerdict::Failed } else { TrialVerdict::Open };
         self.refused.splice(..0, refused);
         verdict
     }

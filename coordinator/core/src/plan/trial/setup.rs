@@ -116,8 +116,11 @@ fn switches(steps: &[&Step]) -> Vec<SwitchRelease> {
 }
 
 fn omitted(steps: &[&Step]) -> Vec<String> {
-    let omitted =
-        steps.iter().filter(|step| step.may_install() || step.action.kind() == ActionKind::CopyFiles);
+    let omitted = steps.iter().filter(|step| match &step.action {
+        Action::CopyFiles(_) => true,
+        Action::Run(run) => !run.only_looks(),
+        _ => step.may_install(),
+    });
     omitted
         .map(|step| format!("step {} ({}), which a trial does not take", step.id, step.action.kind()))
         .collect()

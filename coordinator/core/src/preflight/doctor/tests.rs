@@ -285,7 +285,7 @@ fn machines_that_would_not_be_told_apart_are_named() {
     }
     let found = seen(&state, &looks, false).findings;
     let told: Vec<(&str, &str)> = found.iter().map(|f| (f.subject.as_str(), f.code.as_str())).collect();
-    assert_eq!(told, [("machine-id", "LK6216"), ("isolation", "")]);
+    assert_eq!(told, [("machine-id", "LK6216"), ("isolation", "LK8012")]);
     assert!(found[0].text.starts_with(&format!("{one}, {two} have the same")), "{}", found[0].text);
     assert!(found[1].text.contains(&format!("on {two}:")), "{}", found[1].text);
 }
@@ -308,7 +308,7 @@ fn strangers_are_told_from_members_by_the_addresses_that_hosts_have() {
                 .into();
         let own = own.map(|own| own.iter().map(ToString::to_string).collect());
         let looks = but(&all_well(&state), "n2", |facts| facts.addresses = own);
-        let found = crate::preflight::clients(&state, spec, &but(&looks, "n1", |facts| facts.locks = seen));
+        let found = crate::preflight::clients(&state, spec, &but(&looks, "db1", |facts| facts.locks = seen));
         found.iter().map(|finding| format!("{}: {}", finding.code, finding.text)).collect::<String>()
     };
     assert!(found("192.0.2.7", Some(&[])).starts_with("LK5202: "));

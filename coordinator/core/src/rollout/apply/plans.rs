@@ -116,12 +116,7 @@ pub(super) fn start(
     };
     rollout.note(at.index, at.time, None, format!("started by {}: {} -> {}", actor.name, plan.from, plan.to));
     if !waived.is_empty() {
-        rollout.note(
-            at.index,
-            at.time,
-            None,
-            format!("{} skipped the preflight findings {waived}", actor.name),
-        );
+        rollout.note(at.index, at.time, None, format!("{} skipped preflight findings: {waived}", actor.name));
     }
     state.approvals.remove(&plan.hash);
     state.rollout = Some(rollout);

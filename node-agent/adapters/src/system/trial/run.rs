@@ -208,7 +208,9 @@ impl Run<'_> {
         };
         refused.extend(self.order.setup.omitted.iter().cloned());
         let (output, hidden) = (dir.read(transcript::FILE), dir.lines(HIDDEN));
-        Err(match self.report(|report| report.blame(&output, refused, &hidden)) {
+        // It may follow from what the copy itself has refused.
+        let sql_error = self.copy.last_error().filter(|_| self.copy.refused().is_none());
+        Err(match self.report(|report| report.blame(&output, refused, &hidden, sql_error.as_deref())) {
             Some(TrialVerdict::Failed) => (TrialVerdict::Failed, failure),
             _ => open(HostCode::NotApart.failure(format!("the sandbox may be the cause: {}", failure.text))),
         })

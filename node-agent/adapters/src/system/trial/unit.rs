@@ -60,9 +60,12 @@ async fn printed(argv: &[&str]) -> Result<String, String> {
 }
 
 async fn read(name: &str, switches: &[SwitchRelease]) -> Result<Job, String> {
-    let unit = Unit::parse(name, &printed(&["systemctl", "cat", name]).await?);
+    let mut unit = Unit::parse(name, &printed(&["systemctl", "cat", name]).await?);
     let account =
         printed(&["getent", "passwd", unit.values("User")?.last().map_or("root", String::as_str)]).await?;
+    if let Some(groups) = unit.settings.get_mut("SupplementaryGroups") {
+        groups.push(printed(&["id", "-Gn", account.split(':').next().unwrap_or_default()]).await?);
+    }
     unit.job(&account, |file| {
         let switched = switches.iter().find_map(|switch| {
             Some(Path::new(&switch.directory).join(Path::new(file).strip_prefix(&switch.link).ok()?))

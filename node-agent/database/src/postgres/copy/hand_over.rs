@@ -54,10 +54,10 @@ const MEMBER_OF: &str = "
 
 /// Those of the roles `$1` that own nothing outside of a single database.
 const HARMLESS: &str = "
-    select r.rolname::text from pg_roles r where r.rolname = any ($1::text[]) and not r.rolcanlogin and not r.rolsuper
-      and not r.rolcreaterole and r.rolname !~ '^pg_(signal|execute|write|read_server|checkpoint|maintain|create)'
-      and not exists (select from pg_database d where d.datdba = r.oid)
-      and not exists (select from pg_tablespace t where t.spcowner = r.oid)";
+    select r.rolname::text from pg_roles r where r.rolname = any ($1::text[]) and not exists (
+  select from pg_roles m where pg_has_role(r.oid, m.oid, 'member')
+    and (m.rolcanlogin or m.rolsuper or m.rolcreaterole or m.rolname ~ '^pg_(signal|execute|write|read_server|checkpoint|maintain|create)'
+         or m.oid in (select datdba from pg_database) or m.oid in (select spcowner from pg_tablespace)))";
 
 /// Who may enter the database `$1`, beside its owner.
 const MAY_ENTER: &str = "
@@ -183,6 +183,10 @@ impl Postgres {
         denied.extend(inside.column("select extname::text from pg_extension", &[]).await?);
         let names = Names::new([&self.spec.name, name], [&owner, &ours], &denied)
             .map_err(|error| DatabaseCode::Unsupported.refuse(error.to_string()))?;
+        let sources = "select concat_ws(' set ', prosrc, array_to_string(proconfig, ' set ')) from pg_proc \
+                       where oid >= 16384 and concat(prosrc, proconfig) ~* 'role|authorization'";
+        let may_borrow =
+            inside.column(sources, &[]).await?.iter().all(|source| names.keeps_role(source.as_bytes()));
         let route = Route {
             instance: instance.clone(),
             live: self.spec.name.clone(),
@@ -198,6 +202,7 @@ impl Postgres {
                 primary: found.primary.instance.clone(),
                 login,
                 admin: admin.clone(),
+                may_borrow,
                 settings,
                 names,
             },

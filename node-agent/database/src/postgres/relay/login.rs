@@ -65,6 +65,7 @@ pub(super) async fn enter(
         // The application may be admitted from its pooler's host only.
         Answer::Accepted | Answer::NoRule => match log_in(relay, startup, &relay.login).await? {
             Some(server) => Entered { server, borrowed: false },
+            None if !relay.may_borrow => return Err(io::Error::other(super::traffic::OWN_RULE)),
             None => {
                 let server = log_in(relay, startup, &relay.admin).await?;
                 Entered {

@@ -12,6 +12,8 @@ use tokio::{
 /// Errors for a missing privilege and for a missing object, such as a user mapping.
 const DENIED: [&str; 2] = ["42501", "42704"];
 
+pub(super) const OWN_RULE: &str = "it or a stored function changes the role; for that, pg_hba.conf needs `host sameuser all ADDRESS scram-sha-256`";
+
 /// The server takes no longer statement.
 const STATEMENT_MAX: u32 = 1 << 30;
 
@@ -58,11 +60,11 @@ impl Names {
                     owner,
                     stand_in,
                 )?,
-                named("database", live, copy)?,
+                named(r"(?:alter|on|in)\s+database", live, copy)?,
             ],
             leaves: Regex::new(r"(?i-u)\bcreate\s+(user\s+mapping|subscription)\b")?,
             changes_role: Regex::new(
-                r#"(?i-u)(\bupdate\s+\S+\s+)?\bset\s+(?:local\s+|session\s+)?"?role\b"?\s*(?:to\s+|=\s*)?(\w*)|\bsession[\s_]+authorization\b|\bdiscard\s+all\b|set_config\s*\(\s*'+role"#,
+                r#"(?i-u)(\bupdate\s+(?:[^\s;]+\s+){0,3})?\bset\s+(?:local\s+|session\s+)?"?role\b"?\s*(?:to\s+|=\s*)?(\w*)|\bsession[\s_]+authorization\b|\bdiscard\s+all\b|set_config\s*\(\s*'+role"#,
             )?,
             of_trial: Regex::new(&format!(r"(?-u:\b)({})(?-u:\b)", words.join("|")))?,
         })
@@ -78,16 +80,15 @@ impl Names {
         if self.leaves.is_match(&text) {
             return Err("it sets up a connection from the database to another one");
         }
-        let is_harmless = |found: regex::bytes::Captures<'_>| {
+        if borrowed && !self.keeps_role(&text) { Err(OWN_RULE) } else { Ok(text) }
+    }
+
+    /// Whether a session still acts as the stand-in after these statements, as far as their text tells.
+    pub fn keeps_role(&self, text: &[u8]) -> bool {
+        self.changes_role.captures_iter(text).all(|found| {
             found.get(1).is_some()
                 || found.get(2).is_some_and(|role| role.as_bytes() == self.stand_in.as_bytes())
-        };
-        if borrowed && !self.changes_role.captures_iter(&text).all(is_harmless) {
-            return Err(
-                "it changes its role; for that, pg_hba.conf needs the line `host sameuser all ADDRESS scram-sha-256`",
-            );
-        }
-        Ok(text)
+        })
     }
 }
 
@@ -106,6 +107,8 @@ pub(super) async fn pass(mut client: UnixStream, session: Entered, relay: &Relay
         let text = field(&error, b'M');
         if DENIED.contains(&field(&error, b'C').as_str()) && relay.names.of_trial.is_match(text.as_bytes()) {
             relay.route.refused.note(&format!("the copy denies what the live database may allow: {text}"));
+        } else {
+            relay.route.refused.note_error(&field(&error, b'C'), &text);
         }
         Ok(error)
     };
@@ -163,7 +166,13 @@ mod tests {
         ] {
             assert_eq!(sent(text, true).as_deref(), Some(wanted));
         }
-        for text in ["alter table t owner to apple", "update users set role = 'app'", "reset role"] {
+        for text in [
+            "alter table t owner to apple",
+            "update users set role = 'app'",
+            "reset role",
+            "do update set role = 'x'",
+            "select 'database shop'",
+        ] {
             assert_eq!(sent(text, true).as_deref(), Some(text));
         }
         for text in [
