@@ -81,8 +81,7 @@ impl MetricsSource {
         put("rollout_left_seconds", "Estimate of the steps that are not settled", of(|r| r.forecast / 1000));
         let now = self.clock.wall_ms();
         put("outage_seconds", "Outage of the last rollout, while it lasts and after it", {
-            let outage = shown.as_ref().and_then(|r| Some((r.outage_began?, r.outage_ended.or(r.ended))));
-            outage.map_or(0, |(began, ended)| ended.unwrap_or(now).saturating_sub(began) / 1000)
+            shown.as_ref().and_then(|r| lockkeeper_core::view::picture::outage_ms(r, now)).unwrap_or(0) / 1000
         });
         let states = Family::<StateLabel, Gauge>::default();
         if let Some(rollout) = rollout {

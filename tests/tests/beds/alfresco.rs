@@ -135,7 +135,11 @@ fn alfresco_is_aborted_broken_restored_and_upgraded() -> Result<()> {
     println!("{early} was started by hand while the database was upgraded, and could not log in");
     // A superuser no door keeps out; that one was there is for a person to know.
     bed.nodes.visit_beside_the_upgrade("alfresco")?;
-    site.told(&bed.nodes, WITHIN, &["LK5211", "visitor", "judged finished", "lockkeeper takeover main"])?;
+    site.told(
+        &bed.nodes,
+        WITHIN,
+        &["LK5211", "visitor", "has the new schema version", "lockkeeper takeover main"],
+    )?;
     bed.hold_starts()?;
     site.operator(&bed.nodes, &["takeover", "main", "--reason", "it was Uwe, who only read"])?;
     let last = the_last_is_started_too_early(&bed, &site)?;

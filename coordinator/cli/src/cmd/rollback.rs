@@ -144,7 +144,14 @@ async fn approve(
     {
         return Ok(exit);
     }
-    out::say(&format!("approved; next, an operator runs: lockkeeper rollback --to {} --follow", view.to));
+    let next = match view.approvals_needed {
+        1 => "next".to_owned(),
+        many => format!("once {many} people have approved"),
+    };
+    out::say(&format!(
+        "your approval is recorded; {next}, an operator runs: lockkeeper rollback --to {} --follow",
+        view.to
+    ));
     Ok(Exit::Done)
 }
 

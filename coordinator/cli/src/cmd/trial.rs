@@ -13,7 +13,7 @@ use std::time::Duration;
 #[command(after_long_help = HELP)]
 pub struct Args {
     /// The version to try.
-    #[arg(long, value_name = "VERSION")]
+    #[arg(long, value_name = "VERSION", value_parser = clap::builder::NonEmptyStringValueParser::new())]
     to: Option<String>,
     /// The member whose host tries it (default: one that may upgrade).
     #[arg(long, value_name = "MEMBER")]
@@ -183,7 +183,7 @@ async fn output(session: &Session, known: &Tried) -> Result<Exit, CliError> {
         let part = match ask(session, wish).await? {
             Ok(json) => super::parse::<Tried>("the trial", &json)?
                 .output
-                .ok_or_else(|| format!("{} has no output of its last trial", last.on)),
+                .ok_or_else(|| format!("{} has no output of its last trial; that of a command is kept once it has ended or was broken off", last.on)),
             Err(why) => Err(why),
         };
         match part {

@@ -15,7 +15,10 @@ pub fn lines(before: Option<&StatusView>, now: &StatusView) -> Vec<String> {
             new.id, new.from, new.to, new.by, new.total
         ));
     }
-    for step in &new.steps {
+    // Who begins to watch a rollback is not told the upgrade again.
+    for step in
+        new.steps.iter().filter(|step| old.is_some() || !new.goes_back || step.undo || step.state != "done")
+    {
         let was = old.and_then(|old| old.steps.iter().find(|s| s.id == step.id));
         lines.extend(step_line(was, step));
     }
@@ -80,6 +83,18 @@ fn step_line(was: Option<&StepView>, step: &StepView) -> Option<String> {
 }
 
 fn outage(old: Option<&RolloutView>, new: &RolloutView) -> Option<String> {
+    if let Some(began) = new.second_outage_began {
+        let is_news = old.is_none_or(|old| {
+            (old.second_outage_began, old.second_outage_ended) != (Some(began), new.second_outage_ended)
+        });
+        let ended = new
+            .second_outage_ended
+            .map(|ended| format!("outage ends after {}", span(ended.saturating_sub(began))));
+        return is_news.then(|| ended.unwrap_or_else(|| "outage begins".to_owned()));
+    }
+    if old.is_none() && new.goes_back && new.outage_ended.is_some() {
+        return None;
+    }
     if new.outage_ended.is_some() && old.and_then(|o| o.outage_ended).is_none() {
         // One member after another: users never met one.
         let took = picture::outage_ms(new, new.outage_ended.unwrap_or_default())?;

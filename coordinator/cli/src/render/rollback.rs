@@ -17,6 +17,7 @@ pub fn text(view: &RollbackView, moment: &Moment) -> String {
     lines.push(String::from(match view.method {
         Method::Abort => "This rollout has migrated no database. Its temporary changes are reverted; no data is lost.",
         Method::SwitchBack => "One member after another returns to the old release. The database stays as it is; no data is lost.",
+        Method::Restore if view.begun && view.backups.is_empty() => "The backup is restored already. Failed steps are tried again; nothing more is lost.",
         Method::Restore => "All members are stopped, and users are out until the backup is restored.",
     }));
     for (database, backup) in &view.backups {

@@ -112,7 +112,8 @@ fn head(view: &StatusView, moment: &Moment, paint: Paint) -> String {
 
 /// Progress, outage clock, point of no return.
 fn progress(rollout: &RolloutView, moment: &Moment) -> Vec<String> {
-    let back = ["aborting", "aborted", "restoring", "restored"].contains(&rollout.state.as_str());
+    let back = rollout.goes_back
+        || ["aborting", "aborted", "restoring", "restored"].contains(&rollout.state.as_str());
     let way = if back { "way back " } else { "" };
     let mut parts = vec![format!(
         "{way}{} {} of {} steps",
@@ -121,7 +122,7 @@ fn progress(rollout: &RolloutView, moment: &Moment) -> Vec<String> {
         rollout.total
     )];
     if let Some(outage) = picture::outage_ms(rollout, moment.now) {
-        let over = if rollout.outage_ended.is_some() { " (over)" } else { "" };
+        let over = if picture::outage_ended(rollout).is_some() { " (over)" } else { "" };
         parts.push(format!("outage {}{over}", running(outage)));
     }
     if matches!(rollout.state.as_str(), "running" | "aborting" | "restoring") && rollout.forecast > 0 {

@@ -16,7 +16,8 @@ pub fn text(view: &StatusView, moment: &Moment, paint: Paint) -> String {
         }
         Some(rollout) => {
             let word = paint.state(&rollout.state, &rollout.state.to_uppercase());
-            let steps = format!("{} of {} steps done", rollout.done, rollout.total);
+            let of = if rollout.goes_back { " of its rollback" } else { "" };
+            let steps = format!("{} of {} steps{of} done", rollout.done, rollout.total);
             lines
                 .push(format!("{word}: rollout {}, {} -> {}, {steps}", rollout.id, rollout.from, rollout.to));
             let (turns, told): (Vec<&Why>, Vec<&Why>) =
@@ -32,6 +33,7 @@ pub fn text(view: &StatusView, moment: &Moment, paint: Paint) -> String {
             }
         }
     }
+    lines.extend(failing(view));
     lines.push(source::line(&view.stamp, moment));
     lines.join("\n") + "\n"
 }
@@ -79,4 +81,29 @@ pub fn one(why: &Why, moment: &Moment) -> String {
         effect.unwrap_or_default(),
         others.iter().map(line).collect::<String>()
     )
+}
+
+/// Members that do not serve although no rollout is under way.
+fn failing(view: &StatusView) -> Vec<String> {
+    let members = view.members.iter().filter(|_| view.rollout.as_ref().is_none_or(picture::is_over));
+    let mut lines: Vec<String> = members
+        .filter_map(|member| {
+            let health = member.health.as_ref().filter(|health| health.state.is_failure())?;
+            Some(format!("  {} did not serve {} ago: {}", member.name, health.age, health.text))
+        })
+        .collect();
+    if !lines.is_empty() {
+        lines.push("     read the application's log there, and start it".to_owned());
+        let upgraded = view
+            .rollout
+            .as_ref()
+            .filter(|rollout| rollout.state == "completed" && rollout.from != rollout.to);
+        lines.extend(upgraded.map(|rollout| {
+            format!(
+                "       lockkeeper rollback   return to {}; it first says what would be lost",
+                rollout.from
+            )
+        }));
+    }
+    lines
 }

@@ -92,7 +92,7 @@ fn clocks(page: &Page, rollout: &RolloutView, clock: Clock<'_>) -> Element {
     };
     let outage = match picture::outage_ms(rollout, now) {
         None => says("b", "not begun"),
-        Some(ms) if rollout.outage_ended.or(rollout.ended).is_some() => says("b", running(ms)),
+        Some(ms) if picture::outage_ended(rollout).or(rollout.ended).is_some() => says("b", running(ms)),
         // Counted on by the browser.
         Some(ms) => says("b", running(ms)).with("data-since", (now - ms).to_string()),
     };

@@ -129,7 +129,8 @@ pub fn trials(plan: &Plan, known: &TrialHistory, now: LogTime, required: bool) -
             ),
             TrialObjection::NonePassed => blocked(
                 &FaultCode::NotTried.to_string(),
-                "no trial of this upgrade has passed in the last 7 days".to_owned(),
+                "no trial of this upgrade, with the files that are staged now, has passed in the last 7 days"
+                    .to_owned(),
                 &again,
             ),
         }

@@ -194,3 +194,8 @@ pub fn bar(done: u32, total: u32, width: usize) -> String {
     };
     format!("[{}{}]", "#".repeat(share), "-".repeat(width - share))
 }
+
+/// When users were last let in; none while they are out, also for a second time.
+pub const fn outage_ended(rollout: &RolloutView) -> Option<u64> {
+    if rollout.second_outage_began.is_some() { rollout.second_outage_ended } else { rollout.outage_ended }
+}

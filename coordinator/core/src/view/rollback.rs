@@ -112,7 +112,15 @@ pub fn rollback(
         let keeps_newer = plan.targets.databases.get(&backup.database)?.way_back != WayBack::Snapshot;
         Some((backup.database.clone(), BackupView { keeps_newer, taken: *began, host: member.clone(), lost }))
     });
-    let backups: BTreeMap<_, _> = backups.collect();
+    // What users write after a restore stays.
+    let is_restored = |database: &DatabaseName| {
+        rollout.way() == Direction::Restore
+            && plan.restore.iter().any(|step| {
+                matches!(&step.action, Action::RestoreDatabase(restore) if restore.database == *database)
+                    && rollout.is_done(step.id)
+            })
+    };
+    let backups: BTreeMap<_, _> = backups.filter(|(database, _)| !is_restored(database)).collect();
     let mut problems = Vec::new();
     for (member, answer) in answers {
         match answer {

@@ -151,3 +151,21 @@ fn a_restart_keeps_it_possible_and_a_clean_up_or_another_database_does_not() {
     set_cluster(&mut group, SAMPLE.replace(":5432", ":5433"));
     assert_eq!(roll_back(&mut group, id), "LK3042");
 }
+
+#[test]
+fn users_are_out_again_and_nothing_more_is_lost_once_the_backup_is_restored() {
+    use lockkeeper_core::view::{picture::outage_ended, rollback::rollback};
+    let (mut group, id) = completed(Strategy::Offline);
+    approve(&mut group);
+    assert_eq!(roll_back(&mut group, id), "applied");
+    for (before, backups) in [(ActionKind::RestoreDatabase, 1), (ActionKind::StartService, 0)] {
+        group.work(|group| {
+            group.assignments().iter().any(|assignment| assignment.step.action.kind() == before)
+        });
+        let rollout = group.state.rollout.as_ref().unwrap();
+        assert_eq!(rollback(&group.state, rollout, &[].into()).backups.len(), backups, "{before}");
+        assert_eq!(outage_ended(&rollout_view(rollout)), None);
+    }
+    assert_eq!(ends(&mut group), "restored");
+    assert!(outage_ended(&rollout_view(&group.state.history[0])).is_some());
+}

@@ -253,3 +253,18 @@ fn the_new_release_is_started_behind_its_link_unless_the_cluster_file_says_no() 
         assert!(read(wrong).is_err(), "{wrong}");
     }
 }
+
+#[test]
+fn a_trial_that_passed_with_other_files_does_not_count() {
+    let (mut plan, _) = planned(Trials::new());
+    plan.bound.members.values_mut().for_each(|bound| bound.release = "now".into());
+    for (release, objections) in [("now", 0), ("", 0), ("earlier", 1)] {
+        let mut passed = tried(TrialVerdict::Succeeded, Millis(0));
+        passed.report.release = release.into();
+        assert_eq!(
+            trial::against(&plan, &history(&known(passed)), plan.observed, true).len(),
+            objections,
+            "{release}"
+        );
+    }
+}

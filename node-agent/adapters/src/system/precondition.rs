@@ -59,8 +59,11 @@ pub(super) fn proof(need: Requirement) -> Proof {
 
 /// Adds the unmet preconditions to the failure of a command that did not start, of which the system says only "not found".
 pub(super) fn explained(action: &Action, mut failure: Failure) -> Failure {
-    for need in action.preconditions().iter().filter(|_| failure.code == HostCode::CommandNotStarted.as_str())
-    {
+    for need in action.preconditions().iter().filter(|_| {
+        [HostCode::CommandNotStarted, HostCode::ServiceNotStarted]
+            .iter()
+            .any(|code| failure.code == code.as_str())
+    }) {
         if let Precondition::Host(condition) = need
             && let Err(unmet) = evaluate(condition)
         {

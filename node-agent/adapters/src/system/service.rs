@@ -291,7 +291,10 @@ impl SystemHost {
                     version: &action.version,
                     attempt: &attempt.name,
                 };
-                self.process_service(action).start(start).await?;
+                self.process_service(action)
+                    .start(start)
+                    .await
+                    .map_err(|failure| super::precondition::explained(&work.action, failure))?;
             }
             ServiceSpec::Command { start, log, .. } => {
                 self.mark_log(log)?;

@@ -227,6 +227,14 @@ impl Trial {
         Millis(self.took.values().map(|took| took.0).sum())
     }
 
+    /// Whether it passed with other files than the plan has staged. A failure stands until the next trial.
+    fn is_outdated(&self, plan: &Plan) -> bool {
+        let staged =
+            plan.bound.members.get(&self.on).map(|bound| &bound.release).filter(|tree| !tree.is_empty());
+        self.end.as_ref().is_some_and(|end| end.verdict == TrialVerdict::Succeeded)
+            && staged.is_some_and(|tree| !self.report.release.is_empty() && *tree != self.report.release)
+    }
+
     /// Whether it tells of this way at this time.
     pub fn counts(&self, way: &TrialWay, now: LogTime) -> bool {
         let fresh =
@@ -301,7 +309,11 @@ fn counting<'t>(plan: &Plan, trials: &'t TrialHistory, now: LogTime) -> Vec<(Dat
     let way = TrialWay::of(plan);
     let mut found: Vec<(DatabaseName, &Trial)> = Vec::new();
     for upgrade in upgrades(plan) {
-        let Some(trial) = trials.deciding(&upgrade.database, &way, now) else { return Vec::new() };
+        let Some(trial) =
+            trials.deciding(&upgrade.database, &way, now).filter(|trial| !trial.is_outdated(plan))
+        else {
+            return Vec::new();
+        };
         if found.iter().all(|(database, _)| *database != upgrade.database) {
             found.push((upgrade.database.clone(), trial));
         }
@@ -341,7 +353,7 @@ pub fn against(
         // The night does not restore what a program keeps, so only a trial by this very program shows that it can be restored.
         let way_back = plan.targets.databases.get(database).map(|spec| &spec.way_back);
         let program = way_back.filter(|way_back| matches!(way_back, WayBack::Program(_)));
-        let trial = trials.deciding(database, &way, now);
+        let trial = trials.deciding(database, &way, now).filter(|trial| !trial.is_outdated(plan));
         let trial = trial.filter(|trial| program.is_none_or(|program| trial.way_back == *program));
         match trial.and_then(|trial| Some((&trial.on, trial.end.as_ref()?))) {
             Some((on, end)) => (end.verdict == TrialVerdict::Failed)

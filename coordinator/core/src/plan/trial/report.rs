@@ -11,6 +11,8 @@ const TEXT_MAX: usize = 400;
 /// See the module.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TrialReport {
+    /// The tree hash of the staged release that was tried; empty if it was not staged.
+    pub release: String,
     /// What the migration changed: tables first, then rows, columns and indexes.
     pub changes: Vec<SchemaChange>,
     /// How many more there are.

@@ -20,6 +20,8 @@ const STOP_WAIT: Millis = Millis(200);
 /// See the module.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct TrialSetup {
+    /// See [`super::TrialReport::release`].
+    pub release: String,
     /// From the cluster file.
     pub settings: TrialSettings,
     /// Links that are switched before the migration.
@@ -67,7 +69,8 @@ impl TrialSetup {
             }
             _ => start(&steps),
         };
-        Self { settings, switches: switches(before), omitted: omitted(before), start: Some(start) }
+        let release = plan.bound.members.get(member).map(|bound| bound.release.clone()).unwrap_or_default();
+        Self { settings, release, switches: switches(before), omitted: omitted(before), start: Some(start) }
     }
 }
 

@@ -156,7 +156,7 @@ impl Tries {
                 rate: order.rate,
                 server: spec.and_then(|spec| Some(spec.trial_server.as_ref()?.instance.clone())),
                 end: None,
-                report: TrialReport::default(),
+                report: TrialReport { release: order.setup.release.clone(), ..TrialReport::default() },
             };
             self.known().insert(upgrade.database.clone(), trial);
         }

@@ -301,6 +301,10 @@ impl Run<'_> {
         let logs = blocking(move || Ok(written::Logs::of(layers))).await.map_err(open)?;
         let result =
             self.run(Apart { switches: start.switches.clone(), daemon: true, ..sandbox }, &dir, &job).await?;
+        if let (End::NotStarted(why), Some(argv)) = (&result.end, &self.order.setup.settings.start) {
+            self.report(|report| report.start = None);
+            return Err(open(HostCode::NotApart.failure(format!("trial.start: {}: {why}", argv.join(" ")))));
+        }
         let shown = PathBuf::from(&start.until.log);
         append(
             &dir.path.join(transcript::FILE),
