@@ -158,12 +158,12 @@ fn users_are_out_again_and_nothing_more_is_lost_once_the_backup_is_restored() {
     let (mut group, id) = completed(Strategy::Offline);
     approve(&mut group);
     assert_eq!(roll_back(&mut group, id), "applied");
-    for (before, backups) in [(ActionKind::RestoreDatabase, 1), (ActionKind::StartService, 0)] {
+    for (done, backups) in [(ActionKind::ShutDoor, 1), (ActionKind::OpenDoor, 0)] {
         group.work(|group| {
-            group.assignments().iter().any(|assignment| assignment.step.action.kind() == before)
+            group.state.rollout.as_ref().is_some_and(|rollout| rollout.plan.restore.iter().any(|step| step.action.kind() == done && rollout.is_done(step.id)))
         });
         let rollout = group.state.rollout.as_ref().unwrap();
-        assert_eq!(rollback(&group.state, rollout, &[].into()).backups.len(), backups, "{before}");
+        assert_eq!(rollback(&group.state, rollout, &[].into()).backups.len(), backups, "{done}");
         assert_eq!(outage_ended(&rollout_view(rollout)), None);
     }
     assert_eq!(ends(&mut group), "restored");
