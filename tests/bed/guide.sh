@@ -131,7 +131,7 @@ installed() {
   types '[02]' 'lockkeeper check'
   says 'checks passed'
   types 0 'lockkeeper operator create olga --role operator'
-  says 'olga is operator; give the files in olga to olga, for ~/.config/lockkeeper'
+  says 'olga is operator, with a certificate until' 'give the files in olga to olga, for ~/.config/lockkeeper'
   types 0 'lockkeeper operator create rita --role approver'
 }
 

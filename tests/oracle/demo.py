@@ -312,7 +312,9 @@ def judge_rollout(table, keep, result, last, upgrade):
     said = agents_said(keep)
     done = [(at, line["span"]["action"]) for at, _, line in said if line["message"] == "attempt done"]
     began, admitted = done[0][0], max((at for at, action in done if action == "admit"), default=last)
-    table.compare("wall_ms by the agents' logs", result.get("wall_ms"), round(admitted - began), WALL_TOLERANCE_MS)
+    # After the last step the members are checked once more, of which agents log nothing.
+    recheck = ended - max(step["ended"] or 0 for step in rollout["steps"])
+    table.compare("wall_ms by the agents' logs", result.get("wall_ms"), round(admitted - began) + recheck, WALL_TOLERANCE_MS)
     leads = [(at, member) for at, member, line in said if line["message"] == "leading" and at <= last]
     changes = sum(at >= began and member != before for (_, before), (at, member) in zip(leads, leads[1:]))
     table.compare("leader_changes", result.get("leader_changes"), changes)

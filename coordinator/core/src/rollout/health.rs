@@ -5,7 +5,7 @@
 
 use super::{
     excluded::about,
-    state::{Rollout, State, Status},
+    state::{Rollout, State, Status, StepPhase},
 };
 use crate::{
     ids::{MemberName, StepId},
@@ -86,11 +86,26 @@ impl Rollout {
         serving
     }
 
-    /// Changes with each admission and with the last step. A check that began before is not recent enough.
+    /// Whether a member is being started, and its health check has no result yet.
+    pub(super) fn is_starting(&self) -> bool {
+        let is_open = |step: &Step| {
+            matches!(self.phase(step.id), Some(StepPhase::Pending | StepPhase::Assigned { .. }))
+        };
+        let has_begun = |start: &Step| {
+            matches!(self.phase(start.id), Some(StepPhase::Assigned { .. } | StepPhase::Done { .. }))
+        };
+        self.way_steps().iter().any(|check| is_open(check) && self.start_before(check).is_some_and(has_begun))
+    }
+
+    /// Changes with each health check, each admission and the last step. A check that began before is not recent enough.
     pub(super) fn progress(&self) -> String {
         let steps = self.way_steps().iter();
-        let admitted =
-            steps.clone().filter(|s| s.action.kind() == ActionKind::Admit && self.is_done(s.id)).count();
+        let admitted = steps
+            .clone()
+            .filter(|s| {
+                matches!(s.action.kind(), ActionKind::Prove | ActionKind::Admit) && self.is_done(s.id)
+            })
+            .count();
         format!(
             "{}/{admitted}/{}/{}",
             self.id,

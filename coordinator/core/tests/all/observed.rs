@@ -191,3 +191,22 @@ fn the_plan_may_answer_a_lost_migration_that_wrote_its_version() {
     night.until(ActionKind::RestoreDatabase);
     assert!(!night.halted());
 }
+
+#[test]
+fn while_a_member_starts_only_the_death_of_another_halts() {
+    for (state, halts) in [(HealthState::Failing, false), (HealthState::Stopped, true)] {
+        let mut group = Group::new(SAMPLE);
+        group.learn(OBSERVED_FEATURE);
+        let plan = group.plan("26.5.0");
+        group.approve_and_start(&plan);
+        group.work(|group| {
+            done(group, &plan, 0).iter().filter(|kind| **kind == ActionKind::StartService).count() == 3
+        });
+        let reports = group.up.iter().filter_map(|name| {
+            Some((name.clone(), Health { state, round: round(&group.state, name)?, ..Health::default() }))
+        });
+        group.health = Some(reports.collect());
+        group.work(|_| false);
+        assert_eq!(first_wait(&mut group).0, if halts { "member-failed" } else { "recheck" });
+    }
+}

@@ -160,7 +160,9 @@ fn users_are_out_again_and_nothing_more_is_lost_once_the_backup_is_restored() {
     assert_eq!(roll_back(&mut group, id), "applied");
     for (done, backups) in [(ActionKind::ShutDoor, 1), (ActionKind::OpenDoor, 0)] {
         group.work(|group| {
-            group.state.rollout.as_ref().is_some_and(|rollout| rollout.plan.restore.iter().any(|step| step.action.kind() == done && rollout.is_done(step.id)))
+            group.state.rollout.as_ref().is_some_and(|rollout| {
+                rollout.plan.restore.iter().any(|step| step.action.kind() == done && rollout.is_done(step.id))
+            })
         });
         let rollout = group.state.rollout.as_ref().unwrap();
         assert_eq!(rollback(&group.state, rollout, &[].into()).backups.len(), backups, "{done}");

@@ -3,7 +3,7 @@
 use super::{Sight, Wait, remedy};
 use crate::{
     ids::{MemberName, StepId},
-    observe::Health,
+    observe::{Health, HealthState},
     plan::{ActionKind, Direction, Step},
     rollout::{command::HaltCause, excluded::about, next::Facts, state::Rollout, word::Word},
 };
@@ -16,8 +16,12 @@ fn reports<'a>(rollout: &'a Rollout, facts: &'a Facts) -> Vec<(&'a MemberName, S
         return Vec::new();
     };
     let round = rollout.progress();
-    let report =
-        |member| all.get(member).filter(|health| health.round == round && facts.is_alive(member, rollout));
+    // A check may ask for the whole cluster, which a member that is starting has not joined yet.
+    let is_early = |health: &Health| health.state == HealthState::Failing && rollout.is_starting();
+    let report = |member| {
+        all.get(member)
+            .filter(|health| !is_early(health) && health.round == round && facts.is_alive(member, rollout))
+    };
     rollout.serving().into_iter().map(|(member, check)| (member, check.id, report(member))).collect()
 }
 
@@ -25,6 +29,7 @@ fn reports<'a>(rollout: &'a Rollout, facts: &'a Facts) -> Vec<(&'a MemberName, S
 pub(in crate::rollout) fn failure(rollout: &Rollout, facts: &Facts) -> Option<HaltCause> {
     reports(rollout, facts).into_iter().find_map(|(member, step, health)| {
         let health = health.filter(|health| health.state.is_failure())?;
+
         Some(HaltCause::MemberFailed { member: member.clone(), step, text: health.text.clone() })
     })
 }
