@@ -26,6 +26,8 @@ class Lockkeeper:
         return self.members[0].run(self.binary, "--socket", f"{HOME}/agent.sock", *words, must=must, log=log)
 
     def install(self, cluster_file: str, database_programs: Path) -> None:
+        # 0.2.0 has no such setting, so it can be tried on Debian's servers only.
+        programs = f'database_programs = "{database_programs}"' if self.has_rollback else ""
         for host in self.members:
             host.write("lockkeeper/password", "lockkeeper", 0o600)
             (host.files / "lockkeeper/backups").mkdir()
@@ -33,7 +35,7 @@ class Lockkeeper:
                 name = "{host.name}"
                 listen = "{MEMBERS[host.name]}:7440"
                 data = "{HOME}/data"
-                database_programs = "{database_programs}"
+                {programs}
                 socket = {{ path = "{HOME}/agent.sock", group = "" }}
             """)
         first, *others = self.members
@@ -41,6 +43,7 @@ class Lockkeeper:
         first.start("agent", self.binary, "agent", "run", *CONFIG)
         wait_for("the first agent", lambda: self.run("members", log="setup").returncode == 0, 0.5)
         self.apply_cluster_file(cluster_file, must=True)
+        wait_for("the first agent to show the cluster file", lambda: len(self.status()["members"]) == len(self.members), 0.5)
         for host in others:
             host.write("lockkeeper/token", self.run("token", "create", host.name, must=True, log="setup").stdout, 0o600)
             host.run(self.binary, "join", "--token-file", f"{HOME}/token", *CONFIG)
