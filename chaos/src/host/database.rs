@@ -115,6 +115,8 @@ impl FakeHost {
             let rows = world.database.rows;
             let new = world.database.sets.insert(step.set.clone(), rows).is_none();
             world.database.taken.insert(step.set.clone(), by.token);
+            // The proof lies in the directory that a new backup replaces.
+            world.database.proven.remove(&step.set);
             world.note(None, Some(by), Fact::BackupTaken { set: step.set.clone(), rows });
             new
         });

@@ -28,6 +28,9 @@ pub fn restart_mark(start: StepId) -> String {
     format!("restart.{start}")
 }
 
+/// Its value if the application has not passed its health check since it was started, and may still be starting.
+pub(super) const UNCHECKED: &str = "unchecked";
+
 impl Rollout {
     /// The start whose result the health check `check` examines.
     pub(super) fn start_before(&self, check: &Step) -> Option<&Step> {

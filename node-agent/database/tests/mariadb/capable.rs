@@ -49,7 +49,7 @@ async fn each_thing_that_cannot_be_done_is_named() {
     let acts = bed.adapter_for("n1", spec).capabilities().await;
     let refused: Vec<&str> = acts.iter().filter(|(_, seen)| seen.is_err()).map(|(act, _)| *act).collect();
     // Everybody may end its own sessions.
-    assert_eq!(refused, [ACTS[0], ACTS[1], ACTS[3], ACTS[4], ACTS[5], ACTS[6]], "{acts:?}");
+    assert_eq!(refused, [ACTS[0], ACTS[1], ACTS[4], ACTS[5], ACTS[6], ACTS[7]], "{acts:?}");
     assert_eq!(bed.everything(), before);
 }
 

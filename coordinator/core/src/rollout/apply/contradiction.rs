@@ -6,7 +6,7 @@ use crate::{
     plan::{Action, ActionKind, Direction, Step, StepValue},
     rollout::{
         command::HaltCause,
-        health::restart_mark,
+        health::{UNCHECKED, restart_mark},
         state::{Rollout, StepPhase},
         word::Word,
     },
@@ -50,6 +50,7 @@ pub(super) fn repeat_before(rollout: &mut Rollout, id: StepId) {
         return;
     };
     let start = rollout.start_before(step).map(|start| start.id).filter(|start| rollout.is_done(*start));
+    let mark = if code == Word::MemberFailed.as_str() { "" } else { UNCHECKED };
     let stale =
         code == WRITTEN_SINCE_BACKUP && rollout.way() == Direction::Forward && rollout.no_return().is_none();
     let of_backup = |earlier: &&Step| {
@@ -58,7 +59,7 @@ pub(super) fn repeat_before(rollout: &mut Rollout, id: StepId) {
     };
     let again: Vec<StepId> =
         rollout.plan.steps.iter().filter(of_backup).map(|step| step.id).chain(start).collect();
-    rollout.outputs.extend(start.map(|start| (restart_mark(start), String::new())));
+    rollout.outputs.extend(start.map(|start| (restart_mark(start), mark.to_owned())));
     for id in again {
         rollout.steps.entry(id).and_modify(|record| record.phase = StepPhase::Pending);
     }

@@ -5,6 +5,7 @@ use crate::{
     ids::{Attempt, DatabaseName, MemberName},
     plan::{ActionKind, Direction, Step},
     rollout::{
+        health::{UNCHECKED, restart_mark},
         rejection::Rejection,
         state::{Rollout, StepPhase, StepRecord},
         word::Word,
@@ -55,12 +56,21 @@ struct Pass {
     last_done: bool,
     /// A proof of it is done, and not just of no need.
     proven: bool,
+    /// Its start is repeated, and the earlier one may still be under way.
+    restarts: bool,
 }
 
 impl Pass {
     /// What every pass is before its first step is looked at.
-    const EMPTY: Self =
-        Self { begun: false, ended: true, untried: false, first_done: true, last_done: false, proven: false };
+    const EMPTY: Self = Self {
+        begun: false,
+        ended: true,
+        untried: false,
+        first_done: true,
+        last_done: false,
+        proven: false,
+        restarts: false,
+    };
 
     fn add(&mut self, record: &StepRecord, is_first: bool) {
         let tried = record.attempt > Attempt(0);
@@ -75,7 +85,7 @@ impl Pass {
 
     /// Whether its member is on the way through, and not one that had passed and begins anew after a recovery.
     const fn in_the_midst(&self) -> bool {
-        self.untried || (self.first_done && !self.last_done)
+        self.untried || self.restarts || (self.first_done && !self.last_done)
     }
 }
 
@@ -93,6 +103,9 @@ impl<'a> Runs<'a> {
             let pass = passes.entry(&serial.member).or_insert(Pass::EMPTY);
             let had_ended = pass.ended;
             pass.add(record, is_first);
+            pass.restarts |= record.attempt > Attempt(0)
+                && !record.phase.is_settled()
+                && rollout.outputs.get(&restart_mark(step.id)).is_some_and(|mark| mark == UNCHECKED);
             pass.proven |= step.action.kind() == ActionKind::Prove && rollout.is_done(step.id);
             if had_ended && !pass.ended {
                 open.push((key, &serial.member));
