@@ -405,7 +405,7 @@ fn a_restore_from_parts_of_two_sets_is_seen() {
 fn a_forgotten_member_and_an_overlooked_stranger_are_seen() {
     let (n1, n2) = (Principal::App(member("n1")), Principal::App(member("n2")));
     let out = |who: &Principal| line("db1", Fact::Disconnected { who: who.clone() });
-    let taken = line("db1", Fact::BackupTaken { set: "s".into(), rows: 1 });
+    let taken = line("db1", Fact::BackupTaken { set: "s".into(), rows: world().database.rows });
     let stranger = line("db1", Fact::Connected { who: Principal::Stranger });
     assert!(broken(&[out(&n1), out(&n2), taken.clone()]).is_empty());
     assert_eq!(broken(&[stranger, out(&n1), out(&n2), taken]), [Name::NobodyForgotten]);

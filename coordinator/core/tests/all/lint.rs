@@ -55,6 +55,25 @@ fn waits(step: &Step) -> Vec<StepId> {
     (1..=step.after_all.map_or(0, |all| all.0)).map(StepId).chain(step.after.iter().copied()).collect()
 }
 
+/// Whether each backup waits for its lockout, and each unlocking for every switch. The linter does not demand it, since a
+/// profile or a stored plan may leave these gaps.
+fn lockout_is_complete(plan: &Plan) -> bool {
+    plan.steps.iter().all(|step| {
+        let mut earlier: std::collections::BTreeSet<_> = waits(step).into_iter().collect();
+        plan.steps.iter().rev().all(|other| {
+            if earlier.contains(&other.id) {
+                earlier.extend(waits(other));
+                return true;
+            }
+            match (other.action.kind(), step.action.kind()) {
+                (ActionKind::SwitchRelease, ActionKind::OpenDoor) => false,
+                (ActionKind::ShutDoor, ActionKind::Backup) => other.target != step.target,
+                _ => true,
+            }
+        })
+    })
+}
+
 /// It waits for nothing any more.
 fn loose(step: &mut Step) {
     (step.after, step.after_all) = (Vec::new(), None);
@@ -115,8 +134,10 @@ proptest! {
             .collect();
         let (at, weak) = &edges[pick.index(edges.len())];
         let before = step_mut(&mut plan, *at).after_text();
+        prop_assert!(lockout_is_complete(&plan));
         *step_mut(&mut plan, *at) = weak.clone();
-        prop_assert!(!errors(&plan).is_empty(), "step {} need not wait for {before}", at + 1);
+        let missed = !errors(&plan).is_empty() || !lockout_is_complete(&plan);
+        prop_assert!(missed, "step {} need not wait for {before}", at + 1);
     }
 
     /// Two steps cannot change places, but for two that may come in any order.

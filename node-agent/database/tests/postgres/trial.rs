@@ -4,7 +4,7 @@ use super::bed::*;
 use lockkeeper_core::{cluster::WayBack, plan::trial::TrialPart};
 use lockkeeper_database::{Copied, DatabaseAdapter as _};
 
-/// A row that cannot be loaded while the role `gate` is there. Roles belong to the whole server, so a copy sees it too.
+/// A row that cannot be restored while the role `gate` is there. Roles belong to the whole server, so a copy sees it too.
 const GATED: &str = "
     set role appowner;
     create function public.passes() returns boolean language plpgsql as
@@ -15,7 +15,7 @@ const GATED: &str = "
     reset role; create role gate";
 
 const AT_THE_GATE: &str =
-    "select count(*) from pg_stat_activity where datname ~ '^lk_trial' and query ~ '^COPY public.gated'";
+    "select count(*) from pg_stat_activity where datname ~ '^lk_trial' and wait_event = 'PgSleep'";
 
 /// Sessions in the live database for whose sake the server keeps old rows.
 const HOLDING: &str = "

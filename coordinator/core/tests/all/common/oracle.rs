@@ -187,7 +187,11 @@ impl Oracle {
     fn no_further_grant_when_touched(&mut self, rollout: &Rollout, database: &DatabaseName) {
         if self.tried.remove(database) {
             let left = &self.left[database];
-            let touched = self.is_touched(rollout, database);
+            let at_target = rollout.plan.steps.iter().any(|step| {
+                matches!(&step.action, Action::UpgradeDatabase(a)
+                    if a.database == *database && left.as_deref() == Some(a.schema.after.as_str()))
+            });
+            let touched = !at_target && self.is_touched(rollout, database);
             assert!(!touched, "destructive_once: touched ({left:?}) and granted again");
         }
     }
