@@ -1,4 +1,4 @@
-//! `lockkeeper-chaos`: runs one seed of the simulation, or many. See `docs/simulation.md`.
+//! `lockkeeper-chaos`: runs one seed of the simulation, or many. See `docs/internals/simulation.md`.
 
 #![expect(clippy::print_stdout, reason = "a test tool: its data goes to stdout")]
 

@@ -10,7 +10,7 @@ use lockkeeper_chaos::{
     sweep::{light, table::table},
 };
 
-/// With those of the later stories 3,500: each path of [`MUST`] is taken by 30 and more. How long they take is in `docs/simulation.md`.
+/// With those of the later stories 3,500: each path of [`MUST`] is taken by 30 and more. How long they take is in `docs/internals/simulation.md`.
 const SEEDS: u64 = 3_500 - STORIES.len() as u64 * STORY_SEEDS;
 
 /// Seeds that take each of [`MUST`], at least.
@@ -69,7 +69,7 @@ fn every_later_story_keeps_every_invariant_and_ends() {
 /// Seeds of each product's own plan. They are longer than others, and come on top of the 3,500.
 const PRODUCT_SEEDS: u64 = 60;
 
-/// Faults that `docs/matrix.md` names for every product.
+/// Faults that `docs/internals/matrix.md` names for every product.
 const MATRIX: [&str; 17] = [
     "kill",
     "power loss",

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Asks a cluster for its status over gRPC, as docs/api.md says.
+"""Asks a cluster for its status over gRPC, as docs/reference/api.md says.
 
     python3 -m venv venv && venv/bin/pip install grpcio grpcio-tools
     venv/bin/python deploy/sample/client.py CONTEXT NODE=HOST:PORT...

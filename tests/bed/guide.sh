@@ -1,4 +1,4 @@
-# Part of tests/installing: a person at the desk follows docs/install.md, docs/first-night.md and docs/when-it-halts.md. Each command
+# Part of tests/installing: a person at the desk follows docs/start/install.md, docs/start/first-upgrade.md and docs/start/troubleshooting.md. Each command
 # is typed at a terminal in the words of its page, and has to end and to speak as the page says. tests/bed/guide.py then reads the
 # pages and names what they print and nobody typed.
 
@@ -122,7 +122,7 @@ unapproved() {
 }
 
 installed() {
-  say "docs/install.md"
+  say "docs/start/install.md"
   types '[02]' 'lockkeeper cluster check cluster.toml'
   cp "$PACKAGE" .
   types 0 "lockkeeper setup hosts.toml --package ${PACKAGE##*/}"
@@ -137,7 +137,7 @@ installed() {
 
 # Paused, and turned back before the point of no return.
 first_night() {
-  say "docs/first-night.md"
+  say "docs/start/first-upgrade.md"
   types 0 'lockkeeper cluster apply cluster.toml'
   types 0 'lockkeeper trial --to 26.5.0'
   says ': passed' 'passed its health check' 'schema 23 -> 26'
@@ -161,7 +161,7 @@ first_night() {
   types 0 'lockkeeper resume'
   says 'it goes on; follow with: lockkeeper status --watch'
 
-  say "docs/when-it-halts.md: go back"
+  say "docs/start/troubleshooting.md: go back"
   types 0 "lockkeeper pause --reason 'somebody is in the database'"
   on db1 sh -c 'kill "$(cat /run/stranger)"'
   comes 60 '.current == []'
@@ -183,7 +183,7 @@ first_night() {
 # The vendor's tool fails, then what the plan expects of it is wrong; in the end the old version is wanted back.
 second_night() {
   local step
-  say "docs/when-it-halts.md: a step failed"
+  say "docs/start/troubleshooting.md: a step failed"
   sed -i 's/after = "26"/after = "27"/' cluster.toml
   types 0 'lockkeeper cluster apply cluster.toml'
   planned
@@ -204,7 +204,7 @@ second_night() {
   mended full
   types 0 'lockkeeper retry'
 
-  say "docs/when-it-halts.md: the plan is wrong"
+  say "docs/start/troubleshooting.md: the plan is wrong"
   comes 120 ".state == \"halted\" and .grant.main.state == \"closed\" and any(.steps[]; .id == $step and .attempts == 3)"
   types 0 'lockkeeper status --why'
   says 'judged touched' 'lockkeeper takeover main --restore-first --reason R' 'lockkeeper rollback'
@@ -234,7 +234,7 @@ second_night() {
 # The host that upgrades the database dies.
 third_night() {
   local lost
-  say "docs/when-it-halts.md: the upgrader is lost"
+  say "docs/start/troubleshooting.md: the upgrader is lost"
   planned
   fault slow
   follows 'lockkeeper --context olga/library.toml apply night.plan --follow'

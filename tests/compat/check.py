@@ -166,7 +166,7 @@ def offline(root: Path, expected: dict[str, str], views: Views) -> None:
     same = found.get("head", {}).get("digest") == expected["audit_head"]
     say(same, "raft store: the audit's head is the same", "" if same else f"{found.get('head')}")
     text("audit file: verify", "audit", "verify", exports / "audit.txt", holds=expected["audit_head"])
-    # docs/records.md: another build may decide otherwise (LK3614) but must never apply otherwise (LK3613).
+    # docs/how-to/records.md: another build may decide otherwise (LK3614) but must never apply otherwise (LK3613).
     rc, out, err = run("replay", exports / "night.record")
     say(
         rc == 0 or "LK3614" in out + err,

@@ -1,4 +1,4 @@
-"""The server side of programs/backup: restore points by pg_basebackup, as docs/backup-programs.md asks for them."""
+"""The server side of programs/backup: restore points by pg_basebackup, as docs/how-to/backups.md asks for them."""
 
 import itertools
 import shutil

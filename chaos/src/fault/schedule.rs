@@ -233,7 +233,7 @@ fn in_the_stay(seed: u64, lost: u64) -> [Fault; 2] {
     [first, Fault { trigger, kind: hard(&mut random), lasts: lasts(&mut random, lost) }]
 }
 
-/// What `docs/matrix.md` says of every product and chance brings too rarely, in turn.
+/// What `docs/internals/matrix.md` says of every product and chance brings too rarely, in turn.
 fn of_the_matrix(seed: u64) -> Vec<Fault> {
     let on = |step, after, kind, lasts| Fault { trigger: Trigger::On(step, after), kind, lasts };
     let even = seed.is_multiple_of(2);

@@ -3,7 +3,7 @@
 //!
 //! Source: the logins that the database was told to let in, and by which group. The copy is the simulation's own and does
 //! as little as it can: it lets one holder in, if the ledger allows it to act at all. Not stronger: a copy that acts
-//! before the original does anything more may take the grant away (`docs/decisions/0013-group-incarnation.md`).
+//! before the original does anything more may take the grant away (`docs/internals/decisions/0013-group-incarnation.md`).
 
 use super::{Case, Invariant, Name};
 use crate::world::Fact;

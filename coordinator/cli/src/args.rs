@@ -184,7 +184,7 @@ pub enum Command {
 /// For commands that show a view.
 #[derive(Debug, Clone, Copy, Args)]
 pub struct Reading {
-    /// Print the view as JSON, with documented and stable keys (`docs/command-line.md`).
+    /// Print the view as JSON, with documented and stable keys (`docs/reference/cli.md`).
     #[arg(long)]
     pub json: bool,
     /// Ask the leader, so that everything committed before this call is in the answer. Fails without a quorum.

@@ -223,7 +223,7 @@ impl Reason {
     }
 }
 
-/// The decision, in the order of the table in `docs/boot-guard.md`.
+/// The decision, in the order of the table in `docs/how-to/boot-guard.md`.
 pub const fn guard(seen: Seen) -> Verdict {
     match seen.identity {
         Identity::Suspicious => return Verdict::Refuse(Reason::Identity),

@@ -1,6 +1,6 @@
 //! The SQL Server adapter against a scripted server. What these tests show is that the client, the encryption and the order of acts
 //! are as written, and that the vendor's parsers take the statements; what a real server makes of them, nothing here shows
-//! (docs/decisions/0020-sqlserver.md).
+//! (docs/internals/decisions/0020-sqlserver.md).
 
 #![allow(clippy::unwrap_used, reason = "a test may fail")]
 

@@ -340,7 +340,7 @@ impl Site {
     }
 }
 
-/// Starts an application as its unit would, behind the boot guard (`docs/boot-guard.md`), whatever that says.
+/// Starts an application as its unit would, behind the boot guard (`docs/how-to/boot-guard.md`), whatever that says.
 pub fn behind_the_guard(host: &Host, argv: &[&str]) -> Result<Ran> {
     let lockkeeper = binary()?;
     let words = [&[lockkeeper.as_str(), "agent", "guard", "--"][..], argv].concat();

@@ -61,7 +61,7 @@ impl<'a> Wine<'a> {
         tools::script(&place.join("appcmd"), script)
     }
 
-    /// What `docs/windows.md` tells an administrator to do, with the agent's data at a place of the site's own.
+    /// What `docs/how-to/windows.md` tells an administrator to do, with the agent's data at a place of the site's own.
     pub fn join(&self, token: &str) -> Result<()> {
         let [home, program] =
             ["ProgramData", "Program Files"].map(|place| self.drive().join(place).join("Lockkeeper"));

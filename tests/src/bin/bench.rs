@@ -1,6 +1,6 @@
 //! Prints what Lockkeeper costs beside what it may cost. Build the binary first:
 //! `cargo build --profile dist -p lockkeeper -p lockkeeper-tests --bin lockkeeper --bin bench && target/dist/bench`. See
-//! `docs/benchmarks.md`.
+//! `docs/reference/performance.md`.
 
 use anyhow::{Context, Result, bail};
 use lockkeeper_tests::{

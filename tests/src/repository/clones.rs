@@ -1,4 +1,4 @@
-//! Copies of a member that rehearse the upgrade beside production, as `docs/clones.md` says: isolated, a group of their
+//! Copies of a member that rehearse the upgrade beside production, as `docs/how-to/clones.md` says: isolated, a group of their
 //! own with its own balancer, database and content. What they send to production is counted there.
 
 use super::{ALFRESCO, BLANK, NEW, OLD, Repository, SETTINGS, SOLR_SETTINGS, copied};

@@ -98,7 +98,7 @@ fn kinto_is_upgraded_once_and_nobody_notices_outside_the_outage() -> Result<()> 
     Ok(())
 }
 
-/// The profile that `docs/writing-a-profile.md` builds.
+/// The profile that `docs/products/your-own.md` builds.
 pub const GUIDES_PROFILE: &str = include_str!("../../../deploy/sample/profile.toml");
 
 /// Puts a text of that profile into force, as the guide says it. `control` starts and stops Kinto.

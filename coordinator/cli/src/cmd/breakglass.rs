@@ -43,7 +43,7 @@ enum Command {
     Show {
         #[command(flatten)]
         data: Data,
-        /// Print it as JSON, with documented and stable keys (`docs/command-line.md`).
+        /// Print it as JSON, with documented and stable keys (`docs/reference/cli.md`).
         #[arg(long)]
         json: bool,
     },

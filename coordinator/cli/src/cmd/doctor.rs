@@ -25,7 +25,7 @@ use std::{collections::BTreeMap, path::Path};
 #[derive(Debug, clap::Args)]
 #[command(after_long_help = HELP)]
 pub struct Args {
-    /// Print the diagnosis as JSON, with documented and stable keys (`docs/command-line.md`).
+    /// Print the diagnosis as JSON, with documented and stable keys (`docs/reference/cli.md`).
     #[arg(long)]
     json: bool,
     #[command(flatten)]

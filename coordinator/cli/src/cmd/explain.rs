@@ -25,7 +25,7 @@ pub struct Args {
     /// The plan file, for what only the plan knows of a step.
     #[arg(long, value_name = "FILE")]
     plan: Option<PathBuf>,
-    /// Print it as JSON, with documented and stable keys (`docs/command-line.md`).
+    /// Print it as JSON, with documented and stable keys (`docs/reference/cli.md`).
     #[arg(long)]
     json: bool,
     /// List every code with its title.

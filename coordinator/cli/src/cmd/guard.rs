@@ -55,7 +55,7 @@ enum Command {
     /// Show which units of this host have the boot guard, and whether its program is there.
     #[command(after_long_help = SHOW_HELP)]
     Show {
-        /// Print it as JSON, with documented and stable keys (`docs/command-line.md`).
+        /// Print it as JSON, with documented and stable keys (`docs/reference/cli.md`).
         #[arg(long)]
         json: bool,
     },

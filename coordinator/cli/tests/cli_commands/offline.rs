@@ -3,7 +3,7 @@
 use crate::bed::{Bed, SAMPLE};
 
 /// What a user who has to write a profile reads, and the profile that comes of it.
-const GUIDE: &str = include_str!("../../../../docs/writing-a-profile.md");
+const GUIDE: &str = include_str!("../../../../docs/products/your-own.md");
 const PROFILE: &str = include_str!("../../../../deploy/sample/profile.toml");
 /// The file whose faults the guide shows.
 const LIBRARY: &str = include_str!("../../../core/tests/all/stories/profile/five-mistakes.toml");

@@ -3,7 +3,7 @@
 //! A copy of *all* members has valid certificates, the same log and a quorum of its own, so nothing inside the group can
 //! tell it from the original. What it cannot have is what the original did after the copying. So every assignment of an
 //! effect on a shared target makes a mark that no other log can make, the ledger of each database keeps the mark of the
-//! last effect, and a group acts only where the last mark is one of its own (`docs/decisions/0013-group-incarnation.md`).
+//! last effect, and a group acts only where the last mark is one of its own (`docs/internals/decisions/0013-group-incarnation.md`).
 
 use super::limits;
 use crate::{

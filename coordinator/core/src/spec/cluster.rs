@@ -144,7 +144,7 @@ pub enum BalancerKind {
         /// The backend the members' servers are in.
         backend: String,
     },
-    /// Any other balancer, by a program of the site; what it has to do is in `docs/balancers.md`.
+    /// Any other balancer, by a program of the site; what it has to do is in `docs/how-to/balancers.md`.
     Program {
         /// The program and its first arguments.
         command: Vec<String>,

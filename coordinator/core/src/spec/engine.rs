@@ -13,7 +13,7 @@ pub enum Engine {
     Sqlite,
     /// MariaDB 10.6 or later.
     Mariadb,
-    /// SQL Server 2012 or later; written against its manual, see docs/decisions/0020-sqlserver.md.
+    /// SQL Server 2012 or later; written against its manual, see docs/internals/decisions/0020-sqlserver.md.
     Sqlserver,
 }
 

@@ -71,7 +71,7 @@ fn words_and_pages_are_paired() {
     }
 }
 
-/// `docs/errors.md` lists every page there is. `INSTA_UPDATE=always` writes it anew.
+/// `docs/reference/errors.md` lists every page there is. `INSTA_UPDATE=always` writes it anew.
 #[test]
 fn the_table_of_codes_is_current() {
     let mut table = String::from(
@@ -83,13 +83,13 @@ fn the_table_of_codes_is_current() {
         let title = title.strip_prefix(&format!("{name}: ")).unwrap_or(title).replace('|', "\\|");
         table.push_str(&format!("| [{name}](../deploy/errors/{name}.md) | {title} |\n"));
     }
-    let path = errors().join("../../docs/errors.md");
+    let path = errors().join("../../docs/reference/errors.md");
     if std::env::var("INSTA_UPDATE").is_ok_and(|word| word == "always") {
         fs::write(&path, &table).unwrap();
     }
     assert!(
         fs::read_to_string(&path).is_ok_and(|text| text == table),
-        "docs/errors.md is not current: INSTA_UPDATE=always tests/quick core/all codes"
+        "docs/reference/errors.md is not current: INSTA_UPDATE=always tests/quick core/all codes"
     );
 }
 

@@ -85,7 +85,7 @@ fn a_ladder_leads_only_where_the_vendor_says() {
 }
 
 /// What is installed is a setting there, and an adoption has no step that sets it for the members that are behind. A
-/// plan without it would start their old release on the new schema. Why there is none is in `docs/support.md`.
+/// plan without it would start their old release on the new schema. Why there is none is in `docs/reference/support.md`.
 #[test]
 fn products_whose_release_is_a_setting_are_not_adopted() {
     for (profile, from, to, after) in [("prysm-chc", "2.3.1", "2.7", "27"), ("uwm", "8.6", "10.1", "101")] {

@@ -17,7 +17,7 @@ use lockkeeper_core::{
 };
 
 const PROFILE: &str = include_str!("../../../../deploy/sample/profile.toml");
-const GUIDE: &str = include_str!("../../../../docs/writing-a-profile.md");
+const GUIDE: &str = include_str!("../../../../docs/products/your-own.md");
 
 /// The first piece of a profile that the guide shows after these words.
 fn shown(words: &str) -> &'static str {

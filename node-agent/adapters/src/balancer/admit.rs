@@ -6,7 +6,7 @@
 //! bring a server up (`rise`) is for one that failed by itself: this one was proven a moment ago.
 //! HAProxy has no single command for drain and down, and serves others between the two: a client with the cookie can still be
 //! sent there in that moment. The rollout admits only what it has proven, and `option redispatch` saves the request if the
-//! application died since; `docs/balancers.md` asks for it.
+//! application died since; `docs/how-to/balancers.md` asks for it.
 //!
 //! Its checks rest while its name has no address too, and begin again in the same way: then it is put down once more. A server
 //! that tracks another has no checks. It is let in at once, and gets users when the other one does.

@@ -1,5 +1,5 @@
 //! Any balancer by a program of the site's: `COMMAND… state SERVER`, `COMMAND… set SERVER ready|drain|maint` and
-//! `COMMAND… end SERVER`. People find the contract in `docs/balancers.md`.
+//! `COMMAND… end SERVER`. People find the contract in `docs/how-to/balancers.md`.
 //!
 //! Only what `state` reads back counts. Knows nothing about the order of draining.
 

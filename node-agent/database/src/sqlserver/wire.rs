@@ -1,7 +1,7 @@
 //! The encrypted connection below the client library. Until TDS 8.0 client and server greet each other by a packet called
 //! PRELOGIN, and their TLS handshake travels inside such packets; afterwards TLS is the outermost layer.
 //!
-//! The library is built without TLS, since it would bring a second provider (docs/decisions/0020-sqlserver.md). It greets once
+//! The library is built without TLS, since it would bring a second provider (docs/internals/decisions/0020-sqlserver.md). It greets once
 //! more, and is answered here that the server has no encryption: what it sends from then on is encrypted by this.
 
 use crate::{

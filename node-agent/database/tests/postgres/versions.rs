@@ -20,7 +20,7 @@ fn as_application(bed: &Bed, sql: &str) {
     assert!(output.status.success(), "{sql}: {}", String::from_utf8_lossy(&output.stderr));
 }
 
-/// Leaves the administrator the rights that docs/databases.md names for a managed server.
+/// Leaves the administrator the rights that docs/how-to/databases.md names for a managed server.
 fn without_superuser(bed: &Bed) {
     let option = if major() >= 16 { "with admin option" } else { "" };
     let rights = format!(

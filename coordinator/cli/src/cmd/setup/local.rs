@@ -131,7 +131,7 @@ impl Local {
     /// Why nothing can be installed on a host that needs it; none if it can, or is there.
     pub fn cannot_install(&self, found: &Found) -> Option<String> {
         if !found.systemd {
-            return Some("it does not run systemd: install it by hand (docs/by-hand.md)".to_owned());
+            return Some("it does not run systemd: install it by hand (docs/how-to/by-hand.md)".to_owned());
         }
         if found.seen.program.is_some() && found.seen.service {
             return None;

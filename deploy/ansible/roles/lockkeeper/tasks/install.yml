@@ -1,5 +1,5 @@
 ---
-# What is installed is never replaced by another build: agents are updated one after another (docs/updating.md).
+# What is installed is never replaced by another build: agents are updated one after another (docs/how-to/updating.md).
 - name: Look for Lockkeeper # noqa: command-instead-of-shell
   ansible.builtin.shell: command -v lockkeeper
   register: lockkeeper_installed
