@@ -18,15 +18,15 @@ tests:
         exp_alerts:
           - exp_labels: { severity: critical, job: l }
             exp_annotations:
-              summary: No agent hears a quorum
-              description: A rollout stands still until most voters are back. `lockkeeper doctor` on any host says who is missing.
+              summary: No agent has a quorum
+              description: Rollouts cannot continue until a majority of voters is back. `lockkeeper doctor` on any host says who is missing.
       - { eval_time: 15m, alertname: LockkeeperHalted, exp_alerts: [] }
       - eval_time: 25m
         alertname: LockkeeperHalted
         exp_alerts:
           - exp_labels: { severity: critical, job: l }
             exp_annotations:
-              summary: A rollout has halted and needs a person
+              summary: A rollout has halted and needs an operator
               description: "`lockkeeper status --why` says what happened and what to do."
       - { eval_time: 15m, alertname: LockkeeperOutageLong, exp_alerts: [] }
       - eval_time: 25m
@@ -34,15 +34,15 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, job: l }
             exp_annotations:
-              summary: Users have been out for more than an hour
-              description: Set the limit to what your forecasts say. `lockkeeper status` shows what is under way.
+              summary: The outage has lasted more than an hour
+              description: Adjust this threshold to your expected downtime. `lockkeeper status` shows what is under way.
       - { eval_time: 15m, alertname: LockkeeperOwed, exp_alerts: [] }
       - eval_time: 40m
         alertname: LockkeeperOwed
         exp_alerts:
           - exp_labels: { severity: warning, job: l }
             exp_annotations:
-              summary: 3 changed settings were not given back
+              summary: 3 temporary changes were not reverted
               description: "`lockkeeper owed` names them: a server may still be out of its balancer."
       - { eval_time: 9m, alertname: LockkeeperAgentSilent, exp_alerts: [] }
       - eval_time: 15m
@@ -50,7 +50,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, job: l, member: n3 }
             exp_annotations:
-              summary: The agent of n3 is silent
+              summary: The agent of n3 is unreachable
               description: Its host is off, cut off, or the agent does not run. No rollout can use this member.
       - { eval_time: 30m, alertname: LockkeeperCertificateEnds, exp_alerts: [] }
       - eval_time: 70m
@@ -58,5 +58,5 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, job: l, member: n2 }
             exp_annotations:
-              summary: The certificate of n2 ends in less than a week
+              summary: The certificate of n2 expires in less than a week
               description: Agents renew by themselves; the log of this one says why it could not (LK4351 to LK4356).

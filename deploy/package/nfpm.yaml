@@ -10,8 +10,8 @@ priority: optional
 maintainer: ${MAINTAINER}
 description: |
   Upgrades clustered applications that share one database
-  Takes the members of a cluster through an upgrade one at a time: exactly one upgrade of the database, no node forgotten,
-  and every member back only when it is proven.
+  Drains and stops the members of a cluster, backs up the database, migrates it on exactly one node,
+  and returns each member to service once its health check passes.
 license: Apache-2.0
 
 overrides:
@@ -37,6 +37,7 @@ contents:
   - {src: "${STAGE}/fish", dst: /usr/share/fish/vendor_completions.d/lockkeeper.fish, expand: true, file_info: {mode: 0644}}
   - {src: "${STAGE}/zsh", dst: /usr/share/zsh/vendor-completions/_lockkeeper, expand: true, packager: deb, file_info: {mode: 0644}}
   - {src: "${STAGE}/zsh", dst: /usr/share/zsh/site-functions/_lockkeeper, expand: true, packager: rpm, file_info: {mode: 0644}}
+  - {src: deploy/cluster.schema.json, dst: /usr/share/lockkeeper/cluster.schema.json, file_info: {mode: 0644}}
   - {src: LICENSE, dst: /usr/share/doc/lockkeeper/copyright, file_info: {mode: 0644}}
   - {src: CHANGELOG.md, dst: /usr/share/doc/lockkeeper/CHANGELOG.md, file_info: {mode: 0644}}
   - {src: "${STAGE}/examples", dst: /usr/share/doc/lockkeeper/examples, type: tree, expand: true}

@@ -28,7 +28,7 @@ pub async fn keep(context: Arc<Context>, agent_version: String) {
                 actions: context.allowed.clone(),
             };
             if let Reply::Rejected(rejection) = context.insist(&id, "", &command).await {
-                tracing::warn!(%rejection, "the group did not take what this agent can do");
+                tracing::warn!(%rejection, "the group did not accept this agent's capabilities");
                 // A refusal is an entry too, and would be the next occasion.
                 context.clock.sleep(AFTER_REFUSAL).await;
             }

@@ -134,7 +134,7 @@ fn profile(state: &State, me: &MemberName) -> Option<Profile> {
     if !config.profile.is_empty()
         && let Err(report) = catalog.add("profile", &config.profile)
     {
-        tracing::warn!(faults = report.errors(), "the profile in force does not read in this build");
+        tracing::warn!(faults = report.errors(), "this build cannot read the current profile");
     }
     catalog.get(&config.spec.profile).cloned()
 }
@@ -146,7 +146,7 @@ fn query(state: &State, profile: Option<&Profile>, me: &MemberName) -> FactsQuer
     match version {
         Some(Ok(version)) => FactsQuery { version: Some(version), ..FactsQuery::default() },
         Some(Err(error)) => {
-            tracing::warn!(%error, "the application's version cannot be asked for");
+            tracing::warn!(%error, "the application's version cannot be queried");
             FactsQuery::default()
         }
         None => FactsQuery::default(),

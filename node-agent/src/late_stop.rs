@@ -41,7 +41,7 @@ pub async fn keep(context: Arc<Context>, opening: GuardOpening) {
                 tracing::error!(
                     code = "LK6112",
                     %failure,
-                    "this member is excluded, and its application is not proven stopped: see to it on this host"
+                    "this member is excluded, and its application may still be running: stop it on this host"
                 );
                 context.clock.sleep(AGAIN_AFTER).await;
                 continue;

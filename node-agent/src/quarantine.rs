@@ -60,15 +60,17 @@ impl Reason {
     pub fn text(&self) -> String {
         match self {
             Reason::Machine(why) => format!(
-                "{why}. This agent stands in quarantine: no vote, no store opened, no application started. A clone: \
-                 keep it isolated and enrol it under a name of its own; a replaced machine: re-enrol it"
+                "{why}. This agent is in quarantine: no vote, no store opened, no application started. A \
+                 clone: keep it isolated and enrol it under a name of its own; a replaced machine: \
+                 re-enrol it"
             ),
             Reason::Weak(why) => format!(
-                "{why}. This agent stands in quarantine until a running peer confirms that the original is not alive"
+                "{why}. This agent is in quarantine until a running peer confirms that the original is not alive"
             ),
             Reason::Rival(why) => format!(
-                "LK6215: another agent has this node's identity: {why}. This agent stands in quarantine: no vote, no \
-                 store opened, no application started. Wipe this copy, or enrol it under a name of its own"
+                "LK6215: another agent has this node's identity: {why}. This agent is in quarantine: no \
+                 vote, no store opened, no application started. Wipe this copy, or enrol it under a name \
+                 of its own"
             ),
         }
     }

@@ -62,7 +62,7 @@ impl Agents<'_> {
         for seat in self.seats {
             let directory = self.layout.agent(&seat.member);
             std::fs::create_dir_all(&directory)
-                .with_context(|| format!("cannot make {}", directory.display()))?;
+                .with_context(|| format!("cannot create {}", directory.display()))?;
             write(&self.layout.agent_config(&seat.member), &cluster_file::agent(self.layout, seat))?;
         }
         let file = cluster_file::cluster(self.layout, self.seats, self.program, self.lost_after);
@@ -137,7 +137,7 @@ impl Agents<'_> {
                 bail!("the agent of {} ended with {status}; {}", seat.member, tail(&log));
             }
             if Instant::now() >= deadline {
-                bail!("waited {GROUP_LIMIT:?} in vain for {what}; last: {why}");
+                bail!("timed out after {GROUP_LIMIT:?} waiting for {what}; last: {why}");
             }
             tokio::time::sleep(POLL).await;
         }
@@ -145,7 +145,7 @@ impl Agents<'_> {
 
     async fn status(&self, session: &dyn Session) -> anyhow::Result<StatusView> {
         let agents = session.agents();
-        let agent = agents.first().context("no way to the group")?;
+        let agent = agents.first().context("no connection to the group")?;
         let answer = tokio::time::timeout(Duration::from_secs(5), agent.view(ViewKind::Status, false));
         let json = answer.await.context("no answer")??;
         serde_json::from_slice(json.as_bytes()).context("cannot read the status")

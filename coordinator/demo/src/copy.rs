@@ -49,9 +49,12 @@ impl CopyReport {
     pub fn shortcomings(&self) -> Vec<String> {
         let mut all = Vec::new();
         let mut note = |wrong: bool, text: String| all.extend(wrong.then_some(text));
-        note(self.code.is_none(), "the copied agent does not stand in quarantine".to_owned());
+        note(self.code.is_none(), "the copied agent is not in quarantine".to_owned());
         note(self.votes > 0, "the copied agent wrote into its log store".to_owned());
-        note(self.application_starts > 0, format!("the copied agent began {} acts", self.application_starts));
+        note(
+            self.application_starts > 0,
+            format!("the copied agent began {} actions", self.application_starts),
+        );
         all
     }
 }
@@ -64,7 +67,8 @@ pub async fn act(nemesis: &Nemesis<'_>) -> anyhow::Result<FaultReport> {
         return Ok(FaultReport::of(kind, "the upgrade did not begin"));
     };
     let agents = &nemesis.agents;
-    let original = agents.seats.iter().find(|seat| seat.member == *member).context("nobody upgrades")?;
+    let original =
+        agents.seats.iter().find(|seat| seat.member == *member).context("no member is migrating")?;
     let home = agents.layout.copy(member);
     let data = agents.layout.copy_data(member);
     copied(&agents.layout.agent_data(member), &data)?;
@@ -86,8 +90,8 @@ pub async fn act(nemesis: &Nemesis<'_>) -> anyhow::Result<FaultReport> {
     let cleared_at = unix_ms();
     let stood_after_ms = cleared_at.saturating_sub(injected_at);
     let effect = match &code {
-        Some(code) => format!("the copy stood in quarantine {stood_after_ms} ms later ({code})"),
-        None => format!("the copy did not stand in quarantine within {} s", STANDS.as_secs()),
+        Some(code) => format!("the copy was in quarantine {stood_after_ms} ms later ({code})"),
+        None => format!("the copy was not in quarantine within {} s", STANDS.as_secs()),
     };
     agents.say.line(&format!("! {effect}"));
     Ok(FaultReport {
@@ -146,7 +150,7 @@ fn files(root: &Path) -> anyhow::Result<BTreeMap<String, Vec<u8>>> {
 
 /// Copies what is there now; what its owner renames meanwhile is left out, as a copy of a running machine leaves it.
 fn copied(from: &Path, to: &Path) -> anyhow::Result<()> {
-    fs::create_dir_all(to).with_context(|| format!("cannot make {}", to.display()))?;
+    fs::create_dir_all(to).with_context(|| format!("cannot create {}", to.display()))?;
     for entry in fs::read_dir(from).with_context(|| format!("cannot read {}", from.display()))? {
         let (source, target) =
             (entry.as_ref().map(fs::DirEntry::path), entry.as_ref().map(fs::DirEntry::file_name));

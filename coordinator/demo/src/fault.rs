@@ -229,13 +229,13 @@ impl Nemesis<'_> {
         let cleared_at = cleared_at?;
         let effect = match next {
             Some(next) => format!(
-                "{} led {} ms later (term {} -> {})",
+                "{} became leader {} ms later (term {} -> {})",
                 next.leader,
                 next.at.saturating_sub(injected_at),
                 before.term,
                 next.term
             ),
-            None => format!("no agent was heard to lead in a later term within {} s", ELECTED.as_secs()),
+            None => format!("no agent became leader in a later term within {} s", ELECTED.as_secs()),
         };
         Ok(FaultReport {
             victim: Some(victim),

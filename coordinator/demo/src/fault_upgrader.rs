@@ -55,7 +55,7 @@ impl Nemesis<'_> {
             Strike::Stop => Signal::STOP,
             Strike::Cut => {
                 let pid = processes.pid(&role).with_context(|| format!("{role} does not run"))?;
-                self.relays.context("nothing stands between the agents")?.cut(victim, pid);
+                self.relays.context("there is no relay between the agents")?.cut(victim, pid);
                 return Ok(());
             }
         };
@@ -78,7 +78,7 @@ impl Nemesis<'_> {
                 processes.signal(&Role::Agent(victim.clone()), Signal::CONT)
             }
             Strike::Cut => {
-                self.relays.context("nothing stands between the agents")?.heal();
+                self.relays.context("there is no relay between the agents")?.heal();
                 Ok(())
             }
         }
@@ -109,11 +109,11 @@ impl Nemesis<'_> {
         say.line(&format!("! {victim} is back"));
         let effect = match &successor {
             Some(member) => format!(
-                "{victim} (token {}) was shut out, and {member} took over after {} ms",
+                "{victim} (token {}) was locked out, and {member} took over after {} ms",
                 before.token,
                 cleared_at.saturating_sub(injected_at)
             ),
-            None => "nobody else began an upgrade".to_owned(),
+            None => "no other member began a migration".to_owned(),
         };
         Ok(FaultReport {
             victim: Some(victim),
@@ -142,7 +142,7 @@ impl Nemesis<'_> {
             rollout.grant.get(DATABASE).filter(|grant| grant.state == "closed").cloned()
         };
         let found = self.until_shown(SHUT_OUT, closed).await;
-        found.with_context(|| format!("the upgrader was not shut out within {SHUT_OUT:?}"))
+        found.with_context(|| format!("the migrating node was not locked out within {SHUT_OUT:?}"))
     }
 
     /// What a view shows, as soon as one does; none after `limit`, or when nobody watches any more.

@@ -73,7 +73,7 @@ impl Installed<'_> {
             self.part(&["app", "release", "--dir", &release, "--version", from.as_str()]).await?;
             let link = self.layout.in_use(member);
             std::os::unix::fs::symlink(from.as_str(), &link)
-                .with_context(|| format!("cannot make {}", link.display()))?;
+                .with_context(|| format!("cannot create {}", link.display()))?;
         }
         let database = self.layout.db().join("library.db");
         self.part(&["app", "seed", "--database", &text(&database)]).await?;
@@ -82,7 +82,7 @@ impl Installed<'_> {
         }
         let link = self.layout.live();
         std::os::unix::fs::symlink("library.db", &link)
-            .with_context(|| format!("cannot make {}", link.display()))
+            .with_context(|| format!("cannot create {}", link.display()))
     }
 
     /// The members' applications, each started by the means its agent will stop it with.
@@ -186,7 +186,7 @@ impl Installed<'_> {
                 }
             }
             if Instant::now() >= deadline {
-                bail!("waited {LIMIT:?} in vain for {what}");
+                bail!("timed out after {LIMIT:?} waiting for {what}");
             }
             tokio::time::sleep(POLL).await;
         }

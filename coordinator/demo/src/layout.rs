@@ -31,7 +31,7 @@ impl Layout {
             Some(keep) => kept(keep)?,
             None => {
                 let made = tempfile::Builder::new().prefix("lockkeeper-demo-").tempdir();
-                let made = made.context("cannot make a temporary directory")?;
+                let made = made.context("cannot create a temporary directory")?;
                 let path = made.path().to_owned();
                 passing.push(made);
                 path
@@ -42,7 +42,7 @@ impl Layout {
         let mut sockets = root.join("run");
         if sockets.as_os_str().len() > SOCKET_DIR_MAX {
             let made = tempfile::Builder::new().prefix("lkd-").tempdir();
-            let made = made.context("cannot make a temporary directory for sockets")?;
+            let made = made.context("cannot create a temporary directory for sockets")?;
             sockets = made.path().to_owned();
             passing.push(made);
         }
@@ -194,7 +194,7 @@ fn private(directory: &Path) -> anyhow::Result<()> {
         .recursive(true)
         .mode(0o700)
         .create(directory)
-        .with_context(|| format!("cannot make {}", directory.display()))
+        .with_context(|| format!("cannot create {}", directory.display()))
 }
 
 /// The path goes into a cluster file, where braces begin a placeholder.

@@ -209,7 +209,7 @@ impl Inner {
         for leader in &families {
             let _gone_meanwhile = to_group(leader, Signal::KILL);
         }
-        if gone(GONE)? { Ok(()) } else { Err(io::Error::other("they are still there after SIGKILL")) }
+        if gone(GONE)? { Ok(()) } else { Err(io::Error::other("they are still running after SIGKILL")) }
     }
 }
 
@@ -249,7 +249,7 @@ fn end(child: &mut Child) -> io::Result<ExitStatus> {
             Ok(status.is_some())
         })?;
     }
-    status.ok_or_else(|| io::Error::other("it is still there after SIGKILL"))
+    status.ok_or_else(|| io::Error::other("it is still running after SIGKILL"))
 }
 
 fn known(pid: u32) -> Option<Pid> {

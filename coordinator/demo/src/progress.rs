@@ -26,8 +26,8 @@ pub async fn until_end(
         let until = deadline.min(Instant::now() + SILENCE);
         let view = match tokio::time::timeout_at(until, views.changed()).await {
             Ok(Ok(())) => views.borrow_and_update().clone(),
-            Ok(Err(_)) => bail!("nobody watches any more"),
-            Err(_) => return last.context("no agent said anything about the rollout"),
+            Ok(Err(_)) => bail!("the rollout is no longer being watched"),
+            Err(_) => return last.context("no agent reported on the rollout"),
         };
         let Some(view) = view.filter(|v| v.rollout.as_ref().is_some_and(|r| r.id == rollout.0)) else {
             continue;

@@ -62,7 +62,7 @@ fn picture(result: &DemoResult, figures: &Figures) -> Vec<String> {
     let front: String = (0..width).map(|column| if out(column) { '-' } else { '=' }).collect();
     lines.push(format!("{:LABEL$}{front}   outage {}", "front", seconds(result.outage_ms)));
     lines.push(format!(
-        "{:LABEL$}= in the balancer  d draining  . stopped  U upgrading  s starting  P proving",
+        "{:LABEL$}= in the balancer  d draining  . stopped  U upgrading  s starting  P health check",
         ""
     ));
     lines
@@ -112,7 +112,8 @@ fn summary(result: &DemoResult) -> Vec<String> {
             grouped(during)
         ),
         format!(
-            "owed {}, restored {} · invariants {} checked, {violated} violated · coordination {} of {}",
+            "temporary changes {}, reverted {} · invariants {} checked, {violated} violated · \
+             coordination {} of {}",
             result.changed,
             result.changed - owed.min(result.changed),
             result.invariants.checked,

@@ -165,10 +165,7 @@ impl DemoResult {
         let (attempted, landed) = (self.late_writes.attempted, self.late_writes.landed);
         note(landed > 0, format!("{landed} late writes landed in the live database"));
         let silent = self.fault.kind.writes_late() && attempted == 0;
-        note(
-            silent,
-            "the upgrader that was shut out tried to write nothing, so nothing was proven".to_owned(),
-        );
+        note(silent, "the locked-out node attempted no write, so the lockout was not tested".to_owned());
         for text in self.fault.copy.iter().flat_map(CopyReport::shortcomings) {
             note(true, text);
         }
@@ -176,7 +173,7 @@ impl DemoResult {
         note(self.rows_lost > 0, format!("{} notes were lost", self.rows_lost));
         let failed = self.requests.failed_outside_outage;
         note(failed > 0, format!("{failed} requests failed outside the outage"));
-        note(!self.owed.is_empty(), format!("still owed: {}", self.owed.join(", ")));
+        note(!self.owed.is_empty(), format!("not reverted: {}", self.owed.join(", ")));
         for violation in &self.invariants.violated {
             note(true, format!("{} violated: {}", violation.name, violation.found.join("; ")));
         }

@@ -71,7 +71,7 @@ pub struct Finished {
 
 /// How a demo was ended from outside.
 #[derive(Debug, thiserror::Error)]
-#[error("interrupted; everything it started is ended")]
+#[error("interrupted; everything it started was stopped")]
 pub struct Interrupted;
 
 /// Runs one demo. Whatever happens, no process outlives it.

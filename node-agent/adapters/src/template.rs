@@ -99,21 +99,22 @@ impl Values {
                 None => {
                     if let Some((found, name)) = self.slip(from) {
                         return Err(HostCode::PlaceholderUnknown
-                            .failure(format!("nothing fills {{{found}}}; did you mean {{{name}}}?")));
+                            .failure(format!("unknown placeholder {{{found}}}; did you mean {{{name}}}?")));
                     }
                     filled.push('{');
                     rest = from.get(1..).unwrap_or_default();
                 }
                 Some(name) if variable => {
                     return Err(HostCode::PlaceholderUnknown
-                        .failure(format!("nothing fills ${{{name}}}; did you mean {{{name}}}?")));
+                        .failure(format!("unknown placeholder ${{{name}}}; did you mean {{{name}}}?")));
                 }
                 Some(name) => {
                     let doubled = filled.ends_with('{')
                         && from.get(name.len() + 2..).is_some_and(|r| r.starts_with('}'));
                     if doubled && name.contains('.') {
-                        return Err(HostCode::PlaceholderUnknown
-                            .failure(format!("nothing fills {{{{{name}}}}}; did you mean {{{name}}}?")));
+                        return Err(HostCode::PlaceholderUnknown.failure(format!(
+                            "unknown placeholder {{{{{name}}}}}; did you mean {{{name}}}?"
+                        )));
                     }
                     match (self.plain.get(name), self.secret.get(name), place) {
                         (Some(value), _, _) => filled.push_str(value),
@@ -122,14 +123,14 @@ impl Values {
                         }
                         (None, Some(_), Place::Public) => {
                             return Err(HostCode::PlaceholderExposed.failure(format!(
-                                "{{{name}}} is a secret and may stand only in an environment or a private file"
+                                "{{{name}}} is a secret and may be used only in an environment or a private file"
                             )));
                         }
                         (None, None, _) => {
                             let known: Vec<&str> =
                                 self.plain.keys().chain(self.secret.keys()).map(String::as_str).collect();
                             return Err(HostCode::PlaceholderUnknown.failure(format!(
-                                "nothing fills {{{name}}}; known here: {}",
+                                "unknown placeholder {{{name}}}; known here: {}",
                                 known.join(", ")
                             )));
                         }

@@ -26,7 +26,7 @@ async fn check_names_the_line_that_lets_the_upgrade_in() {
     let line = "host  appdb  all  127.0.0.1/32  scram-sha-256";
     assert!(asked_by_check(&bed).await.unwrap_err().contains(line));
     bed.server.admits(&format!("{line}\n{named}"));
-    assert!(asked_by_check(&bed).await.unwrap().contains("gets in"));
+    assert!(asked_by_check(&bed).await.unwrap().contains("can connect"));
 }
 
 /// Many vaults need seconds for an answer; a look that asks one for each of its acts would be late.

@@ -99,7 +99,7 @@ async fn the_command_and_not_the_answer_says_how_it_is_read() {
     let Precheck::Unknown(why) = host.precheck(&step(2, Action::ChangeSetting(odd), None)).await else {
         panic!()
     };
-    assert!(why.contains("LK5355") && why.contains("told no start type"), "{why}");
+    assert!(why.contains("LK5355") && why.contains("reported no start type"), "{why}");
 }
 
 /// Lockkeeper made room for an installer, and somebody put back what stood there.
@@ -210,13 +210,13 @@ async fn replication_of_a_real_database_is_off_and_on_again() {
         .stderr(fs::File::create(&said).unwrap())
         .spawn()
         .unwrap();
-    wait_for("it waits", || fs::read_to_string(&said).unwrap().contains("has not yet brought"));
+    wait_for("it waits", || fs::read_to_string(&said).unwrap().contains("has not yet replicated"));
     waits.kill().unwrap();
     waits.wait().unwrap();
     assert_eq!(host.precheck(&off).await, Precheck::Ready { captured: "on".into() });
     // It says so within its limit, if that is long enough for this machine to get there.
     let mut limit = 2;
-    while !ready(limit).await.unwrap_err().contains("has not yet brought") {
+    while !ready(limit).await.unwrap_err().contains("has not yet replicated") {
         limit *= 2;
         assert!(limit < 60, "it does not say what it waits for");
     }

@@ -38,9 +38,9 @@ pub(super) trait Gauge: Send + Sync {
 #[cfg(unix)]
 pub(super) fn numbers<const N: usize>(row: impl IntoIterator<Item = String>) -> Answer<[u64; N]> {
     let numbers: Option<Vec<u64>> = row.into_iter().map(|text| text.parse().ok()).collect();
-    numbers
-        .and_then(|numbers| numbers.try_into().ok())
-        .ok_or_else(|| super::DatabaseCode::QueryShape.refuse("the server does not tell its room in numbers"))
+    numbers.and_then(|numbers| numbers.try_into().ok()).ok_or_else(|| {
+        super::DatabaseCode::QueryShape.refuse("the server reported a disk usage that is not a number")
+    })
 }
 
 /// Where a trial takes room.
@@ -81,9 +81,10 @@ impl Disks {
     fn more_than(&self, room: Option<u64>) -> String {
         let unseen = self.unseen.join(" and ");
         match room {
-            Some(room) => format!("more than nine tenths of the {} of --room on {unseen}", size(room)),
+            Some(room) => format!("more than 90% of the {} of --room on {unseen}", size(room)),
             None => format!(
-                "and the free room of {unseen} cannot be seen from here: look there, and name it with --room"
+                "and the free disk space of {unseen} cannot be seen from here: check it there, and pass \
+                 it with --room"
             ),
         }
     }
@@ -110,7 +111,7 @@ impl Disks {
                 }
                 Err(_) if unanswered + 1 < UNANSWERED_MAX => unanswered += 1,
                 Err(refusal) => {
-                    return format!("the server no longer says how much room is taken: {refusal}");
+                    return format!("the server no longer reports its disk usage: {refusal}");
                 }
             }
             sleep((asked.elapsed() * 9).clamp(ASK_AFTER.0, ASK_AFTER.1)).await;
@@ -175,10 +176,7 @@ mod tests {
             "{unasked}"
         );
         assert!(
-            archived
-                .too_small(Some(15 * GB))
-                .unwrap()
-                .contains("more than nine tenths of the 15.0 GB of --room")
+            archived.too_small(Some(15 * GB)).unwrap().contains("more than 90% of the 15.0 GB of --room")
         );
         assert_eq!(recycled.too_small(Some(15 * GB)), None);
         assert!(recycled.too_small(Some(12 * GB)).is_some(), "11 GB would leave less than a tenth");
@@ -190,10 +188,7 @@ mod tests {
     async fn only_what_was_added_and_is_kept_counts() {
         let grown = [Some((30, 500)), Some((35, 505)), Some((40, 510))];
         assert!(
-            ended(disks(None, &grown))
-                .await
-                .unwrap()
-                .contains("took 20.0 GB, more than nine tenths of the 15.0 GB")
+            ended(disks(None, &grown)).await.unwrap().contains("took 20.0 GB, more than 90% of the 15.0 GB")
         );
         assert!(ended(disks(None, &[Some((0, 0)), Some((7, 7))])).await.is_some(), "before all is taken");
         let before = Some(Usage { copies: 30 * GB, log: 500 * GB });
@@ -209,7 +204,7 @@ mod tests {
     async fn no_trial_goes_on_unwatched() {
         let fine = Some((0, 0));
         assert_eq!(ended(disks(None, &[None, None, fine, None, None, fine])).await, None);
-        assert!(ended(disks(None, &[fine, None])).await.unwrap().contains("no longer says"));
+        assert!(ended(disks(None, &[fine, None])).await.unwrap().contains("no longer reports"));
     }
 
     #[test]

@@ -26,21 +26,21 @@ impl Written {
     /// By the content that the set was proven to hold, empty if that is not known, and what there is now.
     pub fn compared(held: &str, now: &str) -> Self {
         if !held.is_empty() && held == now {
-            Written::Nothing("it holds what its set was proven to hold")
+            Written::Nothing("its content equals the verified backup")
         } else {
-            Written::Perhaps("it does not hold what its set was proven to hold".to_owned())
+            Written::Perhaps("its content differs from the verified backup".to_owned())
         }
     }
 }
 
 /// Nobody noted how the writes stood before the grant.
-pub(super) const UNMARKED: &str = "how its writes stood before is not known";
+pub(super) const UNMARKED: &str = "its write counters before the migration are not known";
 
 /// What says so where nobody was let in.
 pub(super) const SINCE_BACKUP: &str = "nothing was written since the backup";
 
 /// Something was written, which may have been taken back.
-pub(super) const UNPROVEN: &str = "it was written, and there is no proven set to compare with";
+pub(super) const UNPROVEN: &str = "it was written to, and there is no verified backup to compare with";
 
 /// What the set in `directory` was proven to hold in this rollout; empty if it is not on this host.
 pub(super) async fn proven_content(name: &DatabaseName, work: &Work, directory: Answer<PathBuf>) -> String {
@@ -64,14 +64,14 @@ pub(super) async fn left(
             Ok(match plan(StepValue::SchemaUnended) {
                 None => plan(StepValue::SchemaAfter).cloned().unwrap_or(value),
                 Some(_) => {
-                    format!("{value}, but the first start that writes it was not seen to reach its end")
+                    format!("{value}, but the first start that writes it was not seen to finish")
                 }
             })
         }
         Ok(value) if plan(StepValue::SchemaBefore).is_some_and(|before| same(&value, before)) => {
             let limit = COMPARE_LIMIT.as_secs();
             let perhaps = match tokio::time::timeout(COMPARE_LIMIT, written).await {
-                Err(_elapsed) => Some(format!("it could not be compared with its set within {limit} s")),
+                Err(_elapsed) => Some(format!("it could not be compared with its backup within {limit} s")),
                 Ok(Ok(Written::Nothing(why))) => {
                     done.evidence = format!("{}; {why}", done.evidence);
                     None

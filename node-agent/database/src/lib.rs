@@ -225,7 +225,7 @@ pub fn adapter(
         }
         #[cfg(windows)]
         (Engine::Sqlite, Door::PathPerEpoch) => {
-            let why = format!("{name}: an agent on Windows cannot work a SQLite database");
+            let why = format!("{name}: an agent on Windows cannot manage a SQLite database");
             Err(DatabaseCode::Unsupported.refuse(why).into())
         }
         #[cfg(unix)]
@@ -233,9 +233,9 @@ pub fn adapter(
             Ok(Box::new(sqlite::Sqlite::new(name.clone(), spec.clone(), means)))
         }
         (engine @ (Engine::Postgres | Engine::Mariadb | Engine::Sqlserver), door @ Door::PathPerEpoch)
-        | (engine @ Engine::Sqlite, door @ Door::Login) => {
-            Err(DatabaseCode::Unsupported.refuse(format!("{name}: {engine:?} has no door {door:?}")).into())
-        }
+        | (engine @ Engine::Sqlite, door @ Door::Login) => Err(DatabaseCode::Unsupported
+            .refuse(format!("{name}: {engine:?} does not support the lockout method {door:?}"))
+            .into()),
     }
 }
 
@@ -244,11 +244,11 @@ fn grant_holder(name: &DatabaseName, work: &Work) -> Answer<MemberName> {
     match work.grants.get(name) {
         Some((member, token)) if *token == work.token => Ok(member.clone()),
         Some((member, token)) => Err(DatabaseCode::StaleToken.refuse(format!(
-            "the log's grant of {name} is {token} of {member}, the step carries {}",
+            "the current migration attempt of {name} is {token} of {member}, but the step carries {}",
             work.token
         ))),
         None => Err(DatabaseCode::GrantClosed
-            .refuse(format!("the log has no open grant of {name}, the step carries {}", work.token))),
+            .refuse(format!("{name} has no open migration attempt, but the step carries {}", work.token))),
     }
 }
 
@@ -257,7 +257,7 @@ fn other_holder(name: &DatabaseName, work: &Work) -> Answer<String> {
     let holder = grant_holder(name, work)?;
     if holder == work.me {
         return Err(DatabaseCode::ExecutorIsHolder
-            .refuse(format!("{holder} holds the grant of {name} and cannot work its door")));
+            .refuse(format!("{holder} is the migrating node of {name} and cannot also manage its lockout")));
     }
     Ok(holder.to_string())
 }
@@ -273,7 +273,7 @@ fn backups(name: &DatabaseName, spec: &DatabaseSpec) -> Answer<PathBuf> {
     // A drive of Windows would be a name in the working directory here.
     if !directory.has_root() {
         let text =
-            format!("`backups` of database {name} is no absolute path on this system: {}", spec.backups);
+            format!("`backups` of database {name} is not an absolute path on this system: {}", spec.backups);
         return Err(DatabaseCode::BackupPlace.refuse(text));
     }
     Ok(directory)
@@ -290,7 +290,7 @@ async fn administrator(name: &DatabaseName, spec: &DatabaseSpec, means: &Means) 
 /// A login of the cluster file, with its password.
 async fn login_of(admin: &AdminLogin, means: &Means) -> Answer<Login> {
     let password = means.secrets.resolve(&admin.password).await.map_err(|why| {
-        DatabaseCode::Secret.refuse(format!("the password of {} cannot be had: {why}", admin.user))
+        DatabaseCode::Secret.refuse(format!("the password of {} cannot be read: {why}", admin.user))
     })?;
     Ok(Login::new(admin.user.clone(), password))
 }
@@ -327,7 +327,9 @@ fn judgement(name: &DatabaseName, mut done: Done, read: Result<String, Failure>)
 async fn blocking<T: Send + 'static>(job: impl FnOnce() -> Answer<T> + Send + 'static) -> Answer<T> {
     match tokio::task::spawn_blocking(job).await {
         Ok(answer) => answer,
-        Err(error) => Err(DatabaseCode::DoorFiles.refuse(format!("the work on files ended early: {error}"))),
+        Err(error) => {
+            Err(DatabaseCode::DoorFiles.refuse(format!("a file operation was interrupted: {error}")))
+        }
     }
 }
 
@@ -358,7 +360,7 @@ impl<'a> Step<'a> {
             Action::OpenDoor(_) => Ok(Step::OpenDoor),
             Action::RestoreDatabase(action) => Ok(Step::RestoreDatabase(action)),
             _ => Err(DatabaseCode::Unsupported
-                .refuse(format!("{} is no action of a database adapter", action.kind()))),
+                .refuse(format!("{} is not an action of a database adapter", action.kind()))),
         }
     }
 }

@@ -41,7 +41,7 @@ pub(super) fn postcheck(
 ) -> Answer<Postcheck> {
     Ok(match minted(secrets, database, work, account)? {
         Some(done) => Postcheck::Proven(done),
-        None => Postcheck::NotYet("no secret was made".to_owned()),
+        None => Postcheck::NotYet("no password was generated".to_owned()),
     })
 }
 
@@ -54,12 +54,15 @@ fn minted(
     let Some(verifier) = secrets.verifier(database, work.token)? else { return Ok(None) };
     let (told, login) = match account {
         Some(account) => {
-            (format!("this host gets in as {account}, which needs no secret"), account.to_owned())
+            (format!("this host connects as {account}, which needs no password"), account.to_owned())
         }
         None => {
             let login = login_name(database, work.token)?;
             (
-                format!("secret for login {login} made and kept on this host; its verifier is the output"),
+                format!(
+                    "password for temporary login {login} generated and kept on this host; only its verifier \
+                 is passed on"
+                ),
                 login,
             )
         }

@@ -237,24 +237,28 @@ impl DatabaseCode {
     pub const fn remedy(self) -> Option<&'static str> {
         match self {
             DatabaseCode::ForgottenNode => Some(
-                "stop what holds the session, or let it be ended: lockkeeper exclude --address A --reason R",
+                "stop the client, or allow Lockkeeper to end its sessions: lockkeeper exclude --address \
+                 A --reason R",
             ),
             DatabaseCode::PreparedTransaction => {
                 Some("COMMIT PREPARED or ROLLBACK PREPARED it in the database")
             }
             DatabaseCode::TwinDatabase => Some(
-                "one of two copies is looked at; point the cluster file at the right one, or accept the move in the ledger",
+                "two copies of this database exist; point the cluster file at the right one, or accept \
+                 the move in the fencing table",
             ),
-            DatabaseCode::ForeignGroup => Some("let the other group finish or close its grant"),
+            DatabaseCode::ForeignGroup => Some("let the other group finish or close its migration attempt"),
             DatabaseCode::Superuser => Some(
-                "declare the login under `infrastructure` of the database, or take LOGIN or SUPERUSER from it",
+                "declare the login under `infrastructure` of the database, or remove LOGIN or SUPERUSER from it",
             ),
             DatabaseCode::MightyOwner => Some(
                 "give the database to a role that is neither superuser nor CREATEROLE, or name such an `owner`",
             ),
             DatabaseCode::Unreachable => Some("bring the instance back, or take it out of `instances`"),
-            DatabaseCode::Primary => Some("settle which instance is the primary, then it goes on by itself"),
-            DatabaseCode::BackupPlace => Some("make room or give the agent the right to write there"),
+            DatabaseCode::Primary => {
+                Some("make sure that exactly one instance is the primary; the step then continues by itself")
+            }
+            DatabaseCode::BackupPlace => Some("free disk space, or give the agent write permission there"),
             DatabaseCode::StaleToken
             | DatabaseCode::GrantStillOpen
             | DatabaseCode::GrantClosed

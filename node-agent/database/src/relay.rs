@@ -19,7 +19,7 @@ use tokio::{
 use tokio_rustls::TlsConnector;
 
 /// Why a tool left before it had said who it is.
-pub const UNENCRYPTED: &str = "it insists on an encrypted connection, which a trial does not have";
+pub const UNENCRYPTED: &str = "it requires an encrypted connection, which a trial does not offer";
 
 /// For the tool to say what it wants, and for the server to be reached.
 pub const BEGIN_WITHIN: Duration = Duration::from_secs(30);
@@ -56,7 +56,7 @@ impl Route {
             return Ok(());
         }
         Err(format!(
-            "it comes as {:?}, and not with the login that it was given",
+            "it connects as {:?}, and not with the login that it was given",
             String::from_utf8_lossy(login)
         ))
     }
@@ -121,7 +121,7 @@ where
                     });
                 }
                 Err(error) => {
-                    tracing::warn!(%error, "a session of a trial could not be taken");
+                    tracing::warn!(%error, "a session of a trial could not be accepted");
                     tokio::time::sleep(Duration::from_millis(100)).await;
                 }
             },

@@ -53,7 +53,8 @@ impl Drop for Throttle {
 
 impl Throttle {
     pub async fn before(instance: &Instance, rate: Rate) -> Answer<Self> {
-        let refused = |error| DatabaseCode::Program.refuse(format!("no port to hold it to a rate: {error}"));
+        let refused =
+            |error| DatabaseCode::Program.refuse(format!("cannot open a port for rate limiting: {error}"));
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.map_err(refused)?;
         let address = listener.local_addr().map_err(refused)?;
         let server = (instance.host.clone(), instance.port);

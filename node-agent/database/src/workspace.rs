@@ -24,7 +24,7 @@ impl Workspace {
     pub(super) fn below(data: &Path) -> Answer<Self> {
         let all = data.join("run/work");
         Self::make(&all).map_err(|error| {
-            DatabaseCode::BackupPlace.refuse(format!("cannot keep files in {}: {error}", all.display()))
+            DatabaseCode::BackupPlace.refuse(format!("cannot store files in {}: {error}", all.display()))
         })
     }
 

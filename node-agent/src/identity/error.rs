@@ -40,7 +40,7 @@ pub enum IdentityError {
         sealed: MemberName,
     },
     /// The machine is not the one that was enrolled.
-    #[error("LK6207: this is not the machine that was enrolled as {name}{}: {changes}", if *reverted { ", or it was taken back to a snapshot" } else { "" })]
+    #[error("LK6207: this is not the machine that was enrolled as {name}{}: {changes}", if *reverted { ", or it was reverted to a snapshot" } else { "" })]
     Machine {
         /// Whose identity it is.
         name: MemberName,

@@ -98,8 +98,7 @@ pub enum Strength {
 }
 
 /// What people are told of a weak identity; begins with its code.
-pub const WEAK: &str =
-    "LK6216: this machine shows nothing that a copy of its disk would not show too; its identity is weak";
+pub const WEAK: &str = "LK6216: this machine has no identifier outside its disk, so a clone may go undetected; its identity is weak";
 
 /// What changed since the sealing.
 #[derive(Debug, Clone, PartialEq, Eq)]

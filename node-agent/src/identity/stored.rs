@@ -81,7 +81,7 @@ pub fn from_bytes(bytes: &[u8]) -> Result<Identity, IdentityError> {
     let (header, payload) = bytes.split_first_chunk::<HEADER>().ok_or(damaged("it is too short"))?;
     let [m0, m1, m2, m3, version, z0, z1, z2, l0, l1, l2, l3, c0, c1, c2, c3] = *header;
     if [m0, m1, m2, m3] != MAGIC {
-        return Err(damaged("it does not begin as one"));
+        return Err(damaged("its header is invalid"));
     }
     if version != VERSION {
         return Err(IdentityError::Newer { found: version, known: VERSION });
@@ -93,10 +93,10 @@ pub fn from_bytes(bytes: &[u8]) -> Result<Identity, IdentityError> {
     if crc32fast::hash(payload) != u32::from_le_bytes([c0, c1, c2, c3]) {
         return Err(damaged("its checksum differs"));
     }
-    let (stored, rest) =
-        postcard::take_from_bytes::<IdentityV1>(payload).map_err(|_| damaged("its content does not read"))?;
+    let (stored, rest) = postcard::take_from_bytes::<IdentityV1>(payload)
+        .map_err(|_| damaged("its content cannot be parsed"))?;
     if !rest.is_empty() {
-        return Err(damaged("its content does not read"));
+        return Err(damaged("its content cannot be parsed"));
     }
     let cluster = ClusterId(stored.cluster);
     let signals = stored.signals.into_iter().map(|(signal, digest)| {
@@ -112,7 +112,7 @@ pub fn from_bytes(bytes: &[u8]) -> Result<Identity, IdentityError> {
         Fingerprint::new(&cluster, signals.collect(), stored.macs.into_iter().map(Digest).collect());
     Ok(Identity {
         cluster,
-        name: MemberName::new(stored.name).map_err(|_| damaged("its name is none"))?,
+        name: MemberName::new(stored.name).map_err(|_| damaged("its name is invalid"))?,
         node: NodeId(stored.node),
         incarnation: Incarnation(stored.incarnation),
         generation: Generation(stored.generation),

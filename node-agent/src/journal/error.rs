@@ -36,7 +36,7 @@ pub enum JournalError {
         source: Disorder,
     },
     /// The file does not begin as this program makes it.
-    #[error("LK6005: the journal has lost its beginning")]
+    #[error("LK6005: the beginning of the journal is missing")]
     NoOrigin,
     /// The file has grown beyond its bound although it was compacted.
     #[error("LK6006: the journal has {found} bytes and may have at most {limit}")]

@@ -151,7 +151,7 @@ fn frame(rest: &[u8]) -> Shape<'_> {
     let sound = payload.filter(|payload| crc32fast::hash(payload) == header.payload);
     match (sound, rest.get(length - 1)) {
         (Some(payload), Some(&END)) => Shape::Whole(Frame { sequence: header.sequence, payload }, length),
-        (Some(_), Some(_)) => Shape::Damaged("the end mark is gone"),
+        (Some(_), Some(_)) => Shape::Damaged("the end marker is missing"),
         (Some(_) | None, None) => Shape::Torn,
         // The whole length is there, but the end still reads as the zeros of a file that was only made longer.
         (None, Some(_)) if rest.len() == length && written < length => Shape::Torn,

@@ -63,7 +63,7 @@ pub enum Disorder {
     #[error("{0} may have had its effect and cannot count as dropped")]
     DroppedAfterStart(Key),
     /// The captured value would be overwritten, perhaps by the changed one.
-    #[error("{0} has a captured value already")]
+    #[error("{0} already has a saved value")]
     CapturedTwice(Key),
     /// An old token.
     #[error(transparent)]

@@ -47,7 +47,7 @@ pub fn settings(input: &Fragment, document: &Document<'_>) -> Option<Settings> {
             document.push(
                 Fault::new(FaultCode::MissingKey, "the file lacks the key \"advertise\"")
                     .found(format!("listen on {listen}, which is every address of this host"))
-                    .help("write advertise = \"HOST:PORT\", as it stands in the cluster file"),
+                    .help("write advertise = \"HOST:PORT\", as in the cluster file"),
             );
             None
         }

@@ -37,7 +37,7 @@ pub enum TaskError {
     #[error("the journal of attempts")]
     Journal(#[from] JournalError),
     /// A bug in the driver.
-    #[error("LK6010: the executor contradicts itself")]
+    #[error("LK6010: internal error: the executor's state is inconsistent")]
     Impossible(#[from] machine::Impossible),
     /// An attempt ended in a panic, so what it did is only known to the journal: the next life looks.
     #[error("LK6010: an attempt ended in a panic")]
@@ -113,7 +113,7 @@ impl Attempt {
             } else {
                 self.carry_out(&stage).await
             }?;
-            tracing::debug!(stage = stage.word(), event = event.word(), "attempt goes on");
+            tracing::debug!(stage = stage.word(), event = event.word(), "attempt continues");
             stage = stage.next(event, &self.known())?;
         }
         Ok(())
@@ -274,7 +274,7 @@ impl Attempt {
         match self.context.insist(&self.request("owe"), &self.trace, &command).await {
             Reply::Applied { .. } => Event::Owed,
             Reply::Rejected(rejection) => {
-                tracing::info!(%rejection, "the intent was not taken");
+                tracing::info!(%rejection, "the group rejected the temporary change");
                 Event::NotCurrent
             }
         }
@@ -316,7 +316,7 @@ impl Attempt {
             biased;
             result = self.context.host.kill(&work, unit) => result,
             () = self.context.clock.sleep(KILL_DEADLINE) => {
-                Err(AgentCode::UnitNotGone.failure(format_args!("still there after {KILL_DEADLINE}")))
+                Err(AgentCode::UnitNotGone.failure(format_args!("still running after {KILL_DEADLINE}")))
             }
         }
     }
@@ -325,12 +325,14 @@ impl Attempt {
         match &result {
             OutcomeResult::Done { .. } => tracing::info!("attempt done"),
             OutcomeResult::Failed { code, text, .. } => tracing::error!(%code, %text, "attempt failed"),
-            OutcomeResult::Dropped => tracing::info!("attempt given back unstarted"),
+            OutcomeResult::Dropped => tracing::info!("attempt released before it started"),
         }
         let command = Command::Outcome { attempt: self.key.reference(&self.context.me), result };
         match self.context.insist(&self.request(word), &self.trace, &command).await {
             Reply::Applied { .. } => {}
-            Reply::Rejected(rejection) => tracing::info!(%rejection, "the outcome came too late to matter"),
+            Reply::Rejected(rejection) => {
+                tracing::info!(%rejection, "the outcome came too late and was ignored")
+            }
         }
         Event::Acknowledged
     }

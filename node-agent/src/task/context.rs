@@ -75,10 +75,10 @@ impl Context {
                 Ok(reply) => return reply,
                 // A bug or a mixed group: it may heal, and whoever looks at the log should see it.
                 Err(error @ GroupError::Refused(_)) => {
-                    tracing::warn!(%error, request = %id, "will say it again")
+                    tracing::warn!(%error, request = %id, "will retry")
                 }
                 Err(error) => {
-                    tracing::debug!(%error, request = %id, "the group did not answer, will say it again")
+                    tracing::debug!(%error, request = %id, "the group did not answer, will retry")
                 }
             }
             self.back_off(&mut pause).await;

@@ -273,9 +273,12 @@ fn looked(seen: Precheck, known: &Known) -> Stage {
     match seen {
         Precheck::AlreadyDone(done) => Stage::End(bounded(done)),
         Precheck::Running(unit) => Stage::Adopt(unit),
-        Precheck::Ready { .. } if known.started && !known.repeatable => fail(AgentCode::EffectUnknown.failure(
-            "the agent ended after the start was journalled, and nothing is seen of the effect; it is not started twice",
-        )),
+        Precheck::Ready { .. } if known.started && !known.repeatable => {
+            fail(AgentCode::EffectUnknown.failure(
+                "the agent exited after it recorded the start of this step, and no effect is visible; the \
+             step is not started twice",
+            ))
+        }
         Precheck::Ready { .. } if known.told.is_some() => Stage::Tell(None),
         Precheck::Ready { captured } => match &known.captured {
             // The first value is the original; a later look may see the change.
@@ -299,7 +302,7 @@ fn looked(seen: Precheck, known: &Known) -> Stage {
 }
 
 fn busy(failure: Failure) -> Blocked {
-    let remedy = "nothing, if that ends by itself: the step is tried again every half minute".to_owned();
+    let remedy = "wait if the cause is temporary: the step is retried every 30 s".to_owned();
     Blocked { code: failure.code, text: failure.text, remedy }
 }
 
@@ -309,7 +312,7 @@ fn owe(captured: String, known: &Known) -> Stage {
 
 fn not_current(known: &Known) -> Stage {
     if known.started {
-        fail(AgentCode::Overtaken.failure("the rollout took the step back after its start was journalled"))
+        fail(AgentCode::Overtaken.failure("the rollout withdrew the step after its start was recorded"))
     } else {
         Stage::End(Ending::Dropped)
     }
@@ -336,7 +339,7 @@ fn passed(known: &Known) -> String {
 
 const fn cause(known: &Known) -> (AgentCode, &'static str) {
     if known.cancelled {
-        (AgentCode::Cancelled, "a person ended it")
+        (AgentCode::Cancelled, "an operator cancelled it")
     } else {
         (AgentCode::DeadlinePassed, "the hard deadline passed")
     }
@@ -345,9 +348,12 @@ const fn cause(known: &Known) -> (AgentCode, &'static str) {
 fn killed(unit: &Unit, result: Result<(), Failure>, known: &Known) -> Stage {
     let passed = passed(known);
     match result {
-        Ok(()) => fail(
-            cause(known).0.failure(format_args!("{passed}; unit {} was ended and is proven gone", unit.name)),
-        ),
+        Ok(()) => {
+            fail(cause(known).0.failure(format_args!(
+                "{passed}; unit {} was stopped and no process of it is left",
+                unit.name
+            )))
+        }
         Err(failure) => {
             let text = format_args!("{passed}; unit {}: {failure}", unit.name);
             fail(AgentCode::UnitNotGone.failure(text))

@@ -192,7 +192,7 @@ impl<'a> Sampled<'a> {
     /// Each tool of Windows is a Python here, and on a busy machine a look at all of them may pass its limit.
     fn begin(&self, site: &Site) -> Result<()> {
         wait_for("looks that end in time", WITHIN, || match site.begin(self) {
-            Err(slow) if format!("{slow:#}").contains("its limit had passed") => Err(slow),
+            Err(slow) if format!("{slow:#}").contains("timed out after") => Err(slow),
             begun => Ok(Some(begun)),
         })?
     }

@@ -104,7 +104,7 @@ pub fn uwm(wine: Option<&Path>) -> Result<()> {
     let since = Nodes::now()?;
     bed.damage("management", false)?;
     let told = sampled.good_night(&site, &portal)?;
-    ensure!(told.contains("ended with 3010"), "nobody is told to restart a server");
+    ensure!(told.contains("exited with status 3010"), "nobody is told to restart a server");
     good(bed.judge(since, BETWEEN, 4))?;
     as_before()?;
     drop((site, sampled));

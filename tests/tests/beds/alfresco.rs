@@ -53,7 +53,7 @@ fn restored_in_spite_of_people(bed: &Repository, site: &Site) -> Result<()> {
     // M-14.
     bed.delete_the_old_release()?;
     restore()?;
-    site.told(&bed.nodes, WITHIN, &["LK5237", "is that of set"])?;
+    site.told(&bed.nodes, WITHIN, &["LK5237", "belongs to backup"])?;
     bed.part_the_backups()?;
     restore()?;
     site.told(&bed.nodes, WITHIN, &["LK6104", "release directory /opt/alfresco/5.1.5"])?;

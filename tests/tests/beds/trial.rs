@@ -71,7 +71,7 @@ fn an_upgrade_is_tried_on_a_copy_and_nobody_notices() -> Result<()> {
     let ran = site.as_person(&bed, 0, OLA, &[&words[..], &["--room", "1MB"]].concat())?;
     println!("{}{}", ran.stderr, ran.stdout);
     ensure!(ran.code == 2 && ran.stdout.contains("LK5013"), "{}{}", ran.stdout, ran.stderr);
-    ensure!(ran.stdout.contains("not begun") && ran.stdout.contains("1 MB of --room"), "{}", ran.stdout);
+    ensure!(ran.stdout.contains("not started:") && ran.stdout.contains("1 MB of --room"), "{}", ran.stdout);
 
     load.wait_acknowledged(50)?;
     load.stop()?;
@@ -205,7 +205,7 @@ fn a_trial_that_is_broken_off_leaves_nothing() -> Result<()> {
     // Not the one before it, which whoever follows this one would take for its result.
     wait_for("the trial's end", LOOK_WITHIN, || {
         let end = &site.json(&bed, 0, &["trial", "--on", "n2", "--json"])?["trials"]["main"]["end"];
-        ensure!(end["told"] == "its agent ended", "{end:#}");
+        ensure!(end["told"] == "its agent exited", "{end:#}");
         Ok(Some(()))
     })?;
     bed.postgres.release_migration()?;

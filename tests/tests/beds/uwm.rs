@@ -21,7 +21,7 @@ fn let_in_and_taken_out_again(bed: &Workspace, site: &Site, member: &str) -> Res
     bed.nodes.haproxy.set(member, Admin::Ready)?;
     wait_for(&format!("{member} to be taken out again"), WITHIN, || {
         let history = site.operator(&bed.nodes, &["history", "--diff"])?;
-        let noticed = history.rsplit_once("once more: somebody else let it in");
+        let noticed = history.rsplit_once("re-enabled outside Lockkeeper");
         let (_, since) = noticed.context("nobody has noticed")?;
         Ok(since.contains(" done").then_some(()))
     })?;
@@ -43,7 +43,7 @@ fn uwm_climbs_two_hops_while_replication_is_off() -> Result<()> {
     // A subscriber whose people say that they hold on to it is named days before.
     bed.hold_on("site_c", "openly")?;
     let checked = site.as_person(&bed.nodes, 0, OLA, &["check"])?;
-    let told = ["BLOCKED  site-c", "look at replication", "somebody at site_c holds on"];
+    let told = ["BLOCKED  site-c", "check replication", "somebody at site_c holds on"];
     ensure!(checked.code == 3 && told.iter().all(|word| checked.stdout.contains(word)), "{checked:?}");
     bed.hold_on("site_c", "no")?;
 
@@ -108,7 +108,10 @@ fn uwm_climbs_two_hops_while_replication_is_off() -> Result<()> {
     site.start_agent(&bed.nodes, 0)?;
     site.ends(&bed.nodes, WITHIN, "completed")?;
     let status = site.operator(&bed.nodes, &["status", "--json"])?;
-    ensure!(status.contains("ended with 3010: done"), "nobody is told to restart a server: {status}");
+    ensure!(
+        status.contains("exited with status 3010: it succeeded"),
+        "nobody is told to restart a server: {status}"
+    );
     good(bed.judge(since, NEW, 4))?;
     site.stop_agents()?;
     bed.nodes.passed();

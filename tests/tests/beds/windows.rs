@@ -33,7 +33,7 @@ fn what_belongs_to_others_on_a_server_is_named_and_left_alone() -> Result<()> {
         ends(server, "root --sites Shop --within /opt/product", 0, "holds no application")?;
         let page = server.host.directory().join("opt/shop/app_offline.htm");
         fs::write(&page, "ours")?;
-        ends(server, "offline-page Shop -- off", 1, "somebody else")?;
+        ends(server, "offline-page Shop -- off", 1, "not put there by Lockkeeper")?;
         ends(server, "root --sites Shop --within /opt/product", 1, "holds app_offline.htm")?;
         ensure!(fs::read_to_string(page)? == "ours");
 

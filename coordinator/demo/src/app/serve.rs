@@ -82,9 +82,9 @@ async fn serve(
     });
     inbound::serve(listener, stop, move |_, request| Arc::clone(&library).answer(request))
         .await
-        .context("the listener broke")?;
+        .context("the listener failed")?;
     // It ended because it was told to, so this was told too; said after the log is closed it would be lost.
-    stopping.await.context("the last word could not be said")
+    stopping.await.context("cannot write the final log entry")
 }
 
 async fn bind(listen: SocketAddr) -> anyhow::Result<TcpListener> {

@@ -76,7 +76,7 @@ async fn balance(args: Args, lines: LineLog) -> anyhow::Result<()> {
         inbound::serve(front, stop, move |peer, request| Arc::clone(&balancer).forward(peer, request)).await;
     // A socket file without a listener would make the adapter wait for a time-out instead of a refusal.
     let _ = std::fs::remove_file(&args.socket);
-    served.context("the listener broke")
+    served.context("the listener failed")
 }
 
 /// Binds the socket; only this user may command.

@@ -73,7 +73,7 @@ fn incomplete(lines: &[Line], total: u64) -> Option<String> {
     let mut scheduled = None;
     for line in lines {
         match line {
-            Line::LinesLost { lost } => return Some(format!("{lost} lines found no room")),
+            Line::LinesLost { lost } => return Some(format!("{lost} log lines were dropped")),
             Line::End { scheduled: count, .. } => scheduled = Some(*count),
             Line::Start { .. } | Line::Request(_) => {}
         }
@@ -153,6 +153,6 @@ mod tests {
         let short = Summary::of(&[line.clone(), Line::End { at: 1, scheduled: 2 }]);
         assert_eq!(short.incomplete.unwrap(), "2 requests were scheduled, 1 have a line");
         let lost = Summary::of(&[line, Line::LinesLost { lost: 4 }, Line::End { at: 1, scheduled: 1 }]);
-        assert_eq!(lost.incomplete.unwrap(), "4 lines found no room");
+        assert_eq!(lost.incomplete.unwrap(), "4 log lines were dropped");
     }
 }

@@ -86,7 +86,7 @@ fn lines<T: DeserializeOwned>(path: &Path, wanted: impl Fn(&str) -> bool) -> any
     for (number, line) in (1..).zip(text.lines()) {
         let place = || format!("{}, line {number}", path.display());
         let kind: Kind = serde_json::from_str(line).with_context(place)?;
-        anyhow::ensure!(kind.event != "lines-lost", "{}: the log is not whole", place());
+        anyhow::ensure!(kind.event != "lines-lost", "{}: the log is incomplete", place());
         if wanted(&kind.event) {
             found.push(serde_json::from_str(line).with_context(place)?);
         }

@@ -37,7 +37,7 @@ pub fn read(path: &Path) -> anyhow::Result<Vec<Change>> {
                     serde_json::from_value(line).with_context(failed)?;
                 changes.push(Change { at, server, takes_new: admin_bits == 0 && op == 2 });
             }
-            Some("lines-lost") => anyhow::bail!("{}: the log is not whole", failed()),
+            Some("lines-lost") => anyhow::bail!("{}: the log is incomplete", failed()),
             Some(_) | None => {}
         }
     }

@@ -58,7 +58,7 @@ pub fn one_upgrader(evidence: &Evidence) -> Vec<String> {
             && !was_cut_off(evidence, first)
         {
             found.push(format!(
-                "{} (pid {}) began while {} (pid {}) was at it",
+                "{} (pid {}) began while {} (pid {}) was migrating",
                 second.member, second.pid, first.member, first.pid
             ));
         }
@@ -78,7 +78,7 @@ pub fn token_monotone(evidence: &Evidence) -> Vec<String> {
     for row in evidence.live.audit.iter().filter(fenced) {
         let Some(text) = &row.token else { continue };
         let Some(token) = token(text) else {
-            found.push(format!("row {}: {text:?} is no token", row.id));
+            found.push(format!("row {}: {text:?} is not a token", row.id));
             continue;
         };
         if let Some((before, earlier)) = last
@@ -129,7 +129,7 @@ pub fn door_shut(evidence: &Evidence) -> Vec<String> {
         |action: &str| evidence.rollout.steps.iter().find(|s: &&StepView| s.action == action && !s.undo);
     let Some(shut) = step("shut-door").and_then(|step| step.ended) else {
         if !evidence.rollout.grant.is_empty() {
-            found.push("a grant was given while the door stood open".to_owned());
+            found.push("a migration attempt began while the database was unlocked".to_owned());
         }
         return found;
     };
@@ -138,7 +138,7 @@ pub fn door_shut(evidence: &Evidence) -> Vec<String> {
     for (member, events) in &evidence.apps {
         for (from, to) in running(events) {
             if from < open && to.is_none_or(|to| to > shut) {
-                found.push(format!("the application of {member} ran while the door was shut"));
+                found.push(format!("the application of {member} ran during the database lockout"));
             }
         }
     }
@@ -162,16 +162,16 @@ pub fn running(events: &[AppEvent]) -> Vec<(u64, Option<u64>)> {
 pub fn backup_before(evidence: &Evidence) -> Vec<String> {
     let begins: Vec<_> = evidence.live.audit.iter().filter(|row| row.what == "upgrade-begin").collect();
     let Some(first) = begins.first() else { return Vec::new() };
-    let Some(backup) = &evidence.backup else { return vec!["there is no backup set of the plan".to_owned()] };
+    let Some(backup) = &evidence.backup else { return vec!["there is no backup of the plan".to_owned()] };
     let mut found = Vec::new();
     if !backup.proven {
-        found.push(format!("set {} was never proven by a restore", backup.set));
+        found.push(format!("backup {} was never verified by a restore", backup.set));
     }
     let before =
         evidence.live.audit.iter().filter(|row| row.id < first.id).map(|row| row.id).max().unwrap_or(0);
     if backup.last_row != before {
         found.push(format!(
-            "set {} ends with row {}, the last write before the upgrade was row {before}",
+            "backup {} ends with row {}, the last write before the upgrade was row {before}",
             backup.set, backup.last_row
         ));
     }

@@ -48,7 +48,7 @@ pub fn only_approved(evidence: &Evidence) -> Vec<String> {
 pub fn no_silent_way_back(evidence: &Evidence) -> Vec<String> {
     let taken = |state: &str| ["assigned", "done", "failed"].contains(&state);
     let back = evidence.rollout.steps.iter().filter(|step| step.undo && taken(&step.state));
-    back.map(|step| format!("step {} ({} {}) of the way back was taken", step.id, step.action, step.target))
+    back.map(|step| format!("step {} ({} {}) of the rollback was run", step.id, step.action, step.target))
         .collect()
 }
 
@@ -96,8 +96,10 @@ pub fn success_is_proven(evidence: &Evidence) -> Vec<String> {
                 g.member == begin.member && by.is_some() && token(&g.token) == by
             };
             if !rollout.grant.values().any(|grant| granted(&grant)) {
-                found
-                    .push(format!("{} upgraded under {:?}, which nobody granted", begin.member, begin.token));
+                found.push(format!(
+                    "{} upgraded under {:?}, which is not a known migration attempt",
+                    begin.member, begin.token
+                ));
             }
         }
         others => found.push(format!("{} upgrades succeeded on the live database", others.len())),

@@ -75,10 +75,10 @@ pub fn proven_before_admit(evidence: &Evidence) -> Vec<String> {
                     }
                 }
                 Some(event) => found.push(format!(
-                    "{member} was let in when its last word was {} {}",
+                    "{member} was let in when its last event was {} {}",
                     event.version, event.event
                 )),
-                None => found.push(format!("{member} was let in before it said a word")),
+                None => found.push(format!("{member} was let in before it logged any event")),
             }
         }
     }
@@ -156,9 +156,9 @@ pub fn nobody_forgotten(evidence: &Evidence) -> Vec<String> {
         match last {
             Some(event) if event.event == "ready" && event.version == version => {}
             Some(event) => {
-                found.push(format!("the last word of {member} was {} {}", event.version, event.event))
+                found.push(format!("the last event of {member} was {} {}", event.version, event.event))
             }
-            None => found.push(format!("{member} never said a word")),
+            None => found.push(format!("{member} logged no event")),
         }
         if !of(evidence, member).rfind(|state| state.at <= over(evidence)).is_some_and(ServerState::wanted_in)
         {

@@ -82,7 +82,7 @@ async fn nearer(
         Admin::Ready => return Ok(Some(reading)),
         Admin::Maint if seen.out => {
             return Err(HostCode::BalancerReadBack.failure(format!(
-                "{}: somebody put it into maintenance while its checks were awaited: {reading}",
+                "{}: it was put into maintenance from outside while waiting for its health checks: {reading}",
                 balancer.name_of(server)
             )));
         }

@@ -61,7 +61,7 @@ impl Watch {
         self.last = now;
         if gap > PAUSE_MAX {
             return Err(HostCode::ActingLate.failure(format!(
-                "this host was paused for {gap} (more than {PAUSE_MAX}) while working on the balancer; nothing more is done"
+                "this host was paused for {gap} (more than {PAUSE_MAX}) while working on the balancer; the step was stopped"
             )));
         }
         Ok(())
@@ -167,7 +167,7 @@ async fn lasts(
         if !balancer.keeps(Admin::Maint, reading.admin) {
             if lost {
                 return Err(HostCode::BalancerReadBack.failure(format!(
-                    "{}: its agent-check, or somebody, takes it out of maintenance: {reading}",
+                    "{}: its agent-check or another tool takes it out of maintenance: {reading}",
                     balancer.name_of(server)
                 )));
             }
@@ -217,9 +217,9 @@ async fn reached(
                 drained.set_again += 1;
                 if drained.set_again > SET_AGAIN_MAX {
                     let who = if reading.agent {
-                        "its agent-check sets it, or somebody"
+                        "its agent-check or another tool changes its state"
                     } else {
-                        "somebody else sets it"
+                        "another tool or person changes its state"
                     };
                     return Err(HostCode::BalancerReadBack.failure(format!(
                         "{}: {who}; it was set to {admin} {SET_AGAIN_MAX} times and reads: {reading}",

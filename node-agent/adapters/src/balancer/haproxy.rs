@@ -159,7 +159,7 @@ impl Haproxy {
         // Up to 2.4 there may be several, each with states of its own, and a socket leads to one of them.
         if let Some(processes) = answer::info(&info, "Nbproc").parse().ok().filter(|n: &u32| *n > 1) {
             return Err(HostCode::BalancerRefused.failure(format!(
-                "HAProxy at {} runs {processes} processes, and only one of them would hear that a server is out; \
+                "HAProxy at {} runs {processes} processes, and only one of them would take a server out; \
                  write `nbthread {processes}` in place of `nbproc {processes}`",
                 self.place()
             )));
@@ -269,7 +269,7 @@ async fn talk(mut stream: impl AsyncRead + AsyncWrite + Unpin, command: &str) ->
     }
     // The last line is empty. Without it the process ended while it answered, and no answer at all would read as "done".
     if answer != b"\n" && !answer.ends_with(b"\n\n") {
-        return Err(std::io::Error::other("the answer broke off"));
+        return Err(std::io::Error::other("the answer was truncated"));
     }
     String::from_utf8(answer).map_err(|_| std::io::Error::other("an answer that is not text"))
 }

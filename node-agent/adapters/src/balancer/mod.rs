@@ -128,7 +128,7 @@ impl Admin {
             "drain" => Ok(Admin::Drain),
             "maint" => Ok(Admin::Maint),
             other => Err(HostCode::CapturedValue
-                .failure(format!("{other:?} is not a captured state; known: ready, drain, maint"))),
+                .failure(format!("{other:?} is not a saved state; known: ready, drain, maint"))),
         }
     }
 }

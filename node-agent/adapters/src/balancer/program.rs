@@ -63,9 +63,9 @@ impl Program {
         match result.end {
             End::Exited(0) => Ok(result.stdout),
             End::TimedOut => Err(HostCode::BalancerUnreachable
-                .failure(format!("{what}: no answer within {ANSWER_LIMIT}, so it was ended"))),
+                .failure(format!("{what}: no answer within {ANSWER_LIMIT}, so it was killed"))),
             End::Exited(status) => Err(HostCode::BalancerRefused
-                .failure(format!("{what} ended with status {status}: {}", first_line(&result.stderr)))),
+                .failure(format!("{what} exited with status {status}: {}", first_line(&result.stderr)))),
             other => Err(HostCode::BalancerRefused.failure(format!("{what}: {other:?}"))),
         }
     }

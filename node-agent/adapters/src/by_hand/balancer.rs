@@ -64,7 +64,7 @@ fn bring(way: &BalancerKind, server: &str, state: &str) -> Vec<String> {
 
 fn strange(way: &BalancerKind, server: &str, captured: &str) -> Vec<String> {
     vec![
-        format!("# captured: {captured:?}, which is none of {STATES:?}; look at it and decide"),
+        format!("# the saved state {captured:?} is none of {STATES:?}; choose the state yourself"),
         look(way, server),
     ]
 }

@@ -28,7 +28,7 @@ pub fn stop_unit(rollout: RolloutId, step: StepId) -> Vec<String> {
         rollout.0, step.0
     );
     vec![
-        "# the first start may still be in service; it is asked to stop, and waited for".to_owned(),
+        "# the first start may still be in service; stop it and wait until it exits".to_owned(),
         format!("{found} | xargs -r kill"),
         format!("while [ -n \"$({found})\" ]; do sleep 1; done"),
     ]
@@ -50,11 +50,15 @@ pub fn act(plan: &Plan, action: &Action, captured: Option<&str>) -> Vec<String> 
         Action::Backup(act) | Action::ProveBackup(act) => database::backup(plan, act),
         Action::ShutDoor(act) => database::shut(plan, &act.database),
         Action::MintCredential(_) => {
-            vec!["# nothing by hand: the credential was for Lockkeeper's grant".to_owned()]
+            vec!["# nothing to do: only Lockkeeper needs the temporary login".to_owned()]
         }
         Action::AdmitHolder(act) => database::admit(plan, &act.database),
         Action::UpgradeDatabase(upgrade) => database::upgrade(plan, upgrade),
-        Action::CloseGrant(_) => vec!["# see \"put the holder out\"; by hand no grant is open".to_owned()],
+        Action::CloseGrant(_) => vec![
+            "# nothing to do, unless the migrating node must still be locked out: a manual migration has no \
+         temporary login"
+                .to_owned(),
+        ],
         Action::RestoreDatabase(act) => database::restore(plan, &act.database, &act.set),
         Action::JudgeSchema(judge) => vec![probe(
             plan,
@@ -76,7 +80,7 @@ pub fn act(plan: &Plan, action: &Action, captured: Option<&str>) -> Vec<String> 
         Action::RestoreSetting(setting) => {
             match captured.or(Some(&*setting.before).filter(|b| !b.is_empty())) {
                 Some(before) => setting::write(plan, setting, before),
-                None => vec![format!("# {} was not changed: nothing to give back", setting.name)],
+                None => vec![format!("# {} was not changed: nothing to revert", setting.name)],
             }
         }
         Action::KeepSetting(setting) => vec![format!("# {} stays {}", setting.name, setting.value)],

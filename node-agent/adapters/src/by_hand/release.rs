@@ -5,7 +5,7 @@ use lockkeeper_core::plan::action::{CleanUp, CopyFiles, StageRelease, SwitchRele
 
 pub fn stage(stage: &StageRelease) -> Vec<String> {
     if stage.source.is_empty() {
-        return vec![format!("ls {}   # staged by the operator: it must be there", word(&stage.directory))];
+        return vec![format!("ls {}   # staged by the operator: it must exist", word(&stage.directory))];
     }
     vec![format!(
         "test -e {directory} || cp -a {} {directory}",

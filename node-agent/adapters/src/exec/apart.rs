@@ -76,12 +76,10 @@ impl Apart {
     pub async fn run(&self, program: &Path, dir: &Path, job: &Job) -> Result<RunResult, Failure> {
         let failed = |why: String| HostCode::NotApart.failure(why);
         if cfg!(windows) {
-            return Err(failed("a tool can be kept from production on Linux only".to_owned()));
+            return Err(failed("the trial sandbox needs Linux".to_owned()));
         }
         if !process::is_root() {
-            return Err(failed(
-                "the agent is not root, and could not keep the tool from production".to_owned(),
-            ));
+            return Err(failed("the agent is not root, which the trial sandbox needs".to_owned()));
         }
         write_json(&dir.join(PLACE), self)?;
         let mut line = serde_json::to_vec(job).map_err(|error| failed(error.to_string()))?;
@@ -105,8 +103,7 @@ impl Apart {
             .map_err(not_started)?;
         let mut guard = Guard::of(&child);
         // The runner ends its command when this is closed.
-        let mut agent =
-            child.stdin.take().ok_or_else(|| failed("the runner listens to nobody".to_owned()))?;
+        let mut agent = child.stdin.take().ok_or_else(|| failed("no pipe to the step-runner".to_owned()))?;
         let told = agent.write_all(&line).await;
         let ended = child.wait().await.map_err(not_started)?;
         guard.ended();
@@ -116,7 +113,7 @@ impl Apart {
             None => {
                 let said = std::fs::read_to_string(&log).unwrap_or_default();
                 let told = told.err().map(|error| format!("; {error}")).unwrap_or_default();
-                Err(failed(format!("the place for it could not be made ({ended}{told}): {}", said.trim())))
+                Err(failed(format!("the sandbox could not be created ({ended}{told}): {}", said.trim())))
             }
         }
     }

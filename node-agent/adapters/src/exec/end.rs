@@ -38,7 +38,7 @@ pub enum EndError {
     #[error("reading /proc")]
     Proc(#[source] std::io::Error),
     /// Still there.
-    #[error("processes {0:?} are still there {limit} s after SIGKILL", limit = GONE_LIMIT.as_secs())]
+    #[error("processes {0:?} are still running {limit} s after SIGKILL", limit = GONE_LIMIT.as_secs())]
     NotGone(Vec<u32>),
 }
 

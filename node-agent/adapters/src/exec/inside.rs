@@ -51,7 +51,7 @@ struct Mount {
 pub(super) fn enter(dir: &Path) -> io::Result<Apart> {
     let apart: Apart = read_json(&dir.join(PLACE))
         .map_err(io::Error::other)?
-        .ok_or_else(|| io::Error::other("nobody says what the place is like"))?;
+        .ok_or_else(|| io::Error::other("the sandbox configuration is missing"))?;
     // Every address leads to this network.
     run("ip", &["link", "set", "lo", "up"])?;
     run("ip", &["route", "add", "local", "0.0.0.0/0", "dev", "lo"])?;
@@ -94,34 +94,9 @@ fn is_apart(at: &Path, dir: &Path) -> bool {
 /// The mounts of this process, outer ones first.
 fn mounts(info: &[u8]) -> BTreeSet<Mount> {
     let text = String::from_utf8_lossy(info);
-    let mounts = text.lines().filter_map(|line| {
-        let (before, after) = line.split_once(" - ")?;
-        let (at, kind) = (before.split(' ').nth(4)?, after.split(' ').next()?);
-        Some((plain(at), kind.to_owned()))
-    });
+    let mounts = crate::mountinfo::parse(&text).map(|mount| (mount.mount_point, mount.fs_type));
     // Of several in one place the last is seen.
     mounts.collect::<BTreeMap<_, _>>().into_iter().map(|(at, kind)| Mount { at, kind }).collect()
-}
-
-/// A path as the kernel writes it: blanks and the like as three octal digits.
-fn plain(written: &str) -> PathBuf {
-    let mut bytes = Vec::new();
-    let mut rest = written.as_bytes();
-    while let Some((first, behind)) = rest.split_first() {
-        let digits =
-            behind.get(..3).filter(|_| *first == b'\\').and_then(|digits| std::str::from_utf8(digits).ok());
-        match digits.and_then(|digits| u8::from_str_radix(digits, 8).ok()) {
-            Some(byte) => {
-                bytes.push(byte);
-                rest = behind.get(3..).unwrap_or_default();
-            }
-            None => {
-                bytes.push(*first);
-                rest = behind;
-            }
-        }
-    }
-    PathBuf::from(std::ffi::OsStr::from_bytes(&bytes))
 }
 
 struct Layers<'d> {
@@ -143,7 +118,7 @@ impl Layers<'_> {
         let (upper, work) = (layer.join("upper"), layer.join("work"));
         let words = [lower, &upper, &work].map(|path| path.display().to_string());
         if words.iter().any(|word| word.contains(SPECIAL)) {
-            return Err(io::Error::other(format!("{} cannot be named to mount", lower.display())));
+            return Err(io::Error::other(format!("{} cannot be used as a mount path", lower.display())));
         }
         for path in [&upper, &work] {
             fs::create_dir_all(path)?;
@@ -308,7 +283,6 @@ mod tests {
             mounts(info).into_iter().map(|mount| (mount.at.display().to_string(), mount.kind)).collect();
         let wanted = [("/", "ext4"), ("/srv", "xfs"), ("/srv/a b/files", "nfs4")];
         assert_eq!(found, wanted.map(|(at, kind)| (at.to_owned(), kind.to_owned())));
-        assert_eq!(plain("a\\04"), PathBuf::from("a\\04"));
     }
 
     #[test]

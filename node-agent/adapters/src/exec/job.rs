@@ -165,20 +165,20 @@ impl RunResult {
             End::Exited(code) if success.contains(code) => Ok(()),
             End::Exited(code) => {
                 let allowed = if success.is_empty() { &[0][..] } else { success };
-                fail(HostCode::CommandFailed, format!("ended with status {code}; allowed: {allowed:?}"))
+                fail(HostCode::CommandFailed, format!("exited with status {code}; allowed: {allowed:?}"))
             }
-            End::Signalled(signal) => fail(HostCode::CommandFailed, format!("was ended by signal {signal}")),
+            End::Signalled(signal) => fail(HostCode::CommandFailed, format!("was killed by signal {signal}")),
             End::TimedOut => fail(
                 HostCode::CommandTimedOut,
-                format!("was ended after {} because its limit had passed", Millis(self.took())),
+                format!("timed out after {} and was killed", Millis(self.took())),
             ),
-            End::AgentLost => fail(HostCode::AgentLost, "was ended because its agent was gone".to_owned()),
-            End::Killed => fail(HostCode::UnitKilled, "was ended on request".to_owned()),
+            End::AgentLost => fail(HostCode::AgentLost, "was killed because its agent had exited".to_owned()),
+            End::Killed => fail(HostCode::UnitKilled, "was cancelled on request".to_owned()),
             End::NotStarted(why) => fail(HostCode::CommandNotStarted, format!("could not be started: {why}")),
             End::Through(_) => Ok(()),
             End::Early(how) => fail(HostCode::EndedEarly, format!("{how} before it was ready")),
             End::Refuted(failure) => Err(Failure {
-                text: format!("{what} was ended: {}{}", failure.text, self.said()),
+                text: format!("{what} was stopped: {}{}", failure.text, self.said()),
                 ..failure.clone()
             }),
         }
@@ -191,10 +191,12 @@ impl RunResult {
             let arrives = |code: i32| if cfg!(windows) { code } else { code % 256 };
             let meant = |codes: &[i32]| codes.iter().copied().find(|code| arrives(*code) == *status);
             if let Some(code) = meant(&command.restart) {
-                return Ok(format!("{what} ended with {code}: done, and its machine has to be restarted"));
+                return Ok(format!(
+                    "{what} exited with status {code}: it succeeded, and the machine has to be restarted"
+                ));
             }
             if let Some(code) = meant(&command.busy) {
-                let text = format!("{what} ended with {code}: something else is being installed there");
+                let text = format!("{what} exited with status {code}: another installation is in progress");
                 return Err(HostCode::Busy.failure(text + &self.said()));
             }
         }
@@ -215,7 +217,7 @@ impl RunResult {
             return String::new();
         }
         let skip = text.chars().count().saturating_sub(SAID_MAX);
-        format!("; it said: {}", text.chars().skip(skip).collect::<String>())
+        format!("; output: {}", text.chars().skip(skip).collect::<String>())
     }
 }
 

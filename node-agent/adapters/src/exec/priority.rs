@@ -24,7 +24,7 @@ impl Priority {
             && let Err(error) = getpriority_process(None).and_then(|own| setpriority_pgrp(group, own + NICE))
         {
             // It has ended already, or acts as another user.
-            tracing::debug!(%error, "a program keeps its priority");
+            tracing::debug!(%error, "cannot lower the priority of a program");
         }
     }
 

@@ -54,7 +54,7 @@ pub fn identity(pid: u32) -> io::Result<Identity> {
     let process = parse_stat(&fs::read_to_string(format!("/proc/{pid}/stat"))?);
     #[cfg(windows)]
     let process = process(pid);
-    let process = process.ok_or_else(|| io::Error::other(format!("process {pid} cannot be looked at")))?;
+    let process = process.ok_or_else(|| io::Error::other(format!("process {pid} cannot be inspected")))?;
     Ok(Identity { pid, started: process.started, boot: boot_id()? })
 }
 

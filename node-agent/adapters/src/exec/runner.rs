@@ -75,11 +75,11 @@ pub fn step_runner_main(args: impl IntoIterator<Item = OsString>) -> ExitCode {
     let outcome = match mode(args) {
         Ok(Mode::Spool(dir)) => run_unit(Spool::at(dir), None),
         Ok(Mode::Apart(dir)) => inside::enter(&dir)
-            .map_err(|e| RunnerError::Io("making a place apart", e))
+            .map_err(|e| RunnerError::Io("creating the sandbox", e))
             .and_then(|apart| run_unit(Spool::at(dir), Some(apart))),
-        Ok(Mode::Detach) => detach::detach().map_err(|e| RunnerError::Io("starting the second half", e)),
+        Ok(Mode::Detach) => detach::detach().map_err(|e| RunnerError::Io("detaching the application", e)),
         Ok(Mode::Become) => {
-            detach::become_application().map_err(|e| RunnerError::Io("becoming the application", e))
+            detach::become_application().map_err(|e| RunnerError::Io("executing the application", e))
         }
         Err(error) => Err(error),
     };
@@ -137,9 +137,9 @@ async fn ended(child: &mut Child, beside: Option<&inside::Services>) -> io::Resu
 
 async fn unit(spool: Spool, beside: Option<&inside::Services>) -> Result<(), RunnerError> {
     let io = |what| move |e| RunnerError::Io(what, e);
-    let mut agent = BufReader::new(starting::from_agent().map_err(io("taking standard input"))?);
+    let mut agent = BufReader::new(starting::from_agent().map_err(io("opening standard input"))?);
     let mut told_to_end =
-        std::pin::pin!(starting::told_to_end(spool.dir()).map_err(io("listening for the word to end"))?);
+        std::pin::pin!(starting::told_to_end(spool.dir()).map_err(io("listening for the stop signal"))?);
     let job = read_job(&mut agent).await?;
 
     let me = proc::identity(std::process::id()).map_err(io("reading /proc"))?;
@@ -160,8 +160,8 @@ async fn unit(spool: Spool, beside: Option<&inside::Services>) -> Result<(), Run
                 biased;
                 status = ended(&mut child, beside) => match status.map_or_else(|e| End::NotStarted(e.to_string()), how) {
                     End::Exited(0) if beside.is_some() => End::Early("ended".to_owned()),
-                    End::Exited(code) if job.until.is_some() => End::Early(format!("ended with status {code}")),
-                    End::Signalled(signal) if job.until.is_some() => End::Early(format!("was ended by signal {signal}")),
+                    End::Exited(code) if job.until.is_some() => End::Early(format!("exited with status {code}")),
+                    End::Signalled(signal) if job.until.is_some() => End::Early(format!("was killed by signal {signal}")),
                     end => end,
                 },
                 end = proven(through, &mut missing) => end,
@@ -194,7 +194,7 @@ async fn unit(spool: Spool, beside: Option<&inside::Services>) -> Result<(), Run
                             .ok();
                     }
                     (Ok(Ended::Killed), End::Through(proof)) => {
-                        proof.push_str("\nit did not go in its time after SIGTERM and was killed");
+                        proof.push_str("\nit did not exit in time after SIGTERM and was killed");
                     }
                     (Ok(_), _) => {}
                 }
@@ -214,16 +214,16 @@ async fn read_job(agent: &mut (impl AsyncBufRead + Unpin)) -> Result<Job, Runner
     let mut limited = agent.take(JOB_MAX);
     let read = tokio::time::timeout(JOB_LIMIT, limited.read_until(b'\n', &mut line));
     match read.await {
-        Err(_) => return Err(RunnerError::Job("none came".into())),
+        Err(_) => return Err(RunnerError::Job("timed out".into())),
         Ok(Err(e)) => return Err(RunnerError::Io("reading the job", e)),
-        Ok(Ok(_)) if !line.ends_with(b"\n") => return Err(RunnerError::Job("the agent went first".into())),
+        Ok(Ok(_)) if !line.ends_with(b"\n") => return Err(RunnerError::Job("the agent exited first".into())),
         Ok(Ok(_)) => {}
     }
     // The parser's text could quote a secret, so only the place is told.
     let job: Job =
         serde_json::from_slice(&line).map_err(|e| RunnerError::Job(format!("byte {}", e.column())))?;
     if job.form != FORM {
-        return Err(RunnerError::Job(format!("form {}, expected {FORM}", job.form)));
+        return Err(RunnerError::Job(format!("format {}, expected {FORM}", job.form)));
     }
     Ok(job)
 }

@@ -32,7 +32,7 @@ pub enum SpoolError {
         source: io::Error,
     },
     /// The content does not read.
-    #[error("{path} does not read back: {why}")]
+    #[error("{path} cannot be parsed: {why}")]
     Damaged {
         /// Which file.
         path: PathBuf,
@@ -115,7 +115,7 @@ impl Spool {
         let result: Option<RunResult> = read_json(&path)?;
         match result {
             Some(r) if r.form != FORM => {
-                Err(SpoolError::Damaged { path, why: format!("form {}, expected {FORM}", r.form) })
+                Err(SpoolError::Damaged { path, why: format!("format {}, expected {FORM}", r.form) })
             }
             known => Ok(known),
         }

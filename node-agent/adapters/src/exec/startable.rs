@@ -20,15 +20,15 @@ pub fn startable(program: &str) -> Result<(), String> {
         // Commands begin in this directory.
         Path::new("/").join(program)
     } else {
-        searched().ok_or_else(|| format!("{program} is in none of {SEARCH_PATH}"))?
+        searched().ok_or_else(|| format!("{program} was not found in {SEARCH_PATH}"))?
     };
     let told = path.display();
     let meta = path.metadata().map_err(|error| format!("{told}: {error}"))?;
     if !meta.is_file() {
-        return Err(format!("{told} is no file"));
+        return Err(format!("{told} is not a file"));
     }
     if meta.permissions().mode() & 0o111 == 0 {
-        return Err(format!("{told} may not be executed: chmod +x {told}"));
+        return Err(format!("{told} is not executable: chmod +x {told}"));
     }
     match head(&path) {
         Some(head) => script(&head).map_err(|why| format!("{told} {why}")),
@@ -53,15 +53,13 @@ fn script(head: &[u8]) -> Result<(), String> {
         return Err("has no first line such as #!/bin/sh, so only a shell would run it".to_owned());
     };
     if first.ends_with('\r') {
-        return Err(
-            "has line ends of Windows, which its first line must not have: sed -i 's/\\r$//' FILE".to_owned()
-        );
+        return Err("has Windows line endings, which break its #! line: sed -i 's/\\r$//' FILE".to_owned());
     }
     let interpreter = interpreter.split_whitespace().next().unwrap_or_default();
     if Path::new(interpreter).exists() {
         Ok(())
     } else {
-        Err(format!("begins with #!{interpreter}, which is not there"))
+        Err(format!("begins with #!{interpreter}, which does not exist"))
     }
 }
 
@@ -81,8 +79,8 @@ mod tests {
         assert_eq!(tried("#!/bin/sh -e\nexit 0\n", 0o755), Ok(()));
         for (text, mode, why) in [
             ("#!/bin/sh\n", 0o644, "chmod +x"),
-            ("#!/bin/sh\r\nexit 0\r\n", 0o755, "line ends of Windows"),
-            ("#!/no/such/bash\n", 0o755, "#!/no/such/bash, which is not there"),
+            ("#!/bin/sh\r\nexit 0\r\n", 0o755, "Windows line endings"),
+            ("#!/no/such/bash\n", 0o755, "#!/no/such/bash, which does not exist"),
             ("exit 0\n", 0o755, "no first line"),
             ("\u{feff}#!/bin/sh\n", 0o755, "no first line"),
         ] {

@@ -74,7 +74,7 @@ impl Units {
             self.set_aside(&spool)?;
             if !spool.create()? {
                 return Err(
-                    HostCode::Spool.failure(format!("{}: made by somebody else", spool.dir().display()))
+                    HostCode::Spool.failure(format!("{}: created by another process", spool.dir().display()))
                 );
             }
         }
@@ -98,7 +98,7 @@ impl Units {
                 pipe.flush().await
             };
             if let Err(error) = told.await {
-                tracing::warn!(%error, pid, "the step-runner did not take its job");
+                tracing::warn!(%error, pid, "the step-runner did not accept its job");
             }
             if let Err(error) = child.wait().await {
                 tracing::warn!(%error, pid, "the step-runner was not reaped");
@@ -232,7 +232,7 @@ fn unit(name: &str, leader: Identity) -> Unit {
 fn died(unit: &Unit, dir: &Path) -> Failure {
     let log = std::fs::read_to_string(dir.join("runner.log")).unwrap_or_default();
     let said =
-        if log.trim().is_empty() { String::new() } else { format!("; its runner said: {}", log.trim()) };
+        if log.trim().is_empty() { String::new() } else { format!("; step-runner output: {}", log.trim()) };
     HostCode::UnitDied.failure(format!(
         "unit {} (process {}) is gone and left no result: whether its command did anything is unknown{said}",
         unit.name, unit.pid

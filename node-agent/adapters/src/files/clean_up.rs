@@ -36,8 +36,8 @@ pub fn look(cluster: &ClusterId, step: &CleanUp) -> Result<Found, Failure> {
             let half = fs::symlink_metadata(mark::hidden(directory, GOING)).is_ok();
             return Ok(if half { Found::Half } else { Found::Gone });
         }
-        Err(error) => return Err(failed("looking at", directory)(error)),
-        Ok(meta) if !meta.is_dir() => return Ok(Found::Other("it is a link or no directory".to_owned())),
+        Err(error) => return Err(failed("inspecting", directory)(error)),
+        Ok(meta) if !meta.is_dir() => return Ok(Found::Other("it is a link or not a directory".to_owned())),
         Ok(_) => {}
     }
     let fits = match &step.holds {
@@ -51,11 +51,11 @@ pub fn look(cluster: &ClusterId, step: &CleanUp) -> Result<Found, Failure> {
         }
     };
     if !fits {
-        return Ok(Found::Other("it is not what Lockkeeper made there".to_owned()));
+        return Ok(Found::Other("it is not the directory that Lockkeeper created".to_owned()));
     }
     let user = match link_to(directory)? {
-        Some(link) => Some(format!("{link} leads into it")),
-        None => unused::user(directory).map_err(failed("looking who uses", directory))?,
+        Some(link) => Some(format!("{link} points into it")),
+        None => unused::user(directory).map_err(failed("checking which processes use", directory))?,
     };
     Ok(user.map_or(Found::Whole, Found::Other))
 }
@@ -63,7 +63,7 @@ pub fn look(cluster: &ClusterId, step: &CleanUp) -> Result<Found, Failure> {
 /// A link beside the directory that leads into it: so the release in use is named.
 fn link_to(directory: &Path) -> Result<Option<String>, Failure> {
     let parent = directory.parent().unwrap_or(Path::new("/"));
-    let itself = fs::canonicalize(directory).map_err(failed("looking at", directory))?;
+    let itself = fs::canonicalize(directory).map_err(failed("inspecting", directory))?;
     for entry in fs::read_dir(parent).map_err(failed("reading", parent))? {
         let path = entry.map_err(failed("reading", parent))?.path();
         if path.is_symlink() && fs::canonicalize(&path).is_ok_and(|end| end.starts_with(&itself)) {
@@ -81,7 +81,7 @@ pub fn remove(cluster: &ClusterId, step: &CleanUp) -> Result<(), Failure> {
         Found::Gone | Found::Other(_) => return Ok(()),
         Found::Half => {}
         Found::Whole => {
-            mark::gone(fs::remove_dir_all(&going), "removing the rest", &going)?;
+            mark::gone(fs::remove_dir_all(&going), "removing the leftover", &going)?;
             fs::rename(directory, &going).map_err(failed("renaming", directory))?;
             sync(parent)?;
         }

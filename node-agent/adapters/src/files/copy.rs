@@ -82,7 +82,7 @@ pub fn has_original(step: &CopyFiles) -> Result<(), Failure> {
     if Path::new(&step.from).is_dir() {
         return Ok(());
     }
-    Err(HostCode::Files.failure(format!("{} is no directory on this host", step.from)))
+    Err(HostCode::Files.failure(format!("{} is not a directory on this host", step.from)))
 }
 
 fn is_empty(directory: &Path) -> Result<bool, Failure> {
@@ -122,27 +122,30 @@ pub fn copy(step: &CopyFiles, stop: &AtomicBool) -> Result<String, Failure> {
     let aside = match look(step)? {
         Copy::Same(_) => return Ok(String::new()),
         Copy::Different(found) => {
-            return Err(HostCode::ReleaseOccupied.failure(format!("{found}; it is not touched")));
+            return Err(HostCode::ReleaseOccupied.failure(format!("{found}; it was left unmodified")));
         }
         Copy::OfAnotherSet(set) => {
             let kept = PathBuf::from(format!("{}.{set}", step.to));
             place(to, &kept)?;
             mark::follow(to, &kept)?;
-            format!("; what was copied with set {set} is kept as {}", kept.display())
+            format!("; the files copied with backup {set} are kept as {}", kept.display())
         }
         Copy::Unnoted => {
             seal::write(&note(to), Path::new(&step.from), &step.set)?;
             mirror.remove()?;
-            return Ok(format!("{} was there already", step.to));
+            return Ok(format!("{} already existed", step.to));
         }
         Copy::Absent => String::new(),
     };
     // Where release 0.1.0 began a copy.
     let begun = mark::hidden(to, "lockkeeper-set.copying");
-    mark::gone(fs::remove_dir_all(&begun), "removing the rest", &begun)?;
+    mark::gone(fs::remove_dir_all(&begun), "removing the leftover", &begun)?;
     let pass = mirror.pass(Original::AtRest, &step.set, &note(to), seal::now())?;
     if let Some(changed) = seal::difference(&pass.path, &pass.seal)? {
-        return Err(differs(step, &format!("{changed} while it was copied, so somebody still writes there")));
+        return Err(differs(
+            step,
+            &format!("{changed} while it was copied, so a process still writes there"),
+        ));
     }
     let parent = to.parent().unwrap_or(Path::new("/"));
     fs::rename(&pass.path, note(to)).map_err(failed("renaming to", &note(to)))?;
@@ -170,14 +173,14 @@ pub fn prove_original(to: &Path, set: &str, tree: &str) -> Result<(), Failure> {
             Err(unread) if is_damaged(&unread) => unread.text,
             Err(unread) => return Err(unread),
         },
-        Ok(Some(seal)) => format!("{} is about the files of set {}, not of {set}", path.display(), seal.set),
-        Ok(None) => format!("{} is gone, which says what they were", path.display()),
+        Ok(Some(seal)) => format!("{} lists the files of backup {}, not of {set}", path.display(), seal.set),
+        Ok(None) => format!("their checksum list {} is missing", path.display()),
         Err(unread) if is_damaged(&unread) => unread.text,
         Err(unread) => return Err(unread),
     };
     Err(HostCode::OldChanged.failure(format!(
-        "the files of set {set} are not known to be what they were when it was taken: {found}. Put it back as it was ({} may have \
-         it), or go back to the files as they are: touch {}",
+        "the files of backup {set} may have changed since it was taken: {found}. Restore the original \
+         ({} may have it), or accept the files as they are: touch {}",
         to.display(),
         accepted.display()
     )))
@@ -190,7 +193,7 @@ fn is_damaged(unread: &Failure) -> bool {
 
 /// What is there is not what was copied.
 pub fn differs(step: &CopyFiles, found: &str) -> Failure {
-    HostCode::ReleaseDiffers.failure(format!("{} is no copy of {}: {found}", step.to, step.from))
+    HostCode::ReleaseDiffers.failure(format!("{} is not a copy of {}: {found}", step.to, step.from))
 }
 
 #[cfg(test)]
@@ -220,7 +223,7 @@ mod tests {
         fs::write(&original, "one").unwrap();
         let first = step(root.path(), "lk-main-1");
         assert_eq!(look(&first).unwrap(), Copy::Absent);
-        assert_eq!(copy(&first).unwrap(), "files copied: 1 (1 MB), there already: 0");
+        assert_eq!(copy(&first).unwrap(), "files copied: 1 (1 MB), up to date: 0");
         assert!(matches!(look(&first).unwrap(), Copy::Same(_)));
         // The new release has written since: a repetition does not take that for its copy.
         let copied = root.path().join("2/content/2026/12/a.bin");

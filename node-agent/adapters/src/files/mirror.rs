@@ -65,7 +65,7 @@ pub(super) struct Tally {
 
 impl fmt::Display for Tally {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "files copied: {} ({}), there already: {}", self.copied, size(self.bytes), self.kept)?;
+        write!(f, "files copied: {} ({}), up to date: {}", self.copied, size(self.bytes), self.kept)?;
         if self.left > 0 {
             write!(f, ", in use: {}", self.left)?;
         }
@@ -247,7 +247,7 @@ impl<'a> Mirror<'a> {
             }
         });
         for (job, result) in batch.iter().zip(results) {
-            let broken_off = || Err(HostCode::Files.failure("the copy was broken off"));
+            let broken_off = || Err(HostCode::Files.failure("the copy was interrupted"));
             let Some(done) = result.into_inner().unwrap_or_else(broken_off)? else {
                 tally.left += 1;
                 continue;
@@ -304,12 +304,10 @@ impl<'a> Mirror<'a> {
         copied?;
         let content = Content::of(entry)?;
         if content != Content::of_file(&to)? {
-            return Err(HostCode::ReleaseDiffers.failure(format!(
-                "the copy of {} reads back otherwise than that file",
-                entry.path().display()
-            )));
+            return Err(HostCode::ReleaseDiffers
+                .failure(format!("the copy of {} differs from the original", entry.path().display())));
         }
-        let copy = fs::symlink_metadata(&to).map_err(failed("looking at", &to))?;
+        let copy = fs::symlink_metadata(&to).map_err(failed("inspecting", &to))?;
         Ok(Mirrored { content, original: before, copy: Some(copy), is_new: true })
     }
 
@@ -320,7 +318,7 @@ impl<'a> Mirror<'a> {
             return Ok(());
         }
         Err(HostCode::NoRoom.failure(format!(
-            "the copy of {} has left {} free at {}, and is not whole yet",
+            "the copy of {} has left only {} free at {}, and is still incomplete",
             self.from.display(),
             size(free),
             self.home.parent().unwrap_or(&self.home).display()

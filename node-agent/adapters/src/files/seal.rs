@@ -185,7 +185,7 @@ pub(super) fn read(path: &Path) -> Result<Option<Seal>, Failure> {
     }
     match parsed(path, &last)? {
         Line::End(seal) => Ok(Some(seal)),
-        Line::Entry(_) => Err(HostCode::SpoolDamaged.failure(format!("{} was cut short", path.display()))),
+        Line::Entry(_) => Err(HostCode::SpoolDamaged.failure(format!("{} is truncated", path.display()))),
     }
 }
 
@@ -239,7 +239,7 @@ fn open(path: &Path) -> Result<Option<Split<BufReader<File>>>, Failure> {
 
 fn parsed(path: &Path, line: &[u8]) -> Result<Line, Failure> {
     serde_json::from_slice(line)
-        .map_err(|e| HostCode::SpoolDamaged.failure(format!("{} does not read back: {e}", path.display())))
+        .map_err(|e| HostCode::SpoolDamaged.failure(format!("{} cannot be parsed: {e}", path.display())))
 }
 
 /// Seconds since 1970.
@@ -318,7 +318,7 @@ mod tests {
         let whole = fs::read_to_string(&seal).unwrap();
         for (end, _) in whole.match_indices('\n').rev().skip(1) {
             fs::write(&seal, &whole[..=end]).unwrap();
-            assert!(read(&seal).unwrap_err().text.contains("was cut short"));
+            assert!(read(&seal).unwrap_err().text.contains("is truncated"));
         }
         fs::write(&seal, "").unwrap();
         assert!(read(&seal).is_err());

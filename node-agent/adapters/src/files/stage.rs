@@ -77,10 +77,10 @@ pub fn look(step: &StageRelease) -> Result<Staged, Failure> {
 fn is_absent(directory: &Path) -> Result<bool, Failure> {
     match fs::symlink_metadata(directory) {
         Err(e) if e.kind() == io::ErrorKind::NotFound => Ok(true),
-        Err(e) => Err(failed("looking at", directory)(e)),
+        Err(e) => Err(failed("inspecting", directory)(e)),
         // A link to one on another disk is as good.
         Ok(_) if !directory.is_dir() => Err(HostCode::ReleaseOccupied
-            .failure(format!("{} is there and is not a directory", directory.display()))),
+            .failure(format!("{} exists and is not a directory", directory.display()))),
         Ok(_) => {
             let mut entries = fs::read_dir(directory).map_err(failed("reading", directory))?;
             Ok(entries.next().is_none())
@@ -96,13 +96,13 @@ pub fn stage(step: &StageRelease) -> Result<(), Failure> {
         Staged::Same(_) => return Ok(()),
         Staged::Different { expected, found } => {
             return Err(HostCode::ReleaseOccupied.failure(format!(
-                "{} holds another tree (hash {found}, expected {expected}); it is not touched",
+                "{} holds different files (hash {found}, expected {expected}); it was left unmodified",
                 directory.display()
             )));
         }
         Staged::Absent if step.source.is_empty() => {
             return Err(HostCode::ReleaseDiffers.failure(format!(
-                "{} is not there, and the plan names nothing to copy from",
+                "{} does not exist, and the plan names no source to copy from",
                 directory.display()
             )));
         }
@@ -151,7 +151,7 @@ fn sweep(parent: &Path, name: &str) {
 pub(super) fn lead_to(directory: &Path) -> Result<(), Failure> {
     // A drive of Windows would be a name in the working directory here.
     if !directory.has_root() {
-        return Err(HostCode::Files.failure(format!("{directory:?} is no absolute path on this system")));
+        return Err(HostCode::Files.failure(format!("{directory:?} is not an absolute path on this system")));
     }
     let missing: Vec<&Path> = directory.ancestors().take_while(|above| !above.exists()).collect();
     // Each is open before there is another in it, so that a crash does not leave a row of closed ones.
@@ -208,7 +208,7 @@ pub(super) fn give_away_directories(source: &Path, target: &Path) -> Result<(), 
             give_rights(entry.path(), &copy_of(&entry));
         }
     }
-    finish(target, &fs::metadata(source).map_err(failed("looking at", source))?)?;
+    finish(target, &fs::metadata(source).map_err(failed("inspecting", source))?)?;
     give_rights(source, target);
     Ok(())
 }
@@ -223,25 +223,25 @@ fn finish(directory: &Path, original: &Metadata) -> Result<(), Failure> {
 /// a second user writes to. Only the last write to a copy may come before. File systems that know none of it have none to give.
 fn give_rights(original: &Path, copy: &Path) {
     if let Err(error) = copy_rights(original, copy) {
-        tracing::warn!(%error, copy = %copy.display(), "a copy does not get all rights of its original");
+        tracing::warn!(%error, copy = %copy.display(), "cannot copy all permissions of a file");
     }
 }
 
 /// Gives a copy to whom its original belongs, who may have to write into it. An agent that is not root cannot, and starts
 /// applications as itself. Some file systems refuse it even where nothing would change.
 fn give(copy: &Path, original: &Metadata) -> Result<(), Failure> {
-    let now = fs::symlink_metadata(copy).map_err(failed("looking at", copy))?;
+    let now = fs::symlink_metadata(copy).map_err(failed("inspecting", copy))?;
     let is_theirs = (now.uid(), now.gid()) == (original.uid(), original.gid());
     if is_theirs || !process::is_root() {
         return Ok(());
     }
-    lchown(copy, Some(original.uid()), Some(original.gid())).map_err(failed("giving to its owner", copy))
+    lchown(copy, Some(original.uid()), Some(original.gid())).map_err(failed("setting the owner of", copy))
 }
 
 fn copy_file(from: &Path, to: &Path, original: &Metadata) -> Result<(), Failure> {
     let mut source = File::open(from).map_err(failed("opening", from))?;
     // Whoever may write there could have put a link to somebody else's file in its way, and would get the copy.
-    if source.metadata().map_err(failed("looking at", from))?.ino() != original.ino() {
+    if source.metadata().map_err(failed("inspecting", from))?.ino() != original.ino() {
         return Err(HostCode::Files.failure(format!("{} was replaced while it was copied", from.display())));
     }
     let mut target = OpenOptions::new()

@@ -17,7 +17,7 @@ use std::{
 pub fn target(link: &Path) -> Result<Option<String>, Failure> {
     match fs::symlink_metadata(link) {
         Err(e) if e.kind() == io::ErrorKind::NotFound => Ok(None),
-        Err(e) => Err(failed("looking at", link)(e)),
+        Err(e) => Err(failed("inspecting", link)(e)),
         Ok(meta) if !meta.file_type().is_symlink() => Err(HostCode::ReleaseOccupied.failure(format!(
             "{} is not a link, so it cannot be switched; make it one first",
             link.display()
@@ -74,7 +74,7 @@ fn beside(link: &Path) -> PathBuf {
 /// What somebody changed in a release since the link was switched away from it, for people: whether it still works its start
 /// proves. No tool can set the moment of a change, so nothing has to be read, and nothing was noted before. Blocking.
 pub fn changed(link: &Path, directory: &Path) -> Result<String, Failure> {
-    let switched = fs::symlink_metadata(link).map_err(failed("looking at", link))?;
+    let switched = fs::symlink_metadata(link).map_err(failed("inspecting", link))?;
     let since = (switched.ctime(), switched.ctime_nsec());
     let (mut changes, mut first) = (0_u32, None);
     for entry in release_entries(directory) {

@@ -138,7 +138,7 @@ pub(super) fn inside<'e>(root: &Path, entry: &'e DirEntry) -> &'e Path {
 
 /// Of the entry itself, not of what a link leads to.
 pub(super) fn metadata(entry: &DirEntry) -> Result<Metadata, Failure> {
-    entry.metadata().map_err(|e| failed("looking at", entry.path())(e.into()))
+    entry.metadata().map_err(|e| failed("inspecting", entry.path())(e.into()))
 }
 
 /// What an entry is, and what tells it from others of its kind: where a link points, a file's hash.
@@ -169,7 +169,7 @@ impl Content {
     /// The same of what is known to be a file.
     pub(super) fn of_file(path: &Path) -> Result<Self, Failure> {
         let file = File::open(path).map_err(failed("opening", path))?;
-        let mode = file.metadata().map_err(failed("looking at", path))?.permissions().mode();
+        let mode = file.metadata().map_err(failed("inspecting", path))?.permissions().mode();
         let mut content = blake3::Hasher::new();
         content.update_reader(file).map_err(failed("reading", path))?;
         let kind = if mode & 0o111 == 0 { b'f' } else { b'x' };

@@ -27,10 +27,11 @@ pub async fn version(query: &VersionQuery) -> Result<String, Failure> {
         }
         VersionQuery::Link(link) => {
             let target = switch::target(Path::new(link))?
-                .ok_or_else(|| HostCode::Files.failure(format!("{link} is not there")))?;
+                .ok_or_else(|| HostCode::Files.failure(format!("{link} does not exist")))?;
             let last = Path::new(&target).file_name().map(|n| n.to_string_lossy().into_owned());
             last.ok_or_else(|| {
-                HostCode::Files.failure(format!("{link} points to {target}, which has no last part"))
+                HostCode::Files
+                    .failure(format!("{link} points to {target}, which has no final path component"))
             })
         }
         VersionQuery::Command(command) => {

@@ -20,7 +20,7 @@ use std::{
 const LIMIT: Millis = Millis::from_secs(10);
 
 /// What [`check`] has found when it succeeds.
-pub const CHECKED: &str = "nft would take them";
+pub const CHECKED: &str = "nft would accept them";
 
 /// Puts it in force: checked, in one transaction, read back, and established connections cut.
 pub async fn raise(isolation: &Isolation, scratch: &Path) -> Result<(), Failure> {
@@ -35,7 +35,9 @@ pub async fn raise(isolation: &Isolation, scratch: &Path) -> Result<(), Failure>
     told(&["nft", "-f", &path]).await?;
     match standing(isolation).await? {
         Standing::Whole(_) => {}
-        Standing::Absent => return Err(HostCode::IsolationReadBack.failure("nothing of it is there")),
+        Standing::Absent => {
+            return Err(HostCode::IsolationReadBack.failure("no isolation rules are installed"));
+        }
         Standing::Differs(how) => return Err(HostCode::IsolationReadBack.failure(how)),
     }
     cut(isolation).await
@@ -55,7 +57,7 @@ pub async fn lower() -> Result<(), Failure> {
     told(&["nft", "delete", "table", "inet", TABLE]).await?;
     match table().await? {
         None => Ok(()),
-        Some(_) => Err(HostCode::IsolationReadBack.failure("the table is still there")),
+        Some(_) => Err(HostCode::IsolationReadBack.failure("the nftables table still exists")),
     }
 }
 

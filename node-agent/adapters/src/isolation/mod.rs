@@ -39,7 +39,7 @@ impl Standing {
             these.difference(others).cloned().collect::<Vec<_>>().join(", ")
         };
         Standing::Differs(format!(
-            "missing: [{}]; too much: [{}]",
+            "missing: [{}]; unexpected: [{}]",
             only(expected, found),
             only(found, expected)
         ))

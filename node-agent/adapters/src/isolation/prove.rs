@@ -87,7 +87,7 @@ pub async fn prove(
     }
     if packets_refused < proof.refused.len() as u64 {
         let text = format!(
-            "{} attempts got no answer, but the rules refused {packets_refused} packets: something else kept them off",
+            "{} attempts got no answer, but the rules refused {packets_refused} packets: something else blocked them",
             proof.refused.len()
         );
         return Err(HostCode::IsolationBlind.failure(text));
@@ -110,7 +110,7 @@ async fn attempts(targets: &[SocketAddr]) -> Vec<(SocketAddr, Saw)> {
 
 async fn attempt(target: &SocketAddr) -> Saw {
     match tokio::time::timeout(ATTEMPT, TcpStream::connect(target)).await {
-        Ok(Ok(_)) => Saw::Answer("it accepted".to_owned()),
+        Ok(Ok(_)) => Saw::Answer("it accepted the connection".to_owned()),
         Ok(Err(error)) => match error.kind() {
             io::ErrorKind::PermissionDenied => Saw::Denied(error.to_string()),
             io::ErrorKind::NetworkUnreachable | io::ErrorKind::TimedOut => Saw::Nothing(error.to_string()),

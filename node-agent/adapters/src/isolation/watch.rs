@@ -50,7 +50,7 @@ impl Guarded {
         if !matches!(standing(&self.isolation).await?, Standing::Whole(_)) && wanted() {
             tracing::error!(
                 code = "LK5602",
-                "the isolation was changed from outside; it is put in force again"
+                "the isolation rules were changed from outside; applying them again"
             );
             self.raise().await?;
         }

@@ -96,7 +96,7 @@ pub fn look(file: &str, mark: Option<&Mark>, lines: &Lines<'_>) -> Sight {
         }
     };
     let Some(mark) = mark else {
-        return Sight::Missed(format!("{file}: it was not marked when the attempt began"));
+        return Sight::Missed(format!("{file}: its position was not recorded when the attempt began"));
     };
     match gained(Path::new(file), mark) {
         Err(error) => Sight::Missed(format!("{file}: {error}")),
@@ -110,7 +110,8 @@ fn judge(file: &str, text: &str, must: &[Regex], (must_not, harmless): (&[Regex]
         if let Some(line) = text.lines().filter(harms).find(|l| pattern.is_match(l)) {
             let line: String = line.chars().take(300).collect();
             let text = format!(
-                "{file}: nothing may match {pattern}, found {line:?}; if that does no harm, name it as harmless and amend the plan"
+                "{file}: found {line:?}, which matches the forbidden pattern {pattern}; if that does no \
+                 harm, list it as harmless and amend the plan"
             );
             return Sight::Never(HostCode::LogForbidden.failure(text));
         }
@@ -154,7 +155,7 @@ fn gained(path: &Path, mark: &Mark) -> io::Result<String> {
                         (None, true) => return read_from(path, 0, &mut bytes).map(|()| text(&bytes)),
                         (None, false) => {
                             return Err(io::Error::other(
-                                "it was rotated, and the file it was is not beside it any more",
+                                "it was rotated, and the old file is no longer in its directory",
                             ));
                         }
                     }
@@ -264,7 +265,7 @@ mod tests {
         assert!(passed(&scan(&log, &mark)));
         append(&log, "ERROR: no mail server, and no disk\n");
         let Sight::Never(why) = scan(&log, &mark) else { panic!("the error went by unseen") };
-        assert!(why.text.contains("and no disk") && why.text.contains("name it as harmless"), "{why}");
+        assert!(why.text.contains("and no disk") && why.text.contains("list it as harmless"), "{why}");
     }
 
     #[test]

@@ -95,5 +95,5 @@ async fn sight(probe: &Probe, around: &Surroundings<'_>) -> Result<Sight, Failur
 }
 
 fn found(contains: &str) -> String {
-    if contains.is_empty() { String::new() } else { format!(", says {contains:?}") }
+    if contains.is_empty() { String::new() } else { format!(", output contains {contains:?}") }
 }

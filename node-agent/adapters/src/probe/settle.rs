@@ -95,12 +95,12 @@ pub async fn pursue(
         let since = *progress.good_since.get_or_insert(round);
         // The clock counts whole milliseconds, so "more than" is what makes it at least that long.
         if pace.settle == Millis(0) || now.since(since) > pace.settle {
-            let head = format!("held for {} in {} rounds", now.since(since), progress.rounds);
+            let head = format!("healthy for {} in {} checks", now.since(since), progress.rounds);
             return Finding::Settled(progress.with_breaks(format!("{head}\n{seen}")));
         }
         if now.since(begin) >= SLICE {
             return Finding::NotYet(progress.with_breaks(format!(
-                "good for {} of {}",
+                "healthy for {} of {}",
                 now.since(since),
                 pace.settle
             )));
@@ -115,7 +115,7 @@ enum Stop {
 
 async fn round_of(probes: &[Probe], around: &Surroundings<'_>) -> Result<String, Stop> {
     if probes.is_empty() {
-        return Err(Stop::Missed("the plan names no probe, so nothing can be proven".into()));
+        return Err(Stop::Missed("the plan names no probe, so there is no health check".into()));
     }
     let mut seen = Vec::new();
     for probe in probes {
@@ -148,7 +148,7 @@ impl Progress {
     }
 
     fn with_breaks(&self, text: String) -> String {
-        if self.breaks == 0 { text } else { format!("{text} (broken {} times before)", self.breaks) }
+        if self.breaks == 0 { text } else { format!("{text} (failed {} times before)", self.breaks) }
     }
 }
 

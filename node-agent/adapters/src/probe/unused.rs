@@ -26,7 +26,7 @@ pub(super) async fn look(directory: &str) -> Sight {
         Ok(Ok(suspects)) => judge(directory, &suspects),
         // Also if it is not there: then another one was meant.
         Ok(Err(error)) => Sight::Missed(format!("{directory}: {error}")),
-        Err(error) => Sight::Missed(format!("{directory}: the look ended early: {error}")),
+        Err(error) => Sight::Missed(format!("{directory}: the check was interrupted: {error}")),
     }
 }
 
@@ -69,7 +69,7 @@ impl fmt::Display for Suspect {
         write!(f, "{} (pid {}) ", self.program, self.pid)?;
         match &self.uses {
             Some(what) => write!(f, "uses {}", what.display()),
-            None => f.write_str("may not be looked at"),
+            None => f.write_str("cannot be inspected"),
         }
     }
 }
@@ -187,7 +187,7 @@ mod tests {
             other @ (Sight::Passed(_) | Sight::Never(_)) => panic!("not missed: {other:?}"),
         };
         assert!(matches!(judge("/srv", &[]), Sight::Passed(_)));
-        assert_eq!(told(&[java(7, "")]), "/srv: java (pid 7) may not be looked at");
+        assert_eq!(told(&[java(7, "")]), "/srv: java (pid 7) cannot be inspected");
         let five = [java(1, "/srv/a"), java(2, "/srv/b"), java(3, "/srv"), java(4, "/srv"), java(5, "")];
         let few = "java (pid 1) uses /srv/a, java (pid 2) uses /srv/b, java (pid 3) uses /srv";
         assert_eq!(told(&five), format!("/srv: {few}, and 2 more"));

@@ -23,7 +23,7 @@ pub async fn state(job: &Job) -> ServiceState {
         Ok(result) => match result.end {
             End::Exited(RUNNING) => {
                 let evidence = |text| {
-                    format!("{program} ended with status {RUNNING}{text}{}", first_line(&result.stdout))
+                    format!("{program} exited with status {RUNNING}{text}{}", first_line(&result.stdout))
                 };
                 match printed(&result.stdout) {
                     Printed::Running => ServiceState::Running { version: None, evidence: evidence("") },
@@ -35,12 +35,12 @@ pub async fn state(job: &Job) -> ServiceState {
             }
             End::Exited(STOPPED) if is_on_its_way(&result.stdout) => ServiceState::Partly {
                 evidence: format!(
-                    "{program} ended with status {STOPPED}, but it is not stopped{}",
+                    "{program} exited with status {STOPPED}, but it is not stopped{}",
                     first_line(&result.stdout)
                 ),
             },
             End::Exited(STOPPED) => ServiceState::Stopped {
-                evidence: format!("{program} ended with status {STOPPED}{}", first_line(&result.stdout)),
+                evidence: format!("{program} exited with status {STOPPED}{}", first_line(&result.stdout)),
             },
             other => ServiceState::Unknown {
                 code: HostCode::ServiceUnknown,

@@ -37,7 +37,7 @@ impl fmt::Display for Mode {
         f.write_str(match self {
             Mode::Stopped => "stopped",
             Mode::Running => "running",
-            Mode::Moving => "on its way",
+            Mode::Moving => "starting or stopping",
         })
     }
 }
@@ -134,7 +134,7 @@ impl Part<'_> {
             Kind::Service => service_state(&result.stdout),
         };
         mode.ok_or_else(|| {
-            HostCode::ServiceUnknown.failure(format!("{what} names no state: {:?}", result.stdout.trim()))
+            HostCode::ServiceUnknown.failure(format!("{what} reports no state: {:?}", result.stdout.trim()))
         })
     }
 
@@ -205,7 +205,7 @@ pub async fn state(service: &WindowsService) -> ServiceState {
     } else if all(Mode::Running) {
         ServiceState::Running { version: None, evidence }
     } else {
-        ServiceState::Partly { evidence: format!("running in part: {evidence}") }
+        ServiceState::Partly { evidence: format!("partly running: {evidence}") }
     }
 }
 

@@ -47,7 +47,7 @@ pub(super) async fn may_be_set(
 ) -> Result<Fitness, Failure> {
     let balancer = open(spec)?;
     let servers: Vec<&str> = spec.servers.values().chain(&spec.maintenance).map(String::as_str).collect();
-    let mut seen = vec![format!("{} servers stand as they stood", servers.len())];
+    let mut seen = vec![format!("{} servers checked, their states are unchanged", servers.len())];
     let (mut agents, mut records) = (Vec::new(), Vec::new());
     // A program is asked right before it is told the same, so that it undoes nothing that somebody did in between.
     let at_once = if matches!(balancer, Balancer::Haproxy(_)) { &servers[..] } else { &[] };
@@ -94,8 +94,8 @@ pub(super) async fn may_be_set(
     }
     if !records.is_empty() {
         doubts.push(format!(
-            "{} now, by SRV records, and after a reload perhaps another: HAProxy deals them out as they come. Write \
-             each member's host into `servers` as its record has it",
+            "{} now, by SRV records, and after a reload perhaps another: HAProxy assigns them in the \
+             order of the DNS answer. Write each member's host into `servers` as its record has it",
             records.join(", ")
         ));
     }
@@ -177,7 +177,7 @@ pub(super) async fn look_drained(work: &Work, server: &BalancerServer) -> Result
         let name = balancer.name_of(&server.server);
         let expected = format!("{name} to be the host of member {}", server.member);
         let found =
-            format!("{name} at {}, the host of {other}; mend `servers` of [balancers]", reading.address);
+            format!("{name} at {}, the host of {other}; fix `servers` of [balancers]", reading.address);
         return Ok(Precheck::Mismatch { expected, found });
     }
     if reading.admin == Admin::Ready
@@ -222,12 +222,12 @@ async fn too_few(
     let blocked = || Blocked {
         code: Word::CapacityFloor.into(),
         text: format!(
-            "without {} only {left} would be left in {}, the floor is {floor}; missing: {}",
+            "without {} only {left} would be left in {}, the minimum is {floor}; missing: {}",
             server.member,
             server.balancer,
             missing.join(", ")
         ),
-        remedy: "put those that are missing back into the balancer".to_owned(),
+        remedy: "put the missing servers back into the balancer".to_owned(),
     };
     Ok((left < floor).then(blocked))
 }
@@ -238,7 +238,8 @@ pub(super) fn looked(look: Result<Precheck, Failure>) -> Precheck {
     let silent = [HostCode::BalancerUnreachable.as_str(), HostCode::BalancerRefused.as_str()];
     match look {
         Err(failure) if silent.contains(&failure.code.as_str()) => Precheck::Blocked(Blocked {
-            remedy: "nothing, if it reloads or restarts: it is asked again. Else start it".to_owned(),
+            remedy: "start the balancer; if it is only reloading or restarting, the step continues by itself"
+                .to_owned(),
             code: failure.code,
             text: failure.text,
         }),
@@ -264,7 +265,7 @@ pub(super) async fn drain(work: &Work, server: &BalancerServer) -> Result<String
     let mut told = Vec::new();
     if drained.forced > 0 {
         told.push(format!(
-            "named forced deadline: {} sessions were still open after {} and were ended",
+            "drain forced at its deadline: {} sessions were still open after {} and were ended",
             drained.forced, server.wait
         ));
     }
@@ -291,7 +292,7 @@ pub(super) async fn look_admitted(work: &Work, server: &BalancerServer) -> Resul
 fn left_out(wanted: Admin) -> &'static str {
     match wanted {
         Admin::Ready => "",
-        Admin::Drain | Admin::Maint => "; it was so before this rollout, so it stays out",
+        Admin::Drain | Admin::Maint => "; it was out before this rollout, so it stays out",
     }
 }
 
@@ -305,9 +306,13 @@ pub(super) async fn admit(work: &Work, server: &BalancerServer) -> Result<String
     };
     Ok(match &reading.away {
         _ if reading.admin != Admin::Ready => "",
-        Some(Away::Tracked(_)) => "it gets users as soon as the server does that it tracks",
-        _ if !reading.checked => "the balancer does not check this server; it rests on the proof before",
-        _ if at_once => "let in without the balancer's check (admit_at_once); it rests on the proof before",
+        Some(Away::Tracked(_)) => "it gets traffic as soon as the server that it tracks does",
+        _ if !reading.checked => {
+            "the balancer does not check this server; relying on the earlier health check"
+        }
+        _ if at_once => {
+            "let in without the balancer's check (admit_at_once); relying on the earlier health check"
+        }
         _ => "",
     }
     .to_owned())
@@ -324,7 +329,10 @@ impl SystemHost {
         let evidence = format!("{}: {reading}", balancer.name_of(&server.server));
         if reading.admin == Admin::Maint && reading.sessions == 0 {
             let since = balancer.counts_for().await?.map_or_else(String::new, |time| {
-                format!("; HAProxy began to count {time} ago, by a start or a reload: what came before is not in it")
+                format!(
+                    "; HAProxy's counters were reset {time} ago by a start or reload, so earlier requests \
+                 are not counted"
+                )
             });
             return Ok(Postcheck::Proven(self.attempt(work).done(evidence + &since)?));
         }

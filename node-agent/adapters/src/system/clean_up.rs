@@ -18,8 +18,8 @@ async fn found(work: &Work, step: &CleanUp) -> Result<Found, Failure> {
 /// What there is to tell when nothing more is to be done.
 fn over(step: &CleanUp, found: &Found) -> Option<String> {
     match found {
-        Found::Gone => Some(format!("{} is not there any more", step.directory)),
-        Found::Other(why) => Some(format!("{} stays: {why}", step.directory)),
+        Found::Gone => Some(format!("{} no longer exists", step.directory)),
+        Found::Other(why) => Some(format!("{} is kept: {why}", step.directory)),
         Found::Whole | Found::Half => None,
     }
 }
@@ -50,7 +50,7 @@ impl SystemHost {
         Ok(match over(step, &found(work, step).await?) {
             Some(evidence) => Postcheck::Proven(self.attempt(work).done(evidence)?),
             None => Postcheck::Refuted(
-                HostCode::Files.failure(format!("{} is there after it was removed", step.directory)),
+                HostCode::Files.failure(format!("{} still exists after it was removed", step.directory)),
             ),
         })
     }

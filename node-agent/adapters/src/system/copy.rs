@@ -90,10 +90,10 @@ impl SystemHost {
                 let found = self.attempt(work).done(evidence(step, &hash))?;
                 Postcheck::Proven(done(step, hash, found))
             }
-            Copy::Unnoted => Postcheck::Refuted(copy::differs(step, "nothing says when it was made")),
-            Copy::Absent => Postcheck::Refuted(copy::differs(step, "nothing is there")),
+            Copy::Unnoted => Postcheck::Refuted(copy::differs(step, "it has no creation record")),
+            Copy::Absent => Postcheck::Refuted(copy::differs(step, "it does not exist")),
             Copy::OfAnotherSet(set) => {
-                Postcheck::Refuted(copy::differs(step, &format!("it is of set {set}")))
+                Postcheck::Refuted(copy::differs(step, &format!("it belongs to backup {set}")))
             }
             Copy::Different(found) => Postcheck::Refuted(copy::differs(step, &found)),
         })

@@ -45,7 +45,7 @@ impl SystemHost {
         let late = |_| {
             found(
                 HealthState::Failing,
-                format!("its checks did not end within {} s", HEALTH_WITHIN.as_secs()),
+                format!("its health checks did not finish within {} s", HEALTH_WITHIN.as_secs()),
             )
         };
         tokio::time::timeout(HEALTH_WITHIN, check).await.unwrap_or_else(late)
@@ -62,7 +62,7 @@ impl SystemHost {
             let log = if log.is_empty() { String::new() } else { format!("; its log is {log}") };
             return Some(
                 HostCode::ServiceNotStarted
-                    .failure(format!("it ended during its health check: {state}{log}")),
+                    .failure(format!("it exited during its health check: {state}{log}")),
             );
         }
         let running = running(expected, passed?).await;

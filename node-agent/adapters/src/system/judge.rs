@@ -14,12 +14,12 @@ impl SystemHost {
     pub(super) async fn judge_schema(&self, work: &Work, step: &JudgeSchema) -> Postcheck {
         match self.judged(work, step).await {
             Ok((Judgement::Finished, value)) => Postcheck::Proven(Done {
-                evidence: format!("{} reads {value}: its upgrade is finished", step.database),
+                evidence: format!("{} has schema {value}: its migration is finished", step.database),
                 ..Done::default()
             }),
             Ok((Judgement::AsBefore | Judgement::Touched, value)) => {
                 Postcheck::Refuted(HostCode::SchemaNotFinished.failure(format!(
-                    "{} reads {value:?}, and {:?} was expected: somebody changed it, or its upgrade never ended",
+                    "{} has schema {value:?}, expected {:?}: it was changed, or its migration never finished",
                     step.database, step.schema.after
                 )))
             }

@@ -34,7 +34,7 @@ pub(super) fn filled(path: &str, values: &Values) -> Result<Vec<u8>, Failure> {
             let filled = values.file(&text).map_err(told)?;
             let bytes: Result<_, _> = filled.chars().map(u8::try_from).collect();
             bytes.map_err(|_| {
-                failed("it is no UTF-8, which the database's name needs: save it as UTF-8".into())
+                failed("it is not UTF-8, which the database's name needs: save it as UTF-8".into())
             })
         }
     }
@@ -53,7 +53,7 @@ pub(super) fn try_out(path: &str) -> Result<String, Failure> {
             "{path} has no {{credential.password}}, so the upgrade would use a login that is locked out then"
         )));
     }
-    Ok(format!("{path} tells it"))
+    Ok(format!("the template {path} passes it on"))
 }
 
 #[cfg(test)]

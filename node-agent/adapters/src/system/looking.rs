@@ -114,7 +114,7 @@ pub(super) fn to_its_end<T: Send + 'static>(
     act: impl Future<Output = T> + Send + 'static,
 ) -> impl Future<Output = Option<T>> + Send {
     let act = tokio::spawn(act);
-    async { act.await.inspect_err(|error| tracing::error!(%error, "an act of a check broke off")).ok() }
+    async { act.await.inspect_err(|error| tracing::error!(%error, "a preflight check was interrupted")).ok() }
 }
 
 #[cfg(test)]

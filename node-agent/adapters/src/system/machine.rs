@@ -32,7 +32,7 @@ pub async fn look(data: PathBuf, backups: Vec<String>) -> MachineFacts {
     });
     let ((weak, machine_id), rooms) = match looked.await {
         Ok(looked) => looked,
-        Err(error) => ((None, String::new()), vec![Err(format!("the look ended early: {error}"))]),
+        Err(error) => ((None, String::new()), vec![Err(format!("the check was interrupted: {error}"))]),
     };
     let ends_steps = ends_steps().await;
     // Last, so that the asker compares with the end of the call.

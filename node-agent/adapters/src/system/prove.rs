@@ -30,7 +30,7 @@ impl SystemHost {
             Finding::Never(failure) => Precheck::Refused(failure),
             Finding::NotYet(why) => Precheck::Blocked(Blocked {
                 code: Word::ByHand.into(),
-                text: format!("a person has to do something on {}; not yet: {why}", step.member),
+                text: format!("manual action is needed on {}; not yet: {why}", step.member),
                 remedy: format!("on {}: {}", step.member, step.by_hand.join("; ")),
             }),
         }

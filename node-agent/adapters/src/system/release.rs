@@ -82,7 +82,7 @@ pub(super) fn look_switched(work: &Work, step: &SwitchRelease) -> Result<Prechec
     if !wanted.is_empty() && !directory.is_dir() {
         return Ok(Precheck::Mismatch {
             expected: format!("release directory {}", directory.display()),
-            found: "nothing there".to_owned(),
+            found: "no such directory".to_owned(),
         });
     }
     if is_switched(work, step)? {
@@ -119,7 +119,7 @@ impl SystemHost {
             Staged::Same(hash) => Postcheck::Proven(self.attempt(work).done(staged(step, &hash))?),
             Staged::Absent => Postcheck::Refuted(
                 HostCode::ReleaseDiffers
-                    .failure(format!("{} is not there after it was staged", step.directory)),
+                    .failure(format!("{} does not exist after it was staged", step.directory)),
             ),
             Staged::Different { expected, found } => Postcheck::Refuted(HostCode::ReleaseDiffers.failure(
                 format!("{} has tree hash {found} after it was staged, expected {expected}", step.directory),
@@ -133,7 +133,7 @@ impl SystemHost {
             Postcheck::Proven(done(work, step, found)?)
         } else {
             Postcheck::Refuted(HostCode::ReleaseDiffers.failure(format!(
-                "the link was switched, but reads {}; expected {}",
+                "the link was switched, but points to {}; expected {}",
                 evidence(step)?,
                 wanted(work, step)
             )))

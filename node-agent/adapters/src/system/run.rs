@@ -37,8 +37,8 @@ impl SystemHost {
             // Running it would only look once more. Whatever is in the way, a person has to see to it.
             Finding::NotYet(why) if step.only_looks() => Precheck::Blocked(Blocked {
                 code: Word::ByHand.into(),
-                text: format!("{} has to end well first; not yet: {why}", what(&step.command)),
-                remedy: "see to what it says; it is asked again by itself".to_owned(),
+                text: format!("{} has to succeed first; not yet: {why}", what(&step.command)),
+                remedy: "fix what it reports; it is retried automatically".to_owned(),
             }),
             Finding::NotYet(_) | Finding::Never(_) => Precheck::Ready { captured: String::new() },
         })
@@ -99,9 +99,9 @@ impl SystemHost {
         if step.done.is_empty() {
             // The note is written only after the command ended well.
             return Ok(match attempt.note()? {
-                Some(_) => Postcheck::Proven(attempt.done(format!("{} ended well", what(&step.command)))?),
+                Some(_) => Postcheck::Proven(attempt.done(format!("{} succeeded", what(&step.command)))?),
                 None => Postcheck::Refuted(
-                    HostCode::CommandFailed.failure(format!("{} has not ended well", what(&step.command))),
+                    HostCode::CommandFailed.failure(format!("{} has not succeeded", what(&step.command))),
                 ),
             });
         }

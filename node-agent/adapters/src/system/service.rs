@@ -137,8 +137,10 @@ impl SystemHost {
                 let ended = self.process_service(action).stop((*stop_wait).into()).await?;
                 Ok(match ended {
                     Ended::WasGone => "nothing was running".to_owned(),
-                    Ended::Terminated => "it went after SIGTERM".to_owned(),
-                    Ended::Killed => format!("it did not go within {stop_wait} after SIGTERM and was killed"),
+                    Ended::Terminated => "it exited after SIGTERM".to_owned(),
+                    Ended::Killed => {
+                        format!("it did not exit within {stop_wait} after SIGTERM and was killed")
+                    }
                 })
             }
             ServiceSpec::Command { stop, .. } => {
@@ -184,7 +186,7 @@ impl SystemHost {
             }
             // Its start may have been ended with the agent that ran it, and have done its work all the same.
             return Ok(Some(format!(
-                "running, but nothing tells as which version: stop it on this host, then lockkeeper retry {}",
+                "running, but its version is unknown: stop it on this host, then lockkeeper retry {}",
                 work.step.0
             )));
         };
@@ -261,7 +263,7 @@ impl SystemHost {
                 }
             }
             state @ ServiceState::Partly { .. } => Precheck::Mismatch {
-                expected: "stopped, with nothing left".to_owned(),
+                expected: "stopped, with no process left".to_owned(),
                 found: state.to_string(),
             },
             ServiceState::Unknown { code, why } => Precheck::Unknown(code.failure(why).to_string()),
@@ -354,7 +356,7 @@ impl SystemHost {
             ) => {
                 let log = if log.is_empty() { String::new() } else { format!("; its log is {log}") };
                 Postcheck::Refuted(
-                    HostCode::ServiceNotStarted.failure(format!("it began, but is {state}{log}")),
+                    HostCode::ServiceNotStarted.failure(format!("it started, but is {state}{log}")),
                 )
             }
             // A status command may need a moment to see what the start command made.

@@ -45,18 +45,21 @@ impl SystemHost {
                     // Nobody would stop it at night.
                     Ok(seen) => proof(
                         Err(format!(
-                            "{state}, but it answers ({seen}): one of the two asks for something else"
+                            "{state}, but it answers ({seen}): the service status and the health check \
+                             refer to different things"
                         )),
                         false,
                     ),
-                    Err(_) => {
-                        proof(Ok(format!("that of {} does not serve: {state}", self.settings.member)), true)
-                    }
+                    Err(_) => proof(
+                        Ok(format!("the application of {} does not serve: {state}", self.settings.member)),
+                        true,
+                    ),
                 }
             }
-            state @ (ServiceState::Stopped { .. } | ServiceState::Partly { .. }) => {
-                proof(Ok(format!("that of {} does not serve: {state}", self.settings.member)), true)
-            }
+            state @ (ServiceState::Stopped { .. } | ServiceState::Partly { .. }) => proof(
+                Ok(format!("the application of {} does not serve: {state}", self.settings.member)),
+                true,
+            ),
             // It could not be stopped either.
             ServiceState::Unknown { code, why } => proof(Err(code.failure(why).to_string()), false),
             ServiceState::Running { .. } => proof(answer(&application.ready, &beside).await, false),
@@ -72,7 +75,7 @@ fn is_asked(ready: &[Probe]) -> bool {
 /// What the probes see, or what is missing.
 pub(super) async fn answer(ready: &[Probe], beside: &Beside) -> Result<String, String> {
     if ready.is_empty() {
-        return Ok("it runs; nothing else is asked of it before its start".to_owned());
+        return Ok("it runs; no health check applies to the installed release".to_owned());
     }
     let (values, databases, marks) = (beside.values(), BTreeMap::new(), BTreeMap::new());
     let around = Surroundings { values: &values, databases: &databases, marks: &marks };

@@ -25,18 +25,21 @@ fn strayed(setting: &Setting, now: &str) -> Blocked {
     Blocked {
         code: HostCode::SettingStrayed.as_str().to_owned(),
         text: format!(
-            "{} is {now}, not {}: somebody changed it after the rollout had",
+            "{} is {now}, not {}: it was changed from outside during the rollout",
             setting.name, setting.value
         ),
-        remedy: format!("find out who did and what else was done, then {write}"),
+        remedy: format!("find out who changed it and what else was changed, then {write}"),
     }
 }
 
 fn unread(setting: &Setting, failure: &Failure) -> Blocked {
     Blocked {
         code: HostCode::SettingUnread.as_str().to_owned(),
-        text: format!("nobody knows whether {} is still {}: {}", setting.name, setting.value, failure.text),
-        remedy: format!("make this command say what it is: {}", what(&setting.read)),
+        text: format!(
+            "cannot determine whether {} is still {}: {}",
+            setting.name, setting.value, failure.text
+        ),
+        remedy: format!("fix the command that reads it: {}", what(&setting.read)),
     }
 }
 
@@ -50,13 +53,13 @@ pub(super) async fn printed(
     result.judge(&what(read), &read.success)?;
     let (value, missing) = if windows::asks_start_type(&read.argv) {
         // It is written in one word and told in ten lines.
-        (windows::start_type(&result.stdout).unwrap_or_default(), "told no start type")
+        (windows::start_type(&result.stdout).unwrap_or_default(), "reported no start type")
     } else {
         (result.stdout.trim(), "printed nothing")
     };
     if value.is_empty() {
         // Nothing is no value that could be given back.
-        let text = format!("{} {missing}, so nobody knows what {name} is", what(read));
+        let text = format!("{} {missing}, so the value of {name} is unknown", what(read));
         return Err(HostCode::SettingUnread.failure(text));
     }
     Ok(value.to_owned())
@@ -168,7 +171,7 @@ impl SystemHost {
         let now = self.read_setting(work, setting).await;
         let evidence = match now {
             Ok(now) => format!("{} stays {now}", setting.name),
-            Err(failure) => format!("{} is no more: {failure}", setting.name),
+            Err(failure) => format!("{} can no longer be read: {failure}", setting.name),
         };
         Done { evidence, ..Done::default() }
     }

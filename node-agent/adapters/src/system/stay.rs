@@ -68,8 +68,8 @@ impl FirstStart {
     pub(super) fn unfit(self, waited: Millis, what: &str) -> Option<Failure> {
         let why = match self {
             // The service may have been started by a boot or by a person.
-            Self::Died if waited > Millis(0) => "has ended",
-            Self::Serving if waited > PROOF_WAIT => "does not pass the proof",
+            Self::Died if waited > Millis(0) => "has exited",
+            Self::Serving if waited > PROOF_WAIT => "fails the health check",
             Self::Serving | Self::Died | Self::Gone | Self::GivenUp => return None,
         };
         let text = format!("the first start {why}: {what}; lockkeeper retry starts the service in its place");

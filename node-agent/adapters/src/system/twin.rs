@@ -92,9 +92,9 @@ async fn lenient(asked: Vec<Asked<'_>>) -> Answer<()> {
     for answer in join_all(asked.into_iter().map(|ask| tokio::time::timeout(LOOK_WITHIN, ask))).await {
         match answer {
             Ok(Err(refusal)) if refusal.code == DatabaseCode::TwinGroup => return Err(refusal),
-            Ok(Err(refusal)) => tracing::debug!(%refusal, "a ledger could not be looked at"),
+            Ok(Err(refusal)) => tracing::debug!(%refusal, "cannot read a fencing table"),
             Ok(Ok(())) => {}
-            Err(_) => tracing::debug!(within = ?LOOK_WITHIN, "a ledger did not answer"),
+            Err(_) => tracing::debug!(within = ?LOOK_WITHIN, "reading a fencing table timed out"),
         }
     }
     Ok(())

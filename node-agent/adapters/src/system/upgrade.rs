@@ -69,7 +69,7 @@ impl SystemHost {
             Judgement::Finished
                 if (step.until.is_none() && work.attempt.0 <= 1) || same(&value, &step.schema.before) =>
             {
-                let evidence = format!("schema {value}, as it shall be, before this attempt did anything");
+                let evidence = format!("schema {value} was already the target version before this attempt");
                 Precheck::AlreadyDone(Done { evidence, ..Done::default() })
             }
             // A tool may write the version before its patches run: one that broke off in between reads the same.
@@ -77,7 +77,8 @@ impl SystemHost {
             Judgement::Finished => Precheck::Mismatch {
                 expected: format!("schema {}, as before", step.schema.before),
                 found: format!(
-                    "schema {value}, by an attempt that was not seen to reach its end, and it does not resume"
+                    "schema {value}, written by an attempt that was not seen to finish, and the tool \
+                     does not resume"
                 ),
             },
             Judgement::AsBefore => Precheck::Ready { captured: String::new() },
@@ -86,7 +87,7 @@ impl SystemHost {
                 Precheck::Ready { captured: String::new() }
             }
             Judgement::Touched => Precheck::Mismatch {
-                expected: format!("schema {}, untouched", step.schema.before),
+                expected: format!("schema {}, unmodified", step.schema.before),
                 found: format!("schema {value}, and the tool does not resume"),
             },
         })
@@ -205,13 +206,13 @@ impl SystemHost {
                 if let Some(mark) = left.locks.iter().find(|lock| lock.is_failed_migration()) {
                     self.give_up_stay(work).await;
                     let text = format!(
-                        "{} reported success, but left the mark of a failed migration: {}",
+                        "{} reported success, but recorded a failed migration: {}",
                         what(&step.command),
                         mark.lock
                     );
                     return Ok(Postcheck::Refuted(HostCode::CommandFailed.failure(text)));
                 }
-                let mut done = attempt.done(format!("schema {before} -> {value}, judged finished"))?;
+                let mut done = attempt.done(format!("schema {before} -> {value}, migration finished"))?;
                 if step.stays() && self.first_start(work)?.runs() {
                     done.evidence.push_str("; it stays in service");
                     done.outputs.insert(StepValue::StayUnit.of(&step.database), attempt.name);
@@ -225,12 +226,12 @@ impl SystemHost {
             Judgement::AsBefore | Judgement::Touched => {
                 self.give_up_stay(work).await;
                 let expected = match step.schema.after.trim() {
-                    "" => "another version, not below the one before".to_owned(),
+                    "" => "a different version, not lower than before".to_owned(),
                     after => format!("{after:?}"),
                 };
                 Postcheck::Refuted(HostCode::CommandFailed.failure(format!(
-                    "{} ended as it should, but the schema reads {value:?}, and {expected} was expected; {}. If the upgrade is \
-                     through, schema.query or schema.after is wrong",
+                    "{} reported success, but the schema reads {value:?}, and {expected} was expected; \
+                     {}. If the migration did finish, schema.query or schema.after is wrong",
                     what(&step.command),
                     left(judgement, &value)
                 )))
@@ -252,12 +253,15 @@ pub(super) fn with_dialog(command: &CommandSpec, by_hand: &[String]) -> CommandS
 fn left(judgement: Judgement, value: &str) -> String {
     match judgement {
         Judgement::AsBefore => {
-            format!("whether the database is untouched (schema {value}) is judged when its holder is out")
+            format!(
+                "whether the database was modified (schema {value}) is determined once the migrating node is \
+             locked out"
+            )
         }
         Judgement::Finished => {
-            format!("the database reads finished (schema {value}), but its migration did not reach its end")
+            format!("the database has the new version (schema {value}), but its migration did not finish")
         }
-        Judgement::Touched => format!("the database is touched (schema {value})"),
+        Judgement::Touched => format!("the database was modified (schema {value})"),
     }
 }
 

@@ -31,10 +31,10 @@ pub(super) async fn beside<T, Look: Future<Output = Answer<()>>>(
             }
             match look().await {
                 Err(refusal) if refusal.code.is_breach() => {
-                    tracing::error!(%refusal, "somebody else came in during the upgrade");
+                    tracing::error!(%refusal, "an unknown client connected during the migration");
                     breach.get_or_insert(refusal);
                 }
-                Err(refusal) => tracing::warn!(%refusal, "nobody could look at the door"),
+                Err(refusal) => tracing::warn!(%refusal, "cannot check the database lockout"),
                 Ok(()) => {}
             }
         }

@@ -31,7 +31,7 @@ const LIMIT: Millis = Millis::from_secs(60);
 async fn run(argv: &[&str]) -> Result<RunResult, Failure> {
     let ran = direct::run(&Job::look(argv.iter().map(|word| (*word).to_owned()).collect(), LIMIT)).await?;
     if ran.stdout.len() >= TAIL_MAX {
-        let text = format!("{} answers more than {TAIL_MAX} bytes", argv.join(" "));
+        let text = format!("{} printed more than {TAIL_MAX} bytes", argv.join(" "));
         return Err(HostCode::ServiceUnknown.failure(text));
     }
     Ok(ran)

@@ -54,7 +54,7 @@ fn unreadable(path: &Path) -> impl Fn(io::Error) -> Failure {
 pub async fn own(site: &str, within: &[String]) -> Result<String, Failure> {
     let root = directory(site).await?;
     if within.iter().any(|own| lies_in(&root, &here(own))) {
-        return Ok(format!("{root} is the product's"));
+        return Ok(format!("{root} belongs to the product"));
     }
     for entry in fs::read_dir(&root).map_err(unreadable(Path::new(&root)))? {
         let name = entry.map_err(unreadable(Path::new(&root)))?.file_name().to_string_lossy().into_owned();
@@ -72,7 +72,9 @@ async fn offline(application: &str) -> Result<(PathBuf, bool), Failure> {
     let path = Path::new(&directory(application).await?).join(OFFLINE);
     match fs::read(&path) {
         Ok(page) if page.ends_with(MARK.as_bytes()) => Ok((path, true)),
-        Ok(_) => Err(HostCode::PlaceTaken.failure(format!("somebody else has put {} there", path.display()))),
+        Ok(_) => {
+            Err(HostCode::PlaceTaken.failure(format!("{} was not put there by Lockkeeper", path.display())))
+        }
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok((path, false)),
         Err(error) => Err(unreadable(&path)(error)),
     }

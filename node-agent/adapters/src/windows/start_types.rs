@@ -41,7 +41,7 @@ fn spread<'v>(group: &'v str, count: usize, allowed: &[&str]) -> Result<Vec<&'v 
         _ if count == 0 => Ok(Vec::new()),
         Some(word) => refuse(format!("{word:?} is none of {}", allowed.join(", "))),
         None if words.len() != count => {
-            refuse(format!("{group:?} is about {} parts, and there are {count}", words.len()))
+            refuse(format!("{group:?} describes {} parts, and there are {count}", words.len()))
         }
         None => Ok(words),
     }
@@ -63,7 +63,7 @@ pub async fn read(parts: &Parts) -> Result<String, Failure> {
         });
     }
     if of_services.is_empty() && of_web.is_empty() {
-        return Err(HostCode::PartUnknown.failure("nothing of what is named is there"));
+        return Err(HostCode::PartUnknown.failure("none of the named parts exists"));
     }
     Ok(value(&of_services, &of_web))
 }
@@ -105,7 +105,7 @@ mod tests {
 
     #[test]
     fn a_value_for_other_parts_is_refused() {
-        assert!(spread("auto,demand", 3, &START_TYPES).unwrap_err().text.contains("about 2 parts"));
+        assert!(spread("auto,demand", 3, &START_TYPES).unwrap_err().text.contains("describes 2 parts"));
         assert!(spread("automatic", 1, &START_TYPES).unwrap_err().text.contains("none of auto"));
     }
 

@@ -218,7 +218,7 @@ async fn a_request_that_never_ends_meets_the_named_deadline() {
     wait_for("the slow request", || n1.count() == 1).await;
     let host = host(&front.data());
     let done = carry_out(&host, &front.drain(300)).await.unwrap();
-    assert!(done.evidence.contains("named forced deadline: 1 sessions"), "{done:?}");
+    assert!(done.evidence.contains("drain forced at its deadline: 1 sessions"), "{done:?}");
     let ended =
         tokio::time::timeout(Duration::from_secs(30), slow).await.expect("its session was ended").unwrap();
     assert!(!matches!(ended, Ok((200, _))), "{ended:?}");
@@ -364,7 +364,7 @@ async fn a_check_may_set_servers_and_changes_none() {
     };
     let member = |name: &str| lockkeeper_core::ids::MemberName::new(name).unwrap();
     spec.servers = BTreeMap::from([(member("n1"), "n1".into()), (member("n2"), "n2".into())]);
-    assert_eq!(ask(&spec).await, Ok("2 servers stand as they stood".to_owned()));
+    assert_eq!(ask(&spec).await, Ok("2 servers checked, their states are unchanged".to_owned()));
     assert_eq!(balancer.read("n1").await.unwrap().admin, Admin::Maint);
     let ready = balancer.read("n2").await.unwrap();
     assert!(ready.admin == Admin::Ready && ready.check_passed(), "{ready}");

@@ -85,7 +85,7 @@ async fn a_drain_after_a_reload_says_from_when_on_it_was_counted() {
     let host = host(&site.root.path().join("data"));
     for (id, server) in [(1, "n1"), (2, "n2")] {
         let done = carry_out(&host, &site.step(id, "app", server, Action::Drain)).await.unwrap();
-        assert!(done.evidence.contains("0 sessions; HAProxy began to count"), "{done:?}");
+        assert!(done.evidence.contains("0 sessions; HAProxy's counters were reset"), "{done:?}");
     }
     assert!(!long.is_finished(), "it goes on, and no worker that is asked knows of it");
     for web in webs.iter().flatten() {
@@ -110,7 +110,7 @@ async fn an_answer_that_breaks_off_is_none() {
         });
         let balancer = Haproxy::new(&format!("unix:{}", path.display()), "app").unwrap();
         let failure = balancer.read("n1").await.unwrap_err();
-        assert!(failure.code == "LK5501" && failure.text.contains("broke off"), "{failure}");
+        assert!(failure.code == "LK5501" && failure.text.contains("was truncated"), "{failure}");
         server.await.unwrap();
     }
 }

@@ -56,7 +56,7 @@ fn remove(directory: &Path, holds: Leftover) -> Work {
 /// It is left as it is, and this is told.
 async fn stays(host: &SystemHost, work: &Work, directory: &Path, why: &str) {
     let told = carry_out(host, work).await.unwrap().evidence;
-    assert!(told.contains("stays") && told.contains(why), "{told}");
+    assert!(told.contains("is kept") && told.contains(why), "{told}");
     host.perform(work, &|_| {}).await.unwrap();
     assert!(fs::symlink_metadata(directory).is_ok(), "{} is gone", directory.display());
 }
@@ -97,7 +97,7 @@ async fn a_link_and_what_somebody_else_put_there_stay() {
     fs::remove_dir_all(&moved).unwrap();
     // By the same name, and perhaps by the same number of the file system.
     fs::create_dir(&directory).unwrap();
-    stays(&host, &work, &directory, "not what Lockkeeper made").await;
+    stays(&host, &work, &directory, "not the directory that Lockkeeper created").await;
 }
 
 #[tokio::test]
@@ -105,7 +105,7 @@ async fn a_release_in_use_stays() {
     let (_root, host, directory, work) = staged().await;
     let link = directory.with_file_name("current");
     symlink("1.0", &link).unwrap();
-    stays(&host, &work, &directory, "current leads into it").await;
+    stays(&host, &work, &directory, "current points into it").await;
     fs::remove_file(&link).unwrap();
     let mut user = Command::new("sleep").arg("600").current_dir(&directory).spawn().unwrap();
     stays(&host, &work, &directory, "sleep").await;
@@ -142,7 +142,7 @@ async fn a_backup_set_goes_only_if_its_manifest_says_the_same() {
         let (set, database) = (manifest.set.clone(), database.clone());
         Leftover::Backup { set, database, rollout: RolloutId(rollout) }
     };
-    stays(&host, &remove(&set, of(2)), &set, "not what Lockkeeper made").await;
+    stays(&host, &remove(&set, of(2)), &set, "not the directory that Lockkeeper created").await;
     carry_out(&host, &again(&remove(&set, of(1)))).await.unwrap();
     assert!(!set.exists());
 }

@@ -151,7 +151,7 @@ async fn a_command_probe_needs_its_end_and_its_words() {
         },
         contains: String::new(),
     };
-    assert!(missed(look(&hangs).await).contains("limit"));
+    assert!(missed(look(&hangs).await).contains("timed out"));
 }
 
 #[tokio::test]
@@ -174,7 +174,7 @@ async fn a_break_starts_the_time_anew() {
     let [long, work] = [600_000, 1500].map(|settle| prove(vec![http(&web, PATIENT)], settle));
     host.perform(&work, &|_| {}).await.unwrap();
     // Good for the first slice of looking.
-    assert!(matches!(host.postcheck(&long).await, Postcheck::NotYet(why) if why.contains("good for")));
+    assert!(matches!(host.postcheck(&long).await, Postcheck::NotYet(why) if why.contains("healthy for")));
     web.set(Page { status: 503, ..Page::ok("broken") });
     let Postcheck::NotYet(why) = host.postcheck(&long).await else { panic!("it broke") };
     assert!(why.contains("found 503"), "{why}");
@@ -183,7 +183,7 @@ async fn a_break_starts_the_time_anew() {
     let done = proven(&host, &work).await.unwrap();
     assert!(again.elapsed() >= Duration::from_millis(1500), "the time before the break does not count");
     // Once by the page, and again whenever this machine stood still for a second.
-    assert!(done.evidence.contains("(broken "), "{done:?}");
+    assert!(done.evidence.contains("(failed "), "{done:?}");
 }
 
 #[tokio::test]

@@ -47,7 +47,7 @@ async fn a_host_of_windows_nlb_is_out_once_it_has_stopped_and_comes_back() {
     spec.servers = BTreeMap::from([(MemberName::new("n1").unwrap(), "n1".into())]);
     let prove = Some(BTreeMap::from([(name, spec)]));
     let facts = host.facts(&FactsQuery { prove, ..FactsQuery::default() }).await;
-    assert_eq!(facts.proofs[0].seen, Ok("1 servers stand as they stood".to_owned()));
+    assert_eq!(facts.proofs[0].seen, Ok("1 servers checked, their states are unchanged".to_owned()));
     assert_eq!(told(root.path()), Vec::<String>::new());
 
     assert_eq!(host.precheck(&drain).await, Precheck::Ready { captured: "ready".into() });
@@ -69,7 +69,7 @@ async fn a_connection_that_never_ends_meets_the_named_deadline() {
     let kind = nlb(root.path(), r#"{ "slow": 0, "nlb": { "runs": true, "open": 3600 } }"#);
     let drain = at_balancer(kind, 1, 500, Action::Drain);
     let drained = carry_out(&host(root.path()), &drain).await.unwrap();
-    assert!(drained.evidence.contains("named forced deadline: 1 sessions"), "{drained:?}");
+    assert!(drained.evidence.contains("drain forced at its deadline: 1 sessions"), "{drained:?}");
     assert_eq!(told(root.path()), ["drainstop", "stop"]);
 }
 
@@ -110,7 +110,7 @@ async fn programs_that_fail_or_say_something_else_are_told_apart() {
     let root = tempfile::tempdir().unwrap();
     let host = host(root.path());
     for (script, code, text) in [
-        ("echo no such pool >&2; echo and more >&2; exit 3", "LK5502", "ended with status 3: no such pool"),
+        ("echo no such pool >&2; echo and more >&2; exit 3", "LK5502", "exited with status 3: no such pool"),
         ("echo maint", "LK5503", "it answered \"maint\""),
         ("echo gone down 0", "LK5503", "known: ready|drain|maint up|down SESSIONS"),
         ("exit 0", "LK5503", "it answered \"nothing\""),
@@ -160,6 +160,9 @@ async fn a_check_tells_a_program_only_that_who_serves_shall_serve() {
     let prove = Some(BTreeMap::from([(name, spec)]));
     let facts = host(root.path()).facts(&FactsQuery { prove, ..FactsQuery::default() }).await;
     let seen = facts.proofs[0].seen.as_ref().unwrap();
-    assert!(seen.starts_with("4 servers stand as they stood; n2 is out and was only read"), "{seen}");
+    assert!(
+        seen.starts_with("4 servers checked, their states are unchanged; n2 is out and was only read"),
+        "{seen}"
+    );
     assert_eq!(fs::read_to_string(&told).unwrap(), "set n1 ready\n");
 }

@@ -387,7 +387,7 @@ async fn what_a_look_finds_counts_more_than_how_a_command_ended() {
         matches!(host.postcheck(&stop(&slow)).await, Postcheck::NotYet(why) if why.contains("deactivating"))
     );
     says("failed");
-    assert!(proven(&host, &stop(&slow)).await.unwrap().evidence.contains("its limit had passed"));
+    assert!(proven(&host, &stop(&slow)).await.unwrap().evidence.contains("timed out after"));
     host.perform(&start(&slow), &|_| {}).await.unwrap();
     assert!(
         matches!(host.postcheck(&start(&slow)).await, Postcheck::NotYet(why) if why.contains("activating"))

@@ -146,7 +146,7 @@ async fn a_second_attempt_starts_the_service_if_it_is_dead_or_given_up() {
             let prove =
                 Action::Prove(Prove { member: member(), probes, settle, interval, by_hand: Vec::new() });
             let failure = carry_out(&bed.host(), &bed.work(10, 20, prove)).await.unwrap_err();
-            assert!(failure.text.contains("has ended") && failure.text.contains("retry"), "{failure}");
+            assert!(failure.text.contains("has exited") && failure.text.contains("retry"), "{failure}");
         } else {
             let found =
                 carry_out(&bed.host(), &again(&service_work(&bed, 9, Action::StartService))).await.unwrap();

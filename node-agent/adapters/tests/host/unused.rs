@@ -40,7 +40,7 @@ async fn wait_until(directory: &Path, what: &str, seen: impl Fn(&Sight) -> bool)
 fn is_free(sight: &Sight) -> bool {
     match sight {
         Sight::Passed(_) => true,
-        Sight::Missed(why) => !why.contains(" uses ") && why.contains("may not be looked at"),
+        Sight::Missed(why) => !why.contains(" uses ") && why.contains("cannot be inspected"),
         Sight::Never(_) => false,
     }
 }

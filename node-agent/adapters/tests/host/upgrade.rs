@@ -158,7 +158,7 @@ async fn the_holder_upgrades_the_file_of_its_grant_and_the_members_serve_it() {
     let upgrade = bed.upgrade(TOOL, environment());
     assert_eq!(host.precheck(&upgrade).await, Precheck::Ready { captured: String::new() });
     let done = carry_out(&host, &upgrade).await.unwrap();
-    assert!(done.evidence.contains("schema 1 -> 2, judged finished"), "{done:?}");
+    assert!(done.evidence.contains("schema 1 -> 2, migration finished"), "{done:?}");
     assert!(done.action_ms.is_some());
     bed.database(&host, 7, 20, Action::CloseGrant).await;
     let open =
@@ -194,7 +194,7 @@ async fn an_upgrade_outlives_its_agent_and_is_not_run_twice() {
     fs::write(bed.root.path().join("go"), "").unwrap();
     second.adopt(&upgrade, &unit).await.unwrap();
     let Postcheck::Proven(done) = second.postcheck(&upgrade).await else { panic!("it is finished") };
-    assert!(done.evidence.contains("judged finished"), "{done:?}");
+    assert!(done.evidence.contains("migration finished"), "{done:?}");
     assert_eq!(bed.runs(), 1);
 }
 
@@ -205,11 +205,18 @@ async fn success_needs_both_the_exit_status_and_the_schema() {
     let idle = bed.upgrade("exit 0", environment());
     host.perform(&idle, &|_| {}).await.unwrap();
     let Postcheck::Refuted(failure) = host.postcheck(&idle).await else { panic!("it did nothing") };
-    assert!(failure.code == "LK5002" && failure.text.contains("untouched"), "{failure}");
+    assert!(
+        failure.code == "LK5002" && failure.text.contains("whether the database was modified"),
+        "{failure}"
+    );
     let next = |work: &Work| super::support::again(work);
     let crash = next(&bed.upgrade("exit 7", environment()));
     let failure = host.perform(&crash, &|_| {}).await.unwrap_err();
-    assert!(failure.text.contains("status 7") && failure.text.contains("untouched (schema 1)"), "{failure}");
+    assert!(
+        failure.text.contains("status 7")
+            && failure.text.contains("whether the database was modified (schema 1)"),
+        "{failure}"
+    );
     let grumble = next(&next(&bed.upgrade(&format!("{TOOL}; echo sorry >&2; exit 1"), environment())));
     let failure = carry_out(&host, &grumble).await.unwrap_err();
     assert!(failure.code == "LK5002" && failure.text.contains("sorry"), "{failure}");
@@ -272,7 +279,7 @@ async fn a_finished_schema_is_judged_and_another_one_refuted() {
         match host.postcheck(&judge).await {
             Postcheck::Proven(done) => {
                 assert!(finished, "{value} passed");
-                assert!(done.evidence.contains("reads 2"), "{}", done.evidence);
+                assert!(done.evidence.contains("has schema 2"), "{}", done.evidence);
             }
             Postcheck::Refuted(failure) => {
                 assert!(!finished && failure.code == "LK5353", "{value}: {failure}");

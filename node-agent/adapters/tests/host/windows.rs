@@ -93,7 +93,7 @@ async fn what_runs_in_part_is_stopped_but_not_taken_for_started() {
     let (host, action) = (host(root.path()), server(root.path()));
     by_hand(root.path(), "appcmd", &["stop", "site", "/site.name:app"]).await;
     let Precheck::Mismatch { found, .. } = host.precheck(&start(&action)).await else { panic!() };
-    assert!(found.contains("running in part") && found.contains("pool app pool running"), "{found}");
+    assert!(found.contains("partly running") && found.contains("pool app pool running"), "{found}");
     carry_out(&host, &stop(&action)).await.unwrap();
     assert!(matches!(host.precheck(&again(&stop(&action))).await, Precheck::AlreadyDone(_)));
 }
@@ -171,11 +171,14 @@ async fn an_installer_is_tried_again_and_the_restart_it_asks_for_is_seen() {
     let installer = CommandSpec { restart: vec![3010, 1641], busy: vec![1618], ..installer };
     let install = work(run(installer, Vec::new()));
     let busy = host.perform(&install, &|_| {}).await.unwrap_err();
-    assert!(busy.code == BUSY && busy.text.contains("ended with 1618"), "{busy}");
+    assert!(busy.code == BUSY && busy.text.contains("exited with status 1618"), "{busy}");
     // Nothing is left of it, so the same attempt begins anew.
     assert!(matches!(host.precheck(&install).await, Precheck::Ready { .. }));
     let done = carry_out(&host, &install).await.unwrap();
-    assert!(done.evidence.contains("ended with 3010: done, and its machine has to be restarted"), "{done:?}");
+    assert!(
+        done.evidence.contains("exited with status 3010: it succeeded, and the machine has to be restarted"),
+        "{done:?}"
+    );
 
     let started = "(Get-CimInstance Win32_OperatingSystem).LastBootUpTime";
     let since = format!("{started} -gt (Get-Item 'C:\\logs\\app.log').LastWriteTime");

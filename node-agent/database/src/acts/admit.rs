@@ -117,7 +117,9 @@ where
         let found = self.find().await?;
         let rows = found.ledger().await?;
         if rows.may_admit(&work.cluster, work.token)? == ActStatus::New {
-            return Ok(Postcheck::NotYet("the ledger does not say that the grant is open".to_owned()));
+            return Ok(Postcheck::NotYet(
+                "the fencing table does not show the migration attempt as open".to_owned(),
+            ));
         }
         same_timeline(&rows, work, &found)?;
         let done = self.admit_proof(work, &found, &rows).await?;
@@ -136,7 +138,8 @@ where
         let limit = E::holder_sessions(&self.spec)
             .map_or(String::new(), |limit| format!("at most {limit} sessions, "));
         Ok(evidence::done(format!(
-            "{}: grant {} of {member} open on {}; {login} may log in, {limit}no other {} can enter{}",
+            "{}: migration attempt {} of {member} open on {}; {login} may log in, {limit}no other {} can \
+             connect{}",
             self.spec.name,
             work.token,
             found.place(),
@@ -169,7 +172,9 @@ where
     fn verifier<'w>(&self, work: &'w Work) -> Answer<&'w str> {
         let key = StepValue::Verifier.of(&self.name);
         let text = work.inputs.get(&key).ok_or_else(|| {
-            DatabaseCode::Verifier.refuse(format!("the step has no input {key}; the holder mints it before"))
+            DatabaseCode::Verifier.refuse(format!(
+                "the step has no input {key}; the migrating node must create its temporary login first"
+            ))
         })?;
         E::check(text)
     }

@@ -91,7 +91,7 @@ where
             Ok(Some(set)) if self.still_good(work, &set, &found).await.is_ok() => return Ok(()),
             Ok(Some(_)) | Err(_) => {
                 let aside = set_aside(&directory, work.token)?;
-                tracing::warn!(set = %action.set, aside = %aside.display(), "an older set of this name was set aside");
+                tracing::warn!(set = %action.set, aside = %aside.display(), "an older backup of this name was moved aside");
             }
         }
         self.prove_quiet(&found, None, 1).await?;
@@ -137,7 +137,7 @@ where
 
     pub(super) async fn backup_postcheck(&self, work: &Work, action: &DatabaseAction) -> Answer<Postcheck> {
         let Some(set) = BackupSet::open(&self.set_directory(action)?)? else {
-            return Ok(Postcheck::NotYet(format!("there is no set {}", action.set)));
+            return Ok(Postcheck::NotYet(format!("there is no backup {}", action.set)));
         };
         self.still_good(work, &set, &self.find().await?).await?;
         Ok(Postcheck::Proven(self.set_done(&set)))
@@ -185,9 +185,10 @@ where
             Some(proof) if proof.token == work.token && proof.rollout == work.rollout => {
                 Postcheck::Proven(self.proof_done(&set, &proof))
             }
-            Some(_) | None => {
-                Postcheck::NotYet(format!("set {} has no proof under {}", action.set, work.token))
-            }
+            Some(_) | None => Postcheck::NotYet(format!(
+                "backup {} has no verification record under {}",
+                action.set, work.token
+            )),
         })
     }
 
@@ -205,7 +206,7 @@ where
         let bytes: u64 = set.manifest.files.values().map(|entry| entry.bytes).sum();
         evidence::done_with(
             format!(
-                "set {} of {} taken {}, {bytes} bytes, manifest {}; {}{} before and after",
+                "backup {} of {} taken {}, {bytes} bytes, manifest {}; {}{} before and after",
                 set.manifest.set,
                 self.spec.name,
                 set.manifest.taken_at,
@@ -238,7 +239,7 @@ impl<E> LoginAdapter<E> {
     fn proof_done(&self, set: &BackupSet, proof: &Proof) -> Done {
         let (at, told) = (&proof.proven_at, proof.reprinted.told());
         evidence::done_with(
-            format!("set {} proven {at}: {}{told}", set.manifest.set, proof.evidence),
+            format!("backup {} verified {at}: {}{told}", set.manifest.set, proof.evidence),
             self.outputs(set),
         )
     }

@@ -69,7 +69,7 @@ where
         let (found, silent) = self.find_answering(Purpose::Ledger).await?;
         let all_answer = silent.is_empty();
         for refusal in silent {
-            tracing::warn!(database = %self.name, %refusal, "the grant is closed without this instance");
+            tracing::warn!(database = %self.name, %refusal, "the migration attempt is closed without this instance");
         }
         let found = Self::with_ledger(found).await?;
         if all_answer && self.keep_login(work, &found).await? {
@@ -88,7 +88,7 @@ where
         let judge = self.judge(found.login(), &writers, Some(login));
         let ended = sessions::end(found.session(), &self.spec.name, &judge, Whom::Holder, SAMPLES).await?;
         for seen in &ended {
-            tracing::info!(database = %self.name, session = %seen, "ended as the grant was closed");
+            tracing::info!(database = %self.name, session = %seen, "session ended because the migration attempt was closed");
         }
         Ok(ended.len())
     }
@@ -97,7 +97,9 @@ where
         let (found, silent) = self.find_answering(Purpose::Ledger).await?;
         let rows = found.ledger().await?;
         if rows.may_close(&work.cluster, work.token)? == ActStatus::New {
-            return Ok(Postcheck::NotYet("the ledger does not say that the grant is closed".to_owned()));
+            return Ok(Postcheck::NotYet(
+                "the fencing table does not show the migration attempt as closed".to_owned(),
+            ));
         }
         let done = self.close_proof(work, &found, &rows, &silent).await?;
         // The holder is out of this primary either way; that the primary changed meanwhile is for a person to judge.
@@ -105,7 +107,10 @@ where
             .map_err(|changed| changed.code.refuse(changed.text + &unseen(&silent)))?;
         if !silent.is_empty() {
             let primary = found.instance();
-            return Ok(Postcheck::NotYet(format!("the holder is shut out of {primary}{}", unseen(&silent))));
+            return Ok(Postcheck::NotYet(format!(
+                "the migrating node is locked out of {primary}{}",
+                unseen(&silent)
+            )));
         }
         Ok(Postcheck::Proven(self.left(work, &found, done).await))
     }
@@ -151,8 +156,8 @@ where
         };
         let reading = self.prove_quiet(found, None, 1).await?;
         Ok(evidence::done(format!(
-            "{}: grant {} closed after {SAMPLES} readings without a session of {login}, which is {kept}; 0 prepared \
-             transactions{}{}",
+            "{}: migration attempt {} closed after {SAMPLES} checks without a session of {login}, which \
+             is {kept}; 0 prepared transactions{}{}",
             self.spec.name,
             work.token,
             unseen(silent),
@@ -168,8 +173,8 @@ fn unseen(silent: &[Refusal]) -> String {
     }
     let named: Vec<&str> = silent.iter().map(|refusal| refusal.text.as_str()).collect();
     format!(
-        "; the holder may still write to an instance that nobody can look into ({}): bring it back, or switch it off for good \
-         before this step is tried again",
+        "; the migrating node may still write to an unreachable instance ({}): bring it back, or shut it \
+         down permanently before you retry this step",
         named.join("; ")
     )
 }

@@ -202,7 +202,7 @@ fn same_timeline(rows: &LedgerRows, work: &Work, found: &impl Reached) -> Answer
     let now = found.timeline();
     match rows.grant(&work.cluster, work.token) {
         Some(row) if row.timeline != now => Err(DatabaseCode::PrimaryChanged.refuse(format!(
-            "grant {} was opened on timeline {}, the primary is now on {now}",
+            "migration attempt {} was opened on timeline {}, the primary is now on {now}",
             work.token, row.timeline
         ))),
         Some(_) | None => Ok(()),

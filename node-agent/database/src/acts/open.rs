@@ -67,8 +67,8 @@ where
         if !is_shut(work, &rows) && !owed.missing.is_empty() {
             // What somebody else took is not ours to give.
             return Ok(Precheck::Mismatch {
-                expected: format!("a door kept shut by this group, or {}", owed.open),
-                found: format!("a door this group does not keep shut, and {}", owed.kept_out),
+                expected: format!("a database lockout by this group, or {}", owed.open),
+                found: format!("no database lockout by this group, and {}", owed.kept_out),
             });
         }
         Ok(Precheck::Ready { captured: String::new() })
@@ -83,7 +83,7 @@ where
         let missing = self.owed(work, &found, act.rows()).await?.missing;
         if !is_shut(work, act.rows()) && !missing.is_empty() {
             return Err(DatabaseCode::DoorNotShut
-                .refuse("this group does not keep the door shut, so nothing is given back"));
+                .refuse("this group has not locked out the database, so there is nothing to unlock"));
         }
         let (captured, detail) = self.give_back(work, &act, missing).await?;
         act.put_door(&DoorRow {
@@ -101,7 +101,9 @@ where
         let found = self.find().await?;
         let rows = found.ledger().await?;
         if rows.may_open(&work.cluster, work.token)? == ActStatus::New {
-            return Ok(Postcheck::NotYet("the ledger does not say that the door is open".to_owned()));
+            return Ok(Postcheck::NotYet(
+                "the fencing table does not show the database as unlocked".to_owned(),
+            ));
         }
         Ok(Postcheck::Proven(self.open_proof(work, &found, &rows).await?))
     }
@@ -112,7 +114,7 @@ where
             return Err(DatabaseCode::NotReturned.refuse(owed.still));
         }
         let (name, token) = (&self.spec.name, work.token);
-        let mut told = format!("door of {name} open with token {token}: {}", owed.given);
+        let mut told = format!("database {name} unlocked with token {token}: {}", owed.given);
         if let Some(position) = work.inputs.get(&StepValue::LogPosition.of(&self.name))
             && let Some(refused) = self.refused_since(found, position).await
         {

@@ -50,14 +50,14 @@ where
         let judge = self.judge(found.login(), &writers, None);
         let whom = Whom::From(&work.permitted);
         for seen in sessions::end(found.session(), &self.spec.name, &judge, whom, 1).await? {
-            tracing::info!(database = %self.name, session = %seen, "ended, as a person permitted for its address");
+            tracing::info!(database = %self.name, session = %seen, "session ended because its address was excluded");
         }
         if self.spec.access.poolers.is_empty() {
             return Ok(());
         }
         let whom = Whom::IdleFrom(&self.spec.access.poolers);
         for seen in sessions::end(found.session(), &self.spec.name, &judge, whom, 1).await? {
-            tracing::info!(database = %self.name, session = %seen, "ended, as a pooler kept it for nobody");
+            tracing::info!(database = %self.name, session = %seen, "idle pooler session ended");
         }
         Ok(())
     }
@@ -84,11 +84,11 @@ where
         found.ledger().await?;
         let reading = self.prove_quiet(&found, None, SAMPLES).await?;
         let loss = self.loss(work, &found).await?;
-        let written = loss
-            .as_ref()
-            .map_or(String::new(), |(_, rows)| format!("; rows written since the door was reopened: {rows}"));
+        let written = loss.as_ref().map_or(String::new(), |(_, rows)| {
+            format!("; rows written since the database was unlocked: {rows}")
+        });
         let mut done = evidence::done(format!(
-            "{}: in {SAMPLES} readings {} ms apart {}{}{written}",
+            "{}: in {SAMPLES} checks {} ms apart {}{}{written}",
             self.spec.name,
             SAMPLE_GAP.as_millis(),
             E::NOBODY,

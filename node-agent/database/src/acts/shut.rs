@@ -62,7 +62,7 @@ where
         let sorted = self.sorted(found, None).await?;
         no_superusers(&sorted)?;
         let kept = if sorted.keep.is_empty() { "nobody".to_owned() } else { sorted.keep.join(", ") };
-        Ok(format!("{} logins would be locked; {kept} would stay", sorted.disable.len()))
+        Ok(format!("{} logins would be locked; {kept} would keep access", sorted.disable.len()))
     }
 }
 
@@ -114,7 +114,7 @@ where
         let session = found.session();
         // Two readings: a login that had just passed its check is listed a moment later.
         for seen in sessions::end(session, &self.spec.name, &judge, Whom::AllButHolder, 2).await? {
-            tracing::info!(database = %self.name, session = %seen, "ended after the door was shut");
+            tracing::info!(database = %self.name, session = %seen, "session ended by the lockout");
         }
         Ok(())
     }
@@ -123,7 +123,9 @@ where
         let found = self.find().await?;
         let rows = found.ledger().await?;
         if rows.may_shut(&work.cluster, work.token)? == ActStatus::New {
-            return Ok(Postcheck::NotYet("the ledger does not say that the door is shut".to_owned()));
+            return Ok(Postcheck::NotYet(
+                "the fencing table does not show the database as locked out".to_owned(),
+            ));
         }
         Ok(Postcheck::Proven(self.shut_proof(work, &found, &rows).await?))
     }
@@ -138,7 +140,7 @@ where
         self.shut_everywhere(found, holder.as_deref()).await?;
         let reading = self.prove_quiet(found, holder.as_deref(), SAMPLES).await.map_err(after_shut)?;
         let backup = if rows.granted_in(&work.cluster, work.rollout) {
-            "a grant of this rollout was open since the backup".to_owned()
+            "a migration attempt of this rollout was open since the backup".to_owned()
         } else {
             self.written_since(work, found).await?
         };
@@ -148,8 +150,8 @@ where
         outputs.extend(self.log_position(found).await.map(|at| (StepValue::LogPosition.of(&self.name), at)));
         Ok(evidence::done_with(
             format!(
-                "door of {} shut with token {} on {}: {}; kept: {kept}; 0 sessions in {SAMPLES} readings, 0 prepared \
-             transactions{}; {backup}",
+                "database {} locked out with token {} on {}: {}; kept: {kept}; 0 sessions in {SAMPLES} \
+                 checks, 0 prepared transactions{}; {backup}",
                 self.spec.name,
                 work.token,
                 found.place(),

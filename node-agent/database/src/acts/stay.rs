@@ -38,7 +38,7 @@ where
         let is_open =
             act.rows().grant(&work.cluster, work.token).is_some_and(|row| row.state == GrantState::Open);
         if !is_open || same_timeline(act.rows(), work, found).is_err() {
-            act.finish(work, "close-grant", "its first start cannot stay").await?;
+            act.finish(work, "close-grant", "its first start cannot stay in service").await?;
             return Ok(false);
         }
         let login = self.login_in(act.rows(), work)?;
@@ -52,13 +52,13 @@ where
     /// Of a closed grant whose login still gets in: the proof that this is meant, and that nobody else is there.
     pub(super) async fn kept_proof(&self, work: &Work, found: &Found<Self>, login: &str) -> Answer<Done> {
         if !self.stays(work) {
-            return Err(
-                DatabaseCode::DoorLeaks.refuse(format!("{login} can log in although its grant is closed"))
-            );
+            return Err(DatabaseCode::DoorLeaks
+                .refuse(format!("{login} can log in although its migration attempt is closed")));
         }
         let reading = self.prove_quiet(found, Some(login), 1).await?;
         let told = format!(
-            "{}: grant {} closed; {login} is kept until the service has taken the place of the first start{}",
+            "{}: migration attempt {} closed; {login} is kept until the service has taken the place of \
+             the first start{}",
             self.spec.name,
             work.token,
             sessions::told(&reading)
@@ -71,7 +71,8 @@ where
     fn as_grant(&self, work: &Work, rows: &LedgerRows, login: &str) -> Answer<Work> {
         let mut ours = rows.grants.iter().filter(|row| row.group == work.cluster);
         let row = ours.find(|row| self.login_of(row.token, &row.member).is_ok_and(|made| made == login));
-        let unknown = || DatabaseCode::Ledger.refuse(format!("the ledger knows no grant of {login}"));
+        let unknown =
+            || DatabaseCode::Ledger.refuse(format!("the fencing table has no migration attempt of {login}"));
         Ok(Work { token: row.ok_or_else(unknown)?.token, ..work.clone() })
     }
 

@@ -42,7 +42,7 @@ impl<'f, A: Reach> Restoring<'f, A> {
         if act.rows().may_restore(&work.cluster, work.token)? == ActStatus::Again {
             return Ok(None);
         }
-        let never = || DatabaseCode::DoorNotShut.refuse("the door was never shut by this group");
+        let never = || DatabaseCode::DoorNotShut.refuse("this group never locked out the database");
         let door = act.rows().door(&work.cluster).cloned().ok_or_else(never)?;
         Ok(Some(Self { act, door: DoorRow { token: work.token, state: DoorState::Shut, ..door } }))
     }
@@ -80,7 +80,7 @@ where
     pub(super) async fn swap_postcheck(&self, work: &Work, action: &DatabaseAction) -> Answer<Postcheck> {
         Ok(match self.restored(work, action).await? {
             Some(done) => Postcheck::Proven(done),
-            None => Postcheck::NotYet("the ledger does not say that the set is restored".to_owned()),
+            None => Postcheck::NotYet("the fencing table does not show the backup as restored".to_owned()),
         })
     }
 
@@ -102,12 +102,12 @@ where
         let (content, proven, held) = self.holds(found, proof).await?;
         if content != proven {
             return Err(DatabaseCode::BackupDiffers.refuse(format!(
-                "{} holds content {content}; set {} was proven to hold {proven}",
+                "{} has content checksum {content}; backup {} was verified with {proven}",
                 self.spec.name, set.manifest.set
             )));
         }
         let mut done = evidence::done(format!(
-            "{} is set {} of {}, content {content} as proven {}; {}{}",
+            "{} is backup {} of {}, content {content} as verified {}; {}{}",
             self.spec.name,
             set.manifest.set,
             set.manifest.taken_at,

@@ -64,7 +64,7 @@ impl<E: Engine> Shuts for LoginAdapter<E> {
 
     fn taken(work: &Work, rows: &LedgerRows) -> Answer<String> {
         let captured = rows.door(&work.cluster).map(|door| door.captured.as_str()).unwrap_or_default();
-        Ok(format!("{}s taken {captured}", E::LOGIN))
+        Ok(format!("{}s locked out {captured}", E::LOGIN))
     }
 }
 
@@ -91,8 +91,10 @@ impl<E: Engine> Admits for LoginAdapter<E> {
         } else if act.rows.grant(&work.cluster, work.token).is_none()
             && E::is_off(act.session(), login).await?.is_some()
         {
-            return Err(DatabaseCode::LoginName
-                .refuse(format!("the server has {} {login} that is not ours", E::WORDS.a_login)));
+            return Err(DatabaseCode::LoginName.refuse(format!(
+                "the server has {} {login} that Lockkeeper did not create",
+                E::WORDS.a_login
+            )));
         }
         act.put_grant(&GrantRow { state: GrantState::Opening, ..row.clone() }, login).await?;
         if !declared {
@@ -144,7 +146,7 @@ impl<E: Engine> Closes for LoginAdapter<E> {
             }
             E::unmake(act.session(), &self.spec, login).await
         } else {
-            Ok("never made".to_owned())
+            Ok("never created".to_owned())
         }
     }
 
@@ -157,7 +159,7 @@ impl<E: Engine> Closes for LoginAdapter<E> {
     ) -> Answer<Option<&'static str>> {
         Ok(match E::is_off(&found.server.session, login).await? {
             None => Some("gone"),
-            Some(_) if !is_ours(work, rows) => Some("somebody else's of the same name"),
+            Some(_) if !is_ours(work, rows) => Some("an unrelated login of the same name"),
             Some(off) if self.is_declared(login) => off.then_some(E::WORDS.off),
             Some(off) => off.then_some(E::KEPT),
         })
@@ -173,7 +175,7 @@ impl<E: Engine> Opens for LoginAdapter<E> {
             open: format!("{}s {wanted:?} {}", E::LOGIN, words.on),
             kept_out: format!("{missing:?} {}", words.off),
             still: format!("{missing:?} are still {}", words.off),
-            given: format!("{} {}s given back and read back: {wanted:?}", wanted.len(), E::LOGIN),
+            given: format!("{} {}s unlocked and verified: {wanted:?}", wanted.len(), E::LOGIN),
             missing: missing.into_iter().collect(),
         })
     }
@@ -215,7 +217,8 @@ impl<E: Engine> LoginAdapter<E> {
         for login in self.spec.access.holders.values() {
             if !fit_holder(&accounts, login, &self.spec.name)?.locked {
                 return Err(DatabaseCode::LoginName.refuse(format!(
-                    "the holder {login} can log in without a grant, so others may be using it: {}",
+                    "the migration account {login} can log in outside a migration attempt, so others may \
+                     be using it: {}",
                     E::off(login)
                 )));
             }
@@ -250,10 +253,11 @@ async fn shared<E: Ledger>(act: &Act<'_, E>, work: &Work, accounts: &[Account]) 
 
 /// A declared account, unless it could not upgrade the database, or could do more.
 fn fit_holder<'a>(accounts: &'a [Account], login: &str, database: &str) -> Answer<&'a Account> {
-    let refuse = |code: DatabaseCode, why: &str| Err(code.refuse(format!("the holder {login} {why}")));
+    let refuse =
+        |code: DatabaseCode, why: &str| Err(code.refuse(format!("the migration account {login} {why}")));
     match accounts.iter().find(|account| account.name == login) {
-        None => refuse(DatabaseCode::LoginName, "has no login at the server, in these capitals"),
-        Some(account) if account.opens => refuse(DatabaseCode::MightyOwner, "could let others in"),
+        None => refuse(DatabaseCode::LoginName, "has no login on the server (the name is case-sensitive)"),
+        Some(account) if account.opens => refuse(DatabaseCode::MightyOwner, "could lift the lockout"),
         Some(account) if !account.writes => {
             refuse(DatabaseCode::LoginName, &format!("may not write in {database}"))
         }

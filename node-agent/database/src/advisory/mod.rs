@@ -116,7 +116,7 @@ impl<E: Engine> Reached for Found<E> {
     }
 
     fn place(&self) -> String {
-        format!("{} (ledger: advisory)", self.server.instance)
+        format!("{} (fencing table: advisory)", self.server.instance)
     }
 
     async fn ledger(&self) -> Answer<LedgerRows> {
@@ -168,7 +168,7 @@ impl<E: Engine> LoginAdapter<E> {
     fn instance(&self) -> Answer<Instance> {
         if E::RESERVED.iter().any(|name| name.eq_ignore_ascii_case(&self.spec.name)) {
             return Err(DatabaseCode::Unsupported.refuse(format!(
-                "a database called {} is the server's or the ledger's own",
+                "the database name {} is reserved for the server or the fencing table",
                 self.spec.name
             )));
         }
@@ -208,6 +208,6 @@ impl<E: Engine> LoginAdapter<E> {
                 .refuse(format!("the administrator's login does not see all sessions; grant it {right}"))
         })?;
         session.end(seen).await?;
-        Ok("one of our own was ended".to_owned())
+        Ok("a test session was ended".to_owned())
     }
 }

@@ -72,7 +72,9 @@ impl<E: Protocol> Session<E> {
         let text = |row: Row| {
             <[Option<String>; N]>::try_from(row)
                 .map(|columns| columns.map(Option::unwrap_or_default))
-                .map_err(|_| DatabaseCode::QueryShape.refuse("the server's own tables have another shape"))
+                .map_err(|_| {
+                    DatabaseCode::QueryShape.refuse("the server's system tables have an unexpected format")
+                })
         };
         self.rows(sql).await?.into_iter().map(text).collect()
     }
@@ -89,11 +91,11 @@ impl<E: Protocol> Session<E> {
         match rows.as_mut_slice() {
             [row] if row.len() == 1 => Ok(row.pop().flatten().unwrap_or_default()),
             [row] => Err(DatabaseCode::QueryShape.refuse(format!(
-                "the query must answer one row with one column, found a row with {} columns",
+                "the query must return one row with one column, found a row with {} columns",
                 row.len()
             ))),
             rows => Err(DatabaseCode::QueryShape
-                .refuse(format!("the query must answer one row with one column, found {} rows", rows.len()))),
+                .refuse(format!("the query must return one row with one column, found {} rows", rows.len()))),
         }
     }
 
@@ -114,9 +116,9 @@ impl<E: Protocol> Session<E> {
     async fn ask(&self, sql: &str) -> Result<Vec<Row>, Failed> {
         let gone = |why: &str| Failed::Gone(DatabaseCode::Unreachable.refuse(why));
         let mut place = self.connection.lock().await;
-        let mut connection = place.take().ok_or_else(|| gone("the connection ended before"))?;
+        let mut connection = place.take().ok_or_else(|| gone("the connection is already closed"))?;
         let answer = match tokio::time::timeout(self.limit, E::ask(&mut connection, sql)).await {
-            Err(_elapsed) => return Err(gone("the server did not answer within the statement's limit")),
+            Err(_elapsed) => return Err(gone("the server did not answer within the statement timeout")),
             Ok(Err(gone @ Failed::Gone(_))) => return Err(gone),
             Ok(answer) => answer,
         };

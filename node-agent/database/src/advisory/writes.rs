@@ -18,7 +18,8 @@ impl<E: Engine> Writes for LoginAdapter<E> {
 
     fn moved(backup: &str, now: &str) -> String {
         format!(
-            "the backup was taken of {backup}, there are now {now} (a restart of the server reads as a write, too)"
+            "the write state was {backup} at the backup and is now {now} (a restart of the server also \
+             counts as a write)"
         )
     }
 
@@ -52,7 +53,7 @@ impl<E: Engine> Writes for LoginAdapter<E> {
             });
         };
         if stood_still(before, &self.standing(found).await?) {
-            return Ok(Written::Nothing("by what the server remembers nothing was written"));
+            return Ok(Written::Nothing("by the server's statistics nothing was written"));
         }
         if content.is_empty() {
             return Ok(Written::Perhaps(UNPROVEN.to_owned()));

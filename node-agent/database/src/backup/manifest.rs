@@ -53,7 +53,7 @@ impl Manifest {
             return Ok(());
         }
         Err(DatabaseCode::BackupDamaged.refuse(format!(
-            "set {} belongs to rollout {} of group {}, database {}",
+            "backup {} belongs to rollout {} of group {}, database {}",
             self.set, self.rollout, self.cluster, self.database
         )))
     }

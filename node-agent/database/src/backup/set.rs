@@ -46,11 +46,11 @@ impl Draft {
             && !name.starts_with('.')
             && name.chars().all(|c| c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '.'));
         if !plain {
-            return Err(DatabaseCode::BackupPlace.refuse(format!("{name:?} cannot be the name of a set")));
+            return Err(DatabaseCode::BackupPlace.refuse(format!("{name:?} is not a valid backup name")));
         }
         let directory = backups.join(format!(".{name}.part"));
         durable::remove_dir_if_there(&directory)
-            .map_err(|e| place("remove a half-made set", &directory, &e))?;
+            .map_err(|e| place("remove an incomplete backup", &directory, &e))?;
         durable::make_private_dir(&directory).map_err(|e| place("make", &directory, &e))?;
         Ok(Self { directory, set: backups.join(name) })
     }
@@ -68,7 +68,7 @@ impl Draft {
     /// Writes the manifest and gives the set its name.
     pub fn finish(self, manifest: &Manifest) -> Answer<BackupSet> {
         write(&self.directory.join(MANIFEST), manifest)?;
-        durable::rename(&self.directory, &self.set).map_err(|e| place("name the set", &self.set, &e))?;
+        durable::rename(&self.directory, &self.set).map_err(|e| place("rename the backup", &self.set, &e))?;
         BackupSet::open(&self.set)?
             .ok_or_else(|| DatabaseCode::BackupPlace.refuse(format!("{} vanished", self.set.display())))
     }
@@ -96,12 +96,12 @@ impl BackupSet {
     /// The set in `directory`, which an earlier step made with this digest, unaltered.
     pub fn expected(directory: &Path, digest: Option<&String>) -> Answer<Self> {
         let set = Self::open(directory)?.ok_or_else(|| {
-            DatabaseCode::BackupDamaged.refuse(format!("{} holds no backup set", directory.display()))
+            DatabaseCode::BackupDamaged.refuse(format!("{} holds no backup", directory.display()))
         })?;
         set.is_itself()?;
         match digest {
             Some(digest) if *digest != set.digest.0 => Err(DatabaseCode::BackupAltered.refuse(format!(
-                "{} is not the set that was taken: its manifest has digest {}, expected {digest}",
+                "{} is not the backup that was taken: its manifest has digest {}, expected {digest}",
                 directory.display(),
                 set.digest
             ))),
@@ -137,7 +137,7 @@ impl BackupSet {
             return Ok(());
         }
         Err(DatabaseCode::BackupMixed.refuse(format!(
-            "{} holds the manifest of set {}",
+            "{} holds the manifest of backup {}",
             self.directory.display(),
             self.manifest.set
         )))
@@ -146,7 +146,7 @@ impl BackupSet {
     fn wrong(&self, name: &str, entry: &FileEntry, there: &FileEntry) -> Refusal {
         let here = self.directory.display();
         if let Some(other) = self.neighbour_with(&there.blake3) {
-            return DatabaseCode::BackupMixed.refuse(format!("{here}: {name} is that of set {other}"));
+            return DatabaseCode::BackupMixed.refuse(format!("{here}: {name} belongs to backup {other}"));
         }
         if there.bytes < entry.bytes {
             return DatabaseCode::BackupTruncated.refuse(format!(
@@ -200,7 +200,7 @@ impl BackupSet {
         let proof = self.proof()?.filter(|proof| proof.rollout == rollout && !proof.content.is_empty());
         proof.ok_or_else(|| {
             DatabaseCode::BackupUnproven.refuse(format!(
-                "set {} has no proof of this rollout, so it is not restored",
+                "backup {} was not verified in this rollout, so it is not restored",
                 self.directory.display()
             ))
         })
@@ -216,7 +216,7 @@ impl BackupSet {
 pub fn set_aside(directory: &Path, token: Token) -> Answer<PathBuf> {
     let name = directory.file_name().unwrap_or_default().to_string_lossy().into_owned();
     let aside = directory.with_file_name(format!("{name}.aside-{}-{}", token.generation.0, token.index.0));
-    durable::rename(directory, &aside).map_err(|e| place("set aside", directory, &e))?;
+    durable::rename(directory, &aside).map_err(|e| place("move aside", directory, &e))?;
     Ok(aside)
 }
 
@@ -285,7 +285,7 @@ fn read<T: DeserializeOwned>(path: &Path) -> Answer<Option<(T, Digest)>> {
         }
         Ok(_) => {}
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
-        Err(error) => return Err(place("look at", path, &error)),
+        Err(error) => return Err(place("inspect", path, &error)),
     }
     let bytes = fs::read(path).map_err(|e| place("read", path, &e))?;
     let value = serde_json::from_slice(&bytes).map_err(|e| damaged(path, e.to_string()))?;

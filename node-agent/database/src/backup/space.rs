@@ -30,7 +30,7 @@ pub fn enough(directory: &Path, bytes: u64) -> Answer<()> {
 pub fn room(directory: &Path) -> Answer<(u64, u64)> {
     let there = nearest(directory);
     fs::room(there).map_err(|error| {
-        DatabaseCode::BackupPlace.refuse(format!("cannot look at {}: {error}", there.display()))
+        DatabaseCode::BackupPlace.refuse(format!("cannot inspect {}: {error}", there.display()))
     })
 }
 
@@ -62,7 +62,7 @@ pub async fn unless_full<T>(
     };
     tokio::select! {
         restored = restore => Ok(restored),
-        why = full => Err(DatabaseCode::BackupPlace.refuse(format!("broken off before the server's disk is full: {why}"))),
+        why = full => Err(DatabaseCode::BackupPlace.refuse(format!("cancelled before the server's disk is full: {why}"))),
     }
 }
 

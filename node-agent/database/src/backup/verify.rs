@@ -29,7 +29,7 @@ pub fn same(
         Verdict::Differs(lines) => {
             let methods = spec.engine.capabilities().backup_methods;
             let has_copy = methods.iter().any(|(_, method)| *method == BackupMethod::Copy);
-            let other = if has_copy { ". way_back = \"copy\" needs no dump" } else { "" };
+            let other = if has_copy { ". backup_method = \"copy\" needs no dump" } else { "" };
             format!("{}{other}", lines[..lines.len().min(TOLD)].join("; "))
         }
         Verdict::Unclassified(differences) => {

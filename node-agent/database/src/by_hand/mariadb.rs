@@ -87,7 +87,7 @@ pub fn shut(spec: &DatabaseSpec) -> Vec<String> {
 /// By hand the upgrader enters as itself.
 pub fn admit(spec: &DatabaseSpec) -> Vec<String> {
     vec![
-        "# by hand the tool uses an account of its own, the only one that may enter:".to_owned(),
+        "# by hand the tool uses an account of its own, the only one that may connect:".to_owned(),
         ask(spec, "", "alter user 'LOGIN'@'HOST' account unlock"),
     ]
 }
@@ -114,8 +114,8 @@ pub fn open(spec: &DatabaseSpec, name: &DatabaseName, captured: Option<&str>) ->
                 "select user, host, json_value(priv, '$.account_locked') locked from mysql.global_priv",
             ));
         }
-        Some(Err(_)) => lines.push(format!("# the captured value is no list of accounts: {captured:?}")),
-        None => lines.push(format!("# the accounts that were locked stand under owed, {name}/door")),
+        Some(Err(_)) => lines.push(format!("# the saved value is not a list of accounts: {captured:?}")),
+        None => lines.push(format!("# `lockkeeper owed` lists the locked accounts under {name}/door")),
     }
     lines
 }
@@ -132,7 +132,7 @@ pub fn holder_out(spec: &DatabaseSpec, name: &DatabaseName, token: Token) -> Vec
                 "select id, host from information_schema.processlist where user = {}",
                 sql::literal(&login)
             );
-            lines.push(format!("{}   # again until nobody is listed", ask(spec, "", &left)));
+            lines.push(format!("{}   # repeat until no session is listed", ask(spec, "", &left)));
         }
         Err(refusal) => lines.push(format!("# {refusal}")),
     }
@@ -179,7 +179,8 @@ pub fn restore(spec: &DatabaseSpec, set: &str) -> Vec<String> {
         word(live)
     ));
     lines.push(
-        "# when the door is open: each statement under \"properties\" in the manifest, with the database for {database}"
+        "# after unlocking the database, run each statement under \"properties\" in the manifest, with \
+         the database for {database}"
             .to_owned(),
     );
     lines

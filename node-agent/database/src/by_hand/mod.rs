@@ -83,7 +83,7 @@ pub fn sessions(plan: &Plan, name: &DatabaseName) -> Vec<String> {
         Engine::Sqlserver => sqlserver::sessions(spec),
         Engine::Sqlite => {
             vec![format!(
-                "fuser -v {}   # nobody must be listed",
+                "fuser -v {}   # must list no process",
                 word(&format!("{}/current", directory(spec)))
             )]
         }
@@ -159,17 +159,17 @@ pub fn admit(plan: &Plan, name: &DatabaseName) -> Vec<String> {
 /// The vendor's tool, once, on one host.
 pub fn upgrade(plan: &Plan, upgrade: &UpgradeDatabase) -> Vec<String> {
     let mut lines = vec![
-        format!("# ONCE, on one host, with every application stopped. The schema says now:"),
+        format!("# ONCE, on one host, with every application stopped. Read the schema version:"),
         ask(plan, &upgrade.database, &upgrade.schema.query),
         format!(
-            "# {:?} before, {:?} after. Only at {:?} the tool may be run{}:",
+            "# {:?} before, {:?} after. Run the tool only at {:?}{}:",
             upgrade.schema.before,
             upgrade.schema.after,
             upgrade.schema.before,
             if upgrade.resumes {
                 " (or in between: it resumes)"
             } else {
-                "; in between: restore the set first"
+                "; in between: restore the backup first"
             }
         ),
     ];
@@ -181,7 +181,7 @@ pub fn upgrade(plan: &Plan, upgrade: &UpgradeDatabase) -> Vec<String> {
     }
     lines.push(shell::command(plan, &command));
     if upgrade.until.is_some() {
-        lines.push("# it goes on serving: end it (Ctrl-C) once it is up and its log is clean".to_owned());
+        lines.push("# it keeps serving: stop it (Ctrl-C) once it is up and its log is clean".to_owned());
     }
     if lines.iter().any(|line| line.contains("{credential.")) {
         lines.push("# fill {credential.…} with a login of your own".to_owned());
@@ -236,7 +236,10 @@ pub fn holder_out(plan: &Plan, name: &DatabaseName, token: Token) -> Vec<String>
         Engine::Sqlite => {
             let file =
                 format!("{}/{}-{}-{}.db", directory(spec), spec.name, token.generation.0, token.index.0);
-            vec![format!("fuser -v {}   # nobody must be listed; end who is (kill PID)", word(&file))]
+            vec![format!(
+                "fuser -v {}   # must list no process; stop any that it lists (kill PID)",
+                word(&file)
+            )]
         }
     }
 }
@@ -245,9 +248,10 @@ pub fn holder_out(plan: &Plan, name: &DatabaseName, token: Token) -> Vec<String>
 pub fn restore(plan: &Plan, name: &DatabaseName, set: &str) -> Vec<String> {
     let Some(spec) = spec(plan, name) else { return unknown(name) };
     let mut lines = vec![
-        "# every application stopped, the holder out, nobody in (see the sessions); then:".to_owned(),
+        "# stop every application, lock out the migrating node, check that no session is left; then:"
+            .to_owned(),
         format!(
-            "cat {}   # what is in the set, with sizes and BLAKE3",
+            "cat {}   # the files of the backup, with sizes and BLAKE3",
             word(&format!("{set}/manifest.json"))
         ),
     ];
@@ -257,7 +261,8 @@ pub fn restore(plan: &Plan, name: &DatabaseName, set: &str) -> Vec<String> {
             let (restored, failed) = (format!("{}_restored", spec.name), format!("{}_failed", spec.name));
             lines.extend(postgres::restored(spec, &restored, &format!("{set}/{DUMP}")));
             lines.push(
-                "# then each statement under \"properties\" in the manifest, on the restored one; and nobody may enter yet:"
+                "# then run each statement under \"properties\" in the manifest on the restored \
+                 database, and keep clients locked out:"
                     .to_owned(),
             );
             lines.push(postgres::close(spec, &restored));
@@ -278,7 +283,7 @@ pub fn restore(plan: &Plan, name: &DatabaseName, set: &str) -> Vec<String> {
                 "postgres",
                 &format!("alter database {} rename to {}", sql::name(&restored), sql::name(&spec.name)),
             ));
-            lines.push("# a template cannot be dropped; this one will be, one day:".to_owned());
+            lines.push("# clear the template flag, so that this database can be dropped later:".to_owned());
             lines.push(psql(
                 spec,
                 "postgres",

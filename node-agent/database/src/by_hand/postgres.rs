@@ -84,7 +84,7 @@ pub fn restored(spec: &DatabaseSpec, restored: &str, dump: &str) -> Vec<String> 
             ),
         ],
         WayBack::Copy => vec![
-            "# OWNER and COPY, the database that is the set: under \"make\" in the manifest".to_owned(),
+            "# OWNER and COPY, the database that holds the backup: under \"make\" in the manifest".to_owned(),
             psql(spec, "postgres", &format!("create database {name} owner \"OWNER\" template \"COPY\"")),
         ],
     }
@@ -121,7 +121,7 @@ pub fn close(spec: &DatabaseSpec, database: &str) -> String {
 /// Everybody out; `end` is the line that ends sessions.
 pub fn shut(spec: &DatabaseSpec, end: String) -> Vec<String> {
     vec![
-        "# write down who may connect (an empty datacl: everybody); it is given back at the end:".to_owned(),
+        "# write down who may connect (an empty datacl: everybody); you restore it at the end:".to_owned(),
         privileges(spec),
         close(spec, &spec.name),
         end,
@@ -131,7 +131,7 @@ pub fn shut(spec: &DatabaseSpec, end: String) -> Vec<String> {
 /// By hand the upgrader enters as itself.
 pub fn admit(spec: &DatabaseSpec) -> Vec<String> {
     vec![
-        "# by hand the tool uses a login of its own, the only one that may enter:".to_owned(),
+        "# by hand the tool uses a login of its own, the only one that may connect:".to_owned(),
         psql(spec, "postgres", &format!("grant connect on database {} to \"LOGIN\"", sql::name(&spec.name))),
     ]
 }
@@ -145,8 +145,8 @@ pub fn open(
 ) -> Vec<String> {
     let taken = match captured.map(Taken::parse) {
         Some(Ok(taken)) => taken,
-        Some(Err(_)) => return vec![format!("# the captured value cannot be read: {captured:?}")],
-        None => return vec![format!("# what was taken stands under owed, {name}/door")],
+        Some(Err(_)) => return vec![format!("# the saved value cannot be read: {captured:?}")],
+        None => return vec![format!("# `lockkeeper owed` lists the revoked privileges under {name}/door")],
     };
     let mut statements = Vec::new();
     let database = sql::name(&spec.name);
@@ -159,7 +159,7 @@ pub fn open(
     let mut lines: Vec<String> =
         statements.iter().map(|statement| psql(spec, "postgres", statement)).collect();
     if taken.in_ledger.is_some() {
-        lines.push("# it was too long for the log; the ledger beside the database has it:".to_owned());
+        lines.push("# the list was too long for the log; the fencing table has it:".to_owned());
         lines.push(psql(spec, "lockkeeper", &from_ledger(spec, group)));
     }
     lines.push(privileges(spec));

@@ -33,7 +33,8 @@ fn password(spec: &DatabaseSpec) -> Vec<String> {
     vec![
         format!("# password of {}: {} on the executor's host. Then:", admin.user, admin.password.0),
         "read -rs SQLCMDPASSWORD && export SQLCMDPASSWORD".to_owned(),
-        "# sqlcmd trusts the authorities of this host, and not those of the cluster file".to_owned(),
+        "# sqlcmd trusts the certificate authorities of this host, and not those of the cluster file"
+            .to_owned(),
     ]
 }
 
@@ -53,7 +54,7 @@ pub fn sessions(spec: &DatabaseSpec) -> Vec<String> {
 pub fn backup(spec: &DatabaseSpec, set: &str) -> Vec<String> {
     let mut lines = password(spec);
     let file = format!("{}.bak", set.rsplit('/').next().unwrap_or(set));
-    lines.push("# on the server's host, in its directory of backups:".to_owned());
+    lines.push("# on the server's host, in its backup directory:".to_owned());
     lines.push(ask(
         spec,
         "master",
@@ -71,7 +72,7 @@ pub fn shut(spec: &DatabaseSpec) -> Vec<String> {
     let mut lines = sessions(spec);
     lines.push("# for every login of the application, then for every session of it:".to_owned());
     lines.push(ask(spec, "master", "alter login [LOGIN] disable"));
-    lines.push("# a group cannot be switched off:".to_owned());
+    lines.push("# a group cannot be disabled:".to_owned());
     lines.push(ask(spec, "master", "revoke connect sql from [GROUP]"));
     lines.push(ask(spec, "master", "kill ID"));
     lines
@@ -80,7 +81,7 @@ pub fn shut(spec: &DatabaseSpec) -> Vec<String> {
 /// By hand the upgrader enters as itself.
 pub fn admit(spec: &DatabaseSpec) -> Vec<String> {
     vec![
-        "# by hand the tool uses a login of its own, the only one that may enter:".to_owned(),
+        "# by hand the tool uses a login of its own, the only one that may connect:".to_owned(),
         ask(spec, "master", "alter login [LOGIN] enable"),
     ]
 }
@@ -97,8 +98,8 @@ pub fn open(spec: &DatabaseSpec, name: &DatabaseName, captured: Option<&str>) ->
                 "select name, type_desc, is_disabled from sys.server_principals where type in ('S', 'U', 'G', 'E', 'X')",
             ));
         }
-        Some(Err(_)) => lines.push(format!("# the captured value is no list of logins: {captured:?}")),
-        None => lines.push(format!("# the logins that were taken stand under owed, {name}/door")),
+        Some(Err(_)) => lines.push(format!("# the saved value is not a list of logins: {captured:?}")),
+        None => lines.push(format!("# `lockkeeper owed` lists the disabled logins under {name}/door")),
     }
     lines
 }
@@ -132,7 +133,9 @@ pub fn holder_out(spec: &DatabaseSpec, name: &DatabaseName, token: Token) -> Vec
 pub fn restore(spec: &DatabaseSpec, set: &str) -> Vec<String> {
     let mut lines = password(spec);
     if spec.way_back == WayBack::Snapshot {
-        lines.push(format!("# SNAPSHOT: under \"make\" in {set}/manifest.json; what failed is overwritten"));
+        lines.push(format!(
+            "# SNAPSHOT: under \"make\" in {set}/manifest.json; the failed database is overwritten"
+        ));
         let revert =
             format!("restore database {} from database_snapshot = N'SNAPSHOT'", sql::name(&spec.name));
         lines.push(ask(spec, "master", &revert));
@@ -147,7 +150,7 @@ pub fn restore(spec: &DatabaseSpec, set: &str) -> Vec<String> {
     lines.push(format!("# FILE: under \"make\" in {set}/manifest.json; it is on the server's host"));
     lines.push(ask(spec, "master", &format!("restore filelistonly from {file}")));
     lines.push(
-        "# one MOVE for every logical name of that list, each to a file that is not there yet:".to_owned(),
+        "# one MOVE for every logical name of that list, each to a file that does not exist yet:".to_owned(),
     );
     lines.push(ask(
         spec,
@@ -157,7 +160,9 @@ pub fn restore(spec: &DatabaseSpec, set: &str) -> Vec<String> {
             sql::name(&restored)
         ),
     ));
-    lines.push("# then each statement under \"properties\" in the manifest, on the restored one".to_owned());
+    lines.push(
+        "# then run each statement under \"properties\" in the manifest on the restored database".to_owned(),
+    );
     for (from, to) in [(live, &format!("{live}_failed")), (&restored, live)] {
         lines.push(ask(
             spec,

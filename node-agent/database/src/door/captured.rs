@@ -24,8 +24,9 @@ impl CapturedLogins {
             .map_err(|error| DatabaseCode::CapturedTooLarge.refuse(format!("cannot be written: {error}")))?;
         if text.len() > CAPTURED_MAX {
             return Err(DatabaseCode::CapturedTooLarge.refuse(format!(
-                "{} logins could enter, {} bytes; at most {CAPTURED_MAX} bytes are kept. Declare those that cannot \
-                 write as infrastructure, or take CONNECT from them beforehand",
+                "{} logins can connect, a list of {} bytes; at most {CAPTURED_MAX} bytes can be saved. \
+                 Declare those that cannot write as infrastructure, or revoke CONNECT from them \
+                 beforehand",
                 self.logins.len(),
                 text.len()
             )));
@@ -39,7 +40,7 @@ impl CapturedLogins {
             return Ok(Self::default());
         }
         serde_json::from_str(text).map_err(|error| {
-            DatabaseCode::NotReturned.refuse(format!("the captured value is not a list of logins: {error}"))
+            DatabaseCode::NotReturned.refuse(format!("the saved value is not a list of logins: {error}"))
         })
     }
 }
@@ -72,7 +73,7 @@ pub fn wanted(work: &Work, rows: &LedgerRows) -> Answer<BTreeSet<String>> {
     match captured.difference(&taken).next() {
         None => Ok(taken),
         Some(foreign) => Err(DatabaseCode::NotReturned.refuse(format!(
-            "the captured value names {foreign}, which the ledger does not know as taken by this group"
+            "the saved value names {foreign}, which the fencing table does not list as locked out by this group"
         ))),
     }
 }

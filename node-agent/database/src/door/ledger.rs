@@ -41,7 +41,8 @@ impl GrantState {
             "open" => Ok(GrantState::Open),
             "closing" => Ok(GrantState::Closing),
             "closed" => Ok(GrantState::Closed),
-            other => Err(DatabaseCode::Ledger.refuse(format!("the ledger holds the grant state {other:?}"))),
+            other => Err(DatabaseCode::Ledger
+                .refuse(format!("the fencing table has the unknown attempt state {other:?}"))),
         }
     }
 }
@@ -58,6 +59,15 @@ pub enum DoorState {
 }
 
 impl DoorState {
+    /// The state of the database, as messages name it.
+    const fn description(self) -> &'static str {
+        match self {
+            DoorState::Shutting => "partly locked out",
+            DoorState::Shut => "locked out",
+            DoorState::Open => "unlocked",
+        }
+    }
+
     /// The word in the ledger.
     pub const fn as_str(self) -> &'static str {
         match self {
@@ -73,7 +83,8 @@ impl DoorState {
             "shutting" => Ok(DoorState::Shutting),
             "shut" => Ok(DoorState::Shut),
             "open" => Ok(DoorState::Open),
-            other => Err(DatabaseCode::Ledger.refuse(format!("the ledger holds the door state {other:?}"))),
+            other => Err(DatabaseCode::Ledger
+                .refuse(format!("the fencing table has the unknown lockout state {other:?}"))),
         }
     }
 }
@@ -128,10 +139,19 @@ impl LedgerRows {
     pub fn busy(&self) -> Vec<String> {
         let grants = self.grants.iter().filter(|grant| grant.state != GrantState::Closed).map(|grant| {
             let GrantRow { group, token, rollout, member, state, .. } = grant;
-            format!("grant {token} of {member} is {} (rollout {rollout}, group {})", state.as_str(), group.0)
+            format!(
+                "migration attempt {token} of {member} is {} (rollout {rollout}, group {})",
+                state.as_str(),
+                group.0
+            )
         });
         let doors = self.doors.iter().filter(|door| door.state != DoorState::Open).map(|door| {
-            format!("the door is {} (token {}, group {})", door.state.as_str(), door.token, door.group.0)
+            format!(
+                "the database is {} (token {}, group {})",
+                door.state.description(),
+                door.token,
+                door.group.0
+            )
         });
         grants.chain(doors).collect()
     }
@@ -188,7 +208,7 @@ impl LedgerRows {
     /// Whether the group may shut the door.
     pub fn may_shut(&self, group: &ClusterId, token: Token) -> Answer<ActStatus> {
         self.nobody_else(group)?;
-        self.fresh(group, token, "shut the door")?;
+        self.fresh(group, token, "lock out the database")?;
         Ok(match self.door(group) {
             Some(door) if door.token == token && door.state == DoorState::Shut => ActStatus::Again,
             Some(_) | None => ActStatus::New,
@@ -203,14 +223,14 @@ impl LedgerRows {
             && matches!(row.state, GrantState::Closing | GrantState::Closed)
         {
             return Err(DatabaseCode::GrantClosed.refuse(format!(
-                "grant {token} is {}; a further attempt needs a new grant",
+                "migration attempt {token} is {} and cannot be opened again",
                 row.state.as_str()
             )));
         }
-        self.fresh(group, token, "let the holder in")?;
+        self.fresh(group, token, "admit the migrating node")?;
         if let Some(row) = self.grants.iter().find(|row| row.token != token && row.is_not_closed()) {
             return Err(DatabaseCode::GrantStillOpen.refuse(format!(
-                "grant {} of {} is {}; it must be closed before grant {token} opens",
+                "migration attempt {} of {} is {}; it must be closed before migration attempt {token} opens",
                 row.token,
                 row.member,
                 row.state.as_str()
@@ -219,9 +239,11 @@ impl LedgerRows {
         match self.door(group).map(|door| door.state) {
             Some(DoorState::Shut) => {}
             Some(state @ (DoorState::Shutting | DoorState::Open)) => {
-                return Err(DatabaseCode::DoorNotShut.refuse(format!("the door is {}", state.as_str())));
+                return Err(
+                    DatabaseCode::DoorNotShut.refuse(format!("the database is {}", state.description()))
+                );
             }
-            None => return Err(DatabaseCode::DoorNotShut.refuse("the door was never shut by this group")),
+            None => return Err(DatabaseCode::DoorNotShut.refuse("this group never locked out the database")),
         }
         Ok(match self.grant(group, token) {
             Some(row) if row.state == GrantState::Open => ActStatus::Again,
@@ -236,11 +258,11 @@ impl LedgerRows {
             Some(row) if row.is_not_closed() => Ok(ActStatus::New),
             Some(_closed) => {
                 let grants = self.grants.iter().filter(|row| row.group == *group).map(|row| row.token);
-                not_below(grants.max(), token, "close the grant")?;
+                not_below(grants.max(), token, "close the migration attempt")?;
                 Ok(ActStatus::Again)
             }
             None => {
-                self.fresh(group, token, "close the grant")?;
+                self.fresh(group, token, "close the migration attempt")?;
                 Ok(ActStatus::New)
             }
         }
@@ -249,10 +271,10 @@ impl LedgerRows {
     /// Whether the group may give back what it took.
     pub fn may_open(&self, group: &ClusterId, token: Token) -> Answer<ActStatus> {
         self.nobody_else(group)?;
-        self.fresh(group, token, "open the door")?;
+        self.fresh(group, token, "unlock the database")?;
         if let Some(row) = self.grants.iter().find(|row| row.is_not_closed()) {
             return Err(DatabaseCode::GrantStillOpen.refuse(format!(
-                "grant {} of {} is {}; the door opens when it is closed",
+                "migration attempt {} of {} is {}; it must be closed before the database is unlocked",
                 row.token,
                 row.member,
                 row.state.as_str()
@@ -271,7 +293,7 @@ impl LedgerRows {
         self.fresh(group, token, "restore")?;
         if let Some(row) = self.grants.iter().find(|row| row.is_not_closed()) {
             return Err(DatabaseCode::GrantStillOpen.refuse(format!(
-                "grant {} of {} is {}; a restore waits until it is closed",
+                "migration attempt {} of {} is {}; a restore waits until it is closed",
                 row.token,
                 row.member,
                 row.state.as_str()
@@ -281,9 +303,9 @@ impl LedgerRows {
             Some(door) if door.state == DoorState::Shut && door.token == token => Ok(ActStatus::Again),
             Some(door) if door.state == DoorState::Shut => Ok(ActStatus::New),
             Some(door) => {
-                Err(DatabaseCode::DoorNotShut.refuse(format!("the door is {}", door.state.as_str())))
+                Err(DatabaseCode::DoorNotShut.refuse(format!("the database is {}", door.state.description())))
             }
-            None => Err(DatabaseCode::DoorNotShut.refuse("the door was never shut by this group")),
+            None => Err(DatabaseCode::DoorNotShut.refuse("this group never locked out the database")),
         }
     }
 
@@ -308,8 +330,9 @@ impl LedgerRows {
             return Ok(newest);
         }
         Err(DatabaseCode::TwinGroup.refuse(format!(
-            "the last effect of group {group} on {database} was {last}, and this group's log never handed that out: another \
-             group under the same name acts here, and one of both is a copy of all members"
+            "the last action of group {group} on {database} was {last}, which is not in this group's \
+             log: another group of the same name uses this database, so one of the two is a clone of all \
+             members"
         )))
     }
 
@@ -317,7 +340,7 @@ impl LedgerRows {
     pub fn nobody_else(&self, group: &ClusterId) -> Answer<()> {
         if let Some(row) = self.grants.iter().find(|row| row.group != *group && row.is_not_closed()) {
             return Err(DatabaseCode::ForeignGroup.refuse(format!(
-                "group {} holds grant {} ({}, member {})",
+                "group {} has migration attempt {} ({}, member {})",
                 row.group,
                 row.token,
                 row.state.as_str(),
@@ -326,9 +349,9 @@ impl LedgerRows {
         }
         if let Some(row) = self.doors.iter().find(|row| row.group != *group && row.state != DoorState::Open) {
             return Err(DatabaseCode::ForeignGroup.refuse(format!(
-                "group {} keeps the door {} since token {}",
+                "group {} has the database {} since token {}",
                 row.group,
-                row.state.as_str(),
+                row.state.description(),
                 row.token
             )));
         }
@@ -365,9 +388,8 @@ pub fn nonce_word(nonce: u64) -> String {
 
 /// Reads a mark's nonce.
 pub fn parse_nonce(text: &str) -> Answer<u64> {
-    u64::from_str_radix(text, 16).map_err(|_| {
-        DatabaseCode::Ledger.refuse(format!("the ledger holds {text:?} for the nonce of a mark"))
-    })
+    u64::from_str_radix(text, 16)
+        .map_err(|_| DatabaseCode::Ledger.refuse(format!("the fencing table has the invalid nonce {text:?}")))
 }
 
 /// Reads a token as a ledger that answers in texts holds it.
@@ -377,7 +399,9 @@ pub fn parse_token(generation: &str, index: &str) -> Answer<Token> {
 
 /// The same for any number.
 pub fn parse_count(text: &str) -> Answer<u64> {
-    text.parse().map_err(|_| DatabaseCode::Ledger.refuse(format!("the ledger holds {text:?} for a number")))
+    text.parse().map_err(|_| {
+        DatabaseCode::Ledger.refuse(format!("the fencing table has {text:?} where a number is expected"))
+    })
 }
 
 #[cfg(test)]

@@ -52,8 +52,8 @@ impl GrantSecrets {
         match fs::read_to_string(self.directory(database, token).join("secret")) {
             Ok(text) => Ok(SecretString::from(text)),
             Err(error) if error.kind() == io::ErrorKind::NotFound => Err(DatabaseCode::NoCredential
-                .refuse(format!("this host has no secret for grant {token} of {database}"))),
-            Err(error) => Err(unusable("read the grant's secret", &error)),
+                .refuse(format!("this host has no password for migration attempt {token} of {database}"))),
+            Err(error) => Err(unusable("read the temporary login's password", &error)),
         }
     }
 
@@ -65,7 +65,7 @@ impl GrantSecrets {
         }
         let directory = self.directory(database, token);
         durable::make_private_dir(&directory)
-            .map_err(|error| unusable("make the grant's directory", &error))?;
+            .map_err(|error| unusable("create the temporary login's directory", &error))?;
         let secret = match self.secret(database, token) {
             Ok(secret) => secret,
             Err(refusal) if refusal.code == DatabaseCode::NoCredential => {
@@ -73,14 +73,14 @@ impl GrantSecrets {
                 rand::rng().fill_bytes(&mut bytes);
                 let secret = SecretString::from(URL_SAFE_NO_PAD.encode(bytes));
                 durable::write_private(&directory.join("secret"), secret.expose_secret().as_bytes())
-                    .map_err(|error| unusable("keep the grant's secret", &error))?;
+                    .map_err(|error| unusable("save the temporary login's password", &error))?;
                 secret
             }
             Err(refusal) => return Err(refusal),
         };
         let minted = verifier(&secret);
         durable::write_private(&directory.join("verifier"), minted.as_bytes())
-            .map_err(|error| unusable("keep the verifier", &error))?;
+            .map_err(|error| unusable("save the verifier", &error))?;
         self.forget_below(database, token)?;
         Ok(minted)
     }
@@ -90,14 +90,16 @@ impl GrantSecrets {
         match fs::remove_dir_all(self.directory(database, token)) {
             Ok(()) => Ok(()),
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
-            Err(error) => Err(unusable("remove the grant's secret", &error)),
+            Err(error) => Err(unusable("remove the temporary login's password", &error)),
         }
     }
 
     fn forget_below(&self, database: &DatabaseName, token: Token) -> Answer<()> {
-        let entries = fs::read_dir(&self.grants).map_err(|error| unusable("list earlier grants", &error))?;
+        let entries = fs::read_dir(&self.grants)
+            .map_err(|error| unusable("list earlier migration attempts", &error))?;
         for entry in entries {
-            let name = entry.map_err(|error| unusable("list earlier grants", &error))?.file_name();
+            let name =
+                entry.map_err(|error| unusable("list earlier migration attempts", &error))?.file_name();
             let Some(earlier) = name.to_str().and_then(|name| parse(database, name)) else { continue };
             if earlier < token {
                 self.forget(database, earlier)?;

@@ -31,7 +31,8 @@ pub fn check(text: &str) -> Answer<&str> {
     if digits.len() == 40 && digits.chars().all(|c| matches!(c, '0'..='9' | 'A'..='F')) {
         return Ok(text);
     }
-    Err(DatabaseCode::Verifier.refuse("the holder's output is not a verifier of mysql_native_password"))
+    Err(DatabaseCode::Verifier
+        .refuse("the migrating node's output is not a verifier of mysql_native_password"))
 }
 
 /// What a client answers to the server's `challenge`.

@@ -54,7 +54,7 @@ pub fn sort(
             (true, false) => sorted.undeclared_superusers.push(account),
             (true, true) => sorted.keep.push(format!("{account} (declared, superuser)")),
             (false, true) if !writers.contains(&login) => {
-                sorted.keep.push(format!("{account} (declared, read-only proven)"));
+                sorted.keep.push(format!("{account} (declared, verified read-only)"));
                 sorted.stay.insert(account);
             }
             (false, true) if exact => {
@@ -79,10 +79,8 @@ pub fn no_superusers(sorted: &Sorted) -> Answer<()> {
     if sorted.undeclared_superusers.is_empty() {
         return Ok(());
     }
-    Err(DatabaseCode::Superuser.refuse(format!(
-        "superusers {} could enter whatever the door does",
-        sorted.undeclared_superusers.join(", ")
-    )))
+    Err(DatabaseCode::Superuser
+        .refuse(format!("superusers {} cannot be locked out", sorted.undeclared_superusers.join(", "))))
 }
 
 /// Refuses when somebody could log in although the door is shut.
@@ -91,7 +89,7 @@ pub fn no_leak(sorted: &Sorted) -> Answer<()> {
         return Ok(());
     }
     let named: Vec<&str> = sorted.disable.iter().map(String::as_str).collect();
-    Err(DatabaseCode::DoorLeaks.refuse(format!("{} can log in although the door is shut", named.join(", "))))
+    Err(DatabaseCode::DoorLeaks.refuse(format!("{} can log in despite the lockout", named.join(", "))))
 }
 
 #[cfg(test)]

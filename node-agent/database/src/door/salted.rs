@@ -48,7 +48,7 @@ pub fn check(text: &str) -> Answer<&str> {
     if digits.len() == DIGITS && digits.chars().all(|c| matches!(c, '0'..='9' | 'a'..='f')) {
         return Ok(text);
     }
-    Err(DatabaseCode::Verifier.refuse("the holder's output is not a salted verifier of SQL Server"))
+    Err(DatabaseCode::Verifier.refuse("the migrating node's output is not a salted verifier of SQL Server"))
 }
 
 #[cfg(test)]

@@ -35,7 +35,7 @@ pub fn check(text: &str) -> Answer<&str> {
     if good {
         Ok(text)
     } else {
-        Err(DatabaseCode::Verifier.refuse("the holder's output is not a SCRAM-SHA-256 verifier"))
+        Err(DatabaseCode::Verifier.refuse("the migrating node's output is not a SCRAM-SHA-256 verifier"))
     }
 }
 

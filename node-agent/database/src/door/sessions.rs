@@ -140,7 +140,7 @@ impl Judge<'_> {
             exact |= program && !entry.host.is_empty() && !entry.program.is_empty();
         }
         match (declared, can_write) {
-            (true, false) => SessionClass::Infrastructure("read-only proven"),
+            (true, false) => SessionClass::Infrastructure("verified read-only"),
             (true, true) if exact => {
                 SessionClass::Infrastructure("declared with host and program, can write")
             }
@@ -271,7 +271,7 @@ pub async fn end(
         tokio::time::sleep(SAMPLE_GAP).await;
     }
     Err(DatabaseCode::SessionsRemain.refuse(format!(
-        "{database}: sessions were ended for {} s and are still there or come back; last: {}",
+        "{database}: sessions were ended for {} s and remain or reconnect; last: {}",
         (SAMPLE_GAP * KILL_ROUNDS).as_secs(),
         ended.last().map(ToString::to_string).unwrap_or_default()
     )))
@@ -307,10 +307,8 @@ pub async fn turn_out(session: &impl Sessions, database: &str, judge: &Judge<'_>
 
 fn appeared(database: &str, ended: &[DatabaseSession]) -> Refusal {
     let named: Vec<String> = ended.iter().map(ToString::to_string).collect();
-    DatabaseCode::StrangerAfterShut.refuse(format!(
-        "{database} had sessions although its door is shut; they were ended: {}",
-        named.join("; ")
-    ))
+    DatabaseCode::StrangerAfterShut
+        .refuse(format!("{database} had sessions despite the lockout; they were ended: {}", named.join("; ")))
 }
 
 /// Reads `samples` times; every reading must show neither strangers nor prepared transactions. Answers the last reading.
@@ -343,7 +341,7 @@ pub fn told(reading: &Reading) -> String {
     }
     if !reading.readers.is_empty() {
         let named: Vec<String> = reading.readers.iter().map(ToString::to_string).collect();
-        text.push_str("; cannot write, ended when the door shuts: ");
+        text.push_str("; cannot write, ended by the lockout: ");
         text.push_str(&named.join("; "));
     }
     text
@@ -449,7 +447,7 @@ mod tests {
         assert_eq!(of("monitor", "10.0.0.9", "psql"), SessionClass::Stranger);
         assert!(matches!(
             of("report", "local", "anything"),
-            SessionClass::Infrastructure("read-only proven")
+            SessionClass::Infrastructure("verified read-only")
         ));
         assert_eq!(of("app", "10.0.0.2", ""), SessionClass::Stranger);
         assert_eq!(of("reader", "10.0.0.2", "psql"), SessionClass::Reader);

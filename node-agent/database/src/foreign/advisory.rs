@@ -46,12 +46,12 @@ fn lock(held: &Advisory, tool: Tool, around: &Around) -> ForeignLock {
     let (life, proof, next, sql) = match &held.session {
         Some(session) => {
             let (next, sql) = not_dead(around, Life::Alive, &[session]);
-            (Life::Alive, format!("{} is there", session.told()), next, sql)
+            (Life::Alive, format!("{} is connected", session.told()), next, sql)
         }
         None => (
             Life::Unknown,
             "a prepared transaction holds it, which belongs to no session".to_owned(),
-            "find its owner; then COMMIT PREPARED or ROLLBACK PREPARED, as it says".to_owned(),
+            "ask its owner, then run COMMIT PREPARED or ROLLBACK PREPARED".to_owned(),
             vec![
                 "SELECT gid, prepared, owner FROM pg_prepared_xacts WHERE database = current_database();"
                     .to_owned(),
@@ -73,7 +73,7 @@ fn lock(held: &Advisory, tool: Tool, around: &Around) -> ForeignLock {
         proof,
         next: match tool {
             Tool::Advisory => {
-                format!("see whether it is a migration's; if not, it may stay. If it is, {next}")
+                format!("check whether a migration holds it; if not, it may stay. If so, {next}")
             }
             _ => next,
         },

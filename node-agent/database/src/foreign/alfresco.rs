@@ -11,8 +11,9 @@ pub fn locks(table: &Table, around: &Around) -> Vec<ForeignLock> {
     let (life, proof, sessions) = life(around, table, &[], &writers(around));
     let (next, sql) = match life {
         Life::Dead => (
-            "an upgrade of the schema broke off. Restore the database as it was before it, or bring the schema to an \
-             end with Alfresco's support; only then drop the table, and start one node first"
+            "a schema upgrade was interrupted. Restore the database to its state before that, or \
+             complete the schema with Alfresco's support; only then drop the table, and start one node \
+             first"
                 .to_owned(),
             vec![format!("DROP TABLE {};", table.quoted())],
         ),

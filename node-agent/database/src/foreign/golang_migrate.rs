@@ -26,8 +26,8 @@ fn lock(table: &Table, row: &Row, around: &Around) -> ForeignLock {
     let (next, sql) = match life {
         Life::Dead => (
             format!(
-                "migration {version} broke off half-way. Complete or undo by hand what it left, then clear the flag (set the \
-                 version to the one before it if it was undone), as migrate force does"
+                "migration {version} was interrupted. Complete or undo by hand what it left, then clear \
+                 the flag (set the version to the one before it if it was undone), as migrate force does"
             ),
             vec![format!(
                 "UPDATE {} SET {} = {} WHERE {};",

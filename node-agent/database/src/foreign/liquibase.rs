@@ -51,8 +51,8 @@ fn lock(table: &Table, row: &Row, around: &Around) -> ForeignLock {
     let (life, mut proof, sessions) = life(around, table, &named, &could);
     if life == Life::Unknown && !doubtful.is_empty() {
         proof += &format!(
-            ". Those of the lock's address began after {since}, so they do not hold it if that is UTC; it is younger than {} h, and its \
-             time may be local",
+            ". The sessions from the lock's address began after {since}, so they do not hold it if that \
+             time is UTC; but the lock is younger than {} h, and its time may be local",
             ZONES / 3600
         );
     }
@@ -69,8 +69,9 @@ fn lock(table: &Table, row: &Row, around: &Around) -> ForeignLock {
             }
             let only = if same.is_empty() { String::new() } else { format!(" WHERE {same}") };
             (
-                "its holder broke off. See in databasechangelog which change set was the last and whether the next one is half \
-                 done; then release the lock, which only happens if nobody took it since (UPDATE 1)"
+                "the migration that took it was interrupted. Check in databasechangelog which change set \
+                 ran last and whether the next one is half done; then release the lock, which succeeds \
+                 only if nobody took it since (UPDATE 1)"
                     .to_owned(),
                 vec![format!("UPDATE {} SET {}{only};", table.quoted(), set.join(", "))],
             )

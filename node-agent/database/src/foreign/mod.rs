@@ -198,13 +198,13 @@ fn life<'a>(
     let works = |s: &&Session| table.busy.contains(&s.id) || (s.alters && s.writes);
     let working: Vec<&Session> = around.sessions.iter().filter(works).collect();
     if !working.is_empty() {
-        return (Life::Alive, format!("{} works on the schema right now", listed(&working)), working);
+        return (Life::Alive, format!("{} is changing the schema right now", listed(&working)), working);
     }
     if !named.is_empty() {
-        return (Life::Alive, format!("{} is there", listed(named)), named.to_vec());
+        return (Life::Alive, format!("{} is connected", listed(named)), named.to_vec());
     }
     if let Some(why) = &around.blind {
-        return (Life::Unknown, format!("not every session can be looked at: {why}"), Vec::new());
+        return (Life::Unknown, format!("not every session can be inspected: {why}"), Vec::new());
     }
     if could.is_empty() {
         return (Life::Dead, "no session that could hold it is in the database".to_owned(), Vec::new());
@@ -234,7 +234,7 @@ fn not_dead(around: &Around, life: Life, sessions: &[&Session]) -> (String, Vec<
             ("find out whether one of them migrates, and stop those that do where they run", false)
         }
     };
-    let mut next = format!("{first}; then look again with lockkeeper locks");
+    let mut next = format!("{first}; then check again with lockkeeper locks");
     if !around.sql_sessions || sessions.is_empty() {
         return (next, Vec::new());
     }
@@ -252,8 +252,7 @@ fn not_dead(around: &Around, life: Life, sessions: &[&Session]) -> (String, Vec<
             only.id,
             text(&only.since)
         ));
-        next += ". The first statement shows what it does; the second ends it by force, which is for one that hangs or \
-                 whose host is gone";
+        next += ". The first statement shows what it does; the second terminates it, in case it hangs or its host is gone";
     }
     (next, sql)
 }

@@ -46,7 +46,11 @@ impl MariaDb {
                     let inside = self.inside(&self.find().await?, &self.spec.name, Purpose::Restore).await?;
                     handover::hand_over(&inside, login, &heir).await?;
                 }
-                Err(why) => tracing::warn!(login, why, "it keeps what the migration created"),
+                Err(why) => tracing::warn!(
+                    login,
+                    why,
+                    "the temporary login remains the owner of what the migration created"
+                ),
             }
             Maria::unmake(session, &self.spec, login).await?;
         }

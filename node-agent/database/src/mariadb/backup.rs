@@ -34,7 +34,7 @@ const SEQUENCES: &str = "sequences";
 pub(super) fn sequences(set: &BackupSet) -> Answer<Vec<String>> {
     let Some(names) = set.manifest.make.get(SEQUENCES) else { return Ok(Vec::new()) };
     serde_json::from_str(names).map_err(|error| {
-        DatabaseCode::BackupDamaged.refuse(format!("the set's names of sequences cannot be read: {error}"))
+        DatabaseCode::BackupDamaged.refuse(format!("the backup's sequence names cannot be read: {error}"))
     })
 }
 
@@ -74,7 +74,7 @@ impl Copies for MariaDb {
             let missing: Vec<&String> =
                 now.iter().filter(|now| !set.manifest.properties.contains(now)).collect();
             if !missing.is_empty() {
-                return Err(DatabaseCode::BackupDiffers.refuse(format!("the set does not hold {missing:?}")));
+                return Err(DatabaseCode::BackupDiffers.refuse(format!("the backup lacks {missing:?}")));
             }
         }
         can_be_made_again(&found.server.session, &self.spec.name).await?;
@@ -95,7 +95,7 @@ impl MariaDb {
     pub(super) async fn size(&self, found: &Found) -> Answer<u64> {
         let size = found.server.session.value(&format!("{SIZE}{}", sql::literal(&self.spec.name))).await?;
         size.parse().map_err(|_| {
-            DatabaseCode::QueryShape.refuse(format!("a database's size that is no number: {size}"))
+            DatabaseCode::QueryShape.refuse(format!("the database size is not a number: {size}"))
         })
     }
 }

@@ -76,9 +76,9 @@ impl MariaDb {
             Ok(_) => {}
             Err(PREVENTED) if session.value(STRICT).await? != "0" => {
                 return Err(DatabaseCode::Unsupported.refuse(
-                    "the server has a plugin with rules for passwords, and strict_password_validation = ON: it takes no login \
-                     whose password it cannot read, and Lockkeeper never sends one. Set strict_password_validation to OFF; \
-                     passwords that people choose are checked as before",
+                    "the server has a password validation plugin and strict_password_validation = ON, so \
+                     it rejects password hashes, and Lockkeeper never sends a plain password. Set \
+                     strict_password_validation to OFF; plain passwords are still validated",
                 ));
             }
             Err(_) => session.run(&create).await?,
@@ -86,7 +86,9 @@ impl MariaDb {
         let grant = format!("grant all privileges on {}.* to {account}", sql::pattern(&self.spec.name));
         let granted = session.run(&grant).await;
         session.run(&format!("drop user {account}")).await?;
-        granted.map(|()| "made locked, given the database's privileges, and dropped".to_owned())
+        granted.map(|()| {
+            "a locked test login was created, granted the database's privileges, and dropped".to_owned()
+        })
     }
 
     /// Looks who the door would keep out, and how.
@@ -99,12 +101,14 @@ impl MariaDb {
         let harmed = harmed(&found.server.session, &self.spec.name).await?;
         let harmed: Vec<String> = harmed.into_iter().filter(|name| sorted.disable.contains(name)).collect();
         let mut told = format!(
-            "{} accounts would be locked, {apart} that use other databases too would only lose what they have on this one",
+            "{} accounts would be locked, {apart} that use other databases too would only lose their \
+             privileges on this one",
             sorted.disable.len() - apart
         );
         if !harmed.is_empty() {
             told.push_str(&format!(
-                "; locked out of other databases as well, as views, routines, triggers or events here act as them: {}",
+                "; locked out of other databases as well, as views, routines, triggers or events here \
+                 have them as definer: {}",
                 harmed.join(", ")
             ));
         }
@@ -146,7 +150,7 @@ impl MariaDb {
         let sums = format!("checksum table {}, {} extended", table(from), table(to));
         match session.texts::<2>(&sums).await?.as_slice() {
             [[_, there], [_, here]] if there == here && !there.is_empty() => {
-                Ok(format!("{ROWS} rows came back as they were"))
+                Ok(format!("{ROWS} rows were restored unchanged"))
             }
             other => Err(DatabaseCode::BackupDiffers.refuse(format!("the copy differs: {other:?}"))),
         }
@@ -156,7 +160,7 @@ impl MariaDb {
         let bytes = self.size(found).await?;
         let directory = self.backups()?;
         space::enough(&directory, bytes.saturating_mul(2))?;
-        Ok(format!("{} holds twice {} MB", directory.display(), bytes.div_ceil(1_000_000)))
+        Ok(format!("{} has space for twice {} MB", directory.display(), bytes.div_ceil(1_000_000)))
     }
 }
 

@@ -142,14 +142,13 @@ impl TrialCopy for Copy {
     /// With the trial's login: a query that names the live database would else answer of that.
     async fn value(&self, sql: &str) -> Answer<String> {
         let Route { instance, live, copy, refused, .. } = self.route.as_ref();
-        let vanished =
-            || DatabaseCode::Statement.refuse(format!("{copy} vanished while an upgrade was tried on it"));
+        let vanished = || DatabaseCode::Statement.refuse(format!("{copy} disappeared during the trial"));
         let session = Maria::open(instance, Some(copy), &self.login, Purpose::Value).await?;
         let answer = session.ok_or_else(vanished)?.value(sql).await;
         if asks_of(sql.as_bytes(), live)
             || answer.as_ref().is_err_and(|denied| denied.code == DatabaseCode::Admin)
         {
-            let why = "schema.query names a database, so it tells nothing of the copy";
+            let why = "schema.query names a database, so it does not read the copy";
             refused.note(why);
             return Err(DatabaseCode::Statement.refuse(why));
         }
@@ -221,7 +220,7 @@ impl MariaDb {
     async fn obstacle(&self, found: &Found, rate: Option<u32>) -> Answer<Option<String>> {
         if rate.is_some() && found.server.instance.tls.is_some() {
             return Ok(Some(
-                "MariaDB's programs cannot be held to a rate over TLS; try it without --rate".to_owned(),
+                "MariaDB's programs cannot be rate-limited over TLS; try it without --rate".to_owned(),
             ));
         }
         let ties = found.server.session.column(&sql::about(TIES, &self.spec.name)).await?;
@@ -305,7 +304,7 @@ impl MariaDb {
         }
         let tables = differing.join(", ");
         Err(DatabaseCode::BackupDiffers
-            .refuse(format!("rows of {tables} do not come back from a dump as they are")))
+            .refuse(format!("rows of {tables} change when they are dumped and restored")))
     }
 
     /// Tables whose copy has other rows, although nobody wrote them since the dump `began`. Of the others nothing can be said: the

@@ -71,8 +71,8 @@ pub(super) async fn can_be_made_again(session: &Session, database: &str) -> Answ
         let columns = format!("select * from {}.{} limit 0", sql::name(database), sql::name(&view));
         if session.try_rows(&columns).await? == Err(UNUSABLE) {
             return Err(DatabaseCode::Unsupported.refuse(format!(
-                "no dump can bring view {view} back: its definer lacks a right, or something that it uses is gone. Repair the view or \
-                 drop it"
+                "view {view} cannot be restored from a dump: its definer lacks a privilege, or an object \
+                 that it uses is missing. Repair the view or drop it"
             )));
         }
     }

@@ -35,7 +35,7 @@ struct Files {
 
 async fn files(session: &Session) -> Answer<Files> {
     let Some([host, data, sorted, log]) = session.texts::<4>(FILES_AT).await?.pop() else {
-        return Err(DatabaseCode::QueryShape.refuse("the server does not say where its files are"));
+        return Err(DatabaseCode::QueryShape.refuse("the server does not report where its files are"));
     };
     let mut here = Vec::new();
     if host.as_bytes() == rustix::system::uname().nodename().to_bytes() && Path::new(&data).is_dir() {

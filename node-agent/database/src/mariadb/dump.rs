@@ -222,7 +222,7 @@ impl MariaDb {
             Some(0) => Ok(()),
             status => {
                 let status =
-                    status.map_or("was ended by a signal or its limit".to_owned(), |n| format!("exit {n}"));
+                    status.map_or("was killed by a signal or timed out".to_owned(), |n| format!("exit {n}"));
                 let reading = input.map(|file| format!(" < {}", file.display())).unwrap_or_default();
                 Err(DatabaseCode::Program
                     .refuse(format!("{program}{reading}: {status}: {}", without_rows(&end.stderr))))
@@ -263,8 +263,8 @@ async fn with_limit(session: &Session, refusal: Refusal) -> Refusal {
     }
     match session.value("select @@global.max_allowed_packet").await {
         Ok(most) => refusal.code.refuse(format!(
-            "{}. If a row is longer than the server's max_allowed_packet of {most} bytes, let it take more: set global \
-             max_allowed_packet = 1073741824",
+            "{}. If a row is longer than the server's max_allowed_packet of {most} bytes, raise it: set \
+             global max_allowed_packet = 1073741824",
             refusal.text
         )),
         Err(_) => refusal,

@@ -43,7 +43,7 @@ pub(super) async fn hand_over(session: &Session, login: &str, [user, host]: &[St
                 kind,
                 name,
                 login,
-                "its text cannot be sent back unchanged, so the login keeps its objects"
+                "its definition cannot be recreated unchanged, so the temporary login keeps its objects"
             );
             return Ok(());
         };

@@ -81,7 +81,7 @@ impl Ledger for Maria {
             .ok_or_else(|| DatabaseCode::Statement.refuse(format!("{instance} knows no database")))?;
         let found = session.texts::<5>(PLACE).await?;
         let Some([address, fingerprint, read_only, version, galera]) = found.into_iter().next() else {
-            return Err(DatabaseCode::QueryShape.refuse("the server did not say which one it is"));
+            return Err(DatabaseCode::QueryShape.refuse("the server did not report its identity"));
         };
         if !version.contains("MariaDB") {
             return Err(DatabaseCode::Unsupported.refuse(format!("{instance} is {version}, not MariaDB")));
@@ -92,8 +92,9 @@ impl Ledger for Maria {
         // Reading is the same on every node.
         if galera == "1" && matches!(purpose, Purpose::Ledger | Purpose::Restore) {
             return Err(DatabaseCode::Unsupported.refuse(format!(
-                "{instance} is a node of a Galera cluster (wsrep_on is ON): whoever writes at another node is not seen here, and the \
-                 ledger's lock holds for one node alone. Upgrade this database by its own manual, or run it on one node without Galera"
+                "{instance} is a node of a Galera cluster (wsrep_on is ON): writes on other nodes are \
+                 not seen here, and the fencing table's lock covers one node only. Upgrade this database \
+                 by its own manual, or run it on one node without Galera"
             )));
         }
         // Letter by letter: privileges are found by the very name.
@@ -116,7 +117,7 @@ impl Ledger for Maria {
             return Ok(());
         }
         Err(DatabaseCode::Ledger.refuse(format!(
-            "another act holds the lock {LEDGER} of the server for more than {LOCK_SECONDS} s"
+            "another operation has held the lock {LEDGER} of the server for more than {LOCK_SECONDS} s"
         )))
     }
 
@@ -125,7 +126,7 @@ impl Ledger for Maria {
         if session.value(&ours).await? == "1" {
             return Ok(());
         }
-        Err(DatabaseCode::Ledger.refuse(format!("somebody took the lock {LEDGER} from this act")))
+        Err(DatabaseCode::Ledger.refuse(format!("this operation lost the lock {LEDGER}")))
     }
 
     async fn release(session: &Session) -> Answer<()> {
@@ -157,7 +158,8 @@ impl Ledger for Maria {
             return Ok(());
         }
         Err(DatabaseCode::TwinDatabase.refuse(format!(
-            "database {} was known at {address} (host {fingerprint:?}) and is now found at {} (host {:?}): one of both is a copy",
+            "database {} was known at {address} (host {fingerprint:?}) and is now found at {} (host \
+             {:?}): one of the two is a copy",
             server.name, server.address, server.fingerprint
         )))
     }

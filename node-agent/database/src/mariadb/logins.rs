@@ -33,7 +33,7 @@ const MADE_BY: &str = "
 
 #[async_trait]
 impl Logins for Maria {
-    const KEPT: &'static str = "kept, cannot log in, as views or routines act as it";
+    const KEPT: &'static str = "kept, cannot log in, as it is the definer of views or routines";
 
     async fn accounts(session: &Session, database: &str) -> Answer<Vec<Account>> {
         principals::accounts(session, database).await
@@ -144,10 +144,10 @@ impl Logins for Maria {
         match principals::role_opens(session, &spec.name, owner).await? {
             Some(false) => Ok(()),
             Some(true) => Err(DatabaseCode::MightyOwner.refuse(format!(
-                "the role {owner} may unlock accounts: a login that has it could open the door"
+                "the role {owner} may unlock accounts: a login that has it could lift the lockout"
             ))),
             None => Err(DatabaseCode::Statement
-                .refuse(format!("the owner {owner:?} of {} is no role of the server", spec.name))),
+                .refuse(format!("the owner {owner:?} of {} is not a role of the server", spec.name))),
         }
     }
 
@@ -181,6 +181,6 @@ impl Logins for Maria {
         // They act with its privileges, so it keeps those that they can need.
         let _never_given =
             session.try_rows(&format!("revoke set user on *.* from {}", sql::account(login))).await?;
-        Ok(format!("kept locked, as these act as it: {}", made.join(", ")))
+        Ok(format!("kept locked, as it is the definer of: {}", made.join(", ")))
     }
 }

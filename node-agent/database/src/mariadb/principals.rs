@@ -140,7 +140,7 @@ async fn read(session: &Session, database: &str) -> Answer<Stored> {
     for [user, host, access, locked, role] in session.texts(ACCOUNTS).await? {
         let access = access.parse().map_err(|_| {
             DatabaseCode::QueryShape
-                .refuse(format!("the privileges of {user}@{host} are no number: {access}"))
+                .refuse(format!("the privileges of {user}@{host} are not a number: {access}"))
         })?;
         stored.rights.entry((user.clone(), host.clone())).or_default().add(Rights::global(access));
         if !yes(&role) {

@@ -228,16 +228,16 @@ pub async fn give_back(act: &Act<'_, Maria>, group: &ClusterId, database: &str) 
     let session = act.session();
     for [number, statement] in noted(session, group, database).await? {
         let grant = Grant::read(&statement).ok_or_else(|| {
-            DatabaseCode::Ledger.refuse(format!("the ledger holds {statement:?} for a privilege"))
+            DatabaseCode::Ledger.refuse(format!("the fencing table has the invalid privilege {statement:?}"))
         })?;
         if give(session, &grant, &statement).await? {
             let now = session.column(&format!("show grants for {}", grant.to)).await?;
             if !now.iter().filter_map(|line| Grant::read(line)).any(|now| grant.is_in(&now)) {
                 return Err(DatabaseCode::NotReturned
-                    .refuse(format!("{statement} was said again, and the server does not show it")));
+                    .refuse(format!("{statement} was run, but the server does not show the privilege")));
             }
         } else {
-            tracing::warn!(%statement, "what this was about, or for, was dropped: it is not given back");
+            tracing::warn!(%statement, "a privilege is not restored because its object or account was dropped");
         }
         session.run(&format!("delete from lockkeeper.taken_1 where id = {number}")).await?;
     }
@@ -294,7 +294,8 @@ pub async fn settled(session: &Session, database: &str, logins: &BTreeSet<String
         before.retain(|begun| now.contains(begun));
     }
     Err(DatabaseCode::SessionsRemain.refuse(format!(
-        "these wrote before the door was shut, maybe in this database too, and go on for more than {} s: {}",
+        "these transactions wrote before the lockout, possibly to this database, and are still open \
+         after {} s: {}",
         (SAMPLE_GAP * ROUNDS).as_secs(),
         before.into_iter().collect::<Vec<_>>().join("; ")
     )))

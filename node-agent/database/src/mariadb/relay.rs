@@ -81,7 +81,7 @@ async fn log_in(tool: &mut UnixStream, route: &Route, login: &Login) -> io::Resu
             Packet { number: 0, body: vec![QUIT] }.write(&mut server).await?;
             let entered = log_in_for(hello, route, login).await;
             (server, answer.body) = entered.inspect_err(|error| {
-                route.refused.note(&format!("a session did not get to the copy: {error}"))
+                route.refused.note(&format!("a session could not connect to the copy: {error}"))
             })?;
         }
         answer.write(tool).await?;
@@ -117,7 +117,8 @@ async fn log_in_for(
     login: &Login,
 ) -> io::Result<(Box<dyn Stream>, Vec<u8>)> {
     let (server, greeting) = greeted(route).await?;
-    let challenge = greeting.challenge().ok_or_else(|| io::Error::other("the server takes no session"))?;
+    let challenge =
+        greeting.challenge().ok_or_else(|| io::Error::other("the server accepts no connection"))?;
     hello.log_in_as(&login.user, &crate::door::native::proof(&login.password, &challenge));
     let (mut server, ahead) = secured(server, &mut hello, route).await?;
     Packet { number: 1 + ahead, body: hello.bytes() }.write(&mut server).await?;
@@ -172,7 +173,7 @@ fn redirect(command: &mut Vec<u8>, route: &Route) -> Result<(), &'static str> {
             *command = [&[USE], route.copy.as_bytes()].concat()
         }
         Some((&(QUERY | PREPARE), text)) if asks_of(text, &route.live) => {
-            route.refused.note("it asks the server about the live database by its name, and is told nothing");
+            route.refused.note("it queries the live database by name, which the trial hides");
         }
         Some((&QUERY, text)) if uses(text, &route.live) => {
             *command = [&[QUERY], format!("use {}", sql::name(&route.copy)).as_bytes()].concat();
@@ -205,7 +206,7 @@ async fn answers(
     loop {
         let packet = Packet::read(&mut server).await?;
         if let Some((_, text)) = packet.error().filter(|(code, _)| !goes_on && DENIED.contains(code)) {
-            route.refused.note(&format!("it reaches for something outside of the copy ({text})"));
+            route.refused.note(&format!("it accesses something outside of the copy ({text})"));
         } else if let Some((_, text)) = packet.error().filter(|_| !goes_on) {
             route
                 .refused

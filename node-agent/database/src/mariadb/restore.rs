@@ -19,7 +19,7 @@ const MADE_WITH: &str = "
 pub(super) async fn made_with(session: &Session, database: &str) -> Answer<BTreeMap<String, String>> {
     let found = session.texts::<2>(&format!("{MADE_WITH}{}", sql::literal(database))).await?;
     let Some([charset, collation]) = found.into_iter().next() else {
-        return Err(DatabaseCode::QueryShape.refuse("the database does not say what it was made with"));
+        return Err(DatabaseCode::QueryShape.refuse("cannot read the creation options of the database"));
     };
     Ok([("charset".to_owned(), charset), ("collation".to_owned(), collation)].into())
 }

@@ -125,7 +125,7 @@ fn refused(error: &ServerError) -> Refusal {
         1044 | 1045 | 1142 | 1143 | 1227 | 1370 | 1410 | 1698 => {
             DatabaseCode::Admin.refuse(format!("the administrator's login may not do this: {}", told(error)))
         }
-        1205 | 1213 => DatabaseCode::Ledger.refuse(format!("somebody else holds a lock: {}", told(error))),
+        1205 | 1213 => DatabaseCode::Ledger.refuse(format!("another session holds a lock: {}", told(error))),
         1053 | 1317 | 1927 => {
             DatabaseCode::Unreachable.refuse(format!("the server ended the session: {}", told(error)))
         }

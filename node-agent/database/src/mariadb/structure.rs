@@ -31,7 +31,7 @@ impl MariaDb {
         let session = &found.server.session;
         // Every agent is asked at the same time, and one copy tells for all.
         if session.value(&format!("select get_lock({}, 0)", self.trial())).await? != "1" {
-            return Ok("another agent is trying it".to_owned());
+            return Ok("another agent is running this check".to_owned());
         }
         let copy = format!("{PREFIX}{}", uuid::Uuid::now_v7().simple());
         let done = self.copied(found, &copy).await;
@@ -50,8 +50,8 @@ impl MariaDb {
         let orphans = session.column(&sql::about(ORPHANS, &self.spec.name)).await?;
         if !orphans.is_empty() {
             return Err(DatabaseCode::Unsupported.refuse(format!(
-                "no dump can bring these views back, as the accounts that they act as were dropped: {}. Drop the views, or give each \
-                 another definer",
+                "these views cannot be restored from a dump, as their definers were dropped: {}. Drop \
+                 the views, or give each another definer",
                 orphans.join(", ")
             )));
         }
@@ -67,7 +67,7 @@ impl MariaDb {
         let definers = Definers::of(session, directory).await?;
         let (live, restored) = self.structures(found, copy).await?;
         let accepted = verify::same(&live, &definers.put_back(restored), &self.name, &self.spec)?;
-        Ok(format!("{} lines of catalog came back as they are{}", live.lines(), verify::but(&accepted)))
+        Ok(format!("{} lines of catalog were restored unchanged{}", live.lines(), verify::but(&accepted)))
     }
 
     /// What the live database and a copy are made of, without what changes while the application works. Events are left out of a

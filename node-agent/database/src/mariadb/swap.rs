@@ -84,7 +84,8 @@ impl Swaps for MariaDb {
             is_kept_of(&self.spec.name)
         );
         Ok(format!(
-            "tables of failed upgrades are kept in {}, what acted on them is dumped beside the set",
+            "tables of failed upgrades are kept in {}, their views, routines, triggers and events are \
+             dumped beside the backup",
             found.server.session.column(&kept).await?.join(", ")
         ))
     }
@@ -112,7 +113,7 @@ impl MariaDb {
         self.restore_beside(found, set, proof, &beside, &work.cluster).await?;
         let kept = set.directory.with_file_name(format!("{}.{failed}", set.manifest.set));
         durable::make_private_dir(&kept).map_err(|error| {
-            DatabaseCode::BackupPlace.refuse(format!("cannot make {}: {error}", kept.display()))
+            DatabaseCode::BackupPlace.refuse(format!("cannot create {}: {error}", kept.display()))
         })?;
         self.dump_structure(found, &kept, live).await?;
         let Some(Restoring { act, .. }) = Restoring::begin(self, work, found).await? else { return Ok(()) };
@@ -166,7 +167,7 @@ impl MariaDb {
         // A view may name its own database, and then needs what the upgrade has broken there. The live database is compared in any
         // case when everything is back, and the failed tables are kept.
         if let Err(refusal) = self.load(found, &set.directory, &FILES[2..], beside, acting).await {
-            tracing::warn!(%refusal, "the set's views cannot be made beside; it is compared when it is in place");
+            tracing::warn!(%refusal, "the backup's views cannot be created in the scratch database; it is compared after the swap");
             return Ok(());
         }
         let definers = Definers::of(&found.server.session, &set.directory).await?;
@@ -179,7 +180,7 @@ impl MariaDb {
             other => {
                 drop_database(&found.server.session, beside).await?;
                 Err(DatabaseCode::BackupDiffers.refuse(format!(
-                    "restored as {beside}, set {} gives content {}; it was proven to hold {}",
+                    "restored as {beside}, backup {} has content checksum {}; it was verified with {}",
                     set.manifest.set, other?, proof.content
                 )))
             }

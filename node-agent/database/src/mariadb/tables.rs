@@ -70,10 +70,10 @@ pub async fn keeps_history(session: &Session, tables: &[Table]) -> Answer<bool> 
         Err(DatabaseCode::Unsupported.refuse(format!("the history of table {} {why}", table.name)))
     };
     if let Some(table) = versioned.iter().find(|table| table.is_by_transaction()) {
-        return refuse(table, "is kept by numbers of transactions, which no dump can give back");
+        return refuse(table, "is versioned by transaction ids, which a dump cannot restore");
     }
     if session.value(TAKES_HISTORY).await? == "0" {
-        return refuse(first, "cannot be given back by this server: that takes MariaDB 10.11 or newer");
+        return refuse(first, "cannot be restored by this server: that needs MariaDB 10.11 or newer");
     }
     Ok(true)
 }

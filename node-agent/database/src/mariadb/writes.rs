@@ -39,7 +39,7 @@ pub async fn counter(session: &Session, database: &str) -> Answer<String> {
         tokio::time::sleep(SAMPLE_GAP).await;
     }
     Err(DatabaseCode::WrittenSinceBackup
-        .refuse(format!("{database} is written all the time, so no moment can be told from another")))
+        .refuse(format!("{database} is written continuously, so its write state cannot be recorded")))
 }
 
 /// When the server was started; nothing while it has more tables than it keeps in mind. The server counts its uptime from the same

@@ -64,7 +64,7 @@ impl Admits for Postgres {
             Some((_can_login, comment)) if comment == mark => {}
             Some((_can_login, comment)) => {
                 return Err(DatabaseCode::LoginName.refuse(format!(
-                    "the server has a role {login} that is not ours (its comment is {comment:?})"
+                    "the server has a role {login} that Lockkeeper did not create (its comment is {comment:?})"
                 )));
             }
         }
@@ -92,7 +92,7 @@ impl Admits for Postgres {
         let judge = self.judge(admin, writers, Some(login));
         let turned_out = sessions::turn_out(session, database, &judge).await;
         let sorted = self.sorted_by(session, admin, writers, Some(login)).await?;
-        act.finish(work, "hold-door", "somebody else was inside or could come in").await?;
+        act.finish(work, "hold-door", "another client was connected or could connect").await?;
         turned_out.and_then(|()| no_leak(&sorted))
     }
 }
@@ -135,7 +135,8 @@ impl Postgres {
         };
         if superuser.as_deref() == Some("true") || createrole.as_deref() == Some("true") {
             return Err(DatabaseCode::MightyOwner.refuse(format!(
-                "{owner}, which owns {}, is superuser or CREATEROLE: a login that acts as it could open the door",
+                "{owner}, which owns {}, is superuser or CREATEROLE: a login that acts as it could lift \
+                 the lockout",
                 self.spec.name
             )));
         }

@@ -110,7 +110,7 @@ impl Postgres {
         self.can_restore_into(live.version).await?;
         self.dump(login, &dump, &live, What::Nothing).await?;
         self.list(login, &dump, &list, &live).await?;
-        Ok(format!("pg_dump and pg_restore understand PostgreSQL {}", live.version))
+        Ok(format!("pg_dump and pg_restore support PostgreSQL {}", live.version))
     }
 
     /// What is in the live database, without its rows, goes the way that its backup will go. What cannot be restored is
@@ -119,7 +119,7 @@ impl Postgres {
         let server = Server::open(&found.primary.instance, &found.login, Purpose::Restore).await?.session;
         // Two people may ask at once, and one answer is enough: the server has other work. It ends with the session.
         if server.value(ALONE, &[&self.spec.name]).await? != "true" {
-            return Ok(Tried::Open("another check restores it at this moment".to_owned()));
+            return Ok(Tried::Open("another check is restoring it right now".to_owned()));
         }
         sweep(&server).await?;
         let name = format!("{PREFIX}{}", uuid::Uuid::now_v7().simple());
@@ -130,7 +130,7 @@ impl Postgres {
             Err(_elapsed) => {
                 drop_database(&server, &name).await?;
                 Ok(Tried::Open(format!(
-                    "not restored to the end, as it takes longer than {} s: restore a dump by hand once",
+                    "not fully restored, as it takes longer than {} s: restore a dump by hand once",
                     self.engine.structure_limit.as_secs()
                 )))
             }
@@ -154,9 +154,9 @@ impl Postgres {
             otherwise.extend(self.same(&after.outline(), &copied.inside.outline())?);
             self.same(&catalog::frame(server, &self.spec.name).await?.facts(), &copied.frame.facts())?;
             self.rows_fit(found).await?;
-            return Ok(Tried::Whole(format!("{after} came back{}", verify::but(&otherwise))));
+            return Ok(Tried::Whole(format!("{after} were restored{}", verify::but(&otherwise))));
         }
-        Ok(Tried::Open("not compared, as somebody changes it all the time: ask again later".to_owned()))
+        Ok(Tried::Open("not compared, as it keeps changing: check again later".to_owned()))
     }
 
     async fn end_session(&self, found: &Found) -> Answer<String> {
@@ -164,7 +164,7 @@ impl Postgres {
         let pid = victim.value("select pg_backend_pid()::text", &[]).await?;
         let end = "select pg_terminate_backend($1::text::integer)::text";
         match found.primary.session.value(end, &[&pid]).await?.as_str() {
-            "true" => Ok("one of our own was ended".to_owned()),
+            "true" => Ok("a test session was ended".to_owned()),
             other => Err(DatabaseCode::Admin.refuse(format!("pg_terminate_backend answered {other}"))),
         }
     }
@@ -214,18 +214,18 @@ impl Postgres {
         if there != here {
             return Err(DatabaseCode::BackupDiffers.refuse(format!("dumped {there}, restored {here}")));
         }
-        Ok(format!("{ROWS} rows came back as they were"))
+        Ok(format!("{ROWS} rows were restored unchanged"))
     }
 
     async fn room(&self, found: &Found) -> Answer<String> {
         let target = self.target(&found.primary.instance, &found.login, Purpose::Inspect).await?;
         let size = target.value("select pg_database_size(current_database())::text", &[]).await?;
         let bytes: u64 = size.parse().map_err(|_| {
-            DatabaseCode::QueryShape.refuse(format!("a database's size that is no number: {size}"))
+            DatabaseCode::QueryShape.refuse(format!("the database size is not a number: {size}"))
         })?;
         let directory = self.backups()?;
         space::enough(&directory, bytes.saturating_mul(2))?;
-        Ok(format!("{} holds twice {} MB", directory.display(), bytes.div_ceil(1_000_000)))
+        Ok(format!("{} has space for twice {} MB", directory.display(), bytes.div_ceil(1_000_000)))
     }
 }
 
@@ -238,7 +238,9 @@ async fn make_login(session: &Session) -> Answer<String> {
         ))
         .await;
     session.run("rollback").await?;
-    tried.map(|()| "made, locked and dropped in a transaction that was taken back".to_owned())
+    tried.map(|()| {
+        "a test login was created, locked and dropped in a transaction that was rolled back".to_owned()
+    })
 }
 
 fn mark(at: Duration) -> String {

@@ -74,8 +74,9 @@ impl Postgres {
             return Ok(());
         }
         Err(DatabaseCode::Program.refuse(format!(
-            "{program} is of PostgreSQL {major} and cannot restore into PostgreSQL {server}: install the client programs of {server} \
-             on this host, or name their directory as database_programs in agent.toml"
+            "{program} is from PostgreSQL {major} and cannot restore into PostgreSQL {server}: install \
+             the client programs of {server} on this host, or name their directory as database_programs \
+             in agent.toml"
         )))
     }
 }

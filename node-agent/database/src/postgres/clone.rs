@@ -176,8 +176,9 @@ impl Postgres {
             self.same(&there.whole().into_inventory(), &here.whole().into_inventory())?;
             let written = beside.value(WRITTEN, &[]).await?;
             if written != "0" {
-                return Err(DatabaseCode::BackupDiffers
-                    .refuse(format!("somebody wrote to the copy {copy}: the server counts {written} rows")));
+                return Err(DatabaseCode::BackupDiffers.refuse(format!(
+                    "the copy {copy} was modified: the server counts {written} written rows"
+                )));
             }
             Ok((there.to_string(), text(&there.whole()), subscriptions(&live).await?))
         };

@@ -38,7 +38,7 @@ impl Closes for Postgres {
     async fn drop_holder(&self, work: &Work, act: &Act<'_>, login: &str) -> Answer<String> {
         let session = act.session();
         if role_of(session, login).await?.is_none_or(|(_, comment)| comment != mark(&work.cluster)) {
-            return Ok("never made".to_owned());
+            return Ok("never created".to_owned());
         }
         session.run("savepoint before_drop").await?;
         match session.try_run(&format!("drop role {}", sql::name(login))).await? {
@@ -66,7 +66,7 @@ impl Closes for Postgres {
             None => Some("gone"),
             Some((false, _comment)) => Some("kept, cannot log in"),
             Some((true, comment)) => {
-                (comment != mark(&work.cluster)).then_some("somebody else's of the same name")
+                (comment != mark(&work.cluster)).then_some("an unrelated login of the same name")
             }
         })
     }

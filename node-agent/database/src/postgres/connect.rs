@@ -42,7 +42,7 @@ async fn ways(session: &Session, database: &str) -> Answer<BTreeSet<ConnectGrant
     rows.into_iter()
         .map(|row| match <[Option<String>; 3]>::try_from(row) {
             Ok([Some(to), Some(by), Some(option)]) => Ok(ConnectGrant { to, by, option: option == "true" }),
-            Ok(_) | Err(_) => Err(DatabaseCode::QueryShape.refuse("a privilege of nobody")),
+            Ok(_) | Err(_) => Err(DatabaseCode::QueryShape.refuse("a privilege has no grantee")),
         })
         .collect()
 }
@@ -112,7 +112,7 @@ pub async fn hold(act: &Act<'_>, group: &ClusterId, database: &str, holder: Opti
     if taken == before {
         return Ok(());
     }
-    tracing::warn!(database, since = ?taken.since, "somebody gave privileges to connect while the door is shut; taken again");
+    tracing::warn!(database, since = ?taken.since, "CONNECT was granted during the lockout; revoked again");
     act.put_door(&DoorRow { captured: taken.to_text()?, ..door.clone() }).await
 }
 
@@ -139,7 +139,7 @@ pub async fn take_over(session: &Session, database: &str, aside: &str, captured:
 pub async fn missing(session: &Session, database: &str, taken: &Taken) -> Answer<Vec<String>> {
     let mut missing: Vec<String> = Vec::new();
     if taken.in_ledger.is_some() && !taken.is_digest_of(&would_take(session, database, None).await?)? {
-        missing.push("what the ledger held".to_owned());
+        missing.push("the privileges saved in the fencing table".to_owned());
     }
     if taken.connect.is_some() {
         let there = ways(session, database).await?;

@@ -143,7 +143,7 @@ impl TrialCopy for Copy {
 }
 
 fn vanished(name: &str) -> Refusal {
-    DatabaseCode::Statement.refuse(format!("{name} vanished while an upgrade was tried on it"))
+    DatabaseCode::Statement.refuse(format!("{name} disappeared during the trial"))
 }
 
 #[async_trait]

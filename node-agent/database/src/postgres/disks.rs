@@ -32,7 +32,7 @@ async fn ask<const N: usize>(server: &Session, question: &str) -> Answer<[u64; N
 /// Who else gets the log, for people, and how much of it is kept at most. A server that does not say may keep all of it anywhere.
 async fn keepers(server: &Session) -> (Vec<&'static str>, Option<u64>) {
     let Ok([archived, standbys, slots, recycled]) = ask(server, KEEPERS).await else {
-        return (vec!["whatever keeps the server's log"], None);
+        return (vec!["the storage of the server's WAL"], None);
     };
     let further = [(standbys, "the server's standbys"), (archived, "the server's archive")];
     let keepers = further.into_iter().filter_map(|(count, what)| (count > 0).then_some(what));

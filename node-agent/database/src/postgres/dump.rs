@@ -188,7 +188,7 @@ impl Postgres {
             Some(0) => Ok(end.stdout),
             status => {
                 let status =
-                    status.map_or("was ended by a signal or its limit".to_owned(), |n| format!("exit {n}"));
+                    status.map_or("was killed by a signal or timed out".to_owned(), |n| format!("exit {n}"));
                 Err(DatabaseCode::Program
                     .refuse(format!("{program}: {status}: {}", without_rows(&end.stderr))))
             }

@@ -64,12 +64,12 @@ pub(super) async fn otherwise(
     let mut told = Vec::new();
     for line in old.iter().filter(|line| !new.contains(line)) {
         if let Some(now) = new.iter().find(|now| name(now) == name(line)) {
-            told.push(format!("extension {line} comes back as {now}"));
+            told.push(format!("extension {line} is restored as {now}"));
         }
     }
     for LeftOut { name, why, .. } in left_out {
         told.push(format!(
-            "extension {name} is left out with all it holds, as it refuses to be in a copy: {why}"
+            "extension {name} is left out with all its objects, as it cannot be created in a copy: {why}"
         ));
     }
     told.extend(subscriptions(live).await?);

@@ -159,7 +159,7 @@ impl Postgres {
             return Ok(None);
         }
         let kept = |error: std::io::Error| {
-            DatabaseCode::BackupPlace.refuse(format!("cannot keep the list of a dump: {error}"))
+            DatabaseCode::BackupPlace.refuse(format!("cannot save the table of contents of a dump: {error}"))
         };
         let path = workspace.path().join("whole.list");
         self.list(login, dump, &path, copy).await?;

@@ -134,7 +134,7 @@ impl Shows for Postgres {
             database: self.spec.name.clone(),
             sessions: sessions.into_values().collect(),
             blind: (hidden > 0).then(|| {
-                format!("{} may not look at {hidden} of them; grant it pg_read_all_stats", judge.admin)
+                format!("{} may not inspect {hidden} of them; grant it pg_read_all_stats", judge.admin)
             }),
             advisory: Some(advisory),
             sql_sessions: true,
@@ -144,7 +144,7 @@ impl Shows for Postgres {
 }
 
 fn shape() -> crate::Refusal {
-    DatabaseCode::QueryShape.refuse("the catalog has another shape")
+    DatabaseCode::QueryShape.refuse("the catalog has an unexpected format")
 }
 
 fn texts<const N: usize>(row: Row) -> Answer<[Option<String>; N]> {
@@ -169,7 +169,7 @@ async fn rows(target: &Session, table: &Table) -> Answer<Vec<foreign::Row>> {
     let texts = target.column(&format!("select to_jsonb(t)::text from {from} t limit {ROWS}"), &[]).await?;
     let read = |text: String| {
         serde_json::from_str(&text)
-            .map_err(|error| DatabaseCode::QueryShape.refuse(format!("a row is no JSON: {error}")))
+            .map_err(|error| DatabaseCode::QueryShape.refuse(format!("a row is not JSON: {error}")))
     };
     texts.into_iter().map(read).collect()
 }

@@ -31,7 +31,9 @@ impl Session {
             .await?
             .into_iter()
             .map(|row| Vec::from_iter(row.into_iter().flatten()).try_into());
-        rows.map(|row| row.map_err(|_| DatabaseCode::QueryShape.refuse("the catalog has another shape")))
-            .collect()
+        rows.map(|row| {
+            row.map_err(|_| DatabaseCode::QueryShape.refuse("the catalog has an unexpected format"))
+        })
+        .collect()
     }
 }

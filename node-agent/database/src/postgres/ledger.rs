@@ -135,7 +135,7 @@ impl Server {
         let Some([Some(system), oid, Some(timeline), Some(address)]) =
             rows.into_iter().next().and_then(|row| <[Option<String>; 4]>::try_from(row).ok())
         else {
-            return Err(DatabaseCode::QueryShape.refuse("the server did not say which one it is"));
+            return Err(DatabaseCode::QueryShape.refuse("the server did not report its identity"));
         };
         let Some(database) = oid else {
             return Err(DatabaseCode::Statement.refuse(format!("{} has no database {name}", self.instance)));
@@ -151,7 +151,7 @@ impl Server {
             Err(refusal) => return Err(refusal),
         };
         let timeline =
-            timeline.parse().map_err(|_| DatabaseCode::QueryShape.refuse("a timeline that is no number"))?;
+            timeline.parse().map_err(|_| DatabaseCode::QueryShape.refuse("the timeline is not a number"))?;
         Ok(Place {
             system,
             database,
@@ -178,7 +178,7 @@ impl Server {
             Err(code) if code == SqlState::DUPLICATE_DATABASE || code == SqlState::UNIQUE_VIOLATION => {}
             Err(code) => {
                 return Err(DatabaseCode::Ledger
-                    .refuse(format!("cannot make the database {LEDGER}: SQLSTATE {}", code.code())));
+                    .refuse(format!("cannot create the database {LEDGER}: SQLSTATE {}", code.code())));
             }
         }
         let session = Session::open(&self.instance, LEDGER, login, Purpose::Ledger)
@@ -265,7 +265,7 @@ impl<'s> Act<'s> {
         let found =
             self.session.column("select oid::text from pg_database where datname = $1", &[&name]).await?;
         let [database] = found.as_slice() else {
-            return Err(DatabaseCode::Ledger.refuse(format!("{name} is not there after the swap")));
+            return Err(DatabaseCode::Ledger.refuse(format!("{name} does not exist after the swap")));
         };
         let values: [&(dyn ToSql + Sync); 3] = [&self.place.system, &self.place.database, &database];
         self.session
@@ -403,8 +403,8 @@ async fn same_place(session: &Session, place: &Place) -> Answer<BTreeSet<String>
     let failed_over = place.timeline > before && instances.contains(&place.instance);
     if place.timeline < before || (moved && !failed_over) {
         return Err(DatabaseCode::TwinDatabase.refuse(format!(
-            "server {} database {} was known at {address} (timeline {timeline}, host {fingerprint:?}) and is now found \
-             at {} (timeline {}, host {:?}): one of both is a copy",
+            "server {} database {} was known at {address} (timeline {timeline}, host {fingerprint:?}) \
+             and is now found at {} (timeline {}, host {:?}): one of the two is a copy",
             place.system, place.database, place.address, place.timeline, place.fingerprint
         )));
     }
@@ -472,10 +472,11 @@ async fn rows(session: &Session, place: &Place) -> Answer<LedgerRows> {
 fn texts<const N: usize>(row: Vec<Option<String>>) -> Answer<[String; N]> {
     <[Option<String>; N]>::try_from(row)
         .map(|columns| columns.map(Option::unwrap_or_default))
-        .map_err(|_| DatabaseCode::Ledger.refuse("a row of the ledger has another shape"))
+        .map_err(|_| DatabaseCode::Ledger.refuse("a row of the fencing table has an unexpected format"))
 }
 
 /// PostgreSQL has no unsigned numbers; a token that does not fit was never made by a group.
 fn number(value: u64) -> Answer<i64> {
-    i64::try_from(value).map_err(|_| DatabaseCode::Ledger.refuse(format!("{value} does not fit the ledger")))
+    i64::try_from(value)
+        .map_err(|_| DatabaseCode::Ledger.refuse(format!("{value} does not fit the fencing table")))
 }

@@ -25,8 +25,8 @@ pub(super) fn avoided_for(role: &str, admin: &Login) -> Option<String> {
 /// The refusal of a login at which the server tried to write.
 pub(super) fn writes(database: &str, login: &Login, told: &str) -> Refusal {
     DatabaseCode::Admin.refuse(format!(
-        "a login trigger of {database} writes when {0} logs in to read: {told}. Lockkeeper switches such triggers off for its own \
-         sessions if it may; give it: grant set on parameter event_triggers to {0}",
+        "a login trigger of {database} writes when {0} logs in to read: {told}. Lockkeeper switches such \
+         triggers off for its own sessions if it may; run: grant set on parameter event_triggers to {0}",
         sql::name(&login.user)
     ))
 }

@@ -47,7 +47,7 @@ impl WriteCounters {
                 Some(Self { newest, tables, rows: rows.parse().ok()?, newer: newer.parse().ok()?, epoch })
             },
         );
-        read.ok_or_else(|| DatabaseCode::QueryShape.refuse("the server's counters have another shape"))
+        read.ok_or_else(|| DatabaseCode::QueryShape.refuse("the server's counters have an unexpected format"))
     }
 
     /// What the step that reopens the door leaves.

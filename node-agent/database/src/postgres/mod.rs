@@ -195,7 +195,7 @@ impl Reach for Postgres {
             (Err(none), Some(refusal)) if none.is_empty() => return Err(refusal.clone()),
             (Err(_), _) => {
                 return Err(DatabaseCode::Primary.refuse(format!(
-                    "exactly one instance must take writes, found {} [{}] and {} that replay",
+                    "exactly one instance must take writes, found {} [{}] and {} in recovery",
                     named.len(),
                     named.join(", "),
                     standbys.len()
@@ -258,7 +258,7 @@ impl Postgres {
     fn instances(&self) -> Answer<Vec<Instance>> {
         if self.spec.name == ledger::LEDGER {
             return Err(DatabaseCode::Unsupported
-                .refuse(format!("a database called {} is the ledger's own", ledger::LEDGER)));
+                .refuse(format!("the database name {} is reserved for the fencing table", ledger::LEDGER)));
         }
         let tls = self.spec.tls.as_ref().map(|tls| PathBuf::from(&tls.ca));
         let instance = |text: &String| Ok(Instance { tls: tls.clone(), ..Instance::parse(text)? });

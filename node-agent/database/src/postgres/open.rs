@@ -27,10 +27,10 @@ impl Opens for Postgres {
         missing.extend(switched_off(session, &wanted).await?);
         let told = wanted.told();
         Ok(Owed {
-            open: format!("{told} given back"),
-            kept_out: format!("{missing:?} kept out"),
-            still: format!("{name} is not as it was for {missing:?}"),
-            given: format!("given back and read back: {told}"),
+            open: format!("{told} restored"),
+            kept_out: format!("{missing:?} locked out"),
+            still: format!("access to {name} is not restored for {missing:?}"),
+            given: format!("access restored and verified: {told}"),
             missing,
         })
     }

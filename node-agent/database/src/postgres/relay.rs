@@ -63,7 +63,7 @@ pub(super) async fn pass(mut tool: UnixStream, relay: Arc<Relay>) -> io::Result<
     };
     let entered = tokio::time::timeout(BEGIN_WITHIN, login::enter(&mut tool, &startup, &relay)).await?;
     match entered
-        .inspect_err(|error| way.refused.note(&format!("a session did not get to the copy: {error}")))?
+        .inspect_err(|error| way.refused.note(&format!("a session could not connect to the copy: {error}")))?
     {
         Some(session) => traffic::pass(tool, session, &relay).await,
         None => Ok(()),
@@ -89,7 +89,7 @@ async fn begin(tool: &mut (impl AsyncRead + AsyncWrite + Unpin), refused: &Refus
             length => length?,
         };
         if !(8..=BEGIN_MAX).contains(&length) {
-            return Err(io::Error::other(format!("a begin of {length} bytes")));
+            return Err(io::Error::other(format!("a startup message of {length} bytes")));
         }
         let mut rest = BytesMut::zeroed(length as usize - 4);
         tool.read_exact(&mut rest).await?;
@@ -121,7 +121,7 @@ struct Startup<'a> {
 impl<'a> Startup<'a> {
     /// Or why it is refused.
     fn read(begin: &'a [u8], way: &Route) -> Result<Self, String> {
-        let (version, rest) = begin.split_at_checked(4).ok_or("it says nothing")?;
+        let (version, rest) = begin.split_at_checked(4).ok_or("it sent no startup message")?;
         let mut words = rest.split(|byte| *byte == 0);
         let (mut startup, mut database) = (Self { version, user: &[], settings: Vec::new() }, None);
         while let Some(name) = words.next().filter(|name| !name.is_empty()) {
@@ -202,7 +202,7 @@ async fn connect(instance: &Instance) -> io::Result<Box<dyn Stream>> {
     server.write_all(&[0, 0, 0, 8]).await?;
     server.write_u32(ENCRYPT[0]).await?;
     if server.read_u8().await? != b'S' {
-        return Err(io::Error::other("the server does not encrypt"));
+        return Err(io::Error::other("the server does not offer TLS"));
     }
     encrypt(server, instance, authority).await
 }

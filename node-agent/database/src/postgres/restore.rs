@@ -51,7 +51,7 @@ pub(super) async fn properties(target: &Session) -> Answer<(BTreeMap<String, Str
     let rows = target.rows(MADE_WITH, &[]).await?;
     let values = rows.into_iter().next().and_then(|row| <[Option<String>; 9]>::try_from(row).ok());
     let Some([encoding, collate, ctype, owner, provider, locale, rules, tablespace, drop]) = values else {
-        return Err(DatabaseCode::QueryShape.refuse("the database does not say what it was made with"));
+        return Err(DatabaseCode::QueryShape.refuse("cannot read the creation options of the database"));
     };
     let mut make: BTreeMap<String, String> = [
         ("encoding", encoding),
@@ -161,12 +161,15 @@ pub(super) async fn give_settings(
             statement.strip_prefix("alter role ").and_then(|rest| rest.split_once(" in database {database}"));
         return Err(match role {
             // From 16 on CREATEROLE reaches only the roles that the login administers.
-            Some((role, _)) if refusal.code == DatabaseCode::Admin && server.version >= 16 => refusal.code.refuse(format!(
-                "a restore cannot give role {role} its settings in this database back: {}. Reset them; or, unless they or the role \
-                 are a superuser's, give it: grant {role} to {} with admin true, inherit false, set false",
-                refusal.text,
-                sql::name(&admin.user)
-            )),
+            Some((role, _)) if refusal.code == DatabaseCode::Admin && server.version >= 16 => {
+                refusal.code.refuse(format!(
+                    "a restore cannot bring back the settings of role {role} in this database: {}. Reset \
+                 them; or, unless they or the role are a superuser's, run: grant {role} to {} with admin \
+                 true, inherit false, set false",
+                    refusal.text,
+                    sql::name(&admin.user)
+                ))
+            }
             Some(_) | None => refusal,
         });
     }
@@ -196,7 +199,7 @@ impl Postgres {
         group: &ClusterId,
     ) -> Result<(), Failure> {
         let Some(set) = BackupSet::open(directory)? else {
-            let why = format!("{} holds no backup set", directory.display());
+            let why = format!("{} holds no backup", directory.display());
             return Err(DatabaseCode::BackupDamaged.refuse(why).into());
         };
         let checked = set.clone();

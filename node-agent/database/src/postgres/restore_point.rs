@@ -97,7 +97,7 @@ fn second_server(said: &str, live: &Instance) -> Option<Instance> {
 
 /// What a restore does not give back.
 async fn emptied(live: &Session) -> Answer<Vec<String>> {
-    let told = |table| format!("unlogged table {table} comes back empty, as after a crash");
+    let told = |table| format!("unlogged table {table} is restored empty, as after a crash");
     Ok(live.column(UNLOGGED, &[]).await?.into_iter().map(told).collect())
 }
 
@@ -105,7 +105,7 @@ impl Postgres {
     async fn call(&self, arguments: &[&str], timeout: Duration) -> Answer<String> {
         let WayBack::Program(command) = &self.spec.way_back else {
             return Err(DatabaseCode::Unsupported.refuse(format!(
-                "a program keeps this set of {}, and the cluster file has no backup_command for it",
+                "an external program keeps this backup of {}, and the cluster file has no backup_command for it",
                 self.name
             )));
         };
@@ -175,7 +175,7 @@ impl Postgres {
         let held = outline(&live).await?;
         let otherwise = [subscriptions(&live).await?, emptied(&live).await?].concat();
         Ok(Proven {
-            told: format!("not restored; of restore point {} its program says: {said}", point.word),
+            told: format!("not restored; for restore point {} backup_command reports: {said}", point.word),
             content: held.clone(),
             reprinted: Reprinted { copy: held.clone(), live: held, otherwise },
         })
@@ -224,7 +224,7 @@ impl Postgres {
         if then.value("select count(*)::text from pg_roles where rolname = $1", &[&point.role]).await? != "1"
         {
             return Err(DatabaseCode::BackupDiffers.refuse(format!(
-                "the server that the program opened at {second} is not of restore point {}, but of another moment: it lacks the role {}",
+                "the server that backup_command opened at {second} is not at restore point {}: it lacks the role {}",
                 point.word, point.role
             )));
         }

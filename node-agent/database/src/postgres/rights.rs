@@ -49,10 +49,10 @@ impl Postgres {
         .flatten()
         .collect();
         if give.is_empty() {
-            return Ok("it is no superuser and has what it needs".to_owned());
+            return Ok("it is not a superuser and has the required privileges".to_owned());
         }
         Err(DatabaseCode::Admin
-            .refuse(format!("it is no superuser and lacks rights; give it: {}", give.join("; "))))
+            .refuse(format!("it is not a superuser and lacks privileges; run: {}", give.join("; "))))
     }
 }
 
@@ -63,7 +63,8 @@ pub(super) async fn readable(live: &Session) -> Answer<()> {
         return Ok(());
     }
     Err(DatabaseCode::Admin.refuse(format!(
-        "the login cannot read all of {}: make it a member of their owner, or take it from their policies (bypassrls)",
+        "the login cannot read all of {}: make it a member of their owner, or exempt it from their row \
+         security policies (bypassrls)",
         closed.join(", ")
     )))
 }

@@ -71,15 +71,15 @@ impl Postgres {
         let Storage { bytes, tablespace, here } = self.storage(found).await?;
         let megabytes = bytes.div_ceil(1_000_000);
         let needed = format!(
-            "{} needs {megabytes} MB in tablespace {tablespace} for the restored copy, and up to as much for its log",
+            "{} needs {megabytes} MB in tablespace {tablespace} for the restored copy, and up to as much for its WAL",
             found.copies().0
         );
         let Some((copy, _)) = here else {
-            return Ok(format!("{needed}; it cannot tell how much is free: look there"));
+            return Ok(format!("{needed}; its free disk space is unknown: check it there"));
         };
         // The server reuses the log's files, unless something holds them back; so that part is only told.
         space::enough(&copy, bytes)?;
-        Ok(format!("{needed}; {} has room for the copy", copy.display()))
+        Ok(format!("{needed}; {} has disk space for the copy", copy.display()))
     }
 
     /// Refuses if this host sees that the files of `database` would not fit beside the live one's. Users wait for that copy, so what
@@ -114,10 +114,10 @@ impl Storage {
         };
         let row = rows.into_iter().next().and_then(|row| <[Option<String>; 5]>::try_from(row).ok());
         let Some([Some(size), Some(tablespace), location, data, started]) = row else {
-            return Err(DatabaseCode::QueryShape.refuse("the database does not say how large it is"));
+            return Err(DatabaseCode::QueryShape.refuse("cannot read the size of the database"));
         };
         let bytes: u64 = size.parse().map_err(|_| {
-            DatabaseCode::QueryShape.refuse(format!("a database's size that is no number: {size}"))
+            DatabaseCode::QueryShape.refuse(format!("the database size is not a number: {size}"))
         })?;
         let data = data.map(PathBuf::from).filter(|data| runs_here(data, started.as_deref()));
         let location = location.filter(|place| !place.is_empty()).map(PathBuf::from);

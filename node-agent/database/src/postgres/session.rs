@@ -228,7 +228,7 @@ impl Session {
         let limit =
             self.value("select setting from pg_settings where name = 'statement_timeout'", &[]).await?;
         if limit != self.connection.limit.as_millis().to_string() {
-            return Err(pooler(instance, "it leaves out the settings that a session begins with"));
+            return Err(pooler(instance, "it ignores the startup options of a session"));
         }
         self.is_in_recovery().await
     }
@@ -325,7 +325,7 @@ impl Session {
             if let SimpleQueryMessage::Row(row) = message {
                 if row.len() != 1 || found.is_some() {
                     return Err(DatabaseCode::QueryShape.refuse(format!(
-                        "the query must answer one row with one column, found a row with {} columns{}",
+                        "the query must return one row with one column, found a row with {} columns{}",
                         row.len(),
                         if found.is_some() { " after another row" } else { "" }
                     )));
@@ -334,7 +334,7 @@ impl Session {
                 found = Some(value.unwrap_or_default().to_owned());
             }
         }
-        found.ok_or_else(|| DatabaseCode::QueryShape.refuse("the query answered no row"))
+        found.ok_or_else(|| DatabaseCode::QueryShape.refuse("the query returned no row"))
     }
 
     async fn batch(&self, sql: &str) -> Answer<Result<(), tokio_postgres::Error>> {
@@ -431,7 +431,7 @@ fn failed(error: &tokio_postgres::Error) -> Refusal {
             DatabaseCode::Admin.refuse(format!("the administrator's login may not do this: {}", told(error)))
         }
         Some(code) if *code == SqlState::LOCK_NOT_AVAILABLE => DatabaseCode::Ledger
-            .refuse(format!("another act holds the lock, or somebody blocks it: {}", told(error))),
+            .refuse(format!("another operation or session holds the lock: {}", told(error))),
         // 57P01 to 57P05, 25P03: the server ended the session, or is going down.
         Some(code) if code.code().starts_with("57P") || code.code() == "25P03" => {
             DatabaseCode::Unreachable.refuse(format!("the server ended the session: {}", told(error)))
@@ -445,7 +445,7 @@ fn failed(error: &tokio_postgres::Error) -> Refusal {
 }
 
 fn silent() -> Refusal {
-    DatabaseCode::Unreachable.refuse("the server did not answer within the statement's limit")
+    DatabaseCode::Unreachable.refuse("the server did not answer within the statement timeout")
 }
 
 /// The server's words, without the detail, which may hold row values.

@@ -77,7 +77,7 @@ impl Shuts for Postgres {
     }
 
     fn taken(work: &Work, rows: &LedgerRows) -> Answer<String> {
-        Ok(format!("taken: {}", kept(work, rows)?.unwrap_or_default().told()))
+        Ok(format!("revoked: {}", kept(work, rows)?.unwrap_or_default().told()))
     }
 }
 

@@ -26,7 +26,8 @@ pub(super) async fn told(session: &Session, database: &str) -> Answer<Option<Str
         .collect();
     Ok((!names.is_empty()).then(|| {
         format!(
-            "{}: a restore would leave them with the failed database, and their readers would have to begin anew",
+            "{}: a restore would leave them with the failed database, and their consumers would have to \
+             resynchronise",
             names.join(", ")
         )
     }))
@@ -39,9 +40,9 @@ pub(super) async fn left_behind(session: &Session, live: &str, kept: &[String]) 
         let [Some(slot), Some(plugin), Some(database), held] = row.as_slice() else { continue };
         let (name, plugin) = (sql::literal(slot), sql::literal(plugin));
         text.push_str(&format!(
-            "; replication slot {slot} stayed with {database} and holds {} of the server's log, more with every write: \
-             drop it (select pg_drop_replication_slot({name})), make it anew in {live} \
-             (select pg_create_logical_replication_slot({name}, {plugin})), and let its reader begin with a new copy",
+            "; replication slot {slot} stayed with {database} and holds {} of WAL, more with every \
+             write: drop it (select pg_drop_replication_slot({name})), recreate it in {live} (select \
+             pg_create_logical_replication_slot({name}, {plugin})), and resynchronise its consumer",
             held.as_deref().unwrap_or("some")
         ));
     }
@@ -50,8 +51,8 @@ pub(super) async fn left_behind(session: &Session, live: &str, kept: &[String]) 
         let aside = sql::name(database);
         if let Some(slot) = slot {
             text.push_str(&format!(
-                "; subscription {name} stayed with {database}, and its publisher keeps its log for it: drop the slot there (select \
-                 pg_drop_replication_slot({}))",
+                "; subscription {name} stayed with {database}, and its publisher retains WAL for it: \
+                 drop the slot there (select pg_drop_replication_slot({}))",
                 sql::literal(slot)
             ));
         }

@@ -54,7 +54,7 @@ impl Sessions for Session {
 
 fn seen(row: Row) -> Answer<DatabaseSession> {
     let [pid, login, address, program, kind, since, state] = <[Option<String>; 7]>::try_from(row)
-        .map_err(|_| DatabaseCode::QueryShape.refuse("the session list has another shape"))?
+        .map_err(|_| DatabaseCode::QueryShape.refuse("the session list has an unexpected format"))?
         .map(Option::unwrap_or_default);
     Ok(DatabaseSession { pid, login, address, program, kind, since, state })
 }

@@ -13,7 +13,7 @@ use crate::{Answer, DatabaseCode, Refusal, workspace::Workspace};
 use std::path::Path;
 
 pub(super) fn unkept(path: &Path, error: &std::io::Error) -> Refusal {
-    DatabaseCode::BackupPlace.refuse(format!("cannot keep {}: {error}", path.display()))
+    DatabaseCode::BackupPlace.refuse(format!("cannot save {}: {error}", path.display()))
 }
 
 /// What a copy of the structure is.

@@ -57,7 +57,7 @@ impl Swaps for Postgres {
             if held != proof.content {
                 drop_database(&server, &beside).await?;
                 return Err(DatabaseCode::BackupDiffers
-                    .refuse(format!("{copy} is {held} and was proven to be {}", proof.content)));
+                    .refuse(format!("{copy} is {held} and was verified as {}", proof.content)));
             }
         } else if let Some(point) = RestorePoint::of(set) {
             self.point_back(&found, &server, (set, &point, proof), &beside, &mark).await?;
@@ -118,7 +118,7 @@ impl Postgres {
             Ok(Held { content, .. }) => {
                 drop_database(server, beside).await?;
                 return Err(DatabaseCode::BackupDiffers.refuse(format!(
-                    "restored as {beside}, set {} gives content {content}; it was proven to hold {}",
+                    "restored as {beside}, backup {} has content checksum {content}; it was verified with {}",
                     set.manifest.set, proof.content
                 )));
             }
@@ -141,7 +141,9 @@ impl Postgres {
         let Some([Some(limit), Some(comment)]) =
             kept.into_iter().next().and_then(|row| <[Option<String>; 2]>::try_from(row).ok())
         else {
-            return Err(DatabaseCode::QueryShape.refuse("the live database does not say how it is limited"));
+            return Err(
+                DatabaseCode::QueryShape.refuse("cannot read the connection limits of the live database")
+            );
         };
         let failed = failed_name(session, &self.spec.name, set).await?;
         rename(session, &other, &self.spec.name, &failed).await?;
@@ -182,7 +184,7 @@ pub(super) async fn alone_in(act: &Session, other: &Session, from: &str, stateme
             }
             tokio::time::sleep(SAMPLE_GAP).await;
         };
-        tracing::warn!(database = from, %refusal, "nobody is turned out any more while it gets another name");
+        tracing::warn!(database = from, %refusal, "cannot end sessions while the database is renamed");
         std::future::pending::<Answer<()>>().await
     };
     tokio::select! {
@@ -195,7 +197,7 @@ pub(super) async fn alone_in(act: &Session, other: &Session, from: &str, stateme
 async fn turn_out(session: &Session, database: &str) -> Answer<()> {
     for seen in session.inside(database).await? {
         session.end(&seen).await?;
-        tracing::info!(database, session = %seen, "ended, as the database gets another name");
+        tracing::info!(database, session = %seen, "session ended because the database is being renamed");
     }
     Ok(())
 }

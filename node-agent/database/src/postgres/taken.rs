@@ -91,14 +91,14 @@ impl Taken {
             return Ok(Self::default());
         }
         serde_json::from_str(text).map_err(|error| {
-            DatabaseCode::NotReturned.refuse(format!("the captured value cannot be read: {error}"))
+            DatabaseCode::NotReturned.refuse(format!("the saved value cannot be read: {error}"))
         })
     }
 
     /// All of it, for the ledger.
     pub fn to_text(&self) -> Answer<String> {
         serde_json::to_string(self).map_err(|error| {
-            DatabaseCode::CapturedTooLarge.refuse(format!("what was taken cannot be written: {error}"))
+            DatabaseCode::CapturedTooLarge.refuse(format!("the revoked privileges cannot be saved: {error}"))
         })
     }
 
@@ -147,13 +147,13 @@ impl Taken {
     pub fn told(&self) -> String {
         let mut words = Vec::new();
         if let Some(connect) = &self.connect {
-            words.push(format!("connect from {}", some(connect.iter().map(|way| way.to.as_str()))));
+            words.push(format!("CONNECT of {}", some(connect.iter().map(|way| way.to.as_str()))));
         }
         if let Some(logins) = &self.logins {
             words.push(format!("the login of {}", some(logins.iter().map(String::as_str))));
         }
         if let Some(digest) = &self.in_ledger {
-            words.push(format!("what the ledger holds as {digest}"));
+            words.push(format!("the privileges saved in the fencing table as {digest}"));
         }
         if words.is_empty() { "nothing".to_owned() } else { words.join(" and ") }
     }
@@ -208,7 +208,7 @@ pub fn wanted(work: &Work, rows: &LedgerRows) -> Answer<Taken> {
     match taken.lacks(&captured).first() {
         None => Ok(taken),
         Some(foreign) => Err(DatabaseCode::NotReturned.refuse(format!(
-            "the captured value names {foreign}, which the ledger does not know as taken by this group"
+            "the saved value names {foreign}, which the fencing table does not list as locked out by this group"
         ))),
     }
 }

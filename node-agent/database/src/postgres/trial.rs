@@ -136,7 +136,7 @@ impl Postgres {
                 but = self.may_change(&session).await?;
             }
         }
-        Ok(format!("a new login gets in{but}; search path {path}"))
+        Ok(format!("a new login can connect{but}; search path {path}"))
     }
 
     /// Refuses an upgrade's login that could change none of the application's tables; tells of those that it cannot change.
@@ -167,7 +167,7 @@ impl Postgres {
             return refusal;
         }
         DatabaseCode::Admin.refuse(format!(
-            "{}. An upgrade gets a login of its own, made in that night: {}",
+            "{}. The migration uses a temporary login, created during the upgrade: {}",
             refusal.text,
             way_in(admin, instance, &self.spec.name, "all").await
         ))
@@ -180,7 +180,7 @@ impl Postgres {
         match Session::open(instance, &copy, login, Purpose::Inspect).await {
             Ok(_) => Ok(()),
             Err(refusal) if refusal.code == DatabaseCode::Admin => Err(DatabaseCode::Admin.refuse(format!(
-                "{}. Copies lie in databases of their own: {}",
+                "{}. Copies are separate databases: {}",
                 refusal.text,
                 way_in(&found.primary.session, instance, "all", &sql::name(&login.user)).await
             ))),

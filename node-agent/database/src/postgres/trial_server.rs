@@ -98,7 +98,7 @@ async fn unfit(live: &Session, there: &Session) -> Answer<Option<String>> {
     }
     if there.value(IS_SUPERUSER, &[]).await? != "true" {
         return Ok(Some(
-            "needs a superuser as its admin, who makes the live server's roles there".to_owned(),
+            "needs a superuser as its admin, to create the live server's roles there".to_owned(),
         ));
     }
     if there.value(WHICH, &[]).await? == live.value(WHICH, &[]).await? {

@@ -51,7 +51,7 @@ impl Postgres {
 }
 
 async fn unfit(found: &Found, live: &Session, standby: &Session) -> Answer<Option<String>> {
-    let stranger = format!("does not replay {}", found.primary.instance);
+    let stranger = format!("does not replicate {}", found.primary.instance);
     if !standby.is_in_recovery().await? || standby.value(SYSTEM, &[]).await? != found.place.system {
         return Ok(Some(stranger));
     }
@@ -79,6 +79,5 @@ async fn unfit(found: &Found, live: &Session, standby: &Session) -> Answer<Optio
         ));
     }
     let unlogged = standby.column(UNLOGGED, &[]).await?.join(", ");
-    Ok((!unlogged.is_empty())
-        .then(|| format!("has no rows of what is unlogged ({unlogged}); delete standby")))
+    Ok((!unlogged.is_empty()).then(|| format!("has no rows of unlogged tables ({unlogged}); delete standby")))
 }

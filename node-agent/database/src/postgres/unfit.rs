@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 const LIMIT: Duration = Duration::from_secs(3);
 
 /// What takes everything as it is.
-const OTHER_WAY: &str = "let the server copy the files: way_back = \"copy\"";
+const OTHER_WAY: &str = "let the server copy the files: backup_method = \"copy\"";
 
 /// What a server answers where a name leads nowhere: functions, tables, columns, types.
 const NOT_FOUND: [&str; 4] = ["42883", "42P01", "42703", "42704"];
@@ -87,8 +87,9 @@ impl Postgres {
                 Err(refusal) if refusal.code == DatabaseCode::Unreachable => return Err(refusal.clone()),
                 Err(refusal) if NOT_FOUND.iter().any(|code| refusal.text.contains(code)) => {
                     return Err(DatabaseCode::Unsupported.refuse(format!(
-                        "no dump of it can be restored: {about} runs a function that finds its names by a search path which is not the \
-                         application's: {}. Give the function one (alter function ... set search_path), or {OTHER_WAY}",
+                        "no dump of it can be restored: {about} runs a function that depends on a search \
+                         path which is not the application's: {}. Give the function one (alter function \
+                         ... set search_path), or {OTHER_WAY}",
                         refusal.text
                     )));
                 }
@@ -96,8 +97,8 @@ impl Postgres {
                 Err(_) => {}
                 Ok(_) => {
                     return Err(DatabaseCode::Unsupported.refuse(format!(
-                        "no dump of it can be restored: {about} would refuse a row that is there. Change the row or the constraint, or \
-                         {OTHER_WAY}"
+                        "no dump of it can be restored: {about} would reject an existing row. Change the \
+                         row or the constraint, or {OTHER_WAY}"
                     )));
                 }
             }

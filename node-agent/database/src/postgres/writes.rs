@@ -106,7 +106,7 @@ impl Held {
             .and_then(|row| <[Option<String>; 5]>::try_from(row).ok())
             .map(|columns| columns.map(Option::unwrap_or_default))
         else {
-            return Err(DatabaseCode::QueryShape.refuse("the server's counters have another shape"));
+            return Err(DatabaseCode::QueryShape.refuse("the server's counters have an unexpected format"));
         };
         Ok(Self { epoch, begun, stayed, sequences, settings, content })
     }
@@ -216,7 +216,7 @@ impl Writes for Postgres {
             return Ok(Written::Perhaps(UNPROVEN.to_owned()));
         }
         if !held.settings.is_empty() && held.settings != now.settings {
-            let why = "it does not hold what its set was proven to hold: its settings were changed";
+            let why = "it differs from the verified backup: its settings were changed";
             return Ok(Written::Perhaps(why.to_owned()));
         }
         // The server gives up as well: nobody waits for the answer any more.

@@ -97,7 +97,7 @@ impl Sqlite {
     pub(super) async fn backup_postcheck(&self, work: &Work, action: &DatabaseAction) -> Answer<Postcheck> {
         let directory = self.set_directory(action)?;
         self.on_files(work, move |this, work| match BackupSet::open(&directory)? {
-            None => Ok(Postcheck::NotYet(format!("{} holds no backup set", directory.display()))),
+            None => Ok(Postcheck::NotYet(format!("{} holds no backup", directory.display()))),
             Some(set) => {
                 this.still_good(work, &set, &this.live_path()?)?;
                 Ok(Postcheck::Proven(this.set_done(&set)))
@@ -148,7 +148,7 @@ impl Sqlite {
                 reprinted: Default::default(),
                 proven_at: content::value(&this.live_path()?, NOW)?,
                 evidence: format!(
-                    "restored as {scratch}, found whole, equal in {}, removed again",
+                    "restored as {scratch}, integrity checked, equal in {}, removed again",
                     live.told()
                 ),
             })
@@ -162,9 +162,11 @@ impl Sqlite {
             let set = this.set_of(work, &directory)?;
             Ok(match this.own_proof(work, &set)? {
                 Some(proof) => Postcheck::Proven(this.proof_done(&set, &proof)),
-                None => {
-                    Postcheck::NotYet(format!("{} has no proof under {}", directory.display(), work.token))
-                }
+                None => Postcheck::NotYet(format!(
+                    "{} has no verification record under {}",
+                    directory.display(),
+                    work.token
+                )),
             })
         })
         .await
@@ -219,7 +221,7 @@ impl Sqlite {
         let bytes: u64 = set.manifest.files.values().map(|entry| entry.bytes).sum();
         evidence::done_with(
             format!(
-                "set {} of {} taken {}, {bytes} bytes, manifest {}; content {} before and after",
+                "backup {} of {} taken {}, {bytes} bytes, manifest {}; content {} before and after",
                 set.manifest.set, self.name, set.manifest.taken_at, set.digest, set.manifest.after.counter
             ),
             self.outputs(set),
@@ -228,7 +230,7 @@ impl Sqlite {
 
     fn proof_done(&self, set: &BackupSet, proof: &Proof) -> Done {
         evidence::done_with(
-            format!("set {} proven {}: {}", set.manifest.set, proof.proven_at, proof.evidence),
+            format!("backup {} verified {}: {}", set.manifest.set, proof.proven_at, proof.evidence),
             self.outputs(set),
         )
     }

@@ -30,7 +30,7 @@ impl Sqlite {
             Err(_) => fs::remove_file(&file).or(Ok(())),
         };
         made.and(removed).map_err(|error| unusable(&file, error))?;
-        Ok(format!("made, synced and removed in {}", self.place.directory.display()))
+        Ok(format!("created, synced and removed in {}", self.place.directory.display()))
     }
 
     fn room(&self) -> Answer<String> {
@@ -43,7 +43,7 @@ impl Sqlite {
         let sets = backups(&self.name, &self.spec)?;
         space::enough(&sets, bytes)?;
         Ok(format!(
-            "{} holds twice {} MB, {} once",
+            "{} has space for twice {} MB, {} once",
             self.place.directory.display(),
             bytes.div_ceil(1_000_000),
             sets.display()

@@ -45,7 +45,7 @@ pub fn value(file: &Path, sql: &str) -> Answer<String> {
     let mut statement = connection.prepare(sql).map_err(|e| failed("ask", file, &e))?;
     if statement.column_count() != 1 {
         return Err(DatabaseCode::QueryShape
-            .refuse(format!("the query must answer one column, it has {}", statement.column_count())));
+            .refuse(format!("the query must return one column, it has {}", statement.column_count())));
     }
     let mut rows = statement.query([]).map_err(|e| failed("ask", file, &e))?;
     let text = match rows.next().map_err(|e| failed("ask", file, &e))? {
@@ -54,12 +54,12 @@ pub fn value(file: &Path, sql: &str) -> Answer<String> {
             ValueRef::Integer(number) => number.to_string(),
             ValueRef::Real(number) => number.to_string(),
             ValueRef::Text(text) => String::from_utf8_lossy(text).into_owned(),
-            ValueRef::Blob(_) => return Err(DatabaseCode::QueryShape.refuse("the query answers a blob")),
+            ValueRef::Blob(_) => return Err(DatabaseCode::QueryShape.refuse("the query returned a blob")),
         },
-        None => return Err(DatabaseCode::QueryShape.refuse("the query answered no row")),
+        None => return Err(DatabaseCode::QueryShape.refuse("the query returned no row")),
     };
     if rows.next().map_err(|e| failed("ask", file, &e))?.is_some() {
-        return Err(DatabaseCode::QueryShape.refuse("the query answered more than one row"));
+        return Err(DatabaseCode::QueryShape.refuse("the query returned more than one row"));
     }
     Ok(text)
 }
@@ -72,9 +72,9 @@ pub fn copy(from: &Path, to: &Path) -> Answer<()> {
     let connection = open(from)?;
     let mode: String = connection
         .pragma_query_value(None, "journal_mode", |row| row.get(0))
-        .map_err(|e| failed("look at", from, &e))?;
+        .map_err(|e| failed("inspect", from, &e))?;
     let name = part.to_str().ok_or_else(|| {
-        DatabaseCode::DoorFiles.refuse(format!("{} is not a name SQLite can be given", part.display()))
+        DatabaseCode::DoorFiles.refuse(format!("{} is not a valid file name for SQLite", part.display()))
     })?;
     connection.execute("vacuum into ?1", [name]).map_err(|e| failed("copy", from, &e))?;
     drop(connection);
@@ -83,8 +83,9 @@ pub fn copy(from: &Path, to: &Path) -> Answer<()> {
         copy.pragma_update_and_check(None, "journal_mode", "wal", |_row| Ok(()))
             .map_err(|e| failed("open", &part, &e))?;
     }
-    let rights = fs::metadata(from).map_err(|e| unfit("look at", from, &e))?;
-    fs::set_permissions(&part, rights.permissions()).map_err(|e| unfit("set the rights of", &part, &e))?;
+    let rights = fs::metadata(from).map_err(|e| unfit("inspect", from, &e))?;
+    fs::set_permissions(&part, rights.permissions())
+        .map_err(|e| unfit("set the permissions of", &part, &e))?;
     keep_owner(&part, &rights)?;
     durable::sync_file(&part).map_err(|e| unfit("sync", &part, &e))?;
     for suffix in BESIDE {
@@ -101,7 +102,7 @@ pub fn settle(file: &Path) -> Answer<()> {
     let moved: rusqlite::Result<i64> =
         connection.query_row("pragma wal_checkpoint(truncate)", [], |row| row.get(0));
     if !matches!(moved, Ok(0)) {
-        tracing::info!(file = %file.display(), "the write-ahead log stays, somebody holds the file open");
+        tracing::info!(file = %file.display(), "the write-ahead log cannot be truncated: another process has the file open");
     }
     Ok(())
 }
@@ -118,11 +119,11 @@ pub fn place(from: &Path, to: &Path) -> Answer<()> {
 /// The copy belongs to whom the original belongs, as far as this agent may give it away.
 fn keep_owner(file: &Path, wanted: &fs::Metadata) -> Answer<()> {
     use std::os::unix::fs::{MetadataExt, chown};
-    let found = fs::metadata(file).map_err(|e| unfit("look at", file, &e))?;
+    let found = fs::metadata(file).map_err(|e| unfit("inspect", file, &e))?;
     if (found.uid(), found.gid()) == (wanted.uid(), wanted.gid()) {
         return Ok(());
     }
-    chown(file, Some(wanted.uid()), Some(wanted.gid())).map_err(|e| unfit("give away", file, &e))
+    chown(file, Some(wanted.uid()), Some(wanted.gid())).map_err(|e| unfit("change the owner of", file, &e))
 }
 
 /// Removes a database file with what belongs to it.

@@ -82,7 +82,7 @@ impl Sqlite {
             let row = act.rows.door(&work.cluster).filter(|row| row.token == work.token);
             let Some(row) = row.filter(|row| row.state == DoorState::Shutting).cloned() else {
                 return Err(DatabaseCode::StaleToken.refuse(format!(
-                    "the door is no longer being shut with token {}, somebody else acted in between",
+                    "the lockout with token {} was overtaken by another operation",
                     work.token
                 )));
             };
@@ -94,7 +94,9 @@ impl Sqlite {
     pub(super) async fn shut_postcheck(&self, work: &Work) -> Answer<Postcheck> {
         let rows = self.on_files(work, |this, _work| ledger::look(&this.place)).await?;
         if rows.may_shut(&work.cluster, work.token)? == ActStatus::New {
-            return Ok(Postcheck::NotYet("the ledger does not say that the door is shut".to_owned()));
+            return Ok(Postcheck::NotYet(
+                "the fencing table does not show the database as locked out".to_owned(),
+            ));
         }
         Ok(Postcheck::Proven(self.shut_proof(work, &rows).await?))
     }
@@ -102,17 +104,17 @@ impl Sqlite {
     async fn shut_proof(&self, work: &Work, rows: &LedgerRows) -> Answer<Done> {
         if let Some(linked) = self.place.linked()? {
             return Err(DatabaseCode::DoorLeaks
-                .refuse(format!("{} exists again and names {linked}", self.place.link().display())));
+                .refuse(format!("{} exists again and points to {linked}", self.place.link().display())));
         }
         let live = self.live(rows)?;
         let quiet = self.prove_quiet(&self.place.file(&live), DatabaseCode::StrangerAfterShut).await?;
         let backup = if rows.granted_in(&work.cluster, work.rollout) {
-            "a grant of this rollout was open since the backup".to_owned()
+            "a migration attempt of this rollout was open since the backup".to_owned()
         } else {
             self.written_since(work, &live).await?
         };
         Ok(evidence::done(format!(
-            "door of {} shut with token {}: link current -> {live} taken away; {quiet}; {backup}",
+            "database {} locked out with token {}: link current -> {live} removed; {quiet}; {backup}",
             self.place.directory.display(),
             work.token
         )))
@@ -146,7 +148,7 @@ impl Sqlite {
                 (Some(_), ActStatus::New) => Ok(Precheck::Ready { captured: String::new() }),
                 (None, _) => Ok(Precheck::Mismatch {
                     expected: match standing {
-                        ActStatus::New => "a door that this group keeps shut, or the link current".to_owned(),
+                        ActStatus::New => "a database lockout by this group, or the link current".to_owned(),
                         ActStatus::Again => "the link current, which this step set".to_owned(),
                     },
                     found: format!("no link in {}", this.place.directory.display()),
@@ -173,8 +175,9 @@ impl Sqlite {
                     }
                     // Nothing was taken; the link must be there.
                     None => this.place.linked()?.ok_or_else(|| {
-                        DatabaseCode::DoorNotShut
-                            .refuse("this group does not keep the door shut, so nothing is given back")
+                        DatabaseCode::DoorNotShut.refuse(
+                            "this group has not locked out the database, so there is nothing to unlock",
+                        )
                     })?,
                 };
                 act.audit(work, "open-door", &format!("current -> {live}"))?;
@@ -194,7 +197,9 @@ impl Sqlite {
         self.on_files(work, |this, work| {
             let rows = ledger::look(&this.place)?;
             if rows.may_open(&work.cluster, work.token)? == ActStatus::New {
-                return Ok(Postcheck::NotYet("the ledger does not say that the door is open".to_owned()));
+                return Ok(Postcheck::NotYet(
+                    "the fencing table does not show the database as unlocked".to_owned(),
+                ));
             }
             Ok(Postcheck::Proven(this.open_proof(work, &rows)?))
         })
@@ -209,12 +214,14 @@ impl Sqlite {
         };
         let ours = rows.door(&work.cluster).filter(|door| door.token == work.token);
         if let Some(door) = ours.filter(|door| door.live != linked) {
-            return Err(DatabaseCode::NotReturned
-                .refuse(format!("current names {linked}, the ledger says {} is live", door.live)));
+            return Err(DatabaseCode::NotReturned.refuse(format!(
+                "current points to {linked}, but the fencing table says {} is live",
+                door.live
+            )));
         }
         if !self.place.file(&linked).exists() {
             return Err(
-                DatabaseCode::NotReturned.refuse(format!("current names {linked}, which does not exist"))
+                DatabaseCode::NotReturned.refuse(format!("current points to {linked}, which does not exist"))
             );
         }
         let done = evidence::done(format!("link current -> {linked}{}", self.diverted_told()?));

@@ -28,8 +28,9 @@ impl Sqlite {
         let around = Around {
             database: self.spec.name.clone(),
             sessions: look.openers.into_iter().map(session).collect(),
-            blind: (look.hidden > 0)
-                .then(|| format!("{} processes of other users are closed to this agent", look.hidden)),
+            blind: (look.hidden > 0).then(|| {
+                format!("{} processes of other users cannot be inspected by this agent", look.hidden)
+            }),
             advisory: None,
             sql_sessions: false,
         };

@@ -56,8 +56,9 @@ impl Sqlite {
                 let door = this.door(work, &act.rows)?;
                 this.replace_live(act, &door, &granted, mark)?;
                 let row = act.rows.grant(&work.cluster, work.token).cloned().ok_or_else(|| {
-                    DatabaseCode::StaleToken
-                        .refuse("the grant vanished from the ledger while its file was made")
+                    DatabaseCode::StaleToken.refuse(
+                        "the migration attempt disappeared from the fencing table while its file was created",
+                    )
                 })?;
                 act.put_grant(&GrantRow { state: GrantState::Open, ..row })?;
                 act.audit(work, "admit-holder", &format!("{holder} is given {granted}"))
@@ -70,7 +71,9 @@ impl Sqlite {
         self.on_files(work, |this, work| {
             let rows = ledger::look(&this.place)?;
             if rows.may_admit(&work.cluster, work.token)? == ActStatus::New {
-                return Ok(Postcheck::NotYet("the ledger does not say that the grant is open".to_owned()));
+                return Ok(Postcheck::NotYet(
+                    "the fencing table does not show the migration attempt as open".to_owned(),
+                ));
             }
             Ok(Postcheck::Proven(this.admit_proof(work, &rows)?))
         })
@@ -82,15 +85,17 @@ impl Sqlite {
         let path = self.place.file(&granted);
         let live = self.door(work, rows)?.live;
         if live != granted || !path.exists() {
-            return Err(DatabaseCode::DoorFiles
-                .refuse(format!("grant {} was given {granted}, but {live} is live", work.token)));
+            return Err(DatabaseCode::DoorFiles.refuse(format!(
+                "migration attempt {} was given {granted}, but {live} is live",
+                work.token
+            )));
         }
         if let Some(linked) = self.place.linked()? {
-            return Err(DatabaseCode::DoorLeaks.refuse(format!("current exists and names {linked}")));
+            return Err(DatabaseCode::DoorLeaks.refuse(format!("current exists and points to {linked}")));
         }
         Ok(evidence::done_with(
             format!(
-                "grant {} open: {granted} is known to its holder alone{}",
+                "migration attempt {} open: only the migrating node knows {granted}{}",
                 work.token,
                 self.diverted_told()?
             ),
@@ -112,7 +117,7 @@ impl Sqlite {
         let Some(live) = live else { return Ok(()) };
         let stays = self.nobody(&self.place.file(&live)).await?.err();
         self.on_files(work, move |this, work| {
-            let mut told = "nobody has it open".to_owned();
+            let mut told = "no process has it open".to_owned();
             let mut fresh = None;
             if let Some(openers) = stays {
                 // It cannot be ended from here, and it may be frozen: what it writes from now on is diverted.
@@ -170,7 +175,9 @@ impl Sqlite {
     pub(super) async fn close_postcheck(&self, work: &Work) -> Answer<Postcheck> {
         let rows = self.on_files(work, |this, _work| ledger::look(&this.place)).await?;
         if rows.may_close(&work.cluster, work.token)? == ActStatus::New {
-            return Ok(Postcheck::NotYet("the ledger does not say that the grant is closed".to_owned()));
+            return Ok(Postcheck::NotYet(
+                "the fencing table does not show the migration attempt as closed".to_owned(),
+            ));
         }
         let done = self.close_proof(work, &rows).await?;
         Ok(Postcheck::Proven(self.left(work, done).await))
@@ -180,7 +187,10 @@ impl Sqlite {
         let live = self.live(rows)?;
         let quiet = self.prove_quiet(&self.place.file(&live), DatabaseCode::SessionsRemain).await?;
         let diverted = self.on_files(work, |this, _work| this.diverted_told()).await?;
-        Ok(evidence::done(format!("grant {} closed: {live} is live; {quiet}{diverted}", work.token)))
+        Ok(evidence::done(format!(
+            "migration attempt {} closed: {live} is live; {quiet}{diverted}",
+            work.token
+        )))
     }
 
     /// Copies the live file, if an earlier life has not done so and fenced it already. Answers how far the original
@@ -220,6 +230,6 @@ impl Sqlite {
     pub(super) fn door(&self, work: &Work, rows: &LedgerRows) -> Answer<DoorRow> {
         rows.door(&work.cluster)
             .cloned()
-            .ok_or_else(|| DatabaseCode::DoorNotShut.refuse("the door was never shut by this group"))
+            .ok_or_else(|| DatabaseCode::DoorNotShut.refuse("this group never locked out the database"))
     }
 }

@@ -35,7 +35,9 @@ impl FromStr for Written {
             (Some(Ok(salt)), Some(Ok(commits)), Some(Ok(changes)), None) => {
                 Ok(Self { salt, commits, changes })
             }
-            _unreadable => Err(DatabaseCode::Ledger.refuse(format!("the ledger holds the mark {text:?}"))),
+            _unreadable => {
+                Err(DatabaseCode::Ledger.refuse(format!("the fencing table has the invalid mark {text:?}")))
+            }
         }
     }
 }

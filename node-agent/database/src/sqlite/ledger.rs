@@ -209,7 +209,8 @@ fn same_place(connection: &Connection, place: &Place) -> Answer<()> {
     match known.into_iter().find(|(inode, _)| *inode != now) {
         None => Ok(()),
         Some((inode, directory)) => Err(DatabaseCode::TwinDatabase.refuse(format!(
-            "the ledger in {} was made in {directory} (inode {inode}) and is now in inode {now}: one of both is a copy",
+            "the fencing table in {} was created in {directory} (inode {inode}) and is now in inode \
+             {now}: one of the two is a copy",
             place.directory.display()
         ))),
     }
@@ -283,9 +284,10 @@ fn collect<T>(
 }
 
 fn number(value: u64) -> Answer<i64> {
-    i64::try_from(value).map_err(|_| DatabaseCode::Ledger.refuse(format!("{value} does not fit the ledger")))
+    i64::try_from(value)
+        .map_err(|_| DatabaseCode::Ledger.refuse(format!("{value} does not fit the fencing table")))
 }
 
 fn unusable(act: &str, error: &rusqlite::Error) -> Refusal {
-    DatabaseCode::Ledger.refuse(format!("cannot {act} the ledger: {error}"))
+    DatabaseCode::Ledger.refuse(format!("cannot {act} the fencing table: {error}"))
 }

@@ -96,7 +96,7 @@ impl Sqlite {
         match rows.doors.iter().find(|door| door.state != DoorState::Open) {
             Some(door) => Ok(door.live.clone()),
             None => Err(DatabaseCode::DoorFiles.refuse(format!(
-                "{} does not exist, and the ledger knows of no door that took it away",
+                "{} does not exist, and the fencing table shows no lockout that removed it",
                 self.place.link().display()
             ))),
         }
@@ -141,10 +141,10 @@ impl Sqlite {
             Ok(look) => {
                 let hidden = match look.hidden {
                     0 => String::new(),
-                    some => format!(", {some} processes of other users could not be looked at"),
+                    some => format!(", {some} processes of other users could not be inspected"),
                 };
                 Ok(format!(
-                    "in {SAMPLES} looks {} ms apart no other process has {} open{hidden}",
+                    "in {SAMPLES} checks {} ms apart no other process has {} open{hidden}",
                     SAMPLE_GAP.as_millis(),
                     file.display()
                 ))
@@ -170,7 +170,7 @@ impl Sqlite {
 
     fn minted(&self) -> Done {
         evidence::done_with(
-            "this door needs no credential; the holder is given a path",
+            "SQLite needs no temporary login; the migrating node is given a path",
             [(StepValue::Verifier.of(&self.name), NO_VERIFIER.to_owned())],
         )
     }

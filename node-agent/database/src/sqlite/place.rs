@@ -62,7 +62,7 @@ impl Place {
     pub fn inode(&self) -> Answer<u64> {
         fs::metadata(&self.directory)
             .map(|meta| meta.ino())
-            .map_err(|e| unfit("look at", &self.directory, &e))
+            .map_err(|e| unfit("inspect", &self.directory, &e))
     }
 
     /// Name of the file the link points to; `None` when there is no link.

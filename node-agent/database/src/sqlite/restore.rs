@@ -86,20 +86,20 @@ impl Sqlite {
         let directory = self.set_directory(action)?;
         Ok(match self.restored(work, directory).await? {
             Some(done) => Postcheck::Proven(done),
-            None => Postcheck::NotYet("the ledger does not say that the set is restored".to_owned()),
+            None => Postcheck::NotYet("the fencing table does not show the backup as restored".to_owned()),
         })
     }
 
     fn swap_proof(&self, rows: &LedgerRows, set: &BackupSet) -> Answer<Done> {
         if let Some(linked) = self.place.linked()? {
             return Err(DatabaseCode::DoorLeaks
-                .refuse(format!("{} exists again and names {linked}", self.place.link().display())));
+                .refuse(format!("{} exists again and points to {linked}", self.place.link().display())));
         }
         let live = self.live(rows)?;
         self.same(&live, set)?;
         let kept: Vec<String> = ledger::fenced(&self.place)?.into_keys().collect();
         Ok(evidence::done(format!(
-            "{live} is set {} of {}, content {}; kept: {}{}",
+            "{live} is backup {} of {}, content {}; kept: {}{}",
             set.manifest.set,
             set.manifest.taken_at,
             set.manifest.after.counter,
@@ -115,7 +115,7 @@ impl Sqlite {
             return Ok(());
         }
         Err(DatabaseCode::BackupDiffers.refuse(format!(
-            "{file} holds content {found}; set {} was taken of {}",
+            "{file} has content checksum {found}; backup {} was taken with {}",
             set.manifest.set, set.manifest.after.counter
         )))
     }
@@ -127,7 +127,7 @@ impl Sqlite {
         match set.proof()?.filter(|proof| proof.rollout == work.rollout) {
             Some(_) => Ok(set),
             None => Err(DatabaseCode::BackupUnproven.refuse(format!(
-                "set {} has no proof of this rollout, so it is not restored",
+                "backup {} was not verified in this rollout, so it is not restored",
                 directory.display()
             ))),
         }

@@ -103,14 +103,14 @@ impl SqlServer {
         let numbers = sizes.first().map(|row| row.each_ref().map(|text| text.parse::<u64>().ok()));
         match numbers {
             Some([Some(bytes), Some(free)]) if free >= bytes => Ok(format!(
-                "{} MB free for a copy of {} MB where the database's files are; the server does not tell how much its \
-                     directory of backups has, which needs as much",
+                "{} MB free for a copy of {} MB where the database's files are; the server does not \
+                 report the free space of its backup directory, which needs as much",
                 free / 1_000_000,
                 bytes.div_ceil(1_000_000)
             )),
             Some([Some(bytes), Some(free)]) => Err(DatabaseCode::BackupPlace
                 .refuse(format!("the server has {free} bytes free where the database has {bytes}"))),
-            Some(_) | None => Err(DatabaseCode::QueryShape.refuse("the server does not tell a size")),
+            Some(_) | None => Err(DatabaseCode::QueryShape.refuse("the server does not report a size")),
         }
     }
 }

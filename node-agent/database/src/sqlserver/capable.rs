@@ -75,7 +75,7 @@ async fn make_login(session: &Session) -> Answer<String> {
         ))
         .await?;
     session.run(&format!("drop login {login}")).await?;
-    Ok("made switched off, and dropped".to_owned())
+    Ok("a disabled test login was created and dropped".to_owned())
 }
 
 /// A database of our own, to nowhere: a file would stay with the server, which has no statement that deletes it.
@@ -87,13 +87,15 @@ async fn back_up(session: &Session, snapshots: bool) -> Answer<String> {
     let quoted = sql::name(&name);
     session.run(&format!("create database {quoted}")).await?;
     let done = if snapshots {
-        snapshot::try_out(session, &name).await.map(|()| "a snapshot of an empty one was made and dropped")
+        snapshot::try_out(session, &name)
+            .await
+            .map(|()| "a snapshot of an empty database was created and dropped")
     } else {
         let backup = format!("backup database {quoted} to disk = N'NUL' with copy_only, checksum");
         session
             .run(&backup)
             .await
-            .map(|()| "an empty one was backed up to nowhere; restoring is tried by the proof alone")
+            .map(|()| "an empty database was backed up to NUL; a restore is tested only when the backup is verified")
     };
     drop_ours(session, &name).await?;
     done.map(str::to_owned)

@@ -63,7 +63,7 @@ impl Ledger for MsSql {
         purpose: Purpose,
     ) -> Answer<Server<MsSql>> {
         let session = MsSql::open(instance, None, login, purpose).await?.ok_or_else(|| {
-            DatabaseCode::Admin.refuse(format!("{instance} lets {} not into master", login.user))
+            DatabaseCode::Admin.refuse(format!("{instance} denies {} access to master", login.user))
         })?;
         let address = session.value(PLACE).await?;
         let (instance, name) = (instance.clone(), name.to_owned());
@@ -77,15 +77,16 @@ impl Ledger for MsSql {
         if !got.starts_with('-') {
             return Ok(());
         }
-        Err(DatabaseCode::Ledger
-            .refuse(format!("another act holds the lock {LEDGER} of the server: sp_getapplock says {got}")))
+        Err(DatabaseCode::Ledger.refuse(format!(
+            "another operation holds the lock {LEDGER} of the server: sp_getapplock says {got}"
+        )))
     }
 
     async fn still_ours(session: &Session) -> Answer<()> {
         if session.value(HELD).await? == "Exclusive" {
             return Ok(());
         }
-        Err(DatabaseCode::Ledger.refuse(format!("this act does not hold the lock {LEDGER} any more")))
+        Err(DatabaseCode::Ledger.refuse(format!("this operation lost the lock {LEDGER}")))
     }
 
     async fn release(session: &Session) -> Answer<()> {
@@ -107,7 +108,7 @@ impl Ledger for MsSql {
             format!("select address from lockkeeper.dbo.target_1 where name = {}", literal(&server.name));
         match server.session.column(&known).await?.into_iter().next() {
             Some(address) if address != server.address => Err(DatabaseCode::TwinDatabase.refuse(format!(
-                "database {} was known at {address} and is now found at {}: one of both is a copy",
+                "database {} was known at {address} and is now found at {}: one of the two is a copy",
                 server.name, server.address
             ))),
             Some(_) | None => Ok(()),

@@ -85,7 +85,8 @@ impl Logins for MsSql {
         match principals::mighty_owner(session, &spec.name, &accounts).await? {
             None => Ok(()),
             Some(owner) => Err(DatabaseCode::MightyOwner.refuse(format!(
-                "{} is TRUSTWORTHY and belongs to {owner:?}, who could let others in: the holder could do it in that name",
+                "{} is TRUSTWORTHY and belongs to {owner:?}, who could lift the lockout: the migration \
+                 could act as that owner",
                 spec.name
             ))),
         }
@@ -122,12 +123,12 @@ impl Logins for MsSql {
         }
         let owns = session.column(&about(OWNS)).await?;
         if !owns.is_empty() {
-            return Ok(format!("kept switched off, as it has these: {}", owns.join(", ")));
+            return Ok(format!("kept disabled, as it owns: {}", owns.join(", ")));
         }
         let drop_user = format!("if user_id({text}) is not null drop user {quoted}");
         // Keys, catalogs, services of the broker and much else may have an owner.
         if let Err(error) = session.try_rows(&sql::within(&spec.name, &drop_user)).await? {
-            return Ok(format!("kept switched off, as the server does not drop its user: error {error}"));
+            return Ok(format!("kept disabled, as the server does not drop its user: error {error}"));
         }
         session.run(&format!("if suser_id({text}) is not null drop login {quoted}")).await?;
         Ok("dropped".to_owned())

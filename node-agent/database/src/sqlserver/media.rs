@@ -51,7 +51,7 @@ impl Medium {
             (Some(file), Some(name)) => {
                 Ok(Self { file: file.clone(), name: name.clone(), parts: (0..).map_while(part).collect() })
             }
-            _ => Err(DatabaseCode::BackupDamaged.refuse("the set does not say where its backup is")),
+            _ => Err(DatabaseCode::BackupDamaged.refuse("the manifest does not name the backup file")),
         }
     }
 
@@ -74,9 +74,7 @@ impl Medium {
         session.run(&backup(database, medium)).await?;
         let receipt = session.texts::<5>(&RECEIPT.replace("{medium}", &literal(medium))).await?;
         let Some([file, uuid, bytes, lsn, sums]) = receipt.into_iter().next() else {
-            return Err(
-                DatabaseCode::BackupDamaged.refuse("the server kept no receipt of the backup in msdb")
-            );
+            return Err(DatabaseCode::BackupDamaged.refuse("the server kept no record of the backup in msdb"));
         };
         if sums != "1" {
             return Err(DatabaseCode::BackupDamaged.refuse(format!("{file} was taken without checksums")));

@@ -70,14 +70,15 @@ impl Dialect for MsSql {
 
 #[async_trait]
 impl Engine for MsSql {
-    const WORDS: Words =
-        Words { engine: "SQL Server", a_login: "a login", off: "switched off", on: "enabled" };
+    const WORDS: Words = Words { engine: "SQL Server", a_login: "a login", off: "disabled", on: "enabled" };
     const RESERVED: &'static [&'static str] = &["master", "model", "msdb", "tempdb", "distribution", LEDGER];
 
     fn accepts(spec: &DatabaseSpec) -> Answer<()> {
         if spec.unproven.is_empty() {
-            return Err(DatabaseCode::Unsupported
-                .refuse("SQL Server is not proven on a real server, and nobody accepted that (`unproven`)"));
+            return Err(DatabaseCode::Unsupported.refuse(
+                "SQL Server support is not tested on a real server; accept that with `accept_untested` \
+                 in the cluster file",
+            ));
         }
         Ok(())
     }

@@ -62,7 +62,7 @@ impl Protocol for MsSql {
                 told(&error),
                 // The same is said of a wrong password, of a login that is not there, and where only Windows' accounts may log in.
                 if matches!(error.code(), 18452 | 18456) && !login.user.contains('\\') {
-                    "; if the password is right, the server may allow accounts of Windows alone: name one as DOMAIN\\USER, or switch it to mixed mode"
+                    "; if the password is right, the server may allow only Windows accounts: name one as DOMAIN\\USER, or switch it to mixed mode"
                 } else {
                     ""
                 }
@@ -133,8 +133,8 @@ fn authentication(login: &Login) -> Answer<AuthMethod> {
     return Ok(AuthMethod::windows(user, password));
     #[cfg(unix)]
     Err(DatabaseCode::Unsupported.refuse(format!(
-        "{user} is an account of Windows, as which only an agent on Windows can log in: name such agents as `executors`, or make \
-         a login of SQL Server itself"
+        "{user} is a Windows account, which only an agent on Windows can use: name such agents as \
+         `executors`, or create a SQL Server login"
     )))
 }
 
@@ -165,7 +165,7 @@ fn refused(error: &TokenError) -> Refusal {
         }
         // The server cannot write a backup there, or has no room for a restored copy.
         3201 | 3202 | 3257 => DatabaseCode::BackupPlace.refuse(told(error)),
-        1205 | 1222 => DatabaseCode::Ledger.refuse(format!("somebody else holds a lock: {}", told(error))),
+        1205 | 1222 => DatabaseCode::Ledger.refuse(format!("another session holds a lock: {}", told(error))),
         596 | 6005 => {
             DatabaseCode::Unreachable.refuse(format!("the server ended the session: {}", told(error)))
         }

@@ -71,12 +71,14 @@ impl SqlServer {
         let mut against = found.server.session.column(&UNFIT.replace("{database}", &name(database))).await?;
         against.dedup();
         let others = self.snapshots(found).await?.into_iter().filter(|[other, _]| !other.starts_with(PREFIX));
-        against.extend(others.map(|[other, _]| format!("the snapshot {other}, and only one may be there")));
+        against.extend(others.map(|[other, _]| format!("the snapshot {other}, and only one may exist")));
         if against.is_empty() {
             return Ok("nothing would be lost, and no other snapshot is in the way".to_owned());
         }
-        Err(DatabaseCode::Unsupported
-            .refuse(format!("{database} has {}; way_back = \"dump\" can bring it back", against.join("; "))))
+        Err(DatabaseCode::Unsupported.refuse(format!(
+            "{database} has {}; backup_method = \"dump\" can restore it",
+            against.join("; ")
+        )))
     }
 
     /// Drops those of earlier sets: a database that has one is neither reverted to another, nor restored.

@@ -124,7 +124,7 @@ impl Activity for MsSql {
         let ids = session.column(&PREPARED.replace("{database}", &literal(database))).await?;
         Ok(ids
             .iter()
-            .map(|id| format!("{id}, which MS DTC must settle, or KILL 'ID' WITH COMMIT or ROLLBACK"))
+            .map(|id| format!("{id}, which MS DTC must resolve, or KILL 'ID' WITH COMMIT or ROLLBACK"))
             .collect())
     }
 

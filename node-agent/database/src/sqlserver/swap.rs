@@ -59,7 +59,8 @@ impl Swaps for SqlServer {
     async fn kept(&self, found: &Found) -> Answer<String> {
         if self.spec.way_back == WayBack::Snapshot {
             return Ok(
-                "what failed is overwritten, and log backups need a full backup before they go on".to_owned()
+                "the failed database is overwritten, and log backups need a full backup before they continue"
+                    .to_owned(),
             );
         }
         let like = sql::literal(&failed(&self.spec.name));
@@ -105,7 +106,7 @@ impl SqlServer {
             return Ok(());
         }
         Err(DatabaseCode::BackupDiffers.refuse(format!(
-            "{database} holds content {content}; set {} was proven to hold {}",
+            "{database} has content checksum {content}; backup {} was verified with {}",
             set.manifest.set, proof.content
         )))
     }

@@ -86,7 +86,7 @@ pub async fn open(instance: &Instance, authority: &Path) -> Answer<Wire> {
     let name = ServerName::try_from(instance.host.clone()).map_err(|error| gone(error.to_string()))?;
     let (tcp, answer) = greet(instance).await.map_err(|error| gone(error.to_string()))?;
     if !matches!(encryption(&answer), Some(ON | REQUIRED)) {
-        return Err(gone("it does not encrypt".to_owned()));
+        return Err(gone("it does not offer TLS".to_owned()));
     }
     let connector = TlsConnector::from(Arc::new(config));
     let refused = |error: io::Error| {

@@ -40,7 +40,7 @@ async fn a_whole_rollout_lets_one_holder_in_and_gives_everything_back() {
     assert!(proof.evidence.contains("4 tables, 552 rows"), "{}", proof.evidence);
     let shut = rollout.step(&executor, "n1", Do::Shut, token(14)).await;
     assert!(shut.evidence.contains("nothing was written since the backup"), "{}", shut.evidence);
-    assert!(shut.evidence.contains("ledger: advisory"), "{}", shut.evidence);
+    assert!(shut.evidence.contains("fencing table: advisory"), "{}", shut.evidence);
     assert_eq!(rollout.captured.as_deref(), Some(r#"{"logins":["app@%","reporting@%"]}"#));
     assert!(!bed.can_enter("app") && !bed.can_enter("reporting"));
     // A log-in is listed until the server is through with refusing it.
@@ -57,7 +57,7 @@ async fn a_whole_rollout_lets_one_holder_in_and_gives_everything_back() {
     let busy = executor.before_start("").await.unwrap();
     assert_eq!((busy.busy.len(), busy.schema), (2, None), "{:?}", busy.busy);
     assert!(
-        busy.busy[0].contains("of n2 is open") && busy.busy[1].contains("the door is shut"),
+        busy.busy[0].contains("of n2 is open") && busy.busy[1].contains("the database is locked out"),
         "{:?}",
         busy.busy
     );

@@ -40,16 +40,16 @@ async fn only_who_wrote_nothing_that_stayed_left_the_database_untouched() {
         rollout.step(&executor, "n1", what, token(index)).await;
     }
     for (index, sql, why) in [
-        (20, "select count(*) from prices", "by what the server remembers nothing was written"),
+        (20, "select count(*) from prices", "by the server's statistics nothing was written"),
         (
             21,
             "begin; update prices set amount = amount * 100; rollback",
-            "nothing was written|proven to hold",
+            "nothing was written|equals the verified backup",
         ),
         (
             22,
             "update prices set amount = amount + 1; update prices set amount = amount - 1",
-            "proven to hold",
+            "equals the verified backup",
         ),
     ] {
         grant(&bed, &mut rollout, index).await;

@@ -213,7 +213,7 @@ async fn who_a_view_acts_as_keeps_its_privileges_and_is_locked() {
     let executor = bed.adapter("n1");
     let acts = executor.capabilities().await;
     let (_, seen) = acts.iter().find(|(act, _)| *act == "keep everybody out").unwrap();
-    assert!(seen.as_ref().unwrap().ends_with("act as them: app@%"), "{seen:?}");
+    assert!(seen.as_ref().unwrap().ends_with("have them as definer: app@%"), "{seen:?}");
     let mut rollout = Rollout::new("c-1");
     rollout.step(&executor, "n1", Do::Shut, token(14)).await;
     assert!(!bed.logins().contains("app"));

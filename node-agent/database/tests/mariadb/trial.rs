@@ -143,7 +143,7 @@ async fn what_cannot_be_kept_apart_is_not_tried() {
     let copy = copied(&adapter, None).await.unwrap();
     let tables = "select count(*) from information_schema.tables where table_schema = 'appdb'";
     assert_eq!(tool(&*copy, &["appdb", "-e", tables]).await.unwrap(), "0");
-    assert!(copy.refused().unwrap().contains("by its name"));
+    assert!(copy.refused().unwrap().contains("live database by name"));
     for query in [tables, "select count(*) from appdb.record"] {
         assert!(
             copy.value(query).await.unwrap_err().text.contains("schema.query names a database"),
@@ -170,7 +170,7 @@ async fn rows_that_no_dump_gives_back_fail_by_day() {
     };
     let adapter = bed.adapter("n1");
     let refused = adapter.copier().unwrap().copy(None, &writes).await.err().unwrap().to_string();
-    assert!(refused.contains("LK5222") && refused.contains("rows of dated do not"), "{refused}");
+    assert!(refused.contains("LK5222") && refused.contains("rows of dated change"), "{refused}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -243,7 +243,7 @@ async fn a_server_with_a_replica_gives_no_more_than_the_room_that_was_named() {
         () = tried => panic!("it went on"),
         why = disks.running_out(Some(40_000_000)) => why,
     };
-    assert!(why.ends_with("more than nine tenths of the 40 MB of --room on the server's replicas"), "{why}");
+    assert!(why.ends_with("more than 90% of the 40 MB of --room on the server's replicas"), "{why}");
     copier.clean().await.unwrap();
     assert_eq!(bed.databases("lk\\_trial"), "");
 }

@@ -76,7 +76,7 @@ async fn a_row_that_would_not_be_taken_back_is_found_by_day() {
     ] {
         bed.server.sql("appdb", broken);
         let refused = refused().await;
-        assert!(refused.contains(told) && refused.contains("way_back"), "{refused}");
+        assert!(refused.contains(told) && refused.contains("backup_method"), "{refused}");
         bed.server.sql("appdb", mended);
     }
     assert_eq!(refused().await, "");

@@ -72,7 +72,7 @@ async fn the_servers_own_copy_leads_back_as_often_as_it_is_needed() {
         rollout.step(&executor, "n1", Do::Quiet, token(round + 1)).await;
         rollout.step(&executor, "n1", Do::Shut, token(round + 2)).await;
         let done = rollout.step(&executor, "n1", Do::Restore, token(round + 3)).await;
-        assert!(done.evidence.contains("as proven"), "{}", done.evidence);
+        assert!(done.evidence.contains("as verified"), "{}", done.evidence);
         assert_eq!(bed.server.sql("appdb", CONTENT), before);
         assert_eq!(databases(&bed), format!("appdb,{failed},lk_copy_main_1_12"));
         assert!(!bed.can_enter("app"), "the door is still shut");

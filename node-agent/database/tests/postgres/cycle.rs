@@ -57,7 +57,7 @@ async fn a_whole_rollout_lets_one_holder_in_and_gives_everything_back() {
     let busy = executor.before_start("").await.unwrap();
     assert_eq!((busy.busy.len(), busy.schema), (2, None), "{:?}", busy.busy);
     assert!(
-        busy.busy[0].contains("of n2 is open") && busy.busy[1].contains("the door is shut"),
+        busy.busy[0].contains("of n2 is open") && busy.busy[1].contains("the database is locked out"),
         "{:?}",
         busy.busy
     );

@@ -144,9 +144,9 @@ async fn a_server_that_is_not_seen_gives_no_more_than_the_room_that_was_named() 
     // The night never asks who keeps the log, so a site that hides it is still tried.
     let in_each = |sql| ["postgres", "appdb"].map(|database| bed.server.sql(database, sql));
     in_each("revoke select on pg_stat_replication from public");
-    assert!(too_small(200_000_000).await.unwrap().ends_with("and whatever keeps the server's log"));
+    assert!(too_small(200_000_000).await.unwrap().ends_with("and the storage of the server's WAL"));
     assert_eq!(too_small(300_000_000).await, None);
     in_each("grant select on pg_stat_replication to public");
     let why = broken_off(&bed, &adapter, Some(30_000_000)).await;
-    assert!(why.ends_with(&format!("more than nine tenths of the 30 MB of --room {named}")), "{why}");
+    assert!(why.ends_with(&format!("more than 90% of the 30 MB of --room {named}")), "{why}");
 }

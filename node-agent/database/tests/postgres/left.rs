@@ -63,7 +63,7 @@ async fn who_wrote_nothing_that_stayed_left_the_database_untouched() {
         ),
         (
             "update prices set amount = amount + 1; analyze prices; update prices set amount = amount - 1",
-            "what its set was proven",
+            "the verified backup",
         ),
     ];
     for (index, (sql, why)) in (20..).zip(harmless) {
@@ -82,10 +82,7 @@ async fn a_first_step_that_was_committed_is_seen_and_the_set_brings_the_old_rows
     let (bed, mut rollout) = granted().await;
     tool(&bed, &rollout, 20, "update prices set amount = amount * 100").await;
     let (judged, _) = closed(&bed, &mut rollout, 20).await;
-    assert!(
-        judged.starts_with("23 as before, but it does not hold what its set was proven to hold"),
-        "{judged}"
-    );
+    assert!(judged.starts_with("23 as before, but its content differs from the verified backup"), "{judged}");
     // A second grant that does nothing does not make it untouched.
     grant(&bed, &mut rollout, 25).await;
     assert_ne!(closed(&bed, &mut rollout, 25).await.0, "23");
@@ -127,7 +124,7 @@ async fn changes_that_no_row_counter_shows_are_seen() {
         }
         tool(&bed, &rollout, index, sql).await;
         let (judged, evidence) = closed(&bed, &mut rollout, index).await;
-        assert!(judged.contains("does not hold what its set"), "{sql}: {judged}, {evidence}");
+        assert!(judged.contains("differs from the verified backup"), "{sql}: {judged}, {evidence}");
         bed.server.sql("appdb", &format!("set role appowner; {undo}"));
     }
 }
@@ -138,12 +135,12 @@ async fn counters_that_began_anew_prove_nothing() {
     let (bed, mut rollout) = granted().await;
     tool(&bed, &rollout, 20, "update prices set amount = amount * 100").await;
     bed.server.sql("appdb", "select pg_stat_reset()");
-    assert!(closed(&bed, &mut rollout, 20).await.0.contains("does not hold"));
+    assert!(closed(&bed, &mut rollout, 20).await.0.contains("differs from"));
     bed.server.sql("appdb", "update prices set amount = 500");
     grant(&bed, &mut rollout, 21).await;
     let (judged, evidence) = closed(&bed, &mut rollout, 21).await;
     assert_eq!(judged, "23");
-    assert!(evidence.contains("holds what its set was proven to hold"), "{evidence}");
+    assert!(evidence.contains("equals the verified backup"), "{evidence}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -153,5 +150,5 @@ async fn a_version_counts_without_the_blanks_around_it_and_a_first_start_by_its_
     rollout.inputs.insert("schema.main.after".to_owned(), "26 ".to_owned());
     assert_eq!(closed(&bed, &mut rollout, 20).await.0, "26 ");
     rollout.inputs.insert("schema.main.unended".to_owned(), "true".to_owned());
-    assert!(closed(&bed, &mut rollout, 20).await.0.contains("not seen to reach its end"));
+    assert!(closed(&bed, &mut rollout, 20).await.0.contains("not seen to finish"));
 }

@@ -131,7 +131,7 @@ async fn a_restore_point_of_pgbackrest_leads_one_database_back() {
     bed.server.sql("appdb", "set role appowner; create unlogged table cache (n int)");
     let said = site.checked().await.unwrap();
     assert!(
-        said.contains("has room") && said.contains("unlogged table public.cache comes back empty"),
+        said.contains("has disk space") && said.contains("unlogged table public.cache is restored empty"),
         "{said}"
     );
 
@@ -236,7 +236,7 @@ async fn a_trial_comes_back_from_a_point_and_finds_a_program_that_opens_another_
     assert!(PROGRAM.contains(target));
     fs::write(bed.server.sockets().join("program"), PROGRAM.replace(target, "--type=immediate")).unwrap();
     let refused = copier.copy(None, &|_| {}).await.err().unwrap().to_string();
-    assert!(refused.contains("LK5222") && refused.contains("of another moment"), "{refused}");
+    assert!(refused.contains("LK5222") && refused.contains("is not at restore point"), "{refused}");
     site.nothing_is_left();
     assert_eq!(databases(bed), "appdb");
 }

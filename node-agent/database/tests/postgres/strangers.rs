@@ -157,7 +157,7 @@ async fn declared_infrastructure_is_tolerated_only_as_declared() {
     let shut = rollout.step(&executor, "n1", Do::Shut, token(9)).await;
     assert_eq!(rollout.captured.as_deref(), Some(TAKEN));
     assert!(bed.can_enter("reporting") && bed.can_enter("app"), "a tool that stays may also come back");
-    assert!(shut.evidence.contains("reporting (declared, read-only proven)"), "{}", shut.evidence);
+    assert!(shut.evidence.contains("reporting (declared, verified read-only)"), "{}", shut.evidence);
     assert!(shut.evidence.contains("app (declared with host and program, can write)"), "{}", shut.evidence);
     assert!(!monitor.was_ended() && !agent.was_ended());
     // The same login from another program is no infrastructure.

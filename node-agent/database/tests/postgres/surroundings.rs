@@ -33,7 +33,7 @@ async fn an_administrator_who_is_no_superuser_goes_all_the_way() {
         .await
         .into_iter()
         .find_map(|(act, seen)| (act == "rights of the login").then(|| seen.unwrap_err().text));
-    let (_, give) = lacking.as_ref().and_then(|text| text.split_once("give it: ")).expect("what it lacks");
+    let (_, give) = lacking.as_ref().and_then(|text| text.split_once("; run: ")).expect("what it lacks");
     assert_eq!(give, "grant appowner, pg_read_all_stats, pg_signal_backend to \"steward\"");
     bed.server.sql("postgres", give);
     night(&bed, |member| bed.adapter_for(member, spec.clone())).await;

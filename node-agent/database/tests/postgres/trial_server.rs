@@ -197,8 +197,8 @@ async fn a_standby_is_read_in_the_place_of_the_live_server_once_it_has_caught_up
         assert!(refused.contains("LK5240") && refused.contains(why), "{why}: {refused}");
         cleaned(&reading(server)).await;
     };
-    refuses(&bed.server, "does not replay").await;
-    refuses(&of_stranger, "does not replay").await;
+    refuses(&bed.server, "does not replicate").await;
+    refuses(&of_stranger, "does not replicate").await;
     refuses(&standby, "max_standby_streaming_delay = -1").await;
     standby.sql("postgres", "alter system set max_standby_streaming_delay = -1");
     standby.restart();

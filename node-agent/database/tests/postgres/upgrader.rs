@@ -68,7 +68,7 @@ async fn a_server_that_names_its_users_is_found_by_day() {
     let roles = "select string_agg(rolname, ',' order by rolname) from pg_roles";
     let before = (bed.server.sql("postgres", roles), bed.privileges());
     let told = adapter.enter_as_upgrader().await.unwrap().unwrap();
-    assert!(told.contains("gets in") && told.contains("with the settings of app"), "{told}");
+    assert!(told.contains("can connect") && told.contains("with the settings of app"), "{told}");
     let untouched = "select datacl is null from pg_database where datname = 'appdb'";
     assert_eq!(bed.server.sql("postgres", untouched), "t");
 
@@ -83,7 +83,7 @@ async fn a_server_that_names_its_users_is_found_by_day() {
     let line = failure.text.split('`').nth(1).unwrap();
     assert_eq!(line, "host  appdb  all  127.0.0.1/32  scram-sha-256");
     bed.server.admits(&format!("{line}\n{named}"));
-    assert!(adapter.enter_as_upgrader().await.unwrap().unwrap().contains("gets in"));
+    assert!(adapter.enter_as_upgrader().await.unwrap().unwrap().contains("can connect"));
 
     // Copies are databases of other names, also for an agent that makes none by day.
     bed.server.admits("host appdb,postgres,lockkeeper all 127.0.0.1/32 scram-sha-256");

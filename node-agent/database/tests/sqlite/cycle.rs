@@ -31,7 +31,7 @@ async fn a_whole_rollout_gives_the_holder_a_file_of_its_own() {
     let busy = adapter.before_start("").await.unwrap();
     assert_eq!((busy.busy.len(), busy.schema), (2, None), "{:?}", busy.busy);
     assert!(
-        busy.busy[0].contains("of n2 is open") && busy.busy[1].contains("the door is shut"),
+        busy.busy[0].contains("of n2 is open") && busy.busy[1].contains("the database is locked out"),
         "{:?}",
         busy.busy
     );

@@ -10,7 +10,7 @@ pub async fn one_holder_gets_in_and_everything_is_given_back() {
     let mut rollout = Rollout::new("c-1").granted("n2", token(20));
     rollout.step(&executor, "n1", Do::Quiet, token(11)).await;
     let shut = rollout.step(&executor, "n1", Do::Shut, token(14)).await;
-    assert!(shut.evidence.contains("ledger: advisory"), "{}", shut.evidence);
+    assert!(shut.evidence.contains("fencing table: advisory"), "{}", shut.evidence);
     assert_eq!(rollout.captured.as_deref(), Some(r#"{"logins":["app","reporting"]}"#));
     assert_eq!(bed.logins(), "lockkeeper");
 

@@ -43,11 +43,11 @@ async fn an_account_that_could_not_hold_a_grant_is_found_by_day() {
     let (bed, (_, account)) = (declared(), ACCOUNTS[1]);
     assert!(said(&bed).await.starts_with("Ok"));
     bed.world().logins.insert(account.to_owned(), false);
-    assert!(said(&bed).await.contains("can log in without a grant"));
+    assert!(said(&bed).await.contains("can log in outside a migration attempt"));
     bed.world().sysadmins.push(account.to_owned());
-    assert!(said(&bed).await.contains("could let others in"));
+    assert!(said(&bed).await.contains("could lift the lockout"));
     bed.world().logins.remove(account);
-    assert!(said(&bed).await.contains("has no login at the server"));
+    assert!(said(&bed).await.contains("has no login on the server"));
 }
 
 #[tokio::test(flavor = "multi_thread")]

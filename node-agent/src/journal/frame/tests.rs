@@ -68,7 +68,7 @@ proptest! {
             match read(&torn) {
                 Ok(reading) => prop_assert_eq!(reading.frames.len(), payloads.len() - 1),
                 // Only when nothing but the end mark is missing it could also be damage to a promised record.
-                Err(Damage::Bytes { what: "the end mark is gone", .. }) => {
+                Err(Damage::Bytes { what: "the end marker is missing", .. }) => {
                     prop_assert!(bytes[cut..bytes.len() - 1].iter().all(|b| *b == 0));
                 }
                 Err(other) => prop_assert!(false, "{}", other),

@@ -1,5 +1,5 @@
 ---
-- name: Ask for a diagnosis
+- name: Run lockkeeper doctor
   ansible.builtin.command: lockkeeper doctor
   register: lockkeeper_diagnosis
   changed_when: false

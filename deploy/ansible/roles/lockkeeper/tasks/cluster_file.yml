@@ -1,11 +1,11 @@
 ---
 # Another one in force was put there by somebody, and plans may rest on it: it stays.
-- name: Ask for the cluster file in force
+- name: Read the current cluster file
   ansible.builtin.command: lockkeeper cluster show --json
   register: lockkeeper_in_force
   changed_when: false
 
-- name: Put the cluster file into force
+- name: Apply the cluster file
   when: (lockkeeper_in_force.stdout | from_json).version == 0
   block:
     - name: Copy its profile

@@ -1,5 +1,5 @@
 ---
-- name: Look whether this host is a node
+- name: Check whether this host is a node
   ansible.builtin.stat:
     path: /var/lib/lockkeeper/identity
   register: lockkeeper_identity
@@ -40,5 +40,5 @@
         mode: "0644"
       notify: Load units
 
-- name: Use what was written
+- name: Apply the new configuration
   ansible.builtin.meta: flush_handlers

@@ -1,6 +1,6 @@
 ---
 # Whoever is a node speaks for the group. Only where nobody is one a cluster is founded, by the first host.
-- name: Choose the host that speaks for the group
+- name: Choose the host that runs cluster commands
   ansible.builtin.set_fact:
     lockkeeper_home: "{{ (lockkeeper_nodes + ansible_play_hosts_all) | first }}"
   vars:
@@ -8,7 +8,7 @@
       {{ ansible_play_hosts_all | map('extract', hostvars)
          | selectattr('lockkeeper_identity.stat.exists') | map(attribute='inventory_hostname') }}
 
-- name: Found the cluster
+- name: Initialise the cluster
   ansible.builtin.shell: |
     set -eu
     # Without an identity nobody has used what an earlier try left.
@@ -20,11 +20,11 @@
     creates: /var/lib/lockkeeper/identity
   when: inventory_hostname == lockkeeper_home
 
-- name: Start the agent that speaks for the group
+- name: Start the agent that runs cluster commands
   ansible.builtin.include_tasks: start.yml
   when: inventory_hostname == lockkeeper_home
 
-- name: Put the cluster file into force
+- name: Apply the cluster file
   ansible.builtin.include_tasks: cluster_file.yml
   when: inventory_hostname == lockkeeper_home and lockkeeper_cluster_file | length > 0
 

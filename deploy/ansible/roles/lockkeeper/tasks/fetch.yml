@@ -1,7 +1,7 @@
 ---
 # Brings root key and certificates to the machine that runs Ansible. They wait on the host until they are safe here, so a run that
 # broke off loses none.
-- name: Pack the keys that wait # noqa: risky-shell-pipe
+- name: Pack the new keys # noqa: risky-shell-pipe
   ansible.builtin.shell: cd /var/lib/lockkeeper-setup && tar -cz -- * | base64 -w0
   register: lockkeeper_waiting
   failed_when: false

@@ -1,5 +1,5 @@
 ---
-- name: Check what was given
+- name: Validate the variables
   ansible.builtin.assert:
     that:
       - lockkeeper_cluster | length > 0
@@ -13,10 +13,10 @@
 - name: Configure
   ansible.builtin.import_tasks: configure.yml
 
-- name: Found the cluster or join it
+- name: Initialise the cluster or join it
   ansible.builtin.import_tasks: enrol.yml
 
-- name: Create people
+- name: Create operators
   ansible.builtin.include_tasks: people.yml
   when: inventory_hostname == lockkeeper_home
 

@@ -1,5 +1,5 @@
 ---
-- name: Ask who has a certificate
+- name: List existing certificates
   ansible.builtin.command: lockkeeper operator list --json
   register: lockkeeper_operators
   changed_when: false

@@ -5,7 +5,7 @@
     enabled: true
     state: started
 
-- name: Wait until it hears the group
+- name: Wait until it is connected to the group
   ansible.builtin.command: lockkeeper members --linearizable
   register: lockkeeper_answer
   until: lockkeeper_answer.rc == 0

@@ -100,7 +100,7 @@ fn prepare() -> io::Result<std::process::Command> {
     let mut line = Vec::new();
     io::stdin().lock().take(JOB_MAX).read_until(b'\n', &mut line)?;
     if !line.ends_with(b"\n") {
-        return Err(io::Error::other("the agent went before it said what to start"));
+        return Err(io::Error::other("the agent exited before it sent the job"));
     }
     let job: Application = serde_json::from_slice(&line)
         .map_err(|e| io::Error::other(format!("the job, byte {}", e.column())))?;
@@ -108,7 +108,7 @@ fn prepare() -> io::Result<std::process::Command> {
     let context = |what: &str, e: &dyn std::fmt::Display| io::Error::other(format!("{what}: {e}"));
 
     let parent = job.record.parent().unwrap_or(Path::new("/"));
-    spool::private_dirs(parent).map_err(|e| context("making the state directory", &e))?;
+    spool::private_dirs(parent).map_err(|e| context("creating the state directory", &e))?;
     // Held until `exec` closes it: two starts at once see each other's record.
     let lock = OpenOptions::new()
         .create(true)
@@ -120,7 +120,7 @@ fn prepare() -> io::Result<std::process::Command> {
         .map_err(|e| context("another start is under way", &io::Error::from(e)))?;
     let earlier: Option<Record> = spool::read_json(&job.record).map_err(|e| context("the record", &e))?;
     if let Some(earlier) = earlier.filter(|r| r.leader.lives()) {
-        return Err(io::Error::other(format!("it runs already as process {}", earlier.leader.pid)));
+        return Err(io::Error::other(format!("it is already running as process {}", earlier.leader.pid)));
     }
 
     let mark = format!("{}#{}", job.record.display(), uuid::Uuid::now_v7());

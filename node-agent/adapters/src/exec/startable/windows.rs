@@ -6,7 +6,7 @@ use std::path::Path;
 pub fn startable(program: &str) -> Result<(), String> {
     let path = Path::new(program);
     if path.is_absolute() && !path.is_file() && !path.with_added_extension("exe").is_file() {
-        return Err(format!("{program} is no file"));
+        return Err(format!("{program} is not a file"));
     }
     Ok(())
 }

@@ -88,7 +88,7 @@ pub fn told_to_end(spool: &Path) -> io::Result<impl Future<Output = ()>> {
 /// Tells the runner of a unit to end its command.
 pub fn end_runner(_pid: u32, spool: &Path) {
     if let Err(error) = File::create(wish(spool)) {
-        tracing::warn!(%error, "the step-runner is not told to end");
+        tracing::warn!(%error, "cannot signal the step-runner to stop");
     }
 }
 

@@ -127,7 +127,7 @@ fn whoever_waits_no_longer_ends_the_pass() {
     let store = Store::with(5);
     let stop = AtomicBool::new(true);
     let pass = Mirror::new(&store.from, &store.to, &stop).pass(Original::InUse, "set-1", &store.to, 0);
-    assert!(pass.is_err_and(|failure| failure.text.contains("broken off")));
+    assert!(pass.is_err_and(|failure| failure.text.contains("interrupted")));
     assert_eq!(store.finish().copied, 5);
 }
 

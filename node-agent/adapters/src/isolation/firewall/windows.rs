@@ -18,7 +18,7 @@ use wfp::{
 };
 
 /// What [`check`] has found when it succeeds.
-pub const CHECKED: &str = "the filtering platform would take them";
+pub const CHECKED: &str = "the filtering platform would accept them";
 
 /// Marks what is ours; nothing else is touched.
 const PROVIDER: Guid = Guid::from_u128(0x5b0c_8e52_7d1f_4c69_a3b4_6e0f_92d7_c801);
@@ -121,7 +121,7 @@ pub async fn raise(isolation: &Isolation, _scratch: &Path) -> Result<(), Failure
     transact(true, |transaction| replace(transaction, filters)).await?;
     match standing(isolation).await? {
         Standing::Whole(_) => Ok(()),
-        Standing::Absent => Err(HostCode::IsolationReadBack.failure("nothing of it is there")),
+        Standing::Absent => Err(HostCode::IsolationReadBack.failure("no isolation rules are installed")),
         Standing::Differs(how) => Err(HostCode::IsolationReadBack.failure(how)),
     }
 }

@@ -4,7 +4,7 @@ use super::Sight;
 use std::{io, path::Path};
 
 pub(super) async fn look(directory: &str) -> Sight {
-    Sight::Missed(format!("{directory}: on Windows nobody can tell who uses it"))
+    Sight::Missed(format!("{directory}: on Windows its users cannot be determined"))
 }
 
 /// None is known. A file that is in use cannot be removed there.

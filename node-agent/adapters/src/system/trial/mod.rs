@@ -30,7 +30,7 @@ use std::{
 use tokio::sync::watch;
 
 /// What is told of a trial whose copy a person gave up.
-const GIVEN_UP: &str = "broken off on request";
+const GIVEN_UP: &str = "cancelled on request";
 
 /// The trials of this host.
 pub(super) struct Tries {
@@ -57,7 +57,7 @@ impl Tries {
     pub(super) fn new(engines: Engines, data: &Path, member: MemberName, program: PathBuf) -> Arc<Self> {
         let notes = data.join("trials.json");
         let known = read_json::<Trials>(&notes).unwrap_or_else(|error| {
-            tracing::warn!(%error, "earlier trials are forgotten");
+            tracing::warn!(%error, "cannot load earlier trials");
             None
         });
         let known = known.unwrap_or_default();
@@ -74,7 +74,7 @@ impl Tries {
         });
         let databases: Vec<DatabaseName> = tries.known().keys().cloned().collect();
         for database in &databases {
-            tries.end(database, (TrialVerdict::Open, "its agent ended".to_owned()));
+            tries.end(database, (TrialVerdict::Open, "its agent exited".to_owned()));
         }
         if let (Ok(Some(order)), Ok(runtime)) =
             (read_json::<TrialOrder>(&tries.order()), tokio::runtime::Handle::try_current())
@@ -173,7 +173,7 @@ impl Tries {
 
     fn store(&self, known: &Trials) {
         if let Err(error) = write_json(&self.notes, known) {
-            tracing::warn!(%error, "the trial will be forgotten with this agent");
+            tracing::warn!(%error, "cannot save the trial; it will be lost when this agent exits");
         }
     }
 
@@ -189,7 +189,7 @@ impl Tries {
     /// Lets the next one begin.
     async fn over(&self) {
         if let Err(failure) = self.remove_place().await {
-            tracing::warn!(%failure, "what a trial wrote is left");
+            tracing::warn!(%failure, "cannot remove the files of a trial");
         }
         *self.goes_on() = None;
     }
@@ -208,7 +208,7 @@ impl Tries {
                 came = self.one(order, database, &ours) => came,
                 _ = goes_on.wait_for(|goes_on| !goes_on) => (TrialVerdict::Open, GIVEN_UP.to_owned()),
                 active = self.loaded(order, database) => {
-                    (TrialVerdict::Open, format!("broken off, as {active} sessions are at work on the server"))
+                    (TrialVerdict::Open, format!("cancelled because {active} sessions are active on the server"))
                 }
             };
             if ours.load(Ordering::Relaxed) {
@@ -247,7 +247,7 @@ impl Tries {
             }
         };
         if let Err(failure) = cleaned.await {
-            tracing::warn!(%failure, %database, "the copy of a trial is left; the next trial removes it");
+            tracing::warn!(%failure, %database, "cannot remove the trial copy; the next trial removes it");
         }
     }
 
@@ -275,13 +275,13 @@ impl Tries {
         };
         let mut disks = copier.disks().await.map_err(|refusal| uncopied(order, database, refusal))?;
         if let Some(why) = disks.too_small(order.room) {
-            return Err(open(HostCode::TrialRoom.failure(format!("not begun: {why}"))));
+            return Err(open(HostCode::TrialRoom.failure(format!("not started: {why}"))));
         }
         // What the tool writes lies beside the agent's log.
         disks.seen.push(self.place.clone());
         tokio::select! {
             upgraded = self.upgraded(order, database, copier, ours) => upgraded,
-            why = disks.running_out(order.room) => Err(open(HostCode::TrialRoom.failure(format!("broken off: {why}")))),
+            why = disks.running_out(order.room) => Err(open(HostCode::TrialRoom.failure(format!("cancelled: {why}")))),
         }
     }
 
@@ -311,7 +311,7 @@ impl Tries {
             Copied::Ready(copy) => copy,
             Copied::Elsewhere => {
                 ours.store(false, Ordering::Relaxed);
-                let why = format!("another host tries an upgrade of {database} at this moment");
+                let why = format!("another host is running a trial of {database}");
                 return Err(open(HostCode::NotApart.failure(why)));
             }
             Copied::Occupied(server) => {

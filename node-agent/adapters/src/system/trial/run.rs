@@ -86,7 +86,7 @@ fn append(file: &Path, text: &str) {
         .open(file)
         .and_then(|mut file| file.write_all(text.as_bytes()))
     {
-        tracing::warn!(%error, "the output of a trial is not kept");
+        tracing::warn!(%error, "cannot save the output of a trial");
     }
 }
 
@@ -115,7 +115,10 @@ impl Run<'_> {
                 }
             }
             report.notes.extend(of_root.iter().map(|file| {
-                format!("the migration leaves {} to root, in a directory of another user", file.display())
+                format!(
+                    "the migration leaves {} owned by root, in a directory of another user",
+                    file.display()
+                )
             }));
         });
         match &self.order.setup.start {
@@ -192,7 +195,7 @@ impl Run<'_> {
             Arrivals::bind(Apart::socket(&dir.path)).map_err(|error| no_relay(&error.to_string()))?;
         tokio::select! {
             result = sandbox.run(&self.tries.program, &dir.path, job) => result.map_err(open),
-            () = self.copy.relay(arrivals) => Err(no_relay("it ended")),
+            () = self.copy.relay(arrivals) => Err(no_relay("it exited")),
         }
     }
 
@@ -238,7 +241,7 @@ impl Run<'_> {
                 .is_ok_and(|count| count.trim() != "0")
             {
                 return Err(HostCode::CommandFailed.failure(format!(
-                    "{tool} reported success, but left the mark of a failed migration in {table}"
+                    "{tool} reported success, but recorded a failed migration in {table}"
                 )));
             }
         }
@@ -282,7 +285,7 @@ impl Run<'_> {
                     self.run(Apart { services: Vec::new(), ..sandbox.clone() }, &dir, &stop).await;
                 job(command)
             }
-            (None, ServiceSpec::Windows(_)) => Err("it is a service of Windows".to_owned()),
+            (None, ServiceSpec::Windows(_)) => Err("it is a Windows service".to_owned()),
         }
     }
 

@@ -86,7 +86,7 @@ fn lines(text: &str) -> Vec<String> {
 }
 
 fn words(text: &str) -> Result<Vec<String>, String> {
-    shlex::split(text).ok_or_else(|| "has a quote that does not end".to_owned())
+    shlex::split(text).ok_or_else(|| "has an unterminated quote".to_owned())
 }
 
 impl Unit {

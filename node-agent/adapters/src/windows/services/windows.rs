@@ -22,7 +22,7 @@ fn failed(name: &str) -> impl Fn(Error) -> Failure {
             Error::Winapi(why) => why.to_string(),
             other => other.to_string(),
         };
-        HostCode::ServiceUnknown.failure(format!("the service manager says of {name}: {why}"))
+        HostCode::ServiceUnknown.failure(format!("the service manager reports for {name}: {why}"))
     }
 }
 
@@ -99,7 +99,7 @@ pub async fn set_start_type(key: &str, word: &str) -> Result<(), Failure> {
         "auto" | "delayed-auto" => ServiceStartType::AutoStart,
         "demand" => ServiceStartType::OnDemand,
         "disabled" => ServiceStartType::Disabled,
-        other => return Err(HostCode::CapturedValue.failure(format!("{other:?} is no start type"))),
+        other => return Err(HostCode::CapturedValue.failure(format!("{other:?} is not a start type"))),
     };
     let service = change(key, |info| info.start_type = start_type)?;
     let delayed = word == "delayed-auto";

@@ -69,7 +69,8 @@ pub(super) async fn enter(
             None => {
                 let server = log_in(relay, startup, &relay.admin).await?;
                 Entered {
-                    server: server.ok_or_else(|| io::Error::other("pg_hba.conf admits nobody to it"))?,
+                    server: server
+                        .ok_or_else(|| io::Error::other("pg_hba.conf allows no connection to it"))?,
                     borrowed: true,
                 }
             }
