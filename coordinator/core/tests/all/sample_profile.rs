@@ -17,7 +17,11 @@ use lockkeeper_core::{
 };
 
 const PROFILE: &str = include_str!("../../../../deploy/sample/profile.toml");
-const GUIDE: &str = include_str!("../../../../docs/products/your-own.md");
+const GUIDE: &str = concat!(
+    include_str!("../../../../docs/products/your-own.md"),
+    include_str!("../../../../docs/products/settings.md"),
+    include_str!("../../../../docs/products/windows.md"),
+);
 
 /// The first piece of a profile that the guide shows after these words.
 fn shown(words: &str) -> &'static str {
@@ -141,7 +145,7 @@ fn a_profile_that_lets_anybody_start_first_is_told_so() {
     );
     let refused =
         ProfileCatalog::built_in().add("profile.toml", &started_by("others = \"together\"")).unwrap_err();
-    assert!(refused.text().contains("nobody is first"), "{refused}");
+    assert!(refused.text().contains("requires \"first\""), "{refused}");
 }
 
 /// The two files that operators of Keycloak get, as they are.
@@ -192,7 +196,7 @@ fn a_service_of_windows_needs_only_the_names_of_its_parts() {
 #[test]
 fn an_installer_of_windows_has_codes_of_its_own() {
     let start = "[[stage.step]]\ndo     = \"start-service\"";
-    let text = PROFILE.replace(start, &format!("{}{start}", shown("## Installers of Windows")));
+    let text = PROFILE.replace(start, &format!("{}{start}", shown("## Installers")));
     let plan = planned(&text).unwrap_or_else(|report| panic!("{report}"));
     assert_eq!(lint(&plan).errors(), 0, "{}", lint(&plan));
     let installer = plan.steps.iter().find_map(|step| match &step.action {
@@ -205,12 +209,12 @@ fn an_installer_of_windows_has_codes_of_its_own() {
     // 82 is all that arrives of 1618.
     let twice = text.replace("busy = [1618]", "busy = [1618, 82]");
     let refused = ProfileCatalog::built_in().add("profile.toml", &twice).unwrap_err();
-    assert!(refused.text().contains("nobody could tell the exit code 82 from another"), "{refused}");
+    assert!(refused.text().contains("the exit code 82 cannot be distinguished"), "{refused}");
 }
 
 #[test]
 fn the_offline_page_is_given_back_on_every_way() {
-    let forward = "# ---- the way forward";
+    let forward = "# ---- upgrade";
     let mut text = PROFILE.replace(forward, &format!("{}{forward}", shown("`app_offline.htm`")));
     for (list, word, before) in [
         ("stage", "change-setting", "do   = \"stop-service\""),
@@ -233,9 +237,9 @@ fn the_offline_page_is_given_back_on_every_way() {
 
 #[test]
 fn the_slot_of_a_restored_publisher_is_renewed_behind_shut_doors() {
-    let first = "[[undo]]\nname = \"reopen the door\"";
+    let first = "[[undo]]\nname = \"unlock the database\"";
     assert_eq!(PROFILE.matches(first).count(), 1);
-    let text = PROFILE.replace(first, &format!("{}{first}", shown("**After a restore**")));
+    let text = PROFILE.replace(first, &format!("{}{first}", shown("## After a restore")));
     let plan = planned(&text).unwrap_or_else(|report| panic!("{report}"));
     assert_eq!(lint(&plan).errors(), 0, "{}", lint(&plan));
     let kinds: Vec<ActionKind> = plan.restore.iter().map(|step| step.action.kind()).collect();
