@@ -192,15 +192,29 @@ pub struct HostFacts {
     /// Those of the asked addresses that this host has. Agents of an older build do not say.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub addresses: Option<BTreeSet<String>>,
+    /// With `machine`: settings of its `agent.toml` that have no effect.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub settings: Vec<SettingProblem>,
     /// What was still looked at when the time was over. Its values are missing, and nothing else is known of them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub late: Vec<Late>,
 }
 
+/// A setting of `agent.toml` that the agent cannot use, and runs without.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SettingProblem {
+    /// The error code.
+    pub code: String,
+    /// What is wrong.
+    pub text: String,
+    /// What to do.
+    pub remedy: String,
+}
+
 impl HostFacts {
     /// What is known of a host that lives and did not answer within `waited`: nothing but that.
     pub fn all_late(waited: Millis) -> Self {
-        let all = Late { subject: String::new(), what: "all that was asked".to_owned(), waited };
+        let all = Late { subject: String::new(), what: "the requested items".to_owned(), waited };
         Self { late: vec![all], ..Self::default() }
     }
 }

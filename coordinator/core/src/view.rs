@@ -3,16 +3,19 @@
 
 mod audit;
 pub mod breakglass;
+mod halts;
 mod history;
 pub mod lanes;
 mod locks;
 pub mod logs;
 mod members;
+pub mod pending;
 pub mod picture;
 pub mod rollback;
 mod trust;
 
 pub use audit::{AuditView, audit};
+pub use halts::HaltView;
 pub use history::{
     ApprovalView, EventView, HistoryRollout, HistoryView, LeftOutView, RestoreView, events, history,
 };
@@ -232,6 +235,9 @@ pub struct GrantView {
     pub token: String,
     /// `open`, `closing`, `closed`.
     pub state: String,
+    /// What an attempt that failed or was lost did to the database, once that is determined.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub verdict: Option<crate::rollout::command::Verdict>,
     /// Since when.
     pub since: u64,
 }
@@ -386,6 +392,7 @@ fn grant(grant: &crate::rollout::state::Grant) -> GrantView {
         token: grant.token.to_string(),
         state: state.to_owned(),
         since: grant.since.0,
+        verdict: grant.verdict,
     }
 }
 
@@ -442,12 +449,12 @@ fn step_view(rollout: &Rollout, step: &crate::plan::Step) -> StepView {
             by(member, token);
             (view.began, view.ended) = (Some(began.0), Some(ended.0));
             view.action_ms = *action_ms;
-            view.text = evidence.clone();
+            view.text = crate::wording::failure(evidence);
         }
         Some(StepPhase::Failed { member, token, at, code, text, .. }) => {
             by(member, token);
             view.ended = Some(at.0);
-            view.text = format!("{code}: {text}");
+            view.text = format!("{code}: {}", crate::wording::failure(text));
         }
         Some(StepPhase::Pending | StepPhase::NotNeeded) | None => {}
     }

@@ -70,7 +70,7 @@ impl Api {
         };
         if actor.role.shared_with(role) != role {
             let text = format!(
-                "LK3027: {} has the role {}, and can lend no other but viewer",
+                "LK3027: {} has the role {}, and can create links only for that role or viewer",
                 actor.name, actor.role
             );
             return Err(coded_status(Code::PermissionDenied, "LK3027", text));
@@ -103,7 +103,7 @@ impl Api {
                 }
             }
         } else {
-            unlisted = "the group does not use the commands of this release yet";
+            unlisted = "some agents are too old for this; update them";
         }
         let signed = pass.signed(&self.keys);
         let signed =
@@ -111,6 +111,7 @@ impl Api {
         self.guests.welcome(pass.ends);
         Ok(OperatorConsoleReply {
             id: id.0,
+            public_url: String::new(),
             unlisted: unlisted.to_owned(),
             pass: signed,
             name: pass.name,
@@ -193,6 +194,8 @@ fn told(answer: Result<OperatorReply, Status>) -> Result<String, String> {
     }
     match stored::decode_reply(&answer.reply).map_err(|error| error.to_string())? {
         Reply::Applied { rollout, .. } => Ok(rollout.map(|id| format!("rollout {id}")).unwrap_or_default()),
-        Reply::Rejected(rejection) => Err(format!("{}: {rejection}", rejection.code())),
+        Reply::Rejected(rejection) => {
+            Err(format!("{}: {}", rejection.code(), lockkeeper_core::wording::rejection(&rejection)))
+        }
     }
 }

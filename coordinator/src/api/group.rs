@@ -18,9 +18,10 @@ use lockkeeper_proto::{
     client::group::Claimed,
     pb::{
         GroupBeatReply, GroupBeatRequest, GroupClaimReply, GroupClaimRequest, GroupFollowRequest,
-        GroupIssuingRequest, GroupLeaveReply, GroupLeaveRequest, GroupObserveReply, GroupObserveRequest,
-        GroupProposeReply, GroupProposeRequest, GroupReadReply, GroupReadRequest, GroupStateFrame,
-        GroupWhoReply, GroupWhoRequest, IssuingAuthority,
+        GroupIssuingRequest, GroupLeaveReply, GroupLeaveRequest, GroupNotifyTestReply,
+        GroupNotifyTestRequest, GroupObserveReply, GroupObserveRequest, GroupProposeReply,
+        GroupProposeRequest, GroupReadReply, GroupReadRequest, GroupStateFrame, GroupWhoReply,
+        GroupWhoRequest, IssuingAuthority,
         group_claim_reply::Word,
         group_server::{Group, GroupServer},
     },
@@ -115,6 +116,16 @@ impl Group for GroupApi {
     ) -> Result<Response<GroupObserveReply>, Status> {
         node(&request)?;
         observe(&self.0, request.into_inner()).await.map(Response::new)
+    }
+
+    async fn notify_test(
+        &self,
+        request: Request<GroupNotifyTestRequest>,
+    ) -> Result<Response<GroupNotifyTestReply>, Status> {
+        node(&request)?;
+        let results = self.0.send_test_notice(&request.get_ref().requested_by).await?;
+        let results_json = serde_json::to_string(&results).map_err(|e| Status::internal(e.to_string()))?;
+        Ok(Response::new(GroupNotifyTestReply { results_json }))
     }
 
     async fn claim(&self, request: Request<GroupClaimRequest>) -> Result<Response<GroupClaimReply>, Status> {
@@ -236,6 +247,8 @@ fn check_speaker(
         | Command::SetCluster { .. }
         | Command::Approve { .. }
         | Command::Apply { .. }
+        | Command::Submit { .. }
+        | Command::Withdraw { .. }
         | Command::Pause { .. }
         | Command::Resume
         | Command::Abort { .. }

@@ -12,23 +12,23 @@ use crate::limits;
 use futures::Stream;
 use lockkeeper_core::{
     identity::{Actor, Right, Role},
-    ids::{ActorName, DatabaseName, MemberName, StepId},
+    ids::{ActorName, DatabaseName, MemberName, PlanHash, StepId},
     plan::OwedKey,
     rollout::{Command, Reply, TrustCommand},
     stored,
 };
-use lockkeeper_proto::pb::OperatorCheckRequest;
+use lockkeeper_proto::pb::{OperatorCheckRequest, OperatorSubmitRequest, OperatorWithdrawRequest};
 use lockkeeper_proto::{
     pb::{
         OperatorAcceptOwedRequest, OperatorApplyRequest, OperatorApproveRequest, OperatorCaRotateRequest,
         OperatorCancelRequest, OperatorCheckReply, OperatorClusterApplyRequest, OperatorConsoleReply,
         OperatorConsoleRequest, OperatorExcludeRequest, OperatorIssueReply, OperatorIssueRequest,
         OperatorLeaveReply, OperatorLeaveRequest, OperatorLogsRequest, OperatorNameRequest,
-        OperatorPermitRenewalRequest, OperatorPlanReply, OperatorPlanRequest, OperatorReasonRequest,
-        OperatorReply, OperatorRestoreRequest, OperatorRetryRequest, OperatorRevokeCredentialRequest,
-        OperatorRollbackPreviewRequest, OperatorRollbackRequest, OperatorTakeoverRequest,
-        OperatorTokenCreateReply, OperatorTokenCreateRequest, OperatorTrialReply, OperatorTrialRequest,
-        OperatorView, OperatorViewRequest,
+        OperatorNotifyTestRequest, OperatorPermitRenewalRequest, OperatorPlanReply, OperatorPlanRequest,
+        OperatorReasonRequest, OperatorReply, OperatorRestoreRequest, OperatorRetryRequest,
+        OperatorRevokeCredentialRequest, OperatorRollbackPreviewRequest, OperatorRollbackRequest,
+        OperatorTakeoverRequest, OperatorTokenCreateReply, OperatorTokenCreateRequest, OperatorTrialReply,
+        OperatorTrialRequest, OperatorView, OperatorViewRequest,
         operator_server::{Operator, OperatorServer},
     },
     port::Group as _,
@@ -202,6 +202,30 @@ impl Operator for OperatorApi {
         self.0.let_in(actor, rights::credential(&request), &request.get_ref().role).await.map(Response::new)
     }
 
+    async fn submit(&self, request: Request<OperatorSubmitRequest>) -> Changed {
+        let actor = self.actor(&request, Right::Operate)?;
+        let (span, r) = (span(&request, "submit"), request.into_inner());
+        let plan = match self.0.submitted(&actor, &r.plan).await? {
+            Ok(plan) => plan,
+            Err(refusal) => return Ok(Response::new(refusal)),
+        };
+        if let Err(faults) = self.0.may_start(&plan, None).await? {
+            return Ok(faulty(faults));
+        }
+        self.changed(r.request_id, actor, span, Command::Submit { plan: Box::new(plan) }).await
+    }
+
+    async fn pending(&self, request: Request<OperatorViewRequest>) -> Result<Response<OperatorView>, Status> {
+        self.shown(request, Api::pending_json).await
+    }
+
+    async fn withdraw(&self, request: Request<OperatorWithdrawRequest>) -> Changed {
+        let actor = self.actor(&request, Right::Approve).or_else(|_| self.actor(&request, Right::Operate))?;
+        let (span, r) = (span(&request, "withdraw"), request.into_inner());
+        let command = Command::Withdraw { plan: PlanHash(r.plan_hash), reason: r.reason };
+        self.changed(r.request_id, actor, span, command).await
+    }
+
     async fn approve(&self, request: Request<OperatorApproveRequest>) -> Changed {
         let actor = self.actor(&request, Right::Approve)?;
         let span = span(&request, "approve");
@@ -307,6 +331,14 @@ impl Operator for OperatorApi {
     async fn logs(&self, request: Request<OperatorLogsRequest>) -> Result<Response<OperatorView>, Status> {
         self.actor(&request, Right::Operate)?;
         Ok(Response::new(OperatorView { json: self.0.logs_json(request.get_ref()).await? }))
+    }
+
+    async fn notify_test(
+        &self,
+        request: Request<OperatorNotifyTestRequest>,
+    ) -> Result<Response<OperatorView>, Status> {
+        let actor = self.actor(&request, Right::Operate)?;
+        Ok(Response::new(OperatorView { json: self.0.notify_test(request.get_ref(), &actor.name).await? }))
     }
 
     async fn retry(&self, request: Request<OperatorRetryRequest>) -> Changed {

@@ -89,6 +89,10 @@ impl Api {
         json(&view::history(&view.state, &self.trail.read(), self.stamp(view)))
     }
 
+    pub(super) fn pending_json(&self, view: &View) -> String {
+        json(&view::pending::pending(&view.state, LogTime(self.clock.wall_ms())))
+    }
+
     pub(super) fn members_json(&self, view: &View) -> String {
         json(&MemberList { stamp: self.stamp(view), members: self.status(view).members })
     }

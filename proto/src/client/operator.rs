@@ -1,6 +1,8 @@
 //! What the command line asks an agent. Views come as JSON text, changes answer with the core's `Reply`.
 
+mod notify;
 mod steps;
+mod submission;
 
 use crate::{
     pb::{
@@ -106,6 +108,7 @@ pub struct ConsolePass {
     pub root: Vec<u8>,
     pub id: String,
     pub unlisted: String,
+    pub public_url: String,
 }
 
 /// An operator's new certificate.
@@ -235,8 +238,8 @@ impl OperatorClient {
     }
 
     /// Makes a pass for browsers, with this role or, if it is empty, with the caller's.
-    pub async fn console(&self, role: String) -> Result<ConsolePass, Status> {
-        let request = timed(OperatorConsoleRequest { role }, CALL_DEADLINE);
+    pub async fn console(&self, role: String, valid_seconds: u64) -> Result<ConsolePass, Status> {
+        let request = timed(OperatorConsoleRequest { role, valid_seconds }, CALL_DEADLINE);
         let r = self.0.clone().console(request).await?.into_inner();
         let (open_until, ends) = (r.open_until_ms, r.ends_ms);
         Ok(ConsolePass {
@@ -249,6 +252,7 @@ impl OperatorClient {
             root: r.root,
             id: r.id,
             unlisted: r.unlisted,
+            public_url: r.public_url,
         })
     }
 

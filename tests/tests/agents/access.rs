@@ -96,7 +96,9 @@ impl Bench {
             }
             ("Raft", other) => bail!("no message for Raft.{other}"),
             // An empty one would be a good request, and a link is recorded.
-            ("Operator", "Console") => pb::OperatorConsoleRequest { role: "none".to_owned() }.encode_to_vec(),
+            ("Operator", "Console") => {
+                pb::OperatorConsoleRequest { role: "none".to_owned(), valid_seconds: 0 }.encode_to_vec()
+            }
             _ => Vec::new(),
         })
     }

@@ -38,7 +38,7 @@ Example:
 
 pub async fn run(scene: &Scene, args: Args) -> Result<Exit, CliError> {
     let role = args.role.map(|role| role.to_string()).unwrap_or_default();
-    let ask = async |client: OperatorClient| client.console(role.clone()).await;
+    let ask = async |client: OperatorClient| client.console(role.clone(), 0).await;
     let pass = scene.session()?.change("make a link to the console", ask).await?;
     let links: Vec<String> = pass.addresses.iter().map(|address| link(address, &pass)).collect();
     let ConsolePass { name, role, open_until, ends, root, id, unlisted, .. } = &pass;

@@ -344,7 +344,30 @@ impl Operator for Service {
         Err(Status::unimplemented("tested with real agents"))
     }
 
+    async fn submit(&self, _: Request<lockkeeper_proto::pb::OperatorSubmitRequest>) -> Answer<OperatorReply> {
+        self.script.lock().unwrap().asked.push("submit".to_owned());
+        Err(Status::unimplemented("tested with real agents"))
+    }
+
+    async fn pending(&self, _: Request<OperatorViewRequest>) -> Answer<OperatorView> {
+        Err(Status::unimplemented("tested with real agents"))
+    }
+
+    async fn withdraw(
+        &self,
+        _: Request<lockkeeper_proto::pb::OperatorWithdrawRequest>,
+    ) -> Answer<OperatorReply> {
+        Err(Status::unimplemented("tested with real agents"))
+    }
+
     async fn cancel(&self, _: Request<OperatorCancelRequest>) -> Answer<OperatorReply> {
+        Err(Status::unimplemented("tested with real agents"))
+    }
+
+    async fn notify_test(
+        &self,
+        _: Request<lockkeeper_proto::pb::OperatorNotifyTestRequest>,
+    ) -> Answer<OperatorView> {
         Err(Status::unimplemented("tested with real agents"))
     }
 

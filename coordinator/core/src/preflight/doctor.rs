@@ -61,13 +61,24 @@ pub fn diagnose(seen: Seen<'_>) -> DoctorView {
                 "cluster",
                 FindingVerdict::Warning,
                 "LK3108",
-                "no cluster file is in force",
+                "no cluster file has been applied",
                 remedy,
             ));
             unseen.push("databases and balancers: no cluster file names them".to_owned());
         }
     }
     findings.extend(health::failing(seen.sightings));
+    for (name, facts) in seen.looks {
+        findings.extend(facts.iter().flat_map(|facts| &facts.settings).map(|problem| {
+            Finding::new(
+                name.as_str(),
+                FindingVerdict::Warning,
+                &problem.code,
+                &problem.text,
+                &problem.remedy,
+            )
+        }));
+    }
     machines::look(&seen, &mut findings, &mut unseen);
     if let Some(rollout) = &seen.state.rollout {
         under_way(rollout, seen.asked.1, &mut findings);
@@ -108,14 +119,15 @@ fn cluster(seen: &Seen<'_>, spec: &ClusterSpec, findings: &mut Vec<Finding>, uns
         (found.verdict, found.code.as_str()) == (FindingVerdict::Warning, code::NO_ANSWER)
             && is_database(&found.subject)
     });
-    unseen.extend(unknown.map(|found| format!("database {}: strangers; {}", found.subject, found.text)));
+    unseen
+        .extend(unknown.map(|found| format!("database {}: unknown clients; {}", found.subject, found.text)));
     findings.append(&mut told);
     if nobody {
         for name in spec.databases.keys() {
-            unseen.push(format!("database {name}: no agent answered that could look"));
+            unseen.push(format!("database {name}: no reachable agent could check it"));
         }
         for name in spec.balancers.keys() {
-            unseen.push(format!("balancer {name}: no agent answered that could look"));
+            unseen.push(format!("balancer {name}: no reachable agent could check it"));
         }
     } else {
         findings.extend(balancers::out(seen.state, spec, seen.looks));
@@ -124,7 +136,7 @@ fn cluster(seen: &Seen<'_>, spec: &ClusterSpec, findings: &mut Vec<Finding>, uns
         }));
         unseen.extend(spec.databases.keys().filter_map(|name| match foreign_locks(seen.looks, name) {
             Some(read) => Some(format!("database {name}: locks and sessions: {}", read.err()?)),
-            None => Some(format!("database {name}: locks and sessions; no agent that answered looks at it")),
+            None => Some(format!("database {name}: locks and sessions; no reachable agent checks it")),
         }));
     }
 }
@@ -132,7 +144,7 @@ fn cluster(seen: &Seen<'_>, spec: &ClusterSpec, findings: &mut Vec<Finding>, uns
 /// Whether anything can be decided, and how much may still be lost.
 fn group(seen: &Seen<'_>, findings: &mut Vec<Finding>, unseen: &mut Vec<String>) {
     if seen.state.group.is_none() {
-        let text = "this agent knows no group";
+        let text = "this agent has not joined a cluster";
         findings.push(Finding::new(
             "group",
             FindingVerdict::Blocked,
@@ -146,19 +158,19 @@ fn group(seen: &Seen<'_>, findings: &mut Vec<Finding>, unseen: &mut Vec<String>)
     let (votes, answering) = (seen.voters.len(), seen.voters.iter().filter(answer).count());
     let silent: Vec<&str> = seen.voters.iter().filter(|name| !answer(name)).map(MemberName::as_str).collect();
     if seen.looks.is_empty() {
-        unseen.push("group: whether a quorum is there".to_owned());
+        unseen.push("group: whether there is a quorum".to_owned());
         return;
     }
     let start = format!("systemctl start lockkeeper on {}", silent.join(", "));
     if seen.stamp.stale {
         let text =
-            format!("no quorum is heard: {answering} of {votes} voters answer; nothing can be decided");
+            format!("no quorum: {answering} of {votes} voters answer; no rollout can start or continue");
         let remedy = format!(
-            "{start}; what is owed meanwhile: lockkeeper breakglass show; if they are lost for good: lockkeeper recover"
+            "{start}; to revert temporary changes by hand: lockkeeper breakglass show; if the hosts are gone for good: lockkeeper recover"
         );
         findings.push(Finding::new("group", FindingVerdict::Blocked, "LK3101", text, remedy));
     } else if !silent.is_empty() && answering <= votes / 2 + 1 {
-        let text = format!("{answering} of {votes} voters answer: losing one more stops every decision");
+        let text = format!("{answering} of {votes} voters answer: one more failure loses the quorum");
         findings.push(Finding::new("group", FindingVerdict::Warning, "LK1312", text, start));
     }
 }
@@ -169,7 +181,7 @@ fn under_way(rollout: &Rollout, now: LogTime, findings: &mut Vec<Finding>) {
     let remedy = "lockkeeper status --why";
     match rollout.status() {
         Status::Halted { cause, .. } => {
-            let text = "it has halted; drained stays drained, shut stays shut";
+            let text = "it has halted; drained members stay drained and locked databases stay locked";
             findings.push(Finding::new(subject, FindingVerdict::Blocked, cause.code(), text, remedy));
         }
         Status::Paused(Decision { by, reason, .. }) => {
@@ -205,13 +217,13 @@ fn under_way(rollout: &Rollout, now: LogTime, findings: &mut Vec<Finding>) {
         let age = now.0.saturating_sub(owed.since.0);
         if age >= OWED_OLD_MS {
             let text = format!(
-                "changed {} min ago by step {} and not given back; it was {:?}",
+                "changed {} min ago by step {} and not reverted; it was {:?}",
                 age / 60_000,
                 owed.step,
                 owed.captured
             );
             let remedy = format!(
-                "{remedy} says what gives it back; by hand: lockkeeper breakglass show; to leave it: lockkeeper owed accept {} --reason R",
+                "{remedy} shows how to revert it; by hand: lockkeeper breakglass show; to keep it: lockkeeper owed accept {} --reason R",
                 key.0
             );
             findings.push(Finding::new(

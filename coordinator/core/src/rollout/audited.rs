@@ -85,8 +85,8 @@ fn about(command: &Command) -> String {
         Command::SetCluster { text, .. } => {
             format!("cluster file {}", crate::ids::Digest::of(text.as_bytes()))
         }
-        Command::Approve { plan, .. } => format!("plan {plan}"),
-        Command::Apply { plan, .. } => {
+        Command::Approve { plan, .. } | Command::Withdraw { plan, .. } => format!("plan {plan}"),
+        Command::Apply { plan, .. } | Command::Submit { plan } => {
             format!("plan {}: {} {} -> {}", plan.hash, plan.cluster, plan.from, plan.to)
         }
         Command::SetExecutor { rollout, target, member } => {
@@ -183,6 +183,7 @@ fn why(command: &Command) -> String {
         | Command::Restore { reason, .. }
         | Command::Rollback { reason, .. }
         | Command::Cancel { reason, .. }
+        | Command::Withdraw { reason, .. }
         | Command::Recover { reason, .. }
         | Command::Exclude { reason, .. }
         | Command::Include { reason, .. }
@@ -213,6 +214,7 @@ fn why(command: &Command) -> String {
         | Command::Announce { .. }
         | Command::SetCluster { .. }
         | Command::Apply { .. }
+        | Command::Submit { .. }
         | Command::SetExecutor { .. }
         | Command::Elect { .. }
         | Command::Assign { .. }

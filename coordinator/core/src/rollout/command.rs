@@ -280,6 +280,18 @@ pub enum Command {
         /// Why.
         reason: String,
     },
+    /// A person asks for the approval of a plan. It replaces the one that was submitted before.
+    Submit {
+        /// The whole plan.
+        plan: Box<Plan>,
+    },
+    /// An operator withdraws the submitted plan, or an approver rejects it. Its approvals are void.
+    Withdraw {
+        /// The one that the person was shown.
+        plan: PlanHash,
+        /// Why.
+        reason: String,
+    },
 }
 
 /// See [`Command::Enrol`].
@@ -411,6 +423,7 @@ impl Command {
             }
             Command::ExcludeBalancer { .. } => 4,
             Command::TrialEnded { .. } => 6,
+            Command::Submit { .. } | Command::Withdraw { .. } => 8,
             Command::Cancel { .. } | Command::Rollback { .. } => super::rollback::ROLLBACK_FEATURE,
             Command::Halt { cause: HaltCause::MemberFailed { .. }, .. } => super::health::OBSERVED_FEATURE,
             Command::Approve { credential: Some(_), .. } => super::people::CREDENTIALS_FEATURE,
@@ -461,6 +474,8 @@ impl Command {
             Command::TrialEnded { .. } => CommandKind::TrialEnded,
             Command::Rollback { .. } => CommandKind::Rollback,
             Command::Cancel { .. } => CommandKind::Cancel,
+            Command::Submit { .. } => CommandKind::Submit,
+            Command::Withdraw { .. } => CommandKind::Withdraw,
         }
     }
 }

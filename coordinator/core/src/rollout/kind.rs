@@ -53,11 +53,13 @@ pub enum CommandKind {
     RenewalPermit,
     Rollback,
     Cancel,
+    Submit,
+    Withdraw,
 }
 
 impl CommandKind {
     /// Every kind.
-    pub const ALL: [CommandKind; 47] = [
+    pub const ALL: [CommandKind; 49] = [
         CommandKind::Init,
         CommandKind::Enrol,
         CommandKind::TokenCreate,
@@ -105,5 +107,7 @@ impl CommandKind {
         CommandKind::RenewalPermit,
         CommandKind::Rollback,
         CommandKind::Cancel,
+        CommandKind::Submit,
+        CommandKind::Withdraw,
     ];
 }

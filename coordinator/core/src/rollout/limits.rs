@@ -57,3 +57,6 @@ pub const CREDENTIALS_MAX: usize = 8_000;
 
 /// Unexpired links of one person, so that a viewer's script cannot use up [`CREDENTIALS_MAX`]. One every five minutes fits.
 pub const LINKS_MAX: usize = 200;
+
+/// Halts, and failed attempts, kept of one rollout; the oldest are dropped. Each has up to [`TEXT_MAX`] bytes.
+pub const INCIDENTS_KEPT: usize = 100;

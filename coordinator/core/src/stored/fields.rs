@@ -41,13 +41,25 @@ pub fn check_readable(state: &State, command: &Command) -> Result<(), Rejection>
 /// The highest feature among the fields that `command` would put into the log.
 pub fn fields_feature(command: &Command) -> u32 {
     let (name, json) = match command {
-        Command::Apply { plan, .. } => ("Plan", serde_json::to_vec(plan)),
+        Command::Apply { plan, .. } | Command::Submit { plan } => ("Plan", serde_json::to_vec(plan)),
         Command::SetCluster { spec, .. } => ("ClusterSpec", serde_json::to_vec(spec)),
         Command::TrialEnded { trial, .. } => ("Trial", serde_json::to_vec(trial)),
         // These are frozen structs, to which no field can be added.
         _ => return FEATURE_BASE,
     };
-    json.and_then(|json| serde_json::from_slice(&json)).map_or(FEATURE, |value| of_type(name, &value))
+    json.and_then(|json| serde_json::from_slice(&json))
+        .map_or(FEATURE, |value| of_type(name, &value))
+        .max(profile_feature(command))
+}
+
+/// The feature of release 0.3.0, which renamed keys and steps of profiles.
+const NEW_NAMES_FEATURE: u32 = 8;
+
+/// A site's own profile is stored as text, which every agent parses.
+fn profile_feature(command: &Command) -> u32 {
+    let Command::SetCluster { profile, .. } = command else { return FEATURE_BASE };
+    let new = crate::profile::read_profile("profile", profile).is_ok_and(|profile| profile.uses_new_names);
+    if new { NEW_NAMES_FEATURE } else { FEATURE_BASE }
 }
 
 fn highest(features: impl Iterator<Item = u32>) -> u32 {

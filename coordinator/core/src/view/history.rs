@@ -3,11 +3,11 @@
 use super::{RolloutView, Stamp, rollout_view};
 use crate::{
     audit::Trail,
-    plan::{Timings, outage},
+    plan::{Timings, outage, trial::Trials},
     rollout::{
         Course, Excluded, Exclusion, Rollout, State,
         people::CertificateOrigin,
-        state::{Approval, Event},
+        state::{Approval, Event, FailedAttempt},
         took,
     },
     time::LogTime,
@@ -47,6 +47,15 @@ pub struct HistoryRollout {
     /// What its steps took, once it is completed: the content of a timings file.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub timings: Option<Timings>,
+    /// Every halt, oldest first.
+    #[serde(default)]
+    pub halts: Vec<super::HaltView>,
+    /// Every attempt that failed, oldest first.
+    #[serde(default)]
+    pub failed_attempts: Vec<FailedAttempt>,
+    /// The trials of this upgrade that were known at its start, by database.
+    #[serde(default)]
+    pub trials: Trials,
 }
 
 /// A signature under a plan.
@@ -63,6 +72,18 @@ pub struct ApprovalView {
     /// Who issued the approver's certificate, and when; none if that is not known, or none was used.
     #[serde(default)]
     pub certificate: Option<CertificateOrigin>,
+}
+
+impl From<&Approval> for ApprovalView {
+    fn from(approval: &Approval) -> Self {
+        Self {
+            by: approval.actor.name.clone(),
+            role: approval.actor.role.to_string(),
+            reference: approval.reference.clone(),
+            at: approval.at.0,
+            certificate: approval.certificate.clone(),
+        }
+    }
 }
 
 /// A person's decision to restore the old state.
@@ -132,6 +153,9 @@ fn told(trail: &Trail, r: &Rollout) -> HistoryRollout {
         },
         left_out: left_out(r),
         timings: took(r),
+        halts: super::halts::halts(r),
+        failed_attempts: r.incidents.failed_attempts.clone(),
+        trials: r.trials.clone(),
     }
 }
 
@@ -141,7 +165,7 @@ pub fn events(rollout: &Rollout) -> Vec<EventView> {
         index: event.index.0,
         time: event.time,
         step: event.step.map(|step| step.0),
-        text: event.text.clone(),
+        text: crate::wording::event(&event.text),
     };
     rollout.events.iter().map(event).collect()
 }
@@ -149,14 +173,7 @@ pub fn events(rollout: &Rollout) -> Vec<EventView> {
 /// Of the plan in force and of those that it amends.
 fn approvals(trail: &Trail, rollout: &Rollout) -> Vec<ApprovalView> {
     if !rollout.approvals.is_empty() {
-        let view = |approval: &Approval| ApprovalView {
-            by: approval.actor.name.clone(),
-            role: approval.actor.role.to_string(),
-            reference: approval.reference.clone(),
-            at: approval.at.0,
-            certificate: approval.certificate.clone(),
-        };
-        return rollout.approvals.iter().map(view).collect();
+        return rollout.approvals.iter().map(ApprovalView::from).collect();
     }
     let plans: Vec<String> =
         rollout.amended.iter().chain([&rollout.plan.hash]).map(|plan| format!("plan {plan}")).collect();

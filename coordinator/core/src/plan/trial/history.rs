@@ -80,6 +80,16 @@ impl TrialHistory {
         self.of(database).iter().rfind(|trial| trial.counts(way, now))
     }
 
+    /// Of each database the trial that decides about a plan, else the last one of the same upgrade. `apply` stores the result.
+    pub fn of_plan(&self, plan: &crate::plan::Plan, now: LogTime) -> Trials {
+        let way = TrialWay::of(plan);
+        let best = |database| {
+            let last = || self.of(database).iter().rfind(|trial| trial.way == way);
+            self.deciding(database, &way, now).or_else(last).filter(|trial| !trial.is_outdated(plan))
+        };
+        self.0.keys().filter_map(|database| Some((database.clone(), best(database)?.clone()))).collect()
+    }
+
     /// Of each database the trial that is under way, or else the one that began last.
     pub fn last(&self) -> Trials {
         let last = |database| self.under_way(database).or_else(|| self.of(database).last());

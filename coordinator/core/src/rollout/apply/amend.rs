@@ -80,5 +80,6 @@ pub(super) fn amend(state: &mut State, at: &At<'_>, plan: &Plan) -> Result<Rollo
     go_on(rollout);
     let id = rollout.id;
     state.approvals.remove(&plan.hash);
+    state.submission = None;
     Ok(id)
 }

@@ -48,7 +48,7 @@ pub(super) fn approve(
 }
 
 /// Refuses a start without enough approvals. Answers those that the rollout keeps.
-pub(super) fn check_approvals(
+pub(crate) fn check_approvals(
     state: &State,
     hash: &PlanHash,
     policy: &PlanPolicy,

@@ -22,6 +22,7 @@ pub(super) fn finish(state: &mut State, at: &At<'_>, id: RolloutId) -> Result<Ro
         }
         state.history.push_back(Arc::new(done));
     }
+    state.submission = None;
     Ok(id)
 }
 

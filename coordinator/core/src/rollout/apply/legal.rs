@@ -60,7 +60,9 @@ pub const fn legality(status: Option<StatusKind>, command: CommandKind) -> Legal
     use Legality::{NeedsNone, NeedsRollout, Possible, WrongState};
     use StatusKind as S;
     match (command, status) {
-        (C::Init | C::Enrol | C::TokenCreate | C::Announce | C::Approve, _) => Possible,
+        (C::Init | C::Enrol | C::TokenCreate | C::Announce | C::Approve | C::Submit | C::Withdraw, _) => {
+            Possible
+        }
         (C::Recover | C::GuardOpened | C::Notified | C::Exclude | C::LateStop | C::TrialEnded, _) => Possible,
         (C::LinkIssue | C::CredentialRevoke | C::RenewalPermit, _) => Possible,
         (C::SetCluster | C::Include, None) => Possible,

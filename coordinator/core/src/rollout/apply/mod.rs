@@ -11,6 +11,7 @@ mod control;
 mod exclude;
 mod finish;
 mod grant;
+mod incidents;
 pub mod legal;
 mod membership;
 mod notified;
@@ -21,6 +22,7 @@ mod plans;
 mod recover;
 mod restore;
 mod rollback;
+mod submission;
 mod takeover;
 mod trust;
 
@@ -41,6 +43,7 @@ use crate::{
 };
 use legal::StatusKind;
 
+pub(crate) use approvals::check_approvals;
 pub(super) use assign::{is_shutting, stays_out};
 pub(super) use control::{failed_steps, may_retry};
 pub(super) use exclude::may_exclude;
@@ -48,6 +51,7 @@ pub(super) use finish::may_finish;
 pub use grant::judge;
 pub(super) use grant::{first_step as grant_first_step, upgrade_step};
 pub(super) use plans::check_config;
+pub(crate) use submission::check_current;
 pub(super) use takeover::{Takeover, may_regrant, may_restore_first, may_take_over};
 
 /// Where in the log and when a command takes effect, and who is behind it.
@@ -88,6 +92,7 @@ pub fn apply_audited(state: &mut State, index: LogIndex, envelope: &Envelope) ->
         Ok(rollout) => Reply::Applied { index, rollout },
         Err(rejection) => Reply::Rejected(rejection),
     };
+    incidents::track_halt(state, &at, envelope.command.kind());
     let entry = audited::entry(&state.audit, index, state.time, envelope, &reply);
     state.audit = entry.head();
     if envelope.actor.is_some() {
@@ -97,6 +102,20 @@ pub fn apply_audited(state: &mut State, index: LogIndex, envelope: &Envelope) ->
         state.requests.push_back((envelope.id.clone(), reply.clone()));
     }
     (reply, Some(entry))
+}
+
+/// The state that `command` of `actor` would lead to, or why it would be rejected.
+pub fn dry_run(state: &State, actor: &Actor, command: &Command) -> Result<State, Rejection> {
+    let (mut next, actor) = (state.clone(), with_present_role(state, actor));
+    let at = At {
+        index: LogIndex(state.applied.0 + 1),
+        time: state.time,
+        id: &RequestId(String::new()),
+        actor: Some(&actor),
+        trace: "",
+        observes: state.floor() >= super::health::OBSERVED_FEATURE,
+    };
+    change(&mut next, &at, command).map(|_| next)
 }
 
 /// The agent that took the call may not have known of a demotion yet.
@@ -137,6 +156,8 @@ fn change(state: &mut State, at: &At<'_>, command: &Command) -> Result<Option<Ro
         Command::Outcome { attempt, result } => outcome::outcome(state, at, attempt, result)?,
         Command::Pause { reason } => control::pause(state, at, reason)?,
         Command::Cancel { step, reason } => control::cancel(state, at, *step, reason)?,
+        Command::Submit { plan } => submission::submit(state, at, plan)?,
+        Command::Withdraw { plan, reason } => submission::withdraw(state, at, plan, reason)?,
         Command::Resume => control::resume(state, at)?,
         Command::Abort { reason } => control::abort(state, at, reason)?,
         Command::Retry { step } => control::retry(state, at, *step)?,

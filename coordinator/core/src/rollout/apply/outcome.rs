@@ -58,6 +58,7 @@ pub(super) fn outcome(
             );
         }
         OutcomeResult::Failed { code, text, verdict } => {
+            super::incidents::record_failure(rollout, at, attempt, code, text);
             let phase = StepPhase::Failed {
                 member: attempt.member.clone(),
                 token: attempt.token,

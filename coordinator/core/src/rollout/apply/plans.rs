@@ -10,7 +10,7 @@ use crate::{
         clean_up,
         excluded::Excluded,
         rejection::Rejection,
-        state::{Config, Course, Rollout, State, StepPhase, StepRecord},
+        state::{Config, Course, Incidents, Rollout, State, StepPhase, StepRecord},
     },
 };
 use std::{collections::BTreeMap, sync::Arc};
@@ -113,12 +113,15 @@ pub(super) fn start(
         outputs: BTreeMap::new(),
         failures: 0,
         events: Vec::new(),
+        incidents: Incidents::default(),
+        trials: if at.observes { state.trials.of_plan(plan, at.time) } else { BTreeMap::new() },
     };
     rollout.note(at.index, at.time, None, format!("started by {}: {} -> {}", actor.name, plan.from, plan.to));
     if !waived.is_empty() {
         rollout.note(at.index, at.time, None, format!("{} skipped preflight findings: {waived}", actor.name));
     }
     state.approvals.remove(&plan.hash);
+    state.submission = None;
     state.rollout = Some(rollout);
     Ok(id)
 }
@@ -153,7 +156,7 @@ pub(super) fn check_plan(plan: &Plan) -> Result<(), Rejection> {
     Ok(())
 }
 
-fn check_bound(state: &State, plan: &Plan) -> Result<(), Rejection> {
+pub(super) fn check_bound(state: &State, plan: &Plan) -> Result<(), Rejection> {
     let stale = |text: String| Err(Rejection::StalePlan(text));
     let bound = &plan.bound;
     if state.group.as_ref().map(|g| &g.cluster) != Some(&bound.cluster_id) {

@@ -3,6 +3,7 @@
 mod course;
 mod decision;
 mod grant;
+mod incidents;
 mod opening;
 mod owed;
 pub mod pairs;
@@ -15,6 +16,7 @@ mod ways;
 pub use course::{Course, Stop};
 pub use decision::{Decision, Restore};
 pub use grant::{Grant, GrantState};
+pub use incidents::{FailedAttempt, HaltEnd, HaltRecord, Incidents};
 pub use opening::Opening;
 pub use owed::{Owed, OwedState, was_out};
 pub use rollout::{Event, Rollout};
@@ -33,7 +35,7 @@ use crate::{
         ClusterId, ClusterName, CredentialId, Digest, Generation, Incarnation, LogIndex, MemberName, NodeId,
         PlanHash, RequestId,
     },
-    plan::{ActionKind, trial::TrialHistory},
+    plan::{ActionKind, Plan, trial::TrialHistory},
     time::LogTime,
 };
 use serde::{Deserialize, Serialize};
@@ -87,6 +89,22 @@ pub struct State {
     /// The last trials that have ended.
     #[serde(default, skip_serializing_if = "TrialHistory::is_empty")]
     pub trials: TrialHistory,
+    /// The plan that was last submitted for approval, until a rollout starts or ends.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub submission: Option<Submission>,
+}
+
+/// A plan that the group keeps so that people can approve and start it without its file. Being here permits nothing.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct Submission {
+    /// The plan.
+    pub plan: Arc<Plan>,
+    /// Who submitted it.
+    pub by: Actor,
+    /// When.
+    pub at: LogTime,
+    /// Who withdrew or rejected it.
+    pub withdrawn: Option<Decision>,
 }
 
 /// The group's identity.

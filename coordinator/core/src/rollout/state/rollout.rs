@@ -1,10 +1,10 @@
 //! One execution of one plan. What follows from it is in `course` and `ways`, its stored form in `stored::v1`.
 
-use super::{Approval, Course, Grant, Owed, StepPhase, StepRecord, Stop};
+use super::{Approval, Course, Grant, Incidents, Owed, StepPhase, StepRecord, Stop};
 use crate::{
     identity::Actor,
     ids::{Attempt, DatabaseName, Generation, LogIndex, MemberName, PlanHash, RolloutId, StepId},
-    plan::{OwedKey, Plan, SharedTarget},
+    plan::{OwedKey, Plan, SharedTarget, trial::Trials},
     rollout::{excluded::Excluded, limits, rollback::RollbackRecord},
     time::LogTime,
 };
@@ -58,6 +58,10 @@ pub struct Rollout {
     pub failures: u32,
     /// What happened, oldest first, bounded.
     pub events: Vec<Event>,
+    /// Its halts and failed attempts; empty if it began while an agent of 0.2.0 or older was there.
+    pub incidents: Incidents,
+    /// The trials of this upgrade that were known at its start; empty in the same case.
+    pub trials: Trials,
 }
 
 /// One line of a rollout's history.

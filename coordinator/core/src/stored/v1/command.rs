@@ -197,6 +197,13 @@ enum CommandV1 {
         plan_json: String,
         skipped: Vec<String>,
     },
+    Submit {
+        plan_json: String,
+    },
+    Withdraw {
+        plan: String,
+        reason: String,
+    },
 }
 
 #[derive(Serialize, Deserialize)]

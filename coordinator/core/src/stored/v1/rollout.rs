@@ -3,11 +3,11 @@
 use crate::{
     identity::Actor,
     ids::{Attempt, DatabaseName, Generation, MemberName, PlanHash, RolloutId, StepId},
-    plan::{OwedKey, Plan, SharedTarget},
+    plan::{OwedKey, Plan, SharedTarget, trial::Trials},
     rollout::{
         Course, Excluded, Rollout, Status, StepRecord, Stop,
         rollback::RollbackRecord,
-        state::{Approval, Decision, Event, Grant, Owed, Restore, pairs},
+        state::{Approval, Decision, Event, Grant, Incidents, Owed, Restore, pairs},
     },
     time::LogTime,
 };
@@ -55,6 +55,10 @@ struct RolloutV1 {
     no_return: Option<LogTime>,
     failures: u32,
     events: Vec<Event>,
+    #[serde(default, skip_serializing_if = "Incidents::is_empty")]
+    incidents: Incidents,
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    trials: Trials,
 }
 
 fn pause(rollout: &Rollout) -> Option<Decision> {
@@ -121,6 +125,8 @@ impl From<RolloutV1> for Rollout {
             outputs: stored.outputs,
             failures: stored.failures,
             events: stored.events,
+            incidents: stored.incidents,
+            trials: stored.trials,
         }
     }
 }

@@ -66,6 +66,8 @@ impl CommandV1 {
                 CommandV1::Rollback { rollout: rollout.0, reason, accept_loss }
             }
             Command::Cancel { step, reason } => CommandV1::Cancel { step: step.0, reason },
+            Command::Submit { plan } => CommandV1::Submit { plan_json: crate::plan::render(&plan) },
+            Command::Withdraw { plan, reason } => CommandV1::Withdraw { plan: plan.0, reason },
             Command::Resume => CommandV1::Resume,
             Command::Abort { reason } => CommandV1::Abort { reason },
             Command::Retry { step } => CommandV1::Retry { step: step.0 },
@@ -190,6 +192,10 @@ impl CommandV1 {
                 Command::Rollback { rollout: RolloutId(rollout), reason, accept_loss }
             }
             CommandV1::Cancel { step, reason } => Command::Cancel { step: StepId(step), reason },
+            CommandV1::Submit { plan_json } => Command::Submit {
+                plan: serde_json::from_slice(plan_json.as_bytes()).map_err(|e| malformed("plan", e))?,
+            },
+            CommandV1::Withdraw { plan, reason } => Command::Withdraw { plan: PlanHash(plan), reason },
             CommandV1::Resume => Command::Resume,
             CommandV1::Abort { reason } => Command::Abort { reason },
             CommandV1::Retry { step } => Command::Retry { step: StepId(step) },
