@@ -136,6 +136,7 @@ impl Process {
             store,
             tuning: self.tuning,
             dialer,
+            messenger: None,
             observer: Arc::new(host.clone()),
             clock: clock.clone(),
             local: LocalRights::default(),

@@ -11,6 +11,7 @@ use crate::{
     group::raft_consensus::RaftConsensus,
     leader::Leader,
     leader::flight::Flight,
+    leader::notices::Messenger,
     peers::alarm::Alarm,
     peers::greeting::Greeting,
     peers::incumbents::Incumbents,
@@ -50,6 +51,8 @@ pub struct Parts {
     pub dialer: Arc<dyn Dialer>,
     /// Looks at this host.
     pub observer: Arc<dyn Observer>,
+    /// Sends test notices; none in simulations and benchmarks.
+    pub messenger: Option<Arc<dyn Messenger>>,
     /// Time.
     pub clock: Arc<dyn Clock>,
     /// Who is who on the local socket.
@@ -150,11 +153,13 @@ impl Coordinator {
             dialer: parts.dialer,
             links,
             observer: parts.observer,
+            messenger: parts.messenger,
             local: parts.local,
             keys: parts.keys,
             instance: parts.instance,
             incumbents,
             guests,
+            public_url: Arc::default(),
             turn: Arc::default(),
         };
         let leader = Leader {

@@ -3,6 +3,8 @@
 #[cfg(unix)]
 use crate::clock;
 #[cfg(unix)]
+use procfs_core::{FromRead as _, process::Stat};
+#[cfg(unix)]
 use std::fs;
 
 #[cfg(unix)]
@@ -42,17 +44,15 @@ pub fn process(pid: u32) -> Option<Process> {
 }
 
 #[cfg(unix)]
-/// The command's name may hold blanks and parentheses, so the fields are counted from the last `)`.
+/// Parses the content of `/proc/PID/stat`.
 pub fn parse_stat(stat: &str) -> Option<Process> {
-    let pid = stat.split(' ').next()?.parse().ok()?;
-    let (_, rest) = stat.rsplit_once(')')?;
-    let fields: Vec<&str> = rest.split_ascii_whitespace().collect();
+    let stat = Stat::from_read(stat.as_bytes()).ok()?;
     Some(Process {
-        pid,
-        state: fields.first()?.chars().next()?,
-        group: fields.get(2)?.parse().ok()?,
-        session: fields.get(3)?.parse().ok()?,
-        started: fields.get(19)?.parse().ok()?,
+        pid: stat.pid.try_into().ok()?,
+        state: stat.state,
+        group: stat.pgrp.try_into().ok()?,
+        session: stat.session.try_into().ok()?,
+        started: stat.starttime,
     })
 }
 
@@ -76,7 +76,7 @@ mod tests {
 
     #[test]
     fn a_name_with_parentheses_and_blanks_does_not_shift_the_fields() {
-        let line = "71 (a) b (c) S 1 70 69 0 -1 4194560 0 0 0 0 0 0 0 0 20 0 1 0 12345 1 2 3";
+        let line = "71 (a) b (c) S 1 70 69 0 -1 4194560 0 0 0 0 0 0 0 0 20 0 1 0 12345 1 2 3 0 0 0 0 0 0 0 0 0 0 0 0";
         let process = parse_stat(line).unwrap();
         assert_eq!(process, Process { pid: 71, state: 'S', group: 70, session: 69, started: 12345 });
     }

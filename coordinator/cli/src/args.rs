@@ -1,5 +1,7 @@
 //! The command line's shape. Scripts depend on these names; what each command does stands in its file under `cmd/`.
 
+mod overview;
+
 use crate::{cmd, connect::Where, version::VERSION};
 use clap::{
     Args, CommandFactory as _, FromArgMatches as _, Parser, Subcommand,
@@ -8,13 +10,16 @@ use clap::{
 };
 use std::ffi::OsString;
 
-/// Upgrades the members of a cluster that shares one database, one at a time.
+/// Upgrades a clustered application whose nodes share one database.
 ///
-/// Lockkeeper shuts the gate (load balancer, database), raises one node, proves it, and lets it out before the next
-/// one enters. You make a plan from what the agents observe, have it approved, apply it and watch.
+/// By default it drains and stops all members, backs up the database, migrates it once, then starts and checks the
+/// members. That causes downtime. If the schema does not change, a rolling upgrade needs none.
 #[derive(Debug, Parser)]
 #[command(name = "lockkeeper", version = VERSION, after_long_help = TOP)]
 pub struct Cli {
+    /// Also show internal details: fencing tokens, step assignments and leader changes.
+    #[arg(short, long, global = true, display_order = 900)]
+    pub verbose: bool,
     /// Where the cluster is.
     #[command(flatten)]
     pub place: Where,
@@ -28,19 +33,24 @@ impl Cli {
     /// a context is exported.
     pub fn read(words: impl IntoIterator<Item = impl Into<OsString> + Clone>) -> Result<Self, clap::Error> {
         let words: Vec<OsString> = words.into_iter().map(Into::into).collect();
-        let mut command = Self::command();
+        let mut command = overview::grouped(Self::command());
         let mut matches = match command.try_get_matches_from_mut(&words) {
             Err(error) if error.kind() == ErrorKind::MissingRequiredArgument => {
-                let all = |retry: clap::Command| retry.mut_arg("step", |step| step.required(false));
-                // `retry` alone is about all that failed. Scripts read its help, which goes on to name the step.
-                Self::command().mut_subcommand("retry", all).try_get_matches_from(words).map_err(|_| error)?
+                // These two were once required. Scripts read the help's list of arguments, so it keeps that form.
+                let optional =
+                    |name| move |command: clap::Command| command.mut_arg(name, |arg| arg.required(false));
+                let lenient = Self::command().mut_subcommand("retry", optional("step"));
+                lenient
+                    .mut_subcommand("approve", optional("file"))
+                    .try_get_matches_from(words)
+                    .map_err(|_| error)?
             }
             other => other.map_err(meant)?,
         };
         let typed = |option: &str| matches.value_source(option) == Some(ValueSource::CommandLine);
         let (context, socket) = (typed("context"), typed("socket"));
         if context && socket {
-            let text = "--context and --socket name two places, and only one can be asked";
+            let text = "--context and --socket cannot be used together";
             return Err(command.error(ErrorKind::ArgumentConflict, text));
         }
         let mut cli = Self::from_arg_matches_mut(&mut matches).map_err(|error| error.format(&mut command))?;
@@ -58,8 +68,11 @@ const MEANT: [(&[&str], &str); 6] = [
         "to stop a rollout: lockkeeper pause --reason R; before the point of no return also lockkeeper abort",
     ),
     (&["revert", "undo", "back", "downgrade"], "to return to the previous release: lockkeeper rollback"),
-    (&["upgrade", "update", "install", "deploy"], "to upgrade: lockkeeper plan --to VERSION -o night.plan"),
-    (&["start", "run", "continue"], "to begin: lockkeeper apply FILE; after a pause: lockkeeper resume"),
+    (&["update", "install", "deploy"], "to upgrade: lockkeeper upgrade --to VERSION"),
+    (
+        &["start", "run", "continue"],
+        "to start: lockkeeper upgrade --to VERSION; after a pause: lockkeeper resume",
+    ),
     (
         &["log", "journal"],
         "a step's output: lockkeeper logs STEP; what was done: lockkeeper history; the agent's log: journalctl -u lockkeeper",
@@ -74,7 +87,7 @@ fn meant(mut error: clap::Error) -> clap::Error {
             let version = word.trim_start_matches('v').starts_with(|c: char| c.is_ascii_digit());
             match MEANT.iter().find(|(words, _)| words.contains(&word.as_str())) {
                 Some((_, tip)) => (*tip).to_owned(),
-                None if version => format!("a version stands behind --to: lockkeeper plan --to {word}"),
+                None if version => format!("the version goes after --to: lockkeeper plan --to {word}"),
                 None => return error,
             }
         }
@@ -82,7 +95,13 @@ fn meant(mut error: clap::Error) -> clap::Error {
             format!("for a cluster file: lockkeeper cluster check {word}")
         }
         (None, Some(ContextValue::String(word))) if word == "--to" => {
-            "a plan comes first: lockkeeper plan --to VERSION -o night.plan".to_owned()
+            "use lockkeeper upgrade --to VERSION, or first lockkeeper plan --to VERSION -o upgrade.plan"
+                .to_owned()
+        }
+        (None, Some(ContextValue::String(word)))
+            if word.contains('.') && word.starts_with(|c: char| c.is_ascii_digit()) =>
+        {
+            format!("a version goes after --to: --to {word}")
         }
         (_, _) => return error,
     };
@@ -92,21 +111,18 @@ fn meant(mut error: clap::Error) -> clap::Error {
 }
 
 const TOP: &str = "\
-The usual way:
-  lockkeeper cluster check cluster.toml      all faults of the cluster file at once
-  lockkeeper cluster apply cluster.toml
-  lockkeeper check                           preflight; changes nothing
-  lockkeeper trial --to 26.5.0               by day: the upgrade, on a copy of the database
-  lockkeeper plan --to 26.5.0 -o night.plan
-  lockkeeper approve night.plan --as approver --reference CHG-4711
-  lockkeeper apply night.plan --follow
-When it stops:
-  lockkeeper status --why                    what waits, for whom, and what to do
-  lockkeeper explain LK4012                  the page of a code, or a step's number
+Getting started:
+  lockkeeper demo                    watch a sample upgrade on this machine
+  lockkeeper setup hosts.toml        install Lockkeeper on your hosts
+  lockkeeper upgrade --to 26.5.0     check, test, confirm and upgrade
 
-Data goes to stdout, everything else to stderr. Reading commands take --json and say whose knowledge they show.
-Exit codes: 0 done or nothing to do, 1 error, 2 changes planned or warnings, 3 blocked, 4 rejected or stale,
-5 halted (needs a person), 64 wrong usage, 130 Ctrl-C. Ctrl-C never stops a rollout.";
+If an upgrade halts:
+  lockkeeper status                  what failed, and what you can do
+  lockkeeper rollback                return to the previous release
+
+`lockkeeper COMMAND --help` says what a command changes. Ctrl-C never stops a rollout.
+Exit codes: 0 done or nothing to do, 1 error, 2 changes planned or warnings, 3 blocked,
+  4 rejected or stale, 5 halted, 64 wrong usage, 130 Ctrl-C.";
 
 /// Everything there is to ask for.
 #[derive(Debug, Subcommand)]
@@ -122,6 +138,7 @@ pub enum Command {
     Operator(cmd::operator::Args),
     Cluster(cmd::cluster::Args),
     Profile(cmd::profile::Args),
+    Upgrade(cmd::upgrade::Args),
     Check(cmd::check::Args),
     Plan(cmd::plan::Args),
     Approve(cmd::approve::Args),
@@ -138,8 +155,10 @@ pub enum Command {
     Retry(cmd::control::RetryArgs),
     Cancel(cmd::cancel::Args),
     Logs(cmd::logs::Args),
+    Notify(cmd::notify::Args),
     Restore(cmd::restore::Args),
     Rollback(cmd::rollback::Args),
+    #[command(visible_alias = "changes")]
     Owed(cmd::owed::Args),
     Locks(cmd::locks::Args),
     Doctor(cmd::doctor::Args),
@@ -149,6 +168,7 @@ pub enum Command {
     Isolation(cmd::isolation::Args),
     Member(cmd::member::Args),
     Ca(cmd::ca::Args),
+    #[command(visible_alias = "emergency")]
     Breakglass(cmd::breakglass::Args),
     Recover(cmd::recover::Args),
     Audit(cmd::audit::Args),
@@ -161,6 +181,7 @@ pub enum Command {
     Include(cmd::exclude::IncludeArgs),
     Guard(cmd::guard::Args),
     Windows(cmd::windows::Args),
+    #[command(visible_alias = "manual")]
     ByHand(cmd::by_hand::Args),
     /// Print the version, as --version does.
     #[command(hide = true)]
@@ -184,7 +205,7 @@ pub enum Command {
 /// For commands that show a view.
 #[derive(Debug, Clone, Copy, Args)]
 pub struct Reading {
-    /// Print the view as JSON, with documented and stable keys (`docs/reference/cli.md`).
+    /// Print JSON, with documented and stable keys (`docs/reference/scripting.md`).
     #[arg(long)]
     pub json: bool,
     /// Ask the leader, so that everything committed before this call is in the answer. Fails without a quorum.
@@ -192,5 +213,7 @@ pub struct Reading {
     pub linearizable: bool,
 }
 
+#[cfg(test)]
+mod reference;
 #[cfg(test)]
 mod tests;

@@ -10,6 +10,7 @@ mod exclude;
 mod group;
 mod leave;
 mod logs;
+mod notify;
 mod operator;
 mod people;
 pub(crate) mod plans;
@@ -24,7 +25,6 @@ mod trial;
 mod trust;
 mod views;
 
-pub(crate) use console::Ask;
 pub use enrolment::LocalEnrolment;
 pub use group::group_service;
 pub use operator::operator_service;
@@ -34,8 +34,8 @@ pub use rights::LocalRights;
 
 use crate::{
     console::Guests, group::local_group::LocalGroup, group::machine::SharedTrail, leader::flight::Flight,
-    leader::turn::Turn, peers::incumbents::Incumbents, peers::links::Links, peers::sight::Sightings,
-    pki::Keys, raft::RaftHandle,
+    leader::notices::Messenger, leader::turn::Turn, peers::incumbents::Incumbents, peers::links::Links,
+    peers::sight::Sightings, pki::Keys, raft::RaftHandle,
 };
 use lockkeeper_core::{ids::MemberName, rollout::Facts};
 use lockkeeper_proto::{
@@ -70,6 +70,8 @@ pub struct Api {
     pub links: Arc<Links>,
     /// Looks at this host.
     pub observer: Arc<dyn Observer>,
+    /// Sends test notices; none in simulations and benchmarks.
+    pub messenger: Option<Arc<dyn Messenger>>,
     /// Who is who on the local socket.
     pub local: LocalRights,
     /// What this node issues with, and the roots it hands out.
@@ -80,6 +82,8 @@ pub struct Api {
     pub incumbents: Arc<Incumbents>,
     /// Until when browsers are let in without a certificate.
     pub guests: Arc<Guests>,
+    /// `[console] public_url` of this agent, with a final slash.
+    pub public_url: Arc<std::sync::OnceLock<String>>,
     /// Whom this node, leading, let go for a moment.
     pub turn: Arc<Turn>,
 }

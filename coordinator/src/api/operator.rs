@@ -51,7 +51,7 @@ type Changed = Result<Response<OperatorReply>, Status>;
 pub struct OperatorApi(pub(super) Api);
 
 impl OperatorApi {
-    fn actor<T>(&self, request: &Request<T>, right: Right) -> Result<Actor, Status> {
+    pub(super) fn actor<T>(&self, request: &Request<T>, right: Right) -> Result<Actor, Status> {
         let view = self.0.group.follow().borrow().clone();
         rights::actor(request, right, &view.state.trust, &self.0.local, self.0.me.as_str())
     }
@@ -74,7 +74,13 @@ impl OperatorApi {
         self.0.view(request.get_ref().linearizable).await.map_err(|e| group_status(&e))
     }
 
-    async fn changed(&self, id: String, actor: Actor, span: tracing::Span, command: Command) -> Changed {
+    pub(super) async fn changed(
+        &self,
+        id: String,
+        actor: Actor,
+        span: tracing::Span,
+        command: Command,
+    ) -> Changed {
         Ok(answered(&self.0.change(id, actor, span, command).await?))
     }
 }
@@ -199,7 +205,7 @@ impl Operator for OperatorApi {
         request: Request<OperatorConsoleRequest>,
     ) -> Result<Response<OperatorConsoleReply>, Status> {
         let actor = self.actor(&request, Right::Read)?;
-        self.0.let_in(actor, rights::credential(&request), &request.get_ref().role).await.map(Response::new)
+        self.0.let_in(actor, &request).await.map(Response::new)
     }
 
     async fn submit(&self, request: Request<OperatorSubmitRequest>) -> Changed {

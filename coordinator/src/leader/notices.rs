@@ -7,11 +7,11 @@ use crate::{group::local_group::LocalGroup, limits};
 use async_trait::async_trait;
 use futures::future::join_all;
 use lockkeeper_core::{
-    cluster::{NoticeKind, Receiver},
+    cluster::{NoticeKind, NoticeRoute, Receiver},
     ids::{MemberName, RequestId},
     rollout::{
-        Command, Facts,
-        notices::{Errand, Notice, SendResult, errands},
+        Command, Facts, State,
+        notices::{Errand, Notice, Sent, errands},
     },
     time::{BootTime, LogTime, Millis},
 };
@@ -24,7 +24,7 @@ use tracing::{info, warn};
 #[async_trait]
 pub trait Messenger: Send + Sync + 'static {
     /// Hands a notice over; why it was not taken, if so. `console` is where people can look.
-    async fn tell(&self, to: &Receiver, notice: &Notice, console: &str) -> Result<(), String>;
+    async fn tell(&self, to: &Receiver, route: &NoticeRoute, notice: &Notice, console: &str) -> Sent;
 }
 
 /// What the loop needs.
@@ -67,34 +67,38 @@ impl Notices {
         }
     }
 
-    /// This node's page: it leads, so it lives.
-    fn console(&self) -> String {
-        let state = self.group.follow().borrow().state.clone();
-        let mine = state.nodes.get(&self.me).map(|node| node.address.as_str());
-        format!("https://{}/", mine.unwrap_or_default())
-    }
-
     async fn send(&self, errand: &Errand) {
-        let Errand { key, to, notice, .. } = errand;
-        let error = self.messenger.tell(to, notice, &self.console()).await.err();
-        match &error {
-            None => info!(notice = %notice.id, %to, "people were told"),
-            Some(why) => warn!(code = "notice-failed", notice = %notice.id, %to, %why, "not taken"),
-        }
-        let command = Command::Notified(SendResult { key: key.clone(), error });
-        let id = RequestId(uuid::Uuid::now_v7().to_string());
-        let proposal = Proposal { id, actor: None, trace: String::new(), command };
-        if let Err(error) = self.group.propose_here(proposal).await {
-            warn!(%error, notice = %notice.id, "what came of a notice is not committed; it will be sent again");
+        let Errand { to, route, notice, .. } = errand;
+        let console = console_url(&self.group.follow().borrow().state, &self.me);
+        for result in errand.results(self.messenger.tell(to, route, notice, &console).await) {
+            let key = &result.key;
+            match &result.error {
+                None => info!(notice = %notice.id, %to, "notice delivered"),
+                Some(why) => {
+                    warn!(code = "notice-failed", notice = %notice.id, %to, %key, %why, "notice not delivered")
+                }
+            }
+            let id = RequestId(uuid::Uuid::now_v7().to_string());
+            let proposal =
+                Proposal { id, actor: None, trace: String::new(), command: Command::Notified(result) };
+            if let Err(error) = self.group.propose_here(proposal).await {
+                warn!(%error, notice = %notice.id, "cannot record the delivery; the notice will be sent again");
+                return;
+            }
         }
     }
+}
+
+/// The console of the sending node, which is known to be alive.
+pub(crate) fn console_url(state: &State, sender: &MemberName) -> String {
+    format!("https://{}/", state.nodes.get(sender).map_or("", |node| node.address.as_str()))
 }
 
 /// How long a notice waits before it is sent: a hold may be over in a moment, and who failed gets time to come back.
 fn pause(errand: &Errand) -> Millis {
     match (errand.tries, errand.notice.kind) {
         (0, NoticeKind::Hold | NoticeKind::Gate) => limits::NOTICE_HOLD_LASTS,
-        (0, NoticeKind::Halt | NoticeKind::OwedAge | NoticeKind::Done) => Millis(0),
+        (0, NoticeKind::Halt | NoticeKind::OwedAge | NoticeKind::Done | NoticeKind::Test) => Millis(0),
         (tries, _) => Millis(limits::NOTICE_AGAIN.0 << (tries.min(10) - 1)),
     }
 }

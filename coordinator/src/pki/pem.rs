@@ -1,8 +1,7 @@
 //! PEM text, both ways, strict: one file holds what its reader expects and nothing else.
 
-use base64::Engine as _;
-use base64::engine::general_purpose::STANDARD;
 use lockkeeper_core::decode;
+use pem::{EncodeConfig, LineEnding, Pem};
 use rustls_pki_types::pem::{PemObject as _, SectionKind};
 use rustls_pki_types::{CertificateDer, PrivatePkcs8KeyDer};
 
@@ -49,15 +48,5 @@ pub(super) fn read(bytes: &[u8]) -> Result<Contents, String> {
 }
 
 pub(super) fn block(label: &str, der: &[u8]) -> String {
-    let encoded = STANDARD.encode(der);
-    let mut text = format!("-----BEGIN {label}-----\n");
-    let mut rest = encoded.as_str();
-    while !rest.is_empty() {
-        let (line, after) = rest.split_at(rest.len().min(64));
-        text.push_str(line);
-        text.push('\n');
-        rest = after;
-    }
-    text.push_str(&format!("-----END {label}-----\n"));
-    text
+    pem::encode_config(&Pem::new(label, der), EncodeConfig::new().set_line_ending(LineEnding::LF))
 }

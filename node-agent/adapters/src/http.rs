@@ -1,19 +1,8 @@
 //! One HTTP/1.1 exchange on a connection of its own, plain or by TLS. Redirects are answers, not ways: what is behind one
 //! would speak for another server.
 
-use bytes::Bytes;
-use http_body_util::{BodyExt, Full, Limited};
-use hyper::{Method, Request, StatusCode, Uri, header};
-use hyper_util::rt::TokioIo;
-pub use lockkeeper_database::tls_client as client;
-use rustls::RootCertStore;
-use rustls_pki_types::ServerName;
-use std::sync::Arc;
-use tokio::{
-    io::{AsyncRead, AsyncWrite},
-    net::TcpStream,
-};
-use tokio_rustls::TlsConnector;
+use crate::tls::{self, Trust};
+use reqwest::{Client, Method, Proxy, StatusCode, Url, header, redirect, retry};
 
 /// The most of an answer's body that is read, in bytes; a status page is smaller.
 const BODY_MAX: usize = 1024 * 1024;
@@ -24,15 +13,18 @@ pub struct Answer {
     /// Status.
     pub status: StatusCode,
     /// Headers.
-    pub headers: hyper::HeaderMap,
+    pub headers: header::HeaderMap,
     /// Body.
-    pub body: Bytes,
+    pub body: Vec<u8>,
 }
 
 /// The address behind a URL, if it is one that can be asked.
-pub fn parse(url: &str) -> Option<Uri> {
-    let uri = url.parse::<Uri>().ok()?;
-    (matches!(uri.scheme_str(), Some("http" | "https")) && uri.host().is_some()).then_some(uri)
+pub fn parse(url: &str) -> Option<Url> {
+    // `Url` repairs these as a browser does: `http:///health` would name the host `health`.
+    if url.split_once("://")?.1.starts_with(['/', '\\']) || url.contains(char::is_whitespace) {
+        return None;
+    }
+    Url::parse(url).ok().filter(|url| matches!(url.scheme(), "http" | "https"))
 }
 
 /// What is asked of a server.
@@ -44,98 +36,69 @@ pub struct Ask<'a> {
     pub put: bool,
     /// What `Authorization` proves the caller with.
     pub token: Option<&'a str>,
+    /// A PEM file that is trusted instead of the host's CAs.
+    pub ca: Option<&'a str>,
+    /// The proxy to use. One in the environment is ignored: a health check must reach the member itself.
+    pub proxy: Option<&'a Url>,
 }
 
-/// Asks for a page, or hands JSON over. A server that speaks TLS must be certified by an authority that this host trusts
-/// (`SSL_CERT_FILE` and `SSL_CERT_DIR` name others). No error holds the address.
-pub async fn exchange(uri: &Uri, ask: Ask<'_>) -> Result<Answer, String> {
-    if uri.scheme_str() != Some("https") {
-        return talk(connect(uri, 80).await?, uri, ask).await;
-    }
-    // Read anew each time: an authority that is added at night counts at once.
-    let roots = tokio::task::spawn_blocking(trusted).await.map_err(|error| error.to_string())??;
-    exchange_tls(uri, ask, roots).await
-}
-
-async fn exchange_tls(uri: &Uri, ask: Ask<'_>, roots: RootCertStore) -> Result<Answer, String> {
-    let name = ServerName::try_from(host(uri).to_owned()).map_err(|error| error.to_string())?;
-    let connector = TlsConnector::from(Arc::new(client(roots).map_err(|error| error.to_string())?));
-    let stream = connector.connect(name, connect(uri, 443).await?).await.map_err(|e| format!("TLS: {e}"))?;
-    talk(stream, uri, ask).await
-}
-
-/// The authorities that this host trusts.
-pub fn trusted() -> Result<RootCertStore, String> {
-    let found = rustls_native_certs::load_native_certs();
-    let mut roots = RootCertStore::empty();
-    let (added, _) = roots.add_parsable_certificates(found.certs);
-    match (added, found.errors.first()) {
-        (0, Some(error)) => Err(format!("this host's certificate authorities cannot be read: {error}")),
-        (0, None) => Err("this host trusts no certificate authority: install ca-certificates".to_owned()),
-        _ => Ok(roots),
-    }
-}
-
-/// An IPv6 host stands in brackets, which are the URL's and not the address's.
-fn host(uri: &Uri) -> &str {
-    uri.host().unwrap_or_default().trim_matches(['[', ']'])
-}
-
-async fn connect(uri: &Uri, port: u16) -> Result<TcpStream, String> {
-    TcpStream::connect((host(uri), uri.port_u16().unwrap_or(port))).await.map_err(|error| error.to_string())
-}
-
-async fn talk<S>(stream: S, uri: &Uri, ask: Ask<'_>) -> Result<Answer, String>
-where
-    S: AsyncRead + AsyncWrite + Send + Unpin + 'static,
-{
-    let (mut sender, connection) = hyper::client::conn::http1::handshake(TokioIo::new(stream))
-        .await
-        .map_err(|error| error.to_string())?;
-    let exchange = async {
-        let method = match ask {
-            Ask { json: None, .. } => Method::GET,
-            Ask { put: true, .. } => Method::PUT,
-            Ask { put: false, .. } => Method::POST,
-        };
-        let path = uri.path_and_query().map_or("/", |path| path.as_str());
-        let mut request = Request::builder()
-            .method(method)
-            .uri(path)
-            .header(header::HOST, uri.authority().map_or("", |authority| authority.as_str()))
-            .header(header::USER_AGENT, "lockkeeper")
-            .header(header::CONNECTION, "close");
-        if ask.json.is_some() {
-            request = request.header(header::CONTENT_TYPE, "application/json");
-        }
-        if let Some(token) = ask.token {
-            request = request.header(header::AUTHORIZATION, format!("Bearer {token}"));
-        }
-        let body = Full::new(Bytes::copy_from_slice(ask.json.unwrap_or_default().as_bytes()));
-        let request = request.body(body).map_err(|error| error.to_string())?;
-        let (head, body) =
-            sender.send_request(request).await.map_err(|error| error.to_string())?.into_parts();
-        let body =
-            Limited::new(body, BODY_MAX).collect().await.map_err(|error| error.to_string())?.to_bytes();
-        Ok(Answer { status: head.status, headers: head.headers, body })
+/// Asks for a page, or hands JSON over. No error holds the URL.
+pub async fn exchange(url: &Url, ask: Ask<'_>) -> Result<Answer, String> {
+    let method = match ask {
+        Ask { json: None, .. } => Method::GET,
+        Ask { put: true, .. } => Method::PUT,
+        Ask { put: false, .. } => Method::POST,
     };
-    tokio::pin!(exchange);
-    tokio::select! {
-        answer = &mut exchange => answer,
-        // The connection may end first; the answer is complete then, or never will be.
-        _ = connection => exchange.await,
+    let mut request =
+        client(url, ask).await?.request(method, url.clone()).header(header::CONNECTION, "close");
+    if let Some(json) = ask.json {
+        request = request.header(header::CONTENT_TYPE, "application/json").body(json.to_owned());
     }
+    if let Some(token) = ask.token {
+        request = request.bearer_auth(token);
+    }
+    let mut response = request.send().await.map_err(describe)?;
+    let mut body = Vec::new();
+    while let Some(chunk) = response.chunk().await.map_err(describe)? {
+        if body.len() + chunk.len() > BODY_MAX {
+            return Err(format!("the response exceeds the length limit of {BODY_MAX} bytes"));
+        }
+        body.extend_from_slice(&chunk);
+    }
+    Ok(Answer { status: response.status(), headers: std::mem::take(response.headers_mut()), body })
+}
+
+async fn client(url: &Url, ask: Ask<'_>) -> Result<Client, String> {
+    // Plain HTTP works on a host without any CA.
+    let needs_tls = url.scheme() == "https" || ask.proxy.is_some_and(|proxy| proxy.scheme() == "https");
+    let trust = if needs_tls { Some(Trust::load(ask.ca).await?) } else { None };
+    let mut builder = Client::builder()
+        .tls_backend_preconfigured(tls::client(trust)?)
+        .user_agent("lockkeeper")
+        .redirect(redirect::Policy::none())
+        .retry(retry::never())
+        .pool_max_idle_per_host(0)
+        .no_proxy();
+    if let Some(proxy) = ask.proxy {
+        builder = builder.proxy(Proxy::all(proxy.clone()).map_err(describe)?);
+    }
+    builder.build().map_err(describe)
+}
+
+fn describe(error: reqwest::Error) -> String {
+    tls::root_cause(&error.without_url())
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
     use rcgen::{CertificateParams, KeyPair};
-    use rustls_pki_types::{CertificateDer, PrivateKeyDer};
+    use rustls_pki_types::PrivateKeyDer;
+    use std::sync::Arc;
     use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
     /// A server that answers one request by TLS with what it was sent; its address, and the certificate that speaks for it.
-    async fn server() -> (Uri, CertificateDer<'static>) {
+    async fn server() -> (Url, String) {
         let key = KeyPair::generate().unwrap();
         let certificate =
             CertificateParams::new(["127.0.0.1".to_owned()]).unwrap().self_signed(&key).unwrap();
@@ -166,17 +129,27 @@ mod tests {
             stream.write_all(&[head.as_bytes(), &heard].concat()).await.unwrap();
             stream.shutdown().await.unwrap();
         });
-        (uri, certificate.der().clone())
+        (uri, certificate.pem())
+    }
+
+    #[test]
+    fn a_mistyped_url_is_not_repaired() {
+        for url in
+            ["http:///health", "http:/n1/", "http://n1/a b", "ftp://n1/", "file:/etc/hook", "http://:80/"]
+        {
+            assert_eq!(parse(url), None, "{url}");
+        }
+        assert_eq!(parse("http://[::1]:8080").unwrap().host_str(), Some("[::1]"));
     }
 
     #[tokio::test]
     async fn a_certified_server_is_posted_to_and_a_stranger_is_not() {
         let (uri, certificate) = server().await;
-        let mut roots = RootCertStore::empty();
-        roots.add(certificate).unwrap();
-        let answer =
-            exchange_tls(&uri, Ask { json: Some("{\"id\":\"h1\"}"), ..Ask::default() }, roots).await.unwrap();
-        let heard = String::from_utf8(answer.body.to_vec()).unwrap();
+        let ca = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&ca, certificate).unwrap();
+        let ask = Ask { json: Some("{\"id\":\"h1\"}"), ca: ca.path().to_str(), ..Ask::default() };
+        let answer = exchange(&uri, ask).await.unwrap();
+        let heard = String::from_utf8(answer.body).unwrap();
         assert_eq!(answer.status.as_u16(), 202);
         assert!(
             heard.starts_with("POST /hook?id=7 HTTP/1.1") && heard.ends_with("{\"id\":\"h1\"}"),

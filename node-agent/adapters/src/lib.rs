@@ -13,12 +13,15 @@ pub mod files;
 pub mod http;
 pub mod isolation;
 pub mod mail;
+#[cfg(unix)]
+mod mountinfo;
 pub mod notify;
 pub mod probe;
 pub mod secret;
 pub mod service;
 pub mod system;
 pub mod template;
+mod tls;
 pub mod windows;
 
 pub use code::HostCode;

@@ -2,162 +2,182 @@
 //! asks sends again.
 
 use crate::{
-    http::{client, trusted},
-    notify::LIMIT,
+    notify::in_time,
     secret,
+    tls::{Trust, root_cause},
 };
-use base64::{Engine as _, engine::general_purpose::STANDARD};
-use lockkeeper_core::{cluster::Mail, document::split_address};
-use rustls_pki_types::ServerName;
+use lettre::{
+    Address, Message,
+    address::Envelope,
+    message::{
+        SinglePart,
+        header::{HeaderName, HeaderValue},
+    },
+    transport::smtp::{
+        self,
+        authentication::{Credentials, Mechanism},
+        client::{AsyncSmtpConnection, CertificateStore, TlsParameters},
+        commands,
+        extension::ClientId,
+    },
+};
+use lockkeeper_core::{
+    cluster::{Mail, MailTls, NoticeRoute},
+    document::split_address,
+    rollout::notices::Sent,
+};
 use secrecy::ExposeSecret as _;
-use std::{net::IpAddr, sync::Arc};
-use tokio::{
-    io::{AsyncBufReadExt as _, AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _, BufReader},
-    net::TcpStream,
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    net::IpAddr,
+    time::Duration,
 };
-use tokio_rustls::TlsConnector;
+use tokio::net::{UdpSocket, lookup_host};
 
-/// The port on which TLS begins at once.
-const TLS_PORT: u16 = 465;
-/// The most that a server may say to one command, in bytes.
-const REPLY_MAX: u64 = 64 * 1024;
-/// Characters of a line of base64.
-const LINE: usize = 76;
+/// For each address of the server, so that a dead one leaves time for the next.
+const CONNECT_LIMIT: Duration = Duration::from_secs(10);
+const QUIT_LIMIT: Duration = Duration::from_secs(1);
+const MECHANISMS: [Mechanism; 2] = [Mechanism::Plain, Mechanism::Login];
 
-/// Anything a server can be spoken to over.
-trait Wire: AsyncRead + AsyncWrite + Send + Unpin {}
-impl<T: AsyncRead + AsyncWrite + Send + Unpin> Wire for T {}
-
-/// A conversation with a server.
-struct Server(BufReader<Box<dyn Wire>>);
-
-/// Sends a mail; `id` is the same when it is sent again. Why the server did not take it, if so.
-pub async fn send(mail: &Mail, id: &str, subject: &str, text: &str) -> Result<(), String> {
-    let letter = written(mail, id, subject, text);
-    match tokio::time::timeout(LIMIT.into(), deliver(mail, &letter)).await {
-        Ok(delivered) => delivered,
-        Err(_) => Err(format!("{} did not take it within {LIMIT}", mail.server)),
-    }
+/// Sends a mail to the recipients that the server accepts, and returns the others. `id` is the same when it is sent again.
+pub async fn send(mail: &Mail, route: &NoticeRoute, id: &str, subject: &str, text: &str) -> Sent {
+    let delivery = in_time(async {
+        let mut server = connect(mail, route).await?;
+        let refused = submit(&mut server, mail, id, subject, text).await?;
+        Ok((server, refused))
+    });
+    let (mut server, refused) = delivery.await.map_err(|why| format!("{}: {why}", mail.server))?;
+    // The server has the mail; a failure from here on must not cause a second one.
+    drop(tokio::time::timeout(QUIT_LIMIT, server.quit()).await);
+    Ok(refused)
 }
 
-async fn deliver(mail: &Mail, letter: &str) -> Result<(), String> {
-    let (host, port) =
-        split_address(&mail.server).ok_or_else(|| format!("{:?} is no address", mail.server))?;
-    let host = host.trim_matches(['[', ']']);
-    let stream =
-        TcpStream::connect((host, port)).await.map_err(|error| format!("{}: {error}", mail.server))?;
-    let hello = match stream.local_addr().map_err(|error| error.to_string())?.ip() {
-        IpAddr::V4(ip) => format!("EHLO [{ip}]"),
-        IpAddr::V6(ip) => format!("EHLO [IPv6:{ip}]"),
-    };
-    let mut safe = port == TLS_PORT;
-    let wire: Box<dyn Wire> = if safe { encrypted(Box::new(stream), host).await? } else { Box::new(stream) };
-    let mut server = Server(BufReader::new(wire));
-    server.hears("", 220).await?;
-    let offers = server.hears(&hello, 250).await?;
-    if !safe && offers.iter().any(|offer| offer.eq_ignore_ascii_case("STARTTLS")) {
-        server.hears("STARTTLS", 220).await?;
-        server = Server(BufReader::new(encrypted(server.0.into_inner(), host).await?));
-        server.hears(&hello, 250).await?;
-        safe = true;
+/// Connects, encrypts and logs in.
+async fn connect(mail: &Mail, route: &NoticeRoute) -> Result<AsyncSmtpConnection, String> {
+    let (host, port) = split_address(&mail.server).ok_or("expected HOST:PORT")?;
+    let (host, mode) = (host.trim_matches(['[', ']']), mail.tls_mode(route));
+    // lettre takes no custom verifier. It checks that the server has its certificate's key; the certificate itself is verified
+    // below, before anything but EHLO is sent.
+    let tls = TlsParameters::builder(host.to_owned())
+        .certificate_store(CertificateStore::None)
+        .dangerous_accept_invalid_certs(true)
+        .dangerous_accept_invalid_hostnames(true)
+        .build_rustls()
+        .map_err(describe)?;
+    let hello = own_address(host, port).await.unwrap_or_default();
+    let implicit = (mode == MailTls::Implicit).then(|| tls.clone());
+    let mut server =
+        AsyncSmtpConnection::connect_tokio1((host, port), Some(CONNECT_LIMIT), &hello, implicit, None)
+            .await
+            .map_err(describe)?;
+    if mode != MailTls::None && server.can_starttls() {
+        server
+            .starttls(tls, &hello)
+            .await
+            .map_err(|error| format!("STARTTLS failed: {}", describe(error)))?;
+    }
+    if mode.verifies() || mail.login.is_some() {
+        if !server.is_encrypted() {
+            return Err(
+                "the server offers no TLS, which `login`, `ca` and tls = \"starttls\" require".to_owned()
+            );
+        }
+        let trust = Trust::load(route.ca.as_deref()).await?;
+        let verified = trust.verify(host, server.certificate_chain().map_err(describe)?);
+        verified.map_err(|why| format!("{why}; `ca` can name a PEM file with its CA or certificate"))?;
     }
     if let Some((user, password)) = &mail.login {
-        if !safe {
-            return Err(format!("{} offers no TLS, and a password is sent to nobody without", mail.server));
+        if server.server_info().get_auth_mechanism(&MECHANISMS).is_none() {
+            return Err("the server offers neither AUTH PLAIN nor AUTH LOGIN".to_owned());
         }
         let password = secret::resolve(password).await.map_err(|failure| failure.to_string())?;
-        let plain = STANDARD.encode(format!("\0{user}\0{}", password.expose_secret()));
-        server.hears(&format!("AUTH PLAIN {plain}"), 235).await?;
+        let credentials = Credentials::new(user.clone(), password.expose_secret().to_owned());
+        let login = server.auth(&MECHANISMS, &credentials).await;
+        login.map_err(|error| format!("login as {user} failed: {}", describe(error)))?;
     }
-    server.hears(&format!("MAIL FROM:<{}>", mail.from), 250).await?;
-    for to in &mail.to {
-        server.hears(&format!("RCPT TO:<{to}>"), 250).await?;
-    }
-    server.hears("DATA", 354).await?;
-    server.hears(&format!("{letter}\r\n."), 250).await?;
-    // It has the mail; how it says goodbye changes nothing.
-    drop(server.hears("QUIT", 221).await);
-    Ok(())
+    Ok(server)
 }
 
-async fn encrypted(wire: Box<dyn Wire>, host: &str) -> Result<Box<dyn Wire>, String> {
-    let roots = tokio::task::spawn_blocking(trusted).await.map_err(|error| error.to_string())??;
-    let config = client(roots).map_err(|error| error.to_string())?;
-    let name = ServerName::try_from(host.to_owned()).map_err(|error| error.to_string())?;
-    let stream = TlsConnector::from(Arc::new(config)).connect(name, wire).await;
-    Ok(Box::new(stream.map_err(|error| format!("TLS: {error}"))?))
-}
-
-impl Server {
-    /// Says a line, or nothing, and answers what comes back; any other code than `good` is an error. None holds what was said:
-    /// it may be a password.
-    async fn hears(&mut self, line: &str, good: u16) -> Result<Vec<String>, String> {
-        if !line.is_empty() {
-            self.0.write_all(format!("{line}\r\n").as_bytes()).await.map_err(|error| error.to_string())?;
-            self.0.flush().await.map_err(|error| error.to_string())?;
+/// This host's address towards the server, for EHLO: many servers refuse a host name without a domain. No packet is sent to it.
+async fn own_address(host: &str, port: u16) -> Option<ClientId> {
+    for server in lookup_host((host, port)).await.ok()? {
+        if let Ok(socket) = UdpSocket::bind(if server.is_ipv4() { "0.0.0.0:0" } else { "[::]:0" }).await
+            && socket.connect(server).await.is_ok()
+        {
+            return Some(match socket.local_addr().ok()?.ip() {
+                IpAddr::V4(ip) => ClientId::Ipv4(ip),
+                IpAddr::V6(ip) => ClientId::Ipv6(ip),
+            });
         }
-        let (mut said, mut room) = (Vec::new(), REPLY_MAX);
-        loop {
-            let mut reply = String::new();
-            let read =
-                (&mut self.0).take(room).read_line(&mut reply).await.map_err(|error| error.to_string())?;
-            room -= u64::try_from(read).unwrap_or(room).min(room);
-            let (code, text) = reply.trim_end().split_at_checked(3).ok_or("the server hung up")?;
-            if code.parse() != Ok(good) {
-                return Err(format!("the mail server said: {}", reply.trim_end()));
+    }
+    None
+}
+
+/// One mail transaction. lettre's own `send` does not tell which recipients were refused.
+async fn submit(server: &mut AsyncSmtpConnection, mail: &Mail, id: &str, subject: &str, text: &str) -> Sent {
+    let from: Address = mail.from.parse().map_err(|error| format!("sender {}: {error}", mail.from))?;
+    let begun = server.command(commands::Mail::new(Some(from.clone()), Vec::new())).await;
+    begun.map_err(|error| format!("sender {from}: {}", describe(error)))?;
+    let (mut accepted, mut refused) = (Vec::new(), BTreeMap::new());
+    for to in mail.to.iter().collect::<BTreeSet<_>>() {
+        let Ok(address) = to.parse::<Address>() else {
+            refused.insert(to.clone(), "not a valid mail address".to_owned());
+            continue;
+        };
+        match server.command(commands::Rcpt::new(address.clone(), Vec::new())).await {
+            Ok(_) => accepted.push(address),
+            Err(error) if error.status().is_some() => {
+                refused.insert(to.clone(), describe(error));
             }
-            said.push(text.get(1..).unwrap_or_default().to_owned());
-            // A hyphen says that more lines follow.
-            if !text.starts_with('-') {
-                return Ok(said);
-            }
+            Err(error) => return Err(describe(error)),
         }
     }
-}
-
-/// The letter with its head. Its text is in base64: no line of it is too long, ends the mail, or is changed on the way.
-fn written(mail: &Mail, id: &str, subject: &str, text: &str) -> String {
-    let subject: Vec<String> =
-        pieces(subject).map(|piece| format!("=?utf-8?B?{}?=", STANDARD.encode(piece))).collect();
-    let host = mail.from.split_once('@').map_or("", |(_, host)| host);
-    let coded = STANDARD.encode(text.replace('\n', "\r\n"));
-    let lines: Vec<&str> =
-        (0..coded.len()).step_by(LINE).filter_map(|at| coded.get(at..(at + LINE).min(coded.len()))).collect();
-    [
-        format!("From: <{}>", mail.from),
-        format!("To: {}", mail.to.iter().map(|to| format!("<{to}>")).collect::<Vec<_>>().join(",\r\n ")),
-        format!("Subject: {}", subject.join("\r\n ")),
-        format!("Message-ID: <{id}@{host}>"),
-        "Auto-Submitted: auto-generated".to_owned(),
-        "MIME-Version: 1.0".to_owned(),
-        "Content-Type: text/plain; charset=utf-8".to_owned(),
-        "Content-Transfer-Encoding: base64".to_owned(),
-        String::new(),
-        lines.join("\r\n"),
-    ]
-    .join("\r\n")
-}
-
-/// A subject in pieces that an encoded word of 75 characters can hold, each of whole characters.
-fn pieces(text: &str) -> impl Iterator<Item = String> {
-    let mut pieces = vec![String::new()];
-    for c in text.chars() {
-        match pieces.last_mut() {
-            Some(last) if last.len() + c.len_utf8() <= 39 => last.push(c),
-            Some(_) | None => pieces.push(c.to_string()),
-        }
+    if !accepted.is_empty() {
+        let message = compose(from, accepted, id, subject, text).map_err(|error| error.to_string())?;
+        server.command(commands::Data).await.map_err(describe)?;
+        server.message(&message.formatted()).await.map_err(describe)?;
     }
-    pieces.into_iter()
+    Ok(refused)
+}
+
+fn compose(
+    from: Address,
+    to: Vec<Address>,
+    id: &str,
+    subject: &str,
+    text: &str,
+) -> Result<Message, lettre::error::Error> {
+    let automatic =
+        HeaderValue::new(HeaderName::new_from_ascii_str("Auto-Submitted"), "auto-generated".to_owned());
+    let builder = Message::builder()
+        .envelope(Envelope::new(Some(from.clone()), to.clone())?)
+        .message_id(Some(format!("<{id}@{}>", from.domain())))
+        .from(from.into())
+        .subject(subject)
+        .raw_header(automatic);
+    let builder = to.into_iter().fold(builder, |builder, to| builder.to(to.into()));
+    builder.singlepart(SinglePart::plain(text.to_owned()))
+}
+
+fn describe(error: smtp::Error) -> String {
+    match error.status() {
+        Some(code) => format!("the mail server said: {code} {}", root_cause(&error)),
+        None if error.is_response() => format!("no valid SMTP reply: {}", root_cause(&error)),
+        None => root_cause(&error),
+    }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
     use lockkeeper_core::cluster::SecretRef;
+    use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader};
+
+    const DIRECT: &NoticeRoute = &NoticeRoute { ca: None, proxy: None };
 
     fn mail(server: String) -> Mail {
         let to = vec!["ada@example.com".to_owned(), "bea@example.com".to_owned()];
-        Mail { to, from: "lockkeeper@example.com".to_owned(), server, login: None }
+        Mail { to, from: "lockkeeper@example.com".to_owned(), server, login: None, tls: None }
     }
 
     /// A server that answers each line with the next of its own; what it heard.
@@ -192,28 +212,26 @@ mod tests {
         ];
         let (address, heard) = server(says).await;
         let subject = "library: HALTED, 20.6.1 → 26.5.0, and it goes on for longer than a line";
-        send(&mail(address), "halt-1", subject, "one\n.\ntwo").await.unwrap();
+        send(&mail(address), DIRECT, "halt-1", subject, "one\n.\ntwo").await.unwrap();
         let heard = heard.await.unwrap();
         assert_eq!(heard[3], "RCPT TO:<bea@example.com>\r\n");
         let (head, body) = heard[5].split_once("\r\n\r\n").unwrap();
         assert!(head.contains("Message-ID: <halt-1@example.com>"), "{head}");
         assert!(head.lines().all(|line| line.len() <= 78), "{head}");
-        let words = head.split("=?utf-8?B?").skip(1).map(|word| word.split("?=").next().unwrap());
-        let read: String =
-            words.map(|word| String::from_utf8(STANDARD.decode(word).unwrap()).unwrap()).collect();
-        assert_eq!(read, subject);
-        let text = STANDARD.decode(body.trim_end_matches("\r\n.\r\n")).unwrap();
-        assert_eq!(text, b"one\r\n.\r\ntwo");
+        assert!(head.replace("\r\n ", " ").contains(&subject.replace('→', "=?utf-8?b?4oaS?=")), "{head}");
+        assert!(head.contains("\r\nDate: "), "{head}");
+        assert_eq!(heard[0], "EHLO [127.0.0.1]\r\n");
+        assert_eq!(body.trim_end_matches(".\r\n").trim_end(), "one\r\n..\r\ntwo");
     }
 
     #[tokio::test]
     async fn a_refusal_is_told_and_no_password_goes_in_clear() {
         let (address, _) = server(&["220 here", "250 hello", "550 not from you"]).await;
-        let refused = send(&mail(address), "a", "s", "t").await.unwrap_err();
+        let refused = send(&mail(address), DIRECT, "a", "s", "t").await.unwrap_err();
         assert!(refused.contains("550 not from you"), "{refused}");
         let (address, heard) = server(&["220 here", "250 AUTH PLAIN"]).await;
         let login = Some(("lk".to_owned(), SecretRef("env:PATH".to_owned())));
-        let refused = send(&Mail { login, ..mail(address) }, "a", "s", "t").await.unwrap_err();
+        let refused = send(&Mail { login, ..mail(address) }, DIRECT, "a", "s", "t").await.unwrap_err();
         assert!(
             refused.contains("offers no TLS")
                 && heard.await.unwrap().iter().all(|line| !line.contains("AUTH"))

@@ -5,12 +5,12 @@ use crate::{
     http::{Ask, exchange, parse},
     secret,
 };
-use hyper::Uri;
 use lockkeeper_agent::host::Failure;
 use lockkeeper_core::{
-    cluster::{Chat, SecretRef},
+    cluster::{Chat, NoticeRoute, SecretRef},
     time::Millis,
 };
+use reqwest::Url;
 use secrecy::ExposeSecret as _;
 use std::collections::BTreeMap;
 
@@ -18,35 +18,48 @@ use std::collections::BTreeMap;
 pub const LIMIT: Millis = Millis::from_secs(30);
 
 /// Posts `json` to a URL, or to the one that a reference to a secret holds; any 2xx took the notice. No error shows the URL.
-pub async fn post(address: &str, json: &str) -> Result<(), String> {
-    taken(&url(address, "").await?, Ask { json: Some(json), ..Ask::default() }).await
+pub async fn post(address: &str, route: &NoticeRoute, json: &str) -> Result<(), String> {
+    in_time(request(address, "", route, Ask { json: Some(json), ..Ask::default() })).await
 }
 
 /// Says `json` in a room. Matrix drops what it has got under the same id.
-pub async fn chat(room: &Chat, id: &str, json: &str) -> Result<(), String> {
-    let Some(token) = &room.token else { return post(&room.address, json).await };
-    let token = secret::resolve(token).await.map_err(|failure| failure.to_string())?;
-    let ask = Ask { json: Some(json), put: true, token: Some(token.expose_secret()) };
-    taken(&url(&room.address, &format!("/{id}")).await?, ask).await
+pub async fn chat(room: &Chat, route: &NoticeRoute, id: &str, json: &str) -> Result<(), String> {
+    let Some(token) = &room.token else { return post(&room.address, route, json).await };
+    in_time(async {
+        let token = secret::resolve(token).await.map_err(|failure| failure.to_string())?;
+        let ask = Ask { json: Some(json), put: true, token: Some(token.expose_secret()), ..Ask::default() };
+        request(&room.address, &format!("/{id}"), route, ask).await
+    })
+    .await
+}
+
+/// Gives a delivery [`LIMIT`] to finish.
+pub(crate) async fn in_time<T>(delivery: impl Future<Output = Result<T, String>>) -> Result<T, String> {
+    tokio::time::timeout(LIMIT.into(), delivery).await.map_err(|_| format!("no answer within {LIMIT}"))?
 }
 
 /// The URL behind an address, with `more` at its end.
-async fn url(address: &str, more: &str) -> Result<Uri, String> {
-    if let Some(url) = parse(&format!("{address}{more}")) {
-        return Ok(url);
+async fn url(address: &str, more: &str) -> Result<Url, String> {
+    if address.starts_with("http://") || address.starts_with("https://") {
+        return parse(&format!("{address}{more}")).ok_or_else(|| "the URL is not valid".to_owned());
     }
     let url = secret::resolve(&SecretRef(address.to_owned())).await.map_err(|failure| failure.to_string())?;
     let url = parse(&format!("{}{more}", url.expose_secret()));
     url.ok_or_else(|| "the secret holds no http:// or https:// URL".to_owned())
 }
 
-async fn taken(url: &Uri, ask: Ask<'_>) -> Result<(), String> {
-    match tokio::time::timeout(LIMIT.into(), exchange(url, ask)).await {
-        Err(_) => Err(format!("no answer within {LIMIT}")),
-        Ok(Err(why)) => Err(why),
-        Ok(Ok(answer)) if answer.status.is_success() => Ok(()),
-        Ok(Ok(answer)) => Err(format!("it answered {}", answer.status)),
-    }
+async fn request(address: &str, more: &str, route: &NoticeRoute, ask: Ask<'_>) -> Result<(), String> {
+    let proxy = match &route.proxy {
+        Some(proxy) => Some(url(proxy, "").await.map_err(|why| format!("proxy: {why}"))?),
+        None => None,
+    };
+    let ask = Ask { ca: route.ca.as_deref(), proxy: proxy.as_ref(), ..ask };
+    let why = match exchange(&url(address, more).await?, ask).await {
+        Ok(answer) if answer.status.is_success() => return Ok(()),
+        Ok(answer) => format!("the server answered {}", answer.status),
+        Err(why) => why,
+    };
+    Err(if proxy.is_some() { format!("via the proxy: {why}") } else { why })
 }
 
 /// Runs `argv` with `input` on its standard input; it took the notice if it ends with status 0.

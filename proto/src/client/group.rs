@@ -2,8 +2,8 @@
 
 use crate::{
     pb::{
-        GroupBeatRequest, GroupClaimRequest, GroupIssuingRequest, GroupLeaveRequest, GroupObserveRequest,
-        GroupProposeRequest, GroupReadRequest, GroupWhoRequest, group_claim_reply::Word,
+        GroupBeatRequest, GroupClaimRequest, GroupIssuingRequest, GroupLeaveRequest, GroupNotifyTestRequest,
+        GroupObserveRequest, GroupProposeRequest, GroupReadRequest, GroupWhoRequest, group_claim_reply::Word,
         group_client::GroupClient as Generated,
     },
     port::Instance,
@@ -12,7 +12,7 @@ use crate::{
 use lockkeeper_core::{
     ids::{Digest, LogIndex, MemberName},
     observe::{FactsQuery, HostFacts},
-    rollout::Reply,
+    rollout::{Reply, notify_test::TestResult},
     stored,
     view::Sighting,
 };
@@ -80,6 +80,15 @@ impl GroupClient {
             Word::Alive => Claimed::Alive(reply.why),
             Word::Recent => Claimed::Recent(reply.why),
         })
+    }
+
+    /// Lets the agent send a test notice.
+    pub async fn notify_test(&self, requested_by: &str) -> Result<Vec<TestResult>, Status> {
+        let mut request =
+            tonic::Request::new(GroupNotifyTestRequest { requested_by: requested_by.to_owned() });
+        request.set_timeout(OBSERVE_DEADLINE);
+        let reply = self.client.clone().notify_test(request).await?.into_inner();
+        serde_json::from_slice(reply.results_json.as_bytes()).map_err(|e| Status::data_loss(e.to_string()))
     }
 
     /// Asks which running answers.

@@ -252,6 +252,7 @@ impl Makings {
             store,
             tuning: Tuning::default(),
             dialer: Arc::new(TlsDialer::new(tls.clone())),
+            messenger: None,
             observer: Arc::new(HostObserver { host: host.clone(), clock: clock.clone() }),
             clock: clock.clone(),
             local: LocalRights::default(),

@@ -32,8 +32,10 @@ pub mod logs;
 pub mod man;
 pub mod member;
 pub mod members;
+pub mod notify;
 pub mod operator;
 pub mod owed;
+pub mod pending;
 pub mod plan;
 pub mod profile;
 pub mod record;
@@ -51,6 +53,7 @@ pub mod status;
 pub mod takeover;
 pub mod token;
 pub mod trial;
+pub mod upgrade;
 pub mod windows;
 
 use crate::{
@@ -71,6 +74,8 @@ pub struct Scene {
     pub place: Where,
     /// How to write.
     pub style: Style,
+    /// Whether to show internal details.
+    pub verbose: bool,
 }
 
 impl Scene {
@@ -86,10 +91,10 @@ impl Scene {
 }
 
 /// Runs a command to its end and says on stderr why it failed.
-pub fn run(place: Where, command: Command) -> ExitCode {
+pub fn run(place: Where, verbose: bool, command: Command) -> ExitCode {
     // The convention of no-color.org: set and not empty. It is about the terminal, not about what is done.
     let no_color = std::env::var_os("NO_COLOR").is_some_and(|value| !value.is_empty());
-    let scene = Scene { place, style: Style::detect(no_color) };
+    let scene = Scene { place, style: Style::detect(no_color), verbose };
     let outcome = runtime(&command).and_then(|runtime| {
         let outcome = runtime.block_on(dispatch(&scene, command));
         // A read of stdin or a connection that hangs must not keep the process.
@@ -124,6 +129,7 @@ async fn dispatch(scene: &Scene, command: Command) -> Result<Exit, CliError> {
         Command::Operator(args) => operator::run(scene, args).await,
         Command::Cluster(args) => cluster::run(scene, args).await,
         Command::Profile(args) => profile::run(scene, args),
+        Command::Upgrade(args) => upgrade::run(scene, args).await,
         Command::Check(args) => check::run(scene, args).await,
         Command::Plan(args) => plan::run(scene, args).await,
         Command::Approve(args) => approve::run(scene, args).await,
@@ -139,6 +145,7 @@ async fn dispatch(scene: &Scene, command: Command) -> Result<Exit, CliError> {
         Command::Abort(args) => control::abort(scene, args).await,
         Command::Retry(args) => control::retry(scene, args).await,
         Command::Cancel(args) => cancel::run(scene, args).await,
+        Command::Notify(args) => notify::run(scene, args).await,
         Command::Logs(args) => logs::run(scene, args).await,
         Command::Rollback(args) => rollback::run(scene, args).await,
         Command::Restore(args) => restore::run(scene, args).await,

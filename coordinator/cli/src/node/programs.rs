@@ -6,40 +6,50 @@ use lockkeeper_adapters::{
     notify::{chat, post, run},
 };
 use lockkeeper_coordinator::leader::notices::Messenger;
-use lockkeeper_core::{cluster::Receiver, page::Message, rollout::notices::Notice};
+use lockkeeper_core::{
+    cluster::{NoticeRoute, Receiver},
+    page::Message,
+    rollout::notices::{Notice, Sent},
+};
 use std::collections::BTreeMap;
 
 /// See the module.
 pub struct Programs {
     /// Whether this host's own policy lets the agent run commands of the cluster file.
     pub allowed: bool,
+    /// `[console] public_url`, which replaces the agent's own address in links.
+    pub public_url: Option<String>,
 }
 
 #[async_trait]
 impl Messenger for Programs {
-    async fn tell(&self, to: &Receiver, notice: &Notice, console: &str) -> Result<(), String> {
+    async fn tell(&self, to: &Receiver, route: &NoticeRoute, notice: &Notice, console: &str) -> Sent {
+        let console = self.public_url.as_deref().unwrap_or(console);
         // Plain data with text keys always serialises.
         let json = serde_json::to_string(notice).unwrap_or_default();
         match to {
-            Receiver::Webhook(address) => post(address, &json).await,
+            Receiver::Webhook(address) => post(address, route, &json).await?,
             Receiver::Chat(room) => {
                 let said = Message::new(notice, console).json(room.format);
-                chat(room, &notice.id, &said.to_string()).await
+                chat(room, route, &notice.id, &said.to_string()).await?;
             }
             Receiver::Mail(to) => {
                 let said = Message::new(notice, console);
-                mail::send(to, &notice.id, &said.title, &said.plain()).await
+                // Mailboxes drop a Message-ID that they know, and two clusters may have the same notice id.
+                let id = format!("{}.{}", notice.id, notice.cluster);
+                return mail::send(to, route, &id, &said.title, &said.plain()).await;
             }
             Receiver::Run(_) if !self.allowed => {
-                Err("[policy] actions in this host's agent.toml do not allow `run`".to_owned())
+                return Err("[policy] actions in this host's agent.toml do not allow `run`".to_owned());
             }
             Receiver::Run(argv) => {
                 let env = BTreeMap::from([
                     ("LOCKKEEPER_NOTICE_ID".to_owned(), notice.id.clone()),
                     ("LOCKKEEPER_NOTICE_KIND".to_owned(), notice.kind.to_string()),
                 ]);
-                run(argv, env, &json).await.map_err(|failure| failure.to_string())
+                run(argv, env, &json).await.map_err(|failure| failure.to_string())?;
             }
         }
+        Ok(BTreeMap::new())
     }
 }

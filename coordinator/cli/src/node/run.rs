@@ -2,6 +2,7 @@
 
 use super::{
     Founding, NodeError, found, isolated, memory,
+    problems::{WithProblems, check_socket_group},
     programs::Programs,
     supervisor::{self, Loops},
     trials,
@@ -117,6 +118,16 @@ async fn serve(settings: &Settings, telemetry: &mut Telemetry) -> Result<(), Nod
     let ended_trials = host.ended_trials();
     let host = Arc::new(Timed::new(host));
     let (report, reports) = watch::channel(HostReport::default());
+    let messenger = Arc::new(Programs {
+        allowed: settings.allowed.contains(&ActionKind::Run),
+        public_url: settings.console.public_url.clone(),
+    });
+    let (problem, certificate) = watch::channel(None);
+    let observer = WithProblems {
+        host: HostObserver { host: host.clone(), clock: clock.clone() },
+        socket: check_socket_group(&settings.socket, local_rights(settings).operators),
+        certificate,
+    };
     let coordinator = Coordinator::start::<Production>(Parts {
         me: settings.name.clone(),
         incarnation: identity.incarnation,
@@ -124,8 +135,9 @@ async fn serve(settings: &Settings, telemetry: &mut Telemetry) -> Result<(), Nod
         store,
         tuning: Tuning::default(),
         dialer: Arc::new(TlsDialer::new(tls.clone())),
-        observer: Arc::new(HostObserver { host: host.clone(), clock: clock.clone() }),
+        observer: Arc::new(observer),
         clock: clock.clone(),
+        messenger: Some(messenger.clone()),
         local: local_rights(settings),
         keys: keys.clone(),
         report: reports,
@@ -133,6 +145,9 @@ async fn serve(settings: &Settings, telemetry: &mut Telemetry) -> Result<(), Nod
         scope: None,
     })
     .await?;
+    if let Some(url) = &settings.console.public_url {
+        coordinator.api.public_url.get_or_init(|| url.clone());
+    }
     let address = settings.listen;
     let listener =
         TcpListener::bind(address).await.map_err(|source| NodeError::Listen { address, source })?;
@@ -150,7 +165,13 @@ async fn serve(settings: &Settings, telemetry: &mut Telemetry) -> Result<(), Nod
     servers.spawn(coordinator.serve_renewing(accepted.renewing, stopped()));
     servers.spawn(coordinator.serve_local(local, stopped()));
     let mut helpers = JoinSet::new();
-    helpers.spawn(console::site::keep(coordinator.api.clone(), tls.clone(), hosts(settings)));
+    let source = console::site::Source {
+        own: settings.console.certificate.clone(),
+        hosts: hosts(settings),
+        file: data.pki().join("console.pem"),
+        problem,
+    };
+    helpers.spawn(console::site::keep(coordinator.api.clone(), tls.clone(), source));
     helpers.spawn(console::serve(coordinator.api.clone(), accepted.browsers, stopped()));
     if let Metrics::On(address) = settings.metrics {
         let source = MetricsSource {
@@ -189,7 +210,7 @@ async fn serve(settings: &Settings, telemetry: &mut Telemetry) -> Result<(), Nod
         group: coordinator.group.clone(),
         facts: coordinator.api.facts.clone(),
         clock: clock.clone(),
-        messenger: Arc::new(Programs { allowed: settings.allowed.contains(&ActionKind::Run) }),
+        messenger,
     };
     helpers.spawn(notices.run());
     helpers.spawn(trials::tell(

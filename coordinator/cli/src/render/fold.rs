@@ -1,5 +1,7 @@
 //! Long lines for a narrow terminal: what does not fit goes on below, under the column it began in.
 
+use textwrap::{Options, WordSeparator, WordSplitter, WrapAlgorithm, core::display_width};
+
 /// Narrower than this nothing can be read anyway.
 const WIDTH_MIN: usize = 40;
 
@@ -11,7 +13,7 @@ pub fn lines(text: &str, width: usize) -> String {
     let mut folded = String::with_capacity(text.len());
     for line in text.split_inclusive('\n') {
         let (line, end) = line.strip_suffix('\n').map_or((line, ""), |line| (line, "\n"));
-        if shown(line) <= width {
+        if display_width(line) <= width {
             folded.push_str(line);
         } else {
             fold(line, width, &mut folded);
@@ -22,58 +24,23 @@ pub fn lines(text: &str, width: usize) -> String {
 }
 
 fn fold(line: &str, width: usize, folded: &mut String) {
-    let indent = under(line, width / 2);
-    let mut at = 0;
-    // Words keep the blanks before them, so that columns stay where they are.
-    for word in words(line) {
-        let long = shown(word);
-        if at > indent && at + long > width {
-            folded.push('\n');
-            folded.push_str(&" ".repeat(indent));
-            let word = word.trim_start();
-            folded.push_str(word);
-            at = indent + shown(word);
-        } else {
-            folded.push_str(word);
-            at += long;
-        }
-    }
+    let (columns, rest) = line.split_at(last_column(line, width / 2));
+    let indent = " ".repeat(display_width(columns));
+    let options = Options::new(width)
+        .initial_indent(columns)
+        .subsequent_indent(&indent)
+        .break_words(false)
+        .word_separator(WordSeparator::AsciiSpace)
+        .word_splitter(WordSplitter::NoHyphenation)
+        .wrap_algorithm(WrapAlgorithm::FirstFit);
+    folded.push_str(&textwrap::fill(rest, options));
 }
 
-/// Where the last column begins that begins before `half`.
-fn under(line: &str, half: usize) -> usize {
-    let (mut at, mut column) = (0, 0);
-    for word in words(line) {
-        let blanks = word.len() - word.trim_start().len();
-        if (at == 0 || blanks > 1) && at + blanks < half {
-            column = at + blanks;
-        }
-        at += shown(word);
-    }
-    column
-}
-
-/// The words of a line, each with the blanks before it.
-fn words(line: &str) -> impl Iterator<Item = &str> {
-    let mut rest = line;
-    std::iter::from_fn(move || {
-        let start = rest.find(|c: char| c != ' ').unwrap_or(rest.len());
-        let end = rest.get(start..)?.find(' ').map_or(rest.len(), |length| start + length);
-        let (word, after) = rest.split_at(end);
-        rest = after;
-        (!word.is_empty()).then_some(word)
-    })
-}
-
-/// Characters that are seen: a colour takes no room.
-fn shown(text: &str) -> usize {
-    let mut escape = false;
-    let seen = text.chars().filter(|c| {
-        let hidden = escape || *c == '\u{1b}';
-        escape = hidden && *c != 'm';
-        !hidden
-    });
-    seen.count()
+/// The byte offset of the last column that begins left of `half`. Two blanks separate columns.
+fn last_column(line: &str, half: usize) -> usize {
+    let prefixes = line.char_indices().filter(|(_, c)| *c != ' ').map(|(at, _)| &line[..at]);
+    let columns = prefixes.filter(|prefix| *prefix == " " || prefix.ends_with("  "));
+    columns.take_while(|prefix| display_width(prefix) < half).last().map_or(0, str::len)
 }
 
 #[cfg(test)]

@@ -1,5 +1,7 @@
 //! "Did you mean": the nearest of some words.
 
+pub(crate) use strsim::osa_distance as distance;
+
 /// How much of a text is compared.
 const LONGEST: usize = 128;
 
@@ -23,24 +25,6 @@ pub fn closest<'w>(found: &str, words: impl IntoIterator<Item = &'w str>) -> Opt
 /// One holds the other, as in `command` and `upgrade-command`.
 fn related(a: &str, b: &str) -> bool {
     a.contains(b) || b.contains(a)
-}
-
-/// Edits between two words; swapping neighbours counts once.
-pub(crate) fn distance(a: &str, b: &str) -> usize {
-    let (a, b): (Vec<char>, Vec<char>) = (a.chars().collect(), b.chars().collect());
-    let mut rows = vec![(0..=b.len()).collect::<Vec<usize>>()];
-    for (i, ca) in a.iter().enumerate() {
-        let mut row = vec![i + 1];
-        for (j, cb) in b.iter().enumerate() {
-            let mut best = (rows[i][j] + usize::from(ca != cb)).min(rows[i][j + 1] + 1).min(row[j] + 1);
-            if i > 0 && j > 0 && a[i - 1] == *cb && *ca == b[j - 1] {
-                best = best.min(rows[i - 1][j - 1] + 1);
-            }
-            row.push(best);
-        }
-        rows.push(row);
-    }
-    rows[a.len()][b.len()]
 }
 
 #[cfg(test)]

@@ -5,6 +5,7 @@ use super::node::{Element, el, says};
 use crate::{
     rollout::notices::Notice,
     spec::{ChatFormat, NoticeKind},
+    wording,
 };
 use serde_json::{Value, json};
 
@@ -32,16 +33,25 @@ impl Message {
         let what = match notice.kind {
             NoticeKind::Halt if notice.code == crate::rollout::Word::MemberFailed.as_str() => "MEMBER FAILED",
             NoticeKind::Halt => "HALTED",
-            NoticeKind::Hold => "held back",
-            NoticeKind::Gate => "waits for a person",
-            NoticeKind::OwedAge => "settings are still changed",
+            NoticeKind::Hold => "on hold",
+            NoticeKind::Gate => "action needed",
+            NoticeKind::OwedAge => "temporary changes not reverted",
+            NoticeKind::Done if notice.code == "restored" => "rolled back",
             NoticeKind::Done => &notice.code,
+            NoticeKind::Test => "test notice",
         };
-        let title = format!("{}: {what}, {} → {}", notice.cluster, notice.from, notice.to);
-        let remedy = if notice.kind == NoticeKind::Done { "" } else { &notice.remedy };
+        let title = match notice.kind {
+            NoticeKind::Test => format!("{}: {what}", notice.cluster),
+            _ => format!("{}: {what}, {} → {}", notice.cluster, notice.from, notice.to),
+        };
+        let (text, remedy) = match notice.kind {
+            NoticeKind::Done | NoticeKind::Test => (notice.text.clone(), ""),
+            NoticeKind::OwedAge => (notice.text.clone(), notice.remedy.as_str()),
+            _ => (format!("{}: {}", plain_subject(&notice.subject), notice.text), notice.remedy.as_str()),
+        };
         Self {
             title: short(&title, TITLE_MAX),
-            text: short(&format!("{}: {}", notice.subject, notice.text), PART_MAX),
+            text: short(&text, PART_MAX),
             remedy: short(remedy, PART_MAX),
             link: link.to_owned(),
         }
@@ -51,7 +61,7 @@ impl Message {
     pub fn plain(&self) -> String {
         let remedy =
             if self.remedy.is_empty() { String::new() } else { format!("\n\nWhat to do: {}", self.remedy) };
-        format!("{}{remedy}\n\n{}\n", self.text, self.link)
+        format!("{}{remedy}\n\nConsole: {}\n", self.text, self.link)
     }
 
     /// What this chat is posted.
@@ -116,6 +126,14 @@ impl Message {
     }
 }
 
+/// `step 4 (shut-door main)` with the step's title in place of its kind.
+fn plain_subject(subject: &str) -> String {
+    match subject.split_once(" (").and_then(|(step, rest)| Some((step, rest.split_once(' ')?))) {
+        Some((step, (kind, target))) => format!("{step} ({}: {target}", wording::title_of(kind)),
+        None => wording::change(subject),
+    }
+}
+
 fn short(text: &str, most: usize) -> String {
     if text.chars().count() <= most {
         return text.to_owned();
@@ -148,7 +166,7 @@ mod tests {
     fn each_chat_gets_its_form_and_others_text_as_text() {
         let message = Message::new(&notice(NoticeKind::Halt), "https://10.77.0.11:7440/");
         assert_eq!(message.title, "library: HALTED, 20.6.1 → 26.5.0");
-        let said = "step 12 (upgrade-database main): <!channel> **it** broke & \"said\"\nno";
+        let said = "step 12 (migrate database: main): <!channel> **it** broke & \"said\"\nno";
 
         let slack = message.json(ChatFormat::Slack);
         assert_eq!(slack["text"], message.title);

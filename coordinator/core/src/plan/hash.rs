@@ -1,6 +1,6 @@
 //! A plan's canonical form (RFC 8785) and its hash.
 
-use super::{Adoption, BoundFacts, Hop, Plan, PlanPolicy, Step, Strategy, Targets, canonical::canonical};
+use super::{Adoption, BoundFacts, Hop, Plan, PlanPolicy, Step, Strategy, Targets};
 use crate::{
     ids::{ClusterName, PlanHash},
     time::LogTime,
@@ -84,5 +84,5 @@ pub fn render(plan: &Plan) -> String {
 pub(super) fn text<T: Serialize>(value: &T) -> String {
     // Plans and timings are plain data: text keys, no floats. Canonicalising such data cannot fail; the empty text of an
     // impossible failure hashes to something no reader accepts.
-    canonical(value).unwrap_or_default()
+    serde_json_canonicalizer::to_string(value).unwrap_or_default()
 }

@@ -6,7 +6,6 @@
 mod adopt;
 mod ahead;
 mod build;
-mod canonical;
 mod commands;
 pub mod diff;
 mod expand;
@@ -120,10 +119,10 @@ impl Plan {
         let members: Vec<&str> = self.bound.members.keys().map(|m| m.as_str()).collect();
         let no_return = match self.steps.iter().find(|s| s.irreversible) {
             Some(step) => format!(
-                "Step {} of {} ({} {}) is the point of no return.",
+                "Step {} of {} ({} {}) is the point of no return: after it, a rollback restores the backup.",
                 step.id,
                 self.steps.len(),
-                step.action.kind(),
+                crate::wording::step_title(step.action.kind()),
                 step.target
             ),
             None => format!("All of its {} steps can be undone.", self.steps.len()),

@@ -21,6 +21,7 @@ pub mod limits;
 pub mod marks;
 pub mod next;
 pub mod notices;
+pub mod notify_test;
 mod outlook;
 pub mod people;
 #[cfg(feature = "plant")]

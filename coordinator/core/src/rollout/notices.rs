@@ -6,16 +6,17 @@ use super::{
     limits,
     next::Facts,
     rules::Wait,
-    state::{Rollout, State, Stop},
+    state::{Rollout, State, Status, Stop},
     why::{Owner, Why, why},
     word::Word,
 };
 use crate::{
-    cluster::{NoticeKind, Receiver},
+    cluster::{Mail, NoticeKind, NoticeRoute, Notify, Receiver},
     ids::{RolloutId, StepId},
     time::LogTime,
 };
 use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, BTreeSet};
 
 /// Something is owed for long after this many milliseconds: longer than the outage of any usual rollout.
 pub const OWED_OLD_MS: u64 = 3_600_000;
@@ -81,10 +82,39 @@ pub struct Errand {
     pub key: String,
     /// Who shall take it.
     pub to: Receiver,
+    /// How it is reached.
+    pub route: NoticeRoute,
     /// Tries that failed.
     pub tries: u32,
     /// The notice.
     pub notice: Notice,
+}
+
+/// The outcome of sending once: why it failed as a whole, or else the mail recipients that were refused, each with the reason.
+pub type Sent = Result<BTreeMap<String, String>, String>;
+
+impl Errand {
+    /// What to commit, in this order. If a mail reached only some recipients, each of the others gets a key of its own and is
+    /// retried alone. Those keys come first, so that a leader that dies in between loses no recipient.
+    pub fn results(&self, sent: Sent) -> Vec<SendResult> {
+        let whole = |error| SendResult { key: self.key.clone(), error };
+        match (sent, &self.to) {
+            (Err(error), _) => vec![whole(Some(error))],
+            (Ok(refused), Receiver::Mail(mail)) if mail.to.iter().all(|to| refused.contains_key(to)) => {
+                let reasons: Vec<String> = refused.iter().map(|(to, why)| format!("{to}: {why}")).collect();
+                vec![whole(Some(reasons.join("; ")))]
+            }
+            (Ok(refused), _) => refused
+                .into_iter()
+                .map(|(to, why)| SendResult { key: recipient_key(&self.key, &to), error: Some(why) })
+                .chain([whole(None)])
+                .collect(),
+        }
+    }
+}
+
+fn recipient_key(key: &str, address: &str) -> String {
+    format!("{key}/{address}")
 }
 
 /// Everything that is still to be sent. `now` is the leader's wall clock.
@@ -98,17 +128,26 @@ pub fn errands(state: &State, facts: &Facts, now: LogTime) -> Vec<Errand> {
         let wanted = notices.iter().filter(move |notice| notify.on.contains(&notice.kind));
         wanted.map(move |notice| (format!("{}/{at}", notice.id), notify, notice))
     });
-    all.filter_map(|(key, notify, notice)| {
-        let tries = match state.notices.get(&key) {
-            None => 0,
-            Some(delivery) if delivery.error.is_some() && delivery.tries < limits::NOTICE_TRIES => {
-                delivery.tries
-            }
-            Some(_) => return None,
-        };
-        Some(Errand { key, to: notify.to.clone(), tries, notice: notice.clone() })
-    })
-    .collect()
+    all.flat_map(|(key, notify, notice)| pending(state, key, notify, notice)).collect()
+}
+
+/// What is left to send of one notice to one `[[notify]]`.
+fn pending(state: &State, key: String, notify: &Notify, notice: &Notice) -> Vec<Errand> {
+    let errand =
+        |key, to, tries| Errand { key, to, route: notify.route.clone(), tries, notice: notice.clone() };
+    let retry = |key: String, to| {
+        let last = state.notices.get(&key)?;
+        (last.error.is_some() && last.tries < limits::NOTICE_TRIES).then(|| errand(key, to, last.tries))
+    };
+    match (state.notices.get(&key), &notify.to) {
+        (None, to) => vec![errand(key, to.clone(), 0)],
+        (Some(Delivery { error: None, .. }), Receiver::Mail(mail)) => {
+            let alone = |to: &String| Receiver::Mail(Mail { to: vec![to.clone()], ..mail.clone() });
+            let recipients: BTreeSet<&String> = mail.to.iter().collect();
+            recipients.into_iter().filter_map(|to| retry(recipient_key(&key, to), alone(to))).collect()
+        }
+        (Some(_), to) => retry(key, to.clone()).into_iter().collect(),
+    }
 }
 
 fn notices(state: &State, facts: &Facts, now: LogTime) -> Vec<Notice> {
@@ -187,7 +226,12 @@ fn done(rollout: &Rollout, now: LogTime) -> Option<Notice> {
     let Some(Stop::Ended { at }) = &rollout.stop else { return None };
     let word = rollout.status().word();
     let (from, to) = (&rollout.plan.from, &rollout.plan.to);
-    let wait = Wait::for_rollout(word, format!("{word}: {from} -> {to}"));
+    let ended = match rollout.status() {
+        Status::Aborted { .. } => "was aborted",
+        Status::Restored { .. } => "was rolled back",
+        _ => word,
+    };
+    let wait = Wait::for_rollout(word, format!("The rollout from {from} to {to} {ended}."));
     let why = Why::new(format!("rollout {}", rollout.id), *at, wait);
     (now.0.saturating_sub(at.0) < NEWS_MS).then(|| notice(rollout, NoticeKind::Done, word, &why))
 }
@@ -201,7 +245,7 @@ fn failed_since(state: &State, facts: &Facts, now: LogTime) -> Vec<Notice> {
         .flatten()
         .filter(|(_, health)| health.round.is_empty() && health.state.is_failure());
     let told = failing.map(|(member, health)| {
-        let text = format!("{member} does not serve after the completed rollout: {}", health.text);
+        let text = format!("{member} fails its health check after the completed rollout: {}", health.text);
         let wait = Wait::for_person(
             Word::MemberFailed,
             text,
@@ -219,9 +263,10 @@ fn owed_long(rollout: &Rollout, now: LogTime) -> Option<Notice> {
     let old: Vec<_> = old.map(|(key, owed)| (owed.since, key)).collect();
     let (since, _) = old.iter().min()?;
     let keys: Vec<&str> = old.iter().map(|(_, key)| key.0.as_str()).collect();
-    let text = format!("changed more than an hour ago and not given back: {}", keys.join(", "));
+    let changes: Vec<String> = keys.iter().map(|key| crate::wording::change(key)).collect();
+    let text = format!("temporary changes not reverted for more than an hour: {}", changes.join(", "));
     let wait =
-        Wait::for_person(Word::StillOwed, text, [manual("lockkeeper status --why says what gives it back")]);
+        Wait::for_person(Word::StillOwed, text, [manual("lockkeeper status --why shows how to revert them")]);
     let why = Why::new(keys.first().copied().unwrap_or_default().to_owned(), *since, wait);
     Some(notice(rollout, NoticeKind::OwedAge, &since.0.to_string(), &why))
 }

@@ -13,6 +13,6 @@ pub mod window;
 pub use client_address::{ClientAddress, ClientAddressError};
 pub use cluster::*;
 pub use engine::{BackupMethod, Capabilities, Engine, Instances};
-pub use notify::{Chat, ChatFormat, Mail, NoticeKind, Notify, Receiver};
+pub use notify::{Chat, ChatFormat, Mail, MailTls, NoticeKind, NoticeRoute, Notify, Receiver};
 pub use voters::VOTERS_MAX;
 pub use window::{DayTime, Window};

@@ -18,10 +18,12 @@ pub enum NoticeKind {
     OwedAge,
     /// The rollout is over.
     Done,
+    /// Sent by `lockkeeper notify test` to every target, whatever its `on`.
+    Test,
 }
 
 impl NoticeKind {
-    /// Every kind with its word.
+    /// Every kind that `on` can name, with its word.
     pub const WORDS: [(&'static str, NoticeKind); 5] = [
         ("halt", NoticeKind::Halt),
         ("hold", NoticeKind::Hold),
@@ -38,6 +40,7 @@ impl NoticeKind {
             NoticeKind::Gate => "gate",
             NoticeKind::OwedAge => "owed-age",
             NoticeKind::Done => "done",
+            NoticeKind::Test => "test",
         }
     }
 }
@@ -55,6 +58,24 @@ pub struct Notify {
     pub on: BTreeSet<NoticeKind>,
     /// Whom.
     pub to: Receiver,
+    /// How its server is reached.
+    #[serde(default, skip_serializing_if = "NoticeRoute::is_default")]
+    pub route: NoticeRoute,
+}
+
+/// How a webhook or mail server is reached. The default is directly, trusting the host's CAs.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct NoticeRoute {
+    /// A PEM file with the CA, or with the server's own certificate, that is trusted instead of the host's CAs.
+    pub ca: Option<String>,
+    /// The URL of an HTTP proxy, or a reference to a secret that holds one.
+    pub proxy: Option<String>,
+}
+
+impl NoticeRoute {
+    fn is_default(&self) -> bool {
+        *self == Self::default()
+    }
 }
 
 /// Who takes notices, on or from the host that leads.
@@ -107,10 +128,54 @@ pub struct Mail {
     pub to: Vec<String>,
     /// Who sends it.
     pub from: String,
-    /// `host:port`. On port 465 it speaks TLS from the beginning, elsewhere once it offers that.
+    /// `host:port`.
     pub server: String,
     /// Name, and a reference to the password, where the server wants them.
     pub login: Option<(String, SecretRef)>,
+    /// As configured; [`Mail::tls_mode`] supplies the default.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub tls: Option<MailTls>,
+}
+
+impl Mail {
+    /// The encryption to use. A password or a CA implies a verified server.
+    pub fn tls_mode(&self, route: &NoticeRoute) -> MailTls {
+        match self.tls {
+            Some(mode) => mode,
+            None if self.server.ends_with(":465") => MailTls::Implicit,
+            None if self.login.is_some() || route.ca.is_some() => MailTls::Starttls,
+            None => MailTls::Opportunistic,
+        }
+    }
+}
+
+/// How the connection to a mail server is encrypted.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum MailTls {
+    /// STARTTLS if offered, with any certificate: whoever can forge one can also remove the offer.
+    Opportunistic,
+    /// STARTTLS is required.
+    Starttls,
+    /// TLS from the first byte.
+    Implicit,
+    /// No encryption.
+    None,
+}
+
+impl MailTls {
+    /// Every mode with its word.
+    pub const WORDS: [(&'static str, MailTls); 4] = [
+        ("opportunistic", MailTls::Opportunistic),
+        ("starttls", MailTls::Starttls),
+        ("implicit", MailTls::Implicit),
+        ("none", MailTls::None),
+    ];
+
+    /// Whether the server must show a trusted certificate.
+    pub const fn verifies(self) -> bool {
+        matches!(self, MailTls::Starttls | MailTls::Implicit)
+    }
 }
 
 impl Receiver {

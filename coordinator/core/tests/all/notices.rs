@@ -159,7 +159,7 @@ fn who_never_takes_it_is_left_alone_and_told_of() {
     }
     assert_eq!(keys(&mut group), [""; 0]);
     let [failed] = undelivered(&group.state, LogTime(0)).try_into().unwrap();
-    assert!(failed.text.contains("not sent again: no such file"), "{}", failed.text);
+    assert!(failed.text.contains("giving up: no such file"), "{}", failed.text);
 }
 
 #[test]
@@ -180,7 +180,26 @@ fn what_is_owed_for_long_and_the_end_are_told() {
         ["/usr/local/bin/page-oncall", "/usr/local/bin/write-mail"]
     );
     assert_eq!(done[0].notice, done[1].notice);
-    assert_eq!(done[0].notice.text, "aborted: 20.6.1 -> 26.5.0");
+    assert_eq!(done[0].notice.text, "The rollout from 20.6.1 to 26.5.0 was aborted.");
+}
+
+#[test]
+fn only_a_refused_recipient_is_sent_the_mail_again() {
+    let mut group =
+        group("[[notify]]\non = ['halt']\nmail = ['a@x', 'b@x']\nfrom = 'lk@x'\nserver = 'mail:25'\n");
+    work(&mut group, true);
+    let program = keys(&mut group).remove(0);
+    told(&mut group, &program, None);
+    let (both, one) = (&["a@x", "b@x"][..], &["b@x"][..]);
+    for (wanted, refused) in [(both, both), (both, one), (one, one), (one, &[])] {
+        let [errand] = due(&mut group).try_into().unwrap();
+        assert!(matches!(&errand.to, Receiver::Mail(mail) if mail.to == wanted), "{errand:?}");
+        for result in errand.results(Ok(refused.iter().map(|to| (to.to_string(), "450".into())).collect())) {
+            group.must(None, Command::Notified(result));
+        }
+        assert_eq!(undelivered(&group.state, LogTime(0)).is_empty(), refused.is_empty());
+    }
+    assert_eq!(keys(&mut group), [""; 0]);
 }
 
 /// Three drains wait for one window: one notice.

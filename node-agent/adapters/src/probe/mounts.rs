@@ -32,14 +32,13 @@ impl Mounts {
         Ok(Self::read(&String::from_utf8_lossy(&bytes)))
     }
 
-    /// A line is `ID PARENT DEVICE ROOT POINT …`.
     fn read(text: &str) -> Self {
-        let mount = |line: &str| {
-            let mut fields = line.split(' ').skip(2);
-            let (device, root, point) = (fields.next()?, fields.next()?, fields.next()?);
-            Some(Mount { device: device.to_owned(), root: plain(root), point: plain(point) })
-        };
-        Self(text.lines().filter_map(mount).collect())
+        let mounts = crate::mountinfo::parse(text).map(|mount| Mount {
+            device: mount.majmin,
+            root: mount.root.into(),
+            point: mount.mount_point,
+        });
+        Self(mounts.collect())
     }
 
     /// Which directory is meant by a name; none in a `chroot`, where its mount may not be seen.
@@ -65,12 +64,6 @@ impl Mounts {
         };
         same.filter_map(name).collect()
     }
-}
-
-/// A path without the kernel's codes for signs that would end it.
-fn plain(field: &str) -> PathBuf {
-    let codes = [("\\040", " "), ("\\011", "\t"), ("\\012", "\n"), ("\\043", "#"), ("\\134", "\\")];
-    codes.iter().fold(field.to_owned(), |text, (code, sign)| text.replace(code, sign)).into()
 }
 
 #[cfg(test)]

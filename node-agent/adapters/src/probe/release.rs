@@ -37,9 +37,8 @@ fn address(probe: &Probe) -> Option<Vec<SocketAddr>> {
     let text = match probe {
         Probe::Tcp { address, .. } => address.clone(),
         Probe::Http { url, .. } => {
-            let uri = http::parse(url)?;
-            let usual = if uri.scheme_str() == Some("https") { 443 } else { 80 };
-            format!("{}:{}", uri.host()?, uri.port_u16().unwrap_or(usual))
+            let url = http::parse(url)?;
+            format!("{}:{}", url.host_str()?, url.port_or_known_default()?)
         }
         _ => return None,
     };

@@ -2,7 +2,7 @@
 
 use super::values;
 use crate::{
-    cluster::{Chat, ChatFormat, Mail, NoticeKind, Notify, Receiver},
+    cluster::{Chat, ChatFormat, Mail, MailTls, NoticeKind, NoticeRoute, Notify, Receiver},
     document::{Item, Section},
     fault::{Fault, FaultCode},
 };
@@ -30,7 +30,7 @@ fn one(item: &Item<'_>) -> Option<Notify> {
     let on = table.need("on", "write on = [\"halt\", \"done\"]").and_then(|item| kinds(&item));
     let beside = |item: &Item<'_>, other: &str| {
         item.fault(
-            Fault::new(FaultCode::BadText, format!("{:?} stands beside {other:?}", item.path()))
+            Fault::new(FaultCode::BadText, format!("{:?} cannot be combined with {other:?}", item.path()))
                 .allowed("one of the two")
                 .help("write a [[notify]] for each"),
         );
@@ -50,13 +50,56 @@ fn one(item: &Item<'_>) -> Option<Notify> {
             table.need("run", help).and_then(|item| values::program(&item)).map(Receiver::Run)
         }
     };
+    let route = route(&table);
     table.finish();
-    Some(Notify { on: on?, to: to? })
+    Some(Notify { on: on?, to: to?, route })
+}
+
+/// A key is read only where it has an effect; elsewhere it is reported as unknown.
+fn route(table: &Section<'_>) -> NoticeRoute {
+    let mut route = NoticeRoute::default();
+    let is_webhook = table.get("webhook").is_some();
+    if is_webhook || table.get("mail").is_some() {
+        route.ca = table.get("ca").and_then(|item| values::path(&item));
+    }
+    if is_webhook {
+        route.proxy = table.get("proxy").and_then(|item| proxy(&item));
+    }
+    route
+}
+
+fn proxy(item: &Item<'_>) -> Option<String> {
+    let text = item.value().as_str().unwrap_or_default();
+    let lacks_scheme = text.split_once(':').is_some_and(|(_, port)| port.parse::<u16>().is_ok());
+    if !lacks_scheme && !text.starts_with("socks") {
+        return webhook(item);
+    }
+    item.hide();
+    item.fault(
+        Fault::new(FaultCode::BadText, format!("{:?} is not the URL of an HTTP proxy", item.path()))
+            .allowed("http://HOST:PORT, https://HOST:PORT, or a reference to a secret that holds one"),
+    );
+    None
+}
+
+fn mail_tls(table: &Section<'_>) -> Option<MailTls> {
+    let item = table.get("tls")?;
+    let mode = item.word(&MailTls::WORDS)?;
+    if !mode.verifies()
+        && let Some(key) = ["login", "ca"].into_iter().find(|key| table.get(key).is_some())
+    {
+        item.fault(
+            Fault::new(FaultCode::BadText, format!("{key:?} needs a TLS mode that verifies the server"))
+                .allowed("starttls, implicit")
+                .help("for a self-signed certificate, name its PEM file in \"ca\""),
+        );
+    }
+    Some(mode)
 }
 
 /// A URL whose chat takes JSON of its own.
 fn chat(table: &Section<'_>, address: &Item<'_>, format: &Item<'_>) -> Option<Chat> {
-    let format = format.word(&ChatFormat::WORDS);
+    let format = format.word_or_closest(&ChatFormat::WORDS);
     let token = match format {
         Some(ChatFormat::Matrix) => {
             let help = "write token = \"file:/etc/lockkeeper/secrets/matrix\"";
@@ -69,7 +112,15 @@ fn chat(table: &Section<'_>, address: &Item<'_>, format: &Item<'_>) -> Option<Ch
 
 /// Mailboxes and the server that takes mail for them.
 fn mail(table: &Section<'_>, to: &Item<'_>) -> Option<Mail> {
-    let to: Vec<String> = to.list()?.iter().filter_map(mailbox).collect();
+    table.skip(&["from", "server", "login", "tls"]);
+    let addresses = to.list()?;
+    if addresses.is_empty() {
+        to.fault(
+            Fault::new(FaultCode::BadText, format!("{:?} is empty", to.path()))
+                .allowed("at least one address"),
+        );
+    }
+    let to: Vec<String> = addresses.iter().filter_map(mailbox).collect();
     let help = "write from = \"lockkeeper@example.com\"";
     let from = table.need("from", help).and_then(|item| mailbox(&item));
     let help = "write server = \"mail.example.com:25\"";
@@ -80,7 +131,8 @@ fn mail(table: &Section<'_>, to: &Item<'_>) -> Option<Mail> {
         login.finish();
         user.zip(password)
     });
-    Some(Mail { to, from: from?, server: server?, login })
+    let tls = mail_tls(table);
+    Some(Mail { to, from: from?, server: server?, login, tls })
 }
 
 /// An address as it stands in a mail's envelope; nothing in it ends a line or a command there.
@@ -93,7 +145,7 @@ fn mailbox(item: &Item<'_>) -> Option<String> {
         Some((name, host)) if clean(name) && clean(host) && !host.contains('@') => Some(text.to_owned()),
         Some(_) | None => {
             item.fault(
-                Fault::new(FaultCode::BadText, format!("{:?} is no mail address", item.path()))
+                Fault::new(FaultCode::BadText, format!("{:?} is not a mail address", item.path()))
                     .found(format!("{text:?}"))
                     .allowed("NAME@HOST"),
             );
@@ -115,11 +167,12 @@ fn webhook(item: &Item<'_>) -> Option<String> {
 fn kinds(item: &Item<'_>) -> Option<BTreeSet<NoticeKind>> {
     let words = item.list()?;
     if words.is_empty() {
-        let all: Vec<&str> = NoticeKind::WORDS.iter().map(|(word, _)| *word).collect();
+        let all: Vec<&str> =
+            NoticeKind::WORDS.iter().map(|(word, _)| crate::document::current_name(word)).collect();
         item.fault(
             Fault::new(FaultCode::BadText, format!("{:?} is empty", item.path())).allowed(all.join(", ")),
         );
         return None;
     }
-    Some(words.iter().filter_map(|word| word.word(&NoticeKind::WORDS)).collect())
+    Some(words.iter().filter_map(|word| word.renamed_word(&NoticeKind::WORDS)).collect())
 }

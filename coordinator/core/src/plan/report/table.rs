@@ -2,6 +2,7 @@
 
 use super::{Line, PlanReport, words::numbers};
 use crate::ids::StepId;
+use textwrap::{Options, WordSeparator, WordSplitter, WrapAlgorithm};
 
 /// Characters in a line.
 pub(super) const WIDTH: usize = 100;
@@ -28,7 +29,7 @@ impl Columns {
     }
 
     pub(super) fn heading(self) -> Vec<String> {
-        self.row(["steps", "where", "what", "serial", "undo", "about"])
+        self.row(["steps", "where", "what", "serial", "undo", "estimate"])
     }
 
     pub(super) fn line(self, line: &Line) -> Vec<String> {
@@ -56,21 +57,12 @@ impl Columns {
 /// Lines of whole words; what stands on lines of its own keeps them. A word that is longer than a line is left whole, so that it
 /// can be copied.
 pub(super) fn wrap(text: &str, width: usize) -> Vec<String> {
-    text.split('\n').flat_map(|line| fold(line, width)).collect()
-}
-
-fn fold(text: &str, width: usize) -> Vec<String> {
-    let mut lines: Vec<String> = Vec::new();
-    for word in text.split(' ') {
-        match lines.last_mut() {
-            Some(line) if line.chars().count() + 1 + word.chars().count() <= width => {
-                line.push(' ');
-                line.push_str(word);
-            }
-            Some(_) | None => lines.push(word.to_owned()),
-        }
-    }
-    lines
+    let options = Options::new(width)
+        .break_words(false)
+        .word_separator(WordSeparator::AsciiSpace)
+        .word_splitter(WordSplitter::NoHyphenation)
+        .wrap_algorithm(WrapAlgorithm::FirstFit);
+    textwrap::wrap(text, options).into_iter().map(String::from).collect()
 }
 
 fn in_order(line: &Line) -> String {
