@@ -86,7 +86,7 @@ pub const LOOK_AGAIN: Millis = Millis::from_secs(30);
 pub const NEWS_APART: Millis = Millis(200);
 
 /// How often consoles are told that nothing changed: a page takes another agent after some seconds of silence.
-pub const NEWS_EVERY: Millis = Millis(1_500);
+pub const NEWS_EVERY: Millis = Millis(800);
 
 /// How often an agent looks whether browsers need another certificate: after a change of the authority, and in time.
 pub const SITE_LOOK: Millis = Millis::from_secs(60);

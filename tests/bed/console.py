@@ -120,7 +120,7 @@ def follow(browser: Browser, night: dict) -> dict:
     site = "https://" + night["leader"]
     stranger = person(site)
     expect(stranger.locator("body")).to_contain_text("lockkeeper console")
-    for path, method in [("/watch", "GET"), ("/ask", "POST"), ("/plan", "POST")]:
+    for path, method in [("/watch", "GET"), ("/ask", "POST"), ("/plan", "POST"), ("/dialog", "POST"), ("/log", "POST")]:
         fetch = "([path, method]) => fetch(path, { method }).then(async (answer) => [answer.status, await answer.text()])"
         status, text = stranger.evaluate(fetch, [path, method])
         assert status == 401 and "lockkeeper console" in text, (path, status, text)
@@ -140,10 +140,13 @@ def follow(browser: Browser, night: dict) -> dict:
 
     dialog = choose(olga)
     expect(dialog).to_contain_text("is the point of no return")
-    dialog.get_by_role("button", name="Start").click()
     expect(dialog).to_contain_text("LK3005")
+    expect(dialog.get_by_role("button", name="Start")).to_have_count(0)
+    start = {"id": "unapproved", "what": "apply", "plan": Path(night["plan"]).read_text()}
+    assert "LK3005" in post(olga, "ask", start)["refused"]
     dialog.get_by_role("button", name="Close").click()
     dialog = choose(rita)
+    expect(dialog.get_by_role("textbox")).to_be_visible()
     judge(rita, "a plan")
     shoot(rita, "plan-1440")
     dialog.get_by_role("textbox").fill("CHG-4711")
@@ -164,14 +167,14 @@ def follow(browser: Browser, night: dict) -> dict:
     judge(vera, "a pause")
     shoot(vera, "paused-1440")
     Path(night["holds"]).unlink()
-    expect(vera.locator("#events")).to_contain_text("upgrade-database main done")
+    expect(vera.locator("#events")).to_contain_text("migrate database (main): done")
 
     # The leader is killed: the pages go on with another agent, and decide through it.
     os.kill(night["agents"][night["leader"]], signal.SIGKILL)
     killed = time.monotonic()
     for page in (vera, olga):
-        expect(page.locator("#age")).not_to_contain_text(f"As {night['led']} knows")
-        expect(page.locator("#age")).to_contain_text("leads.")
+        expect(page.locator("#age")).not_to_contain_text(night["led"])
+        expect(page.locator("#age")).to_contain_text("leader: ")
     told["without_leader_s"] = round(time.monotonic() - killed, 1)
     decide(olga, "Resume")
     expect(vera.locator("#now .state")).not_to_have_text("paused")
@@ -191,6 +194,15 @@ def follow(browser: Browser, night: dict) -> dict:
     strangers = asked - set(night["agents"])
     assert not strangers, f"requests to {strangers}"
     return told
+
+
+def post(page: Page, path: str, body: dict) -> dict:
+    """A request with the page's pass, for which it has no button."""
+    script = """([path, body]) => {
+        const headers = { authorization: "Bearer " + sessionStorage.getItem("lockkeeper-pass " + location.href) };
+        return fetch(path, { method: "POST", headers, body }).then((answer) => answer.json());
+    }"""
+    return page.evaluate(script, [path, json.dumps(body)])
 
 
 def decide(page: Page, what: str, reason: str | None = None) -> None:
@@ -221,4 +233,5 @@ def late(reader: Page, actor: Page) -> dict:
     return {"events": len(times), "worst": max(times), "median": sorted(times)[len(times) // 2]}
 
 
-main()
+if __name__ == "__main__":
+    main()

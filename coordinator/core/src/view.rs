@@ -16,6 +16,7 @@ mod trust;
 
 pub use audit::{AuditView, audit};
 pub use halts::HaltView;
+pub(crate) use halts::halts;
 pub use history::{
     ApprovalView, EventView, HistoryRollout, HistoryView, LeftOutView, RestoreView, events, history,
 };

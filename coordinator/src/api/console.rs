@@ -3,68 +3,61 @@
 use super::{
     Api,
     answer::{applied, bad},
+    asked::reasoned,
     operator::OperatorApi,
     plans::precondition,
+    rights,
 };
-use crate::console::Pass;
+use crate::console::{Pass, unwritten};
 use lockkeeper_core::{
     identity::{Actor, Right, Role},
-    ids::CredentialId,
+    ids::{CredentialId, RolloutId},
+    observe::OutputQuery,
+    page::{
+        actions::{self, Open, Visitor},
+        dialog::{self, Ask, Dialog},
+        printable,
+    },
     plan::{Glyphs, PlanReport},
-    rollout::{Command, Reply, TrustCommand, people::PeopleCommand, state::Approval},
+    rollout::{
+        Command, Reply, TrustCommand,
+        advice::{Advice, Choice},
+        people::PeopleCommand,
+        state::Approval,
+    },
     stored,
     time::LogTime,
+    view::logs::LogsView,
 };
 use lockkeeper_proto::{
     pb::{
-        OperatorApplyRequest, OperatorApproveRequest, OperatorConsoleReply, OperatorReasonRequest,
-        OperatorReply, operator_server::Operator as _,
+        OperatorApplyRequest, OperatorApproveRequest, OperatorConsoleReply, OperatorConsoleRequest,
+        OperatorLogsRequest, OperatorReasonRequest, OperatorReply, OperatorRollbackRequest,
+        OperatorWithdrawRequest, operator_server::Operator as _,
     },
     port::Group as _,
-    transport::{code_of, coded_status},
+    transport::{code_of, coded_status, peer_info},
 };
-use serde::Deserialize;
-use tonic::{Code, Request, Status};
+use tonic::{Code, Request, Response, Status};
 
-/// What a person asks for by a click. The words are those of the command line.
-#[derive(Debug, Clone, Deserialize)]
-#[serde(tag = "what", rename_all = "kebab-case")]
-pub enum Ask {
-    /// Signs a plan, in the caller's role.
-    Approve {
-        /// The plan file, byte for byte.
-        plan: String,
-        /// Ticket or reason.
-        reference: String,
-    },
-    /// Starts its rollout.
-    Apply {
-        /// The plan file, byte for byte.
-        plan: String,
-    },
-    /// At the next step's boundary.
-    Pause {
-        /// Why.
-        reason: String,
-    },
-    /// Lets it go on.
-    Resume,
-    /// Turns back.
-    Abort {
-        /// Why.
-        reason: String,
-    },
-}
+/// The longest life of a link, in seconds: that of a person's certificate by default.
+const LINK_SECONDS_MAX: u64 = 30 * 24 * 3_600;
+
+/// The answer to a click on a button that has gone meanwhile.
+const OUTDATED: &str = "This is no longer possible: the state has changed.";
 
 impl Api {
     /// A pass for browsers, and the addresses to open with it. From now on they are let in without a certificate.
     pub(super) async fn let_in(
         &self,
         actor: Actor,
-        certificate: Option<CredentialId>,
-        role: &str,
+        request: &Request<OperatorConsoleRequest>,
     ) -> Result<OperatorConsoleReply, Status> {
-        let role = match role {
+        let (certificate, asked) = (rights::credential(request), request.get_ref());
+        if asked.valid_seconds > LINK_SECONDS_MAX {
+            return Err(bad("valid", "a link lasts at most 30 days"));
+        }
+        let role = match asked.role.as_str() {
             "" => actor.role,
             role => role.parse::<Role>().map_err(|e| bad("role", e))?,
         };
@@ -83,8 +76,17 @@ impl Api {
         }
         self.issues()?;
         let id = CredentialId(format!("{:032x}", rand::random::<u128>()));
-        let mut pass = Pass::made(actor.name.clone(), role, self.clock.wall_ms());
-        pass.credentials = std::iter::once(id.clone()).chain(certificate.clone()).collect();
+        let now = self.clock.wall_ms();
+        let mut short = Pass::made(actor.name.clone(), role, now);
+        short.credentials = std::iter::once(id.clone()).chain(certificate.clone()).collect();
+        let until = match asked.valid_seconds {
+            0 if role == Role::Viewer => short.ends,
+            0 => short.until,
+            seconds => now + seconds * 1000,
+        };
+        let certificate_ends =
+            peer_info(request).ok().and_then(|info| Some(info.certificate.as_ref()?.1.not_after_ms));
+        let mut pass = short.clone().open_until(until.min(certificate_ends.unwrap_or(u64::MAX)));
         let mut unlisted = "";
         if self.lists_credentials() {
             let link = PeopleCommand::Link {
@@ -105,13 +107,17 @@ impl Api {
         } else {
             unlisted = "some agents are too old for this; update them";
         }
+        if !unlisted.is_empty() {
+            // A link that the log does not list gets no long life.
+            (pass.until, pass.ends) = (pass.until.min(short.ends), short.ends);
+        }
         let signed = pass.signed(&self.keys);
         let signed =
             signed.ok_or_else(|| precondition("LK3107", "this node holds no issuing key".to_owned()))?;
-        self.guests.welcome(pass.ends);
+        self.guests.welcome(short.ends);
         Ok(OperatorConsoleReply {
             id: id.0,
-            public_url: String::new(),
+            public_url: self.public_url.get().cloned().unwrap_or_default(),
             unlisted: unlisted.to_owned(),
             pass: signed,
             name: pass.name,
@@ -140,7 +146,9 @@ impl Api {
             signed.iter().map(|approval| Some(&approval.certificate.as_ref()?.issued_by)).collect();
         let signed: Vec<&str> = signed.iter().map(|approval| approval.actor.name.as_str()).collect();
         let report = PlanReport::new(&plan, None, Vec::new());
+        let visitor = Visitor { state: &state, actor: by, quorum: true };
         Ok(serde_json::json!({
+            "dialog": dialog::plan(&visitor, &plan, LogTime(self.clock.wall_ms()), &unwritten),
             "text": report.text(Glyphs::Unicode),
             "question": plan.question(),
             "needs": report.needs,
@@ -149,39 +157,124 @@ impl Api {
         }))
     }
 
+    /// The question behind a button, as things stand now.
+    pub(crate) async fn dialog(&self, actor: &Actor, open: Open) -> Result<Dialog, String> {
+        let view = self.group.read().await.map_err(|error| error.to_string())?;
+        let visitor = Visitor { state: &view.state, actor, quorum: true };
+        Ok(match open {
+            Open::Plan { hash } => {
+                let submission =
+                    view.state.submission.as_ref().filter(|s| s.plan.hash == hash && s.withdrawn.is_none());
+                dialog::plan(
+                    &visitor,
+                    &submission.ok_or(OUTDATED)?.plan,
+                    LogTime(self.clock.wall_ms()),
+                    &unwritten,
+                )
+            }
+            Open::Withdraw { hash } => dialog::withdraw(&visitor, hash),
+            Open::Pause => dialog::pause(),
+            Open::Advice { rollout, choice } => {
+                let shown =
+                    self.status(&view).rollout.filter(|shown| shown.id == rollout.0).ok_or(OUTDATED)?;
+                let mut advised =
+                    shown.why.into_iter().flat_map(|why| why.actions).chain([Advice::from(Choice::Abort)]);
+                dialog::advice(rollout, &advised.find(|advice| advice.choice == choice).ok_or(OUTDATED)?)
+            }
+            Open::Rollback => {
+                let preview = self.rollback_view("").await.map_err(|status| status.message().to_owned())?;
+                dialog::rollback(&visitor, &preview, &unwritten)
+            }
+            Open::File | Open::Log { .. } => return Err("this button asks no question".to_owned()),
+        })
+    }
+
+    /// A part of a step's output, for those who may run `lockkeeper logs`.
+    pub(crate) async fn step_log(&self, pass: &Pass, query: OutputQuery) -> Result<LogsView, String> {
+        let OutputQuery { rollout, step, attempt, offset } = query;
+        let message = OperatorLogsRequest { rollout: rollout.0, step: step.0, attempt: attempt.0, offset };
+        let answer = OperatorApi(self.clone()).logs(self.request(pass, message)).await;
+        let json = answer.map_err(|status| status.message().to_owned())?.into_inner().json;
+        let mut view: LogsView =
+            serde_json::from_slice(json.as_bytes()).map_err(|error| error.to_string())?;
+        view.report = printable(&view.report);
+        if let Some(part) = &mut view.output {
+            part.text = printable(&part.text);
+        }
+        Ok(view)
+    }
+
     /// Does what the same call of the command line does, with its rights and its refusals. Answers what was committed, or why
     /// nothing was.
     pub(crate) async fn ask(&self, pass: &Pass, request_id: String, ask: Ask) -> Result<String, String> {
         let service = OperatorApi(self.clone());
-        let actor = pass.actor(self.me.as_str());
-        let role = actor.role.to_string();
-        let reason = |reason: String| OperatorReasonRequest { request_id: request_id.clone(), reason };
+        let with_reason = |reason: String| {
+            self.request(pass, OperatorReasonRequest { request_id: request_id.clone(), reason })
+        };
         let answer = match ask {
             Ask::Approve { plan, reference } => {
-                let message = OperatorApproveRequest { request_id, plan, reference, role };
-                let mut request = by(actor, message);
-                if let Some(credential) = pass.credentials.first() {
-                    request.extensions_mut().insert(credential.clone());
-                }
-                service.approve(request).await
+                let message =
+                    OperatorApproveRequest { request_id, plan, reference, role: pass.role.to_string() };
+                service.approve(self.request(pass, message)).await
             }
             Ask::Apply { plan } => {
                 let message = OperatorApplyRequest { request_id, plan, anyway: false, skip: Vec::new() };
-                service.apply(by(actor, message)).await
+                service.apply(self.request(pass, message)).await
             }
-            Ask::Pause { reason: why } => service.pause(by(actor, reason(why))).await,
-            Ask::Resume => service.resume(by(actor, reason(String::new()))).await,
-            Ask::Abort { reason: why } => service.abort(by(actor, reason(why))).await,
+            Ask::Withdraw { hash, reason } => {
+                service
+                    .withdraw(
+                        self.request(pass, OperatorWithdrawRequest { request_id, plan_hash: hash.0, reason }),
+                    )
+                    .await
+            }
+            Ask::Pause { reason } => service.pause(with_reason(reason)).await,
+            Ask::Resume => service.resume(with_reason(String::new())).await,
+            Ask::Abort { reason } => service.abort(with_reason(reason)).await,
+            Ask::Advice { rollout, choice, reason } => {
+                service.follow_advice(with_reason(reason), rollout, &choice).await
+            }
+            Ask::Rollback { rollout, accept_loss, reason } => {
+                let message = OperatorRollbackRequest { request_id, rollout: rollout.0, reason, accept_loss };
+                service.rollback(self.request(pass, message)).await
+            }
+            Ask::ApproveRollback { rollout, reason } => {
+                let message =
+                    OperatorRollbackRequest { request_id, rollout: rollout.0, reason, accept_loss: false };
+                service.approve_rollback(self.request(pass, message)).await
+            }
         };
-        told(answer.map(tonic::Response::into_inner))
+        told(answer.map(Response::into_inner))
+    }
+
+    /// A call by the holder of `pass`.
+    fn request<T>(&self, pass: &Pass, message: T) -> Request<T> {
+        let mut request = Request::new(message);
+        request.extensions_mut().insert(pass.actor(self.me.as_str()));
+        if let Some(credential) = pass.credentials.first() {
+            request.extensions_mut().insert(credential.clone());
+        }
+        request
     }
 }
 
-/// A call of this person's.
-fn by<T>(actor: Actor, message: T) -> Request<T> {
-    let mut request = Request::new(message);
-    request.extensions_mut().insert(actor);
-    request
+impl OperatorApi {
+    async fn follow_advice(
+        &self,
+        request: Request<OperatorReasonRequest>,
+        rollout: RolloutId,
+        choice: &Choice,
+    ) -> Result<Response<OperatorReply>, Status> {
+        let actor = self.actor(&request, Right::Operate)?;
+        let OperatorReasonRequest { request_id, reason } = request.into_inner();
+        let reason = if actions::needs_reason(choice) { reasoned(reason)? } else { reason };
+        let command =
+            actions::command(choice, reason).ok_or_else(|| bad("choice", "it needs the command line"))?;
+        // A dialog may have stood open for long, and the same takeover means something else after another attempt.
+        let open = Open::Advice { rollout, choice: choice.clone() };
+        self.0.dialog(&actor, open).await.map_err(|why| precondition("LK3009", why))?;
+        self.changed(request_id, actor, tracing::Span::current(), command).await
+    }
 }
 
 fn told(answer: Result<OperatorReply, Status>) -> Result<String, String> {
@@ -194,8 +287,6 @@ fn told(answer: Result<OperatorReply, Status>) -> Result<String, String> {
     }
     match stored::decode_reply(&answer.reply).map_err(|error| error.to_string())? {
         Reply::Applied { rollout, .. } => Ok(rollout.map(|id| format!("rollout {id}")).unwrap_or_default()),
-        Reply::Rejected(rejection) => {
-            Err(format!("{}: {}", rejection.code(), lockkeeper_core::wording::rejection(&rejection)))
-        }
+        Reply::Rejected(rejection) => Err(dialog::refusal(&rejection)),
     }
 }

@@ -16,17 +16,22 @@ use lockkeeper_core::{
         rollback::{Method, ROLLBACK_FEATURE, approval_subject, candidate},
     },
     version::Version,
-    view::rollback::{rollback, rollback_query},
+    view::rollback::{RollbackView, rollback, rollback_query},
 };
 use lockkeeper_proto::{pb::OperatorRollbackRequest, port::Group as _};
 use tonic::{Request, Status};
 
 impl Api {
     pub(super) async fn rollback_json(&self, to: &str) -> Result<String, Status> {
+        serde_json::to_string(&self.rollback_view(to).await?).map_err(|e| Status::internal(e.to_string()))
+    }
+
+    pub(super) async fn rollback_view(&self, to: &str) -> Result<RollbackView, Status> {
         let to = (!to.is_empty()).then(|| Version::new(to)).transpose().map_err(|e| bad("to", e))?;
         let view = self.group.read().await.map_err(|e| group_status(&e))?;
         let state = &view.state;
-        let rollout = candidate(state, to.as_ref()).map_err(|no| precondition(no.code(), no.to_string()))?;
+        let rollout = candidate(state, to.as_ref())
+            .map_err(|no| precondition(no.code(), lockkeeper_core::wording::rejection(&no)))?;
         let (config, profile) = in_force(state)?;
         let query = |member: &MemberName| {
             let version = profile
@@ -37,8 +42,7 @@ impl Api {
         };
         let answers =
             planning::asked_of(self, state, |member| rollback_query(rollout, member).is_some(), query).await;
-        serde_json::to_string(&rollback(state, rollout, &answers))
-            .map_err(|e| Status::internal(e.to_string()))
+        Ok(rollback(state, rollout, &answers))
     }
 
     pub(super) async fn rollback_approval(
@@ -49,7 +53,7 @@ impl Api {
         let (asked, view) = (request.get_ref(), self.group.read().await.map_err(|e| group_status(&e))?);
         let rollout = view.state.history.iter().find(|past| past.id.0 == asked.rollout);
         let rollout = rollout
-            .ok_or_else(|| bad("rollout", "only the rollback of one that has ended needs an approval"))?;
+            .ok_or_else(|| bad("rollout", "only the rollback of a finished rollout needs an approval"))?;
         let (plan, policy) = approval_subject(&view.state, rollout);
         rights::counts(by, &policy)?;
         let reference = format!("rollback of rollout {} {}", rollout.id, asked.reason).trim_end().to_owned();

@@ -8,7 +8,7 @@ use axum::{
 
 /// For every answer: it is kept nowhere, tells no other site where it came from, and is never taken for something else.
 const ALWAYS: [(HeaderName, &str); 3] = [
-    (header::CACHE_CONTROL, "no-store"),
+    (header::CACHE_CONTROL, "no-store, no-transform"),
     (header::REFERRER_POLICY, "no-referrer"),
     (header::X_CONTENT_TYPE_OPTIONS, "nosniff"),
 ];
@@ -47,5 +47,8 @@ pub fn json(status: StatusCode, value: &serde_json::Value) -> Response {
 
 /// For whoever has no pass, or one that has ended.
 pub fn nobody() -> Response {
-    json(StatusCode::UNAUTHORIZED, &serde_json::json!({ "refused": "this needs a pass: lockkeeper console" }))
+    json(
+        StatusCode::UNAUTHORIZED,
+        &serde_json::json!({ "refused": "The link is missing, expired or revoked. To get one: lockkeeper console" }),
+    )
 }

@@ -1,15 +1,22 @@
 // The console's page. The agent makes what is shown, as lists of elements and text; this makes them real, keeps the clocks going,
 // and goes on with another agent when its own falls silent. A text becomes a text node, and nothing else.
 
-const KEEP = "lockkeeper-pass";
-// The agent speaks every 1.5 s.
-const SILENCE = 5000;
+// The page may be served under any path, beside the consoles of other clusters.
+const HOME = new URL(".", location.href).href;
+const PASS_KEY = "lockkeeper-pass " + HOME;
+const DIRECT_KEY = "lockkeeper-direct " + HOME;
+// The agent sends a line every second.
+const STALE_MS = 3500;
+// A proxy needs time to give up on one agent and try the next.
+const CONNECT_MS = 8000;
+// How many characters of a log the page holds.
+const LOG_MAX = 500_000;
 const SVG = new Set(["svg", "rect"]);
 
 const at = (id) => document.getElementById(id);
-const address = new URL(location.href);
-const shown = address.searchParams.get("pass");
-let pass = shown ?? sessionStorage.getItem(KEEP);
+const sleep = (ms) => new Promise((resolve) => setTimeout(resolve, ms));
+const shown = new URLSearchParams(location.search).get("pass") ?? new URLSearchParams(location.hash.slice(1)).get("pass");
+let pass = shown ?? sessionStorage.getItem(PASS_KEY);
 
 // ---- what --------------------------------------------------------------------------------------------------------------
 
@@ -54,7 +61,9 @@ function change(old, node) {
     return;
   }
   if (old.nodeType !== Node.ELEMENT_NODE || old.localName !== node[0]) return old.replaceWith(make(node));
-  for (const { name } of [...old.attributes]) if (!(name in node[1])) old.removeAttribute(name);
+  // A button under a finger must not turn into another one.
+  if (old.dataset.open !== node[1]["data-open"]) return old.replaceWith(make(node));
+  for (const { name } of [...old.attributes]) if (!(name in node[1]) && name !== "open") old.removeAttribute(name);
   for (const [name, value] of Object.entries(node[1])) if (old.getAttribute(name) !== value) old.setAttribute(name, value);
   fill(old, inside(node));
 }
@@ -69,184 +78,203 @@ function fill(place, nodes) {
 let me, newest;
 // Sections that were sent and are not shown yet.
 let waiting = {};
-let heard = Date.now();
-let others = [];
-let spoke = location.origin;
+// When the data on the page arrived. Attempts to connect leave it alone.
+let updated = Date.now();
+let ended = false;
+// Where agents can be reached. Behind a proxy that is the proxy alone.
+const places = new Set([HOME]);
+let current = HOME;
+
+const isStale = () => ended || Date.now() - updated > STALE_MS;
 
 function take(line) {
-  heard = Date.now();
   const told = JSON.parse(line);
   if (told.me) {
     me = told;
-    if (told.pass) sessionStorage.setItem(KEEP, (pass = told.pass));
-    others = told.others;
+    if (told.pass) sessionStorage.setItem(PASS_KEY, (pass = told.pass));
+    if (told.origin + "/" === HOME) {
+      sessionStorage.setItem(DIRECT_KEY, "yes");
+      told.others.forEach((other) => places.add(other + "/"));
+    }
     return;
   }
-  ahead = told.as_of - Date.now();
   Object.assign(waiting, told.sections);
-  // Another agent may know less than the last one did: the night never goes back.
+  // Another agent may know less than the last one did.
   if (newest && told.applied < newest.applied) return;
-  newest = told;
-  for (const [id, section] of Object.entries(waiting)) fill(at(id), [section]);
+  [newest, updated, ahead] = [told, Date.now(), told.as_of - Date.now()];
+  for (const [id, section] of Object.entries(waiting)) if (at(id)) fill(at(id), [section]);
   waiting = {};
-  offer();
-  document.title = `${at("now").querySelector("h1")?.textContent ?? ""} ${at("now").querySelector(".state")?.textContent ?? ""}`;
   tick();
 }
 
-// Reads until the agent is silent, gone, or wants no more of us.
+// Reads until the agent is silent or gone, or refuses the pass.
 async function listen(place) {
   const cut = new AbortController();
-  const watch = setInterval(() => Date.now() - heard > SILENCE && cut.abort(), 500);
+  let deadline = Date.now() + (places.size > 1 ? STALE_MS : CONNECT_MS);
+  const watch = setInterval(() => Date.now() > deadline && cut.abort(), 250);
   try {
-    heard = Date.now();
-    const answer = await fetch(place + "/watch", { signal: cut.signal, headers: pass ? { authorization: "Bearer " + pass } : {} });
-    if (answer.status === 401) return "nobody";
+    const answer = await fetch(place + "watch", { signal: cut.signal, headers: pass ? { authorization: "Bearer " + pass } : {} });
+    ended = answer.status === 401;
+    if (!answer.ok) return;
     const reader = answer.body.pipeThrough(new TextDecoderStream()).getReader();
     for (let text = "";;) {
       const { done, value } = await reader.read();
-      if (done) return "over";
+      if (done) return;
       const lines = (text + value).split("\n");
       text = lines.pop();
       lines.forEach(take);
+      current = place;
+      // An agent that is behind or has no quorum is left for another.
+      if (newest && !newest.stale) deadline = Math.max(deadline, updated + STALE_MS);
+      if (text) deadline = Math.max(deadline, Date.now() + STALE_MS);
     }
   } catch {
-    return "silent";
+    // The caller tries the next agent, and the header shows the age.
   } finally {
     clearInterval(watch);
+    cut.abort();
   }
 }
 
 async function follow() {
-  for (let places = [location.origin], turn = 0; ; turn++) {
-    const place = places[turn % places.length];
-    const before = newest;
-    spoke = place;
-    const end = await listen(place);
-    if (end === "nobody") {
-      sessionStorage.removeItem(KEEP);
-      at("said").textContent = "This page has ended. Open a new one: lockkeeper console";
-      return at("source").classList.add("old");
-    }
-    // All agents, the one that spoke last at the end.
-    const all = [...new Set([location.origin, ...others, ...places])].filter((other) => other !== place);
-    if (newest !== before) [places, turn] = [[...all, place], -1];
-    at("said").textContent = `${me?.me ?? "The agent"} does not answer; asking the others.`;
-    await new Promise((resolve) => setTimeout(resolve, turn < places.length ? 100 : 1000));
+  for (let turn = 0; !ended; turn++) {
+    await listen([...places][turn % places.size]);
+    await sleep(isStale() ? 700 : 200);
   }
+  sessionStorage.removeItem(PASS_KEY);
+}
+
+function notice() {
+  if (ended) return "This link has expired or was revoked. To get a new one: lockkeeper console";
+  if (isStale()) return "No agent answers with current data. Reconnecting …";
+  return newest?.stale ? `${newest.source} has no quorum, so its data may be out of date.` : "";
 }
 
 function tick() {
-  for (const clock of document.querySelectorAll("[data-since]")) {
-    clock.textContent = running(now() - Number(clock.dataset.since));
-  }
-  if (!newest) return;
-  const age = Date.now() - heard;
-  const old = age > SILENCE || newest.stale;
-  at("source").classList.toggle("old", old);
-  const quorum = newest.stale ? " It hears no quorum, so this may be old." : "";
-  at("age").textContent =
-    `As ${newest.source} knows it, ${age < 3000 ? "now" : `${Math.round(age / 1000)} s ago`}. ` +
-    `${newest.leader ? `${newest.leader} leads.` : "Nobody leads."}${quorum} You are ${me.name} (${me.role}).`;
-  if (!old) at("said").textContent = "";
+  const [stale, warning] = [isStale(), notice()];
+  at("source").classList.toggle("old", warning !== "");
+  at("source").dataset.state = ended ? "ended" : warning ? "stale" : newest ? "live" : "connecting";
+  fill(at("said"), warning ? [warning] : []);
+  if (!newest) return fill(at("age"), warning ? [] : ["Connecting …"]);
+  // Nobody knows whether an outage has gone on since the last update.
+  const until = stale ? newest.as_of : now();
+  for (const clock of document.querySelectorAll("[data-since]")) fill(clock, [running(until - Number(clock.dataset.since))]);
+  for (const button of document.querySelectorAll("[data-open]")) button.disabled = stale;
+  const seconds = Math.floor((Date.now() - updated) / 1000);
+  const age = seconds < 120 ? `${seconds} s` : `${Math.floor(seconds / 60)} min`;
+  const source = stale
+    ? `Stale: last update from ${newest.source} ${age} ago, at ${moment(newest.as_of)}`
+    : `${newest.stale ? "Connected to" : "Live from"} ${newest.source} · ${newest.leader ? `leader: ${newest.leader}` : "no leader"}`;
+  fill(at("age"), [`${source} · ${me.name} (${me.role})`]);
+  const words = [...at("now").querySelectorAll("h1, .state")].map((part) => part.textContent);
+  document.title = (warning ? "(stale) " : "") + words.join(" ");
 }
 
 // ---- what people decide ------------------------------------------------------------------------------------------------
 
-// The same questions as the command line asks; the agent refuses what the role or the rollout does not allow.
-const QUESTIONS = {
-  pause: {
-    asked: "Pause the rollout?",
-    explained: "No further step is handed out; running steps end. Drained stays drained, shut stays shut.",
-    reason: "Why? Everybody who looks at the status sees it.",
-    yes: "Pause",
-  },
-  resume: { asked: "Resume the rollout?", explained: "Agents go on with the next steps at once.", yes: "Resume" },
-  abort: {
-    asked: "Abort the rollout?",
-    explained: "Every setting that it changed gets its old value back. This cannot be called back.",
-    reason: "Why? It is kept in the history.",
-    yes: "Abort",
-  },
-};
-
-function offer() {
-  const state = at("now").querySelector(".state")?.dataset.state;
-  for (const button of at("asks").querySelectorAll("button")) {
-    const may = button.dataset.may.split(" ").some((right) => me.may[right]);
-    const fits = !button.dataset.in || button.dataset.in.split(" ").includes(state);
-    button.hidden = !may || !fits;
-  }
-}
-
 // Any agent may answer; the request's id keeps a second one from doing it again.
 async function post(path, body) {
-  for (const place of [...new Set([spoke, location.origin, ...others])]) {
+  let status = "";
+  for (const place of new Set([current, ...places])) {
     try {
       const headers = { authorization: "Bearer " + pass, "content-type": "application/json" };
       const answer = await fetch(place + path, { method: "POST", headers, body });
+      status = ` (HTTP ${answer.status})`;
       return await answer.json();
     } catch {
       // The next one.
     }
   }
-  return { refused: "No agent answered. Look at the events before you ask again." };
+  const doubt = path === "ask" ? " It may have been done: check the page before you try again." : "";
+  return { refused: `No agent answered${status}.${doubt}` };
 }
 
-function open({ asked, explained = "", reason, plan = "", choices }) {
-  at("asked").textContent = asked;
-  at("explained").textContent = explained;
-  at("plan").textContent = plan;
-  at("answer").textContent = "";
-  at("reason").value = "";
-  at("reasoned").hidden = !reason;
-  at("reasoned").querySelector("label").textContent = reason ?? "";
-  const button = (text, click, chosen) => {
-    const made = document.createElement("button");
-    made.type = "button";
-    made.textContent = text;
-    made.classList.toggle("chosen", chosen);
-    made.addEventListener("click", click);
-    return made;
-  };
-  const buttons = choices.map(([text, what]) => button(text, () => choose(what()), true));
-  at("choices").replaceChildren(button("Close", () => at("question").close(), false), ...buttons);
-  at("question").showModal();
+let dialogs = 0;
+
+// Returns a function that says whether this dialog is still the one on the screen.
+function show({ title, body, field = "", required = false, choices = [], status = "" }) {
+  const mine = ++dialogs;
+  const isOpen = () => mine === dialogs && at("question").open;
+  at("asked").textContent = title;
+  at("explained").replaceChildren(...(body ? [make(body)] : []));
+  at("log").textContent = "";
+  at("answer").textContent = status;
+  Object.assign(at("reason"), { value: "", required });
+  at("reasoned").hidden = !field;
+  at("reasoned").querySelector("label").textContent = field;
+  const button = (label, style, onclick) => Object.assign(make(["button", { type: "button", class: style }, label]), { onclick });
+  const buttons = choices.map(([label, ask]) => button(label, "chosen", () => choose(ask, isOpen)));
+  at("choices").replaceChildren(button("Close", "", () => at("question").close()), ...buttons);
+  if (!at("question").open) at("question").showModal();
+  return isOpen;
 }
 
-async function choose(ask) {
+async function choose(ask, isOpen) {
+  if (!at("reason").reportValidity()) return;
   const buttons = at("choices").querySelectorAll(".chosen");
   buttons.forEach((button) => (button.disabled = true));
-  at("answer").textContent = ask.what === "apply" ? "Looking once more at everything that the plan needs …" : "Asking …";
-  const { done, refused } = await post("/ask", JSON.stringify({ id: crypto.randomUUID(), ...ask }));
+  at("answer").textContent = ask.what === "apply" ? "Running the preflight checks …" : "Sending …";
+  const [id, reason] = [crypto.getRandomValues(new Uint32Array(4)).join("-"), at("reason").value];
+  const { refused } = await post("ask", JSON.stringify({ ...ask, id, reason, reference: reason }));
   buttons.forEach((button) => (button.disabled = false));
-  if (refused === undefined && ask.what !== "approve") return at("question").close();
-  at("answer").textContent = refused ?? `Approved. ${done}`;
+  if (!isOpen()) return refused && show({ title: "Your last request failed", status: refused });
+  if (refused) at("answer").textContent = refused;
+  else if (ask.what.startsWith("approve")) show({ title: at("asked").textContent, status: "Approved." });
+  else at("question").close();
 }
 
-async function read(file) {
-  const plan = await file.text();
-  const told = await post("/plan", plan);
-  if (told.refused) return open({ asked: file.name, explained: told.refused, choices: [] });
-  const names = told.signed.map((name, n) => (told.issuers?.[n] ? `${name} (certificate issued by ${told.issuers[n]})` : name));
-  const signed = names.length ? `approved by ${names.join(", ")}` : "not approved yet";
-  const choices = [];
-  if (me.may.approve) choices.push(["Approve", () => ({ what: "approve", plan, reference: at("reason").value })]);
-  if (me.may.operate) choices.push(["Start", () => ({ what: "apply", plan })]);
-  const reason = me.may.approve ? "Ticket or reason of your approval" : undefined;
-  open({ asked: file.name, plan: told.text, explained: `${told.question}\nIt needs ${told.needs}; ${signed}.`, reason, choices });
+async function question(title, request) {
+  const isOpen = show({ title, status: "Checking …" });
+  const { done, refused } = await post("dialog", request);
+  if (isOpen()) show(done ?? { title, status: refused });
+}
+
+async function readPlan(file) {
+  const isOpen = show({ title: file.name, status: "Checking …" });
+  const { dialog, refused } = await post("plan", await file.text());
+  if (isOpen()) show({ ...dialog, title: file.name, body: dialog && ["div", {}, ["p", {}, dialog.title], dialog.body], status: refused });
+}
+
+// Follows the output for as long as the step runs and the dialog is open.
+async function showLog({ rollout, step, attempt }) {
+  const isOpen = show({ title: `Log of step ${step}`, status: "Loading …" });
+  const log = at("log");
+  for (let offset = 0, cut = false; isOpen(); ) {
+    const { done, refused } = await post("log", JSON.stringify({ rollout, step, attempt, offset }));
+    if (!isOpen()) return;
+    if (refused) {
+      at("answer").textContent = refused;
+      await sleep(3000);
+      continue;
+    }
+    attempt = done.attempt;
+    at("asked").textContent = `Log of step ${step}, attempt ${attempt}${done.member ? ` on ${done.member}` : ""}`;
+    if (done.output?.text) {
+      const atEnd = log.scrollHeight - log.scrollTop - log.clientHeight < 20;
+      log.append(done.output.text);
+      if (log.textContent.length > LOG_MAX) [log.textContent, cut] = [log.textContent.slice(-LOG_MAX), true];
+      if (atEnd) log.scrollTop = log.scrollHeight;
+    }
+    offset = done.output?.next ?? offset;
+    if (done.output?.more) continue;
+    const state = done.open ? "Still running …" : log.textContent ? "End of the output." : `No output. ${done.report}`;
+    at("answer").textContent = state + (cut ? ` The beginning is left out; see lockkeeper logs ${step}` : "");
+    if (!done.open) return;
+    await sleep(1000);
+  }
 }
 
 function listenToPeople() {
-  at("asks").addEventListener("click", ({ target }) => {
-    const what = target.dataset.ask;
-    if (what === "plan") return at("file").click();
-    const question = QUESTIONS[what];
-    if (question) open({ ...question, choices: [[question.yes, () => ({ what, reason: at("reason").value })]] });
+  document.querySelector("main").addEventListener("click", ({ target }) => {
+    if (!target.dataset.open) return;
+    const wanted = JSON.parse(target.dataset.open);
+    if (wanted.open === "file") at("file").click();
+    else if (wanted.open === "log") showLog(wanted);
+    else question(target.textContent, target.dataset.open);
   });
   at("file").addEventListener("change", () => {
     const [file] = at("file").files;
-    if (file) read(file);
+    if (file) readPlan(file);
     at("file").value = "";
   });
 }
@@ -254,14 +282,15 @@ function listenToPeople() {
 // ---- begin -------------------------------------------------------------------------------------------------------------
 
 if (at("source")) {
+  if (pass) sessionStorage.setItem(PASS_KEY, pass);
   // Where others could read it.
-  history.replaceState(null, "", "/");
+  history.replaceState(null, "", HOME);
   listenToPeople();
-  setInterval(tick, 1000);
+  setInterval(tick, 250);
   follow();
 } else if (pass && !shown) {
-  // The door, for a page that was loaded again and has its pass still.
-  location.replace("/?pass=" + encodeURIComponent(pass));
+  // A page that was reloaded. A proxy would log a pass in the address.
+  location.replace(sessionStorage.getItem(DIRECT_KEY) ? "?pass=" + encodeURIComponent(pass) : "?open");
 } else {
-  sessionStorage.removeItem(KEEP);
+  sessionStorage.removeItem(PASS_KEY);
 }

@@ -13,6 +13,7 @@ pub mod site;
 mod who;
 
 pub use guests::Guests;
+pub(crate) use news::unwritten;
 pub use pass::Pass;
 
 use crate::api::Api;
@@ -42,6 +43,7 @@ struct Console {
 pub async fn serve(api: Api, mut browsers: Incoming, stop: BoxFuture<'static, ()>) {
     let news = Arc::new(News::default());
     let console = Console { api: api.clone(), news: news.clone() };
+    let prefix = console.prefix();
     let router = routes::router(console);
     let mut tasks = JoinSet::new();
     tasks.spawn(async move { news.make(api).await });
@@ -50,7 +52,7 @@ pub async fn serve(api: Api, mut browsers: Incoming, stop: BoxFuture<'static, ()
         tokio::select! {
             () = &mut stop => return,
             next = browsers.next() => match next {
-                Some(Ok(io)) => drop(tasks.spawn(one(router.clone(), io))),
+                Some(Ok(io)) => drop(tasks.spawn(one(router.clone(), prefix.clone(), io))),
                 Some(Err(error)) => tracing::debug!(%error, "no browser"),
                 None => return,
             },
@@ -60,10 +62,17 @@ pub async fn serve(api: Api, mut browsers: Incoming, stop: BoxFuture<'static, ()
 }
 
 /// One connection to its end.
-async fn one(router: axum::Router, io: PeerIo) {
+async fn one(router: axum::Router, prefix: String, io: PeerIo) {
     let info = io.info().clone();
     let service = router.map_request(move |mut request: axum::http::Request<_>| {
         request.extensions_mut().insert(info.clone());
+        // A proxy may pass the public path on, or remove it.
+        let rest = request.uri().path_and_query().and_then(|target| target.as_str().strip_prefix(&prefix));
+        if let Some(uri) =
+            rest.filter(|rest| !prefix.is_empty() && rest.starts_with('/')).and_then(|rest| rest.parse().ok())
+        {
+            *request.uri_mut() = uri;
+        }
         request
     });
     let mut server = auto::Builder::new(TokioExecutor::new());

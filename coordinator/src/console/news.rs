@@ -1,7 +1,10 @@
 //! What the pages show, made once for all that are open, and only while one is. Each page is sent the sections that changed.
 
 use crate::{api::Api, limits};
-use lockkeeper_core::page::{Page, former, sections};
+use lockkeeper_core::{
+    identity::Actor,
+    page::{Page, actions::Visitor, former, personal_sections, sections},
+};
 use lockkeeper_proto::port::{Group as _, View};
 use serde::Serialize;
 use std::{collections::BTreeMap, sync::Arc};
@@ -16,6 +19,8 @@ struct Frame {
     /// Whose knowledge it is, as JSON without its last brace; empty before the first.
     stamp: String,
     sections: Sections,
+    /// What each reader makes its own sections from.
+    source: Option<(Arc<View>, Page)>,
 }
 
 /// See the module.
@@ -49,12 +54,11 @@ impl News {
                 self.asked.notified().await;
             }
             let view = views.borrow_and_update().clone();
-            let last = view.state.history.back().map(|rollout| rollout.id);
+            let last = view.state.history.back().map(|rollout| (rollout.id, rollout.way()));
             if over.0 != last || over.1.is_empty() {
                 over = (last, json(&former(&view.state, &unwritten)).into());
             }
-            let before = self.newest.borrow().clone();
-            self.newest.send_replace(Arc::new(frame(&api, &view, &before, &over.1)));
+            self.newest.send_replace(Arc::new(frame(&api, &view, &over.1)));
             // A rollout changes many times a second, and nobody reads that fast.
             api.clock.sleep(limits::NEWS_APART).await;
             tokio::select! {
@@ -69,35 +73,36 @@ impl News {
 
 impl Reader {
     /// The next line for the page; none when the group stops.
-    pub async fn next(&mut self) -> Option<String> {
+    pub async fn next(&mut self, actor: &Actor) -> Option<String> {
         self.newest.changed().await.ok()?;
         let frame = self.newest.borrow_and_update().clone();
-        let known =
-            |id: &str, section: &Arc<str>| self.sent.get(id).is_some_and(|sent| Arc::ptr_eq(sent, section));
-        let changed = frame.sections.iter().filter(|(id, section)| !known(id, section));
+        let mut sections = frame.sections.clone();
+        if let Some((view, page)) = &frame.source {
+            let visitor = Visitor { state: &view.state, actor, quorum: view.quorum };
+            sections.extend(
+                personal_sections(page, &visitor, &unwritten)
+                    .map(|(id, section)| (id, json(&section).into())),
+            );
+        }
+        let changed = sections.iter().filter(|(id, section)| self.sent.get(*id) != Some(section));
         let changed: Vec<String> = changed.map(|(id, section)| format!("\"{id}\":{section}")).collect();
         let line = format!("{},\"sections\":{{{}}}}}\n", frame.stamp, changed.join(","));
-        self.sent.clone_from(&frame.sections);
+        self.sent = sections;
         Some(line)
     }
 }
 
-fn frame(api: &Api, view: &View, before: &Frame, over: &Arc<str>) -> Frame {
+fn frame(api: &Api, view: &Arc<View>, over: &Arc<str>) -> Frame {
     let status = api.status(view);
     let stamp = json(&status.stamp);
     let page = Page::of(&view.state, status);
     let mut all = Sections::from([("former", over.clone())]);
-    for (id, section) in sections(&page, &unwritten) {
-        let text = json(&section);
-        // The same place in memory says that nothing changed.
-        let known = before.sections.get(id).filter(|known| ***known == *text);
-        all.insert(id, known.cloned().unwrap_or_else(|| text.into()));
-    }
-    Frame { stamp: stamp.trim_end_matches('}').to_owned(), sections: all }
+    all.extend(sections(&view.state, &page, &unwritten).map(|(id, section)| (id, json(&section).into())));
+    Frame { stamp: stamp.trim_end_matches('}').to_owned(), sections: all, source: Some((view.clone(), page)) }
 }
 
 /// The page writes every moment in the reader's own time zone.
-fn unwritten(_: u64) -> String {
+pub(crate) fn unwritten(_: u64) -> String {
     String::new()
 }
 

@@ -41,6 +41,12 @@ impl Pass {
         Self { name, role, until: now + OPEN_MS, ends: now + NIGHT_MS, credentials: Vec::new() }
     }
 
+    /// The same for a link that can be opened until `until`.
+    #[must_use]
+    pub fn open_until(self, until: u64) -> Self {
+        Self { until, ends: self.ends.max(until), ..self }
+    }
+
     /// The same for the page that was opened with it.
     #[must_use]
     pub fn opened(self) -> Self {

@@ -4,19 +4,23 @@ use super::{
     Console, Pass,
     answers::{answer, json, nobody, page},
 };
-use crate::api::{Ask, operator_service};
+use crate::api::{Api, operator_service};
 use axum::{
     Extension, Router,
     body::{Body, to_bytes},
     extract::{Query, State},
-    http::{HeaderMap, HeaderValue, StatusCode, header},
+    http::{HeaderMap, HeaderValue, StatusCode, Uri, header},
     middleware::{Next, from_fn_with_state},
-    response::Response,
+    response::{IntoResponse as _, Redirect, Response},
     routing::{get, post},
 };
-use lockkeeper_core::{identity::Right, page::LOOKS};
+use lockkeeper_core::{
+    identity::Right,
+    observe::OutputQuery,
+    page::{LOOKS, dialog::Ask},
+};
 use lockkeeper_proto::{port::Group as _, transport::PeerInfo};
-use serde::Deserialize;
+use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use serde_json::json;
 use std::convert::Infallible;
 
@@ -40,6 +44,9 @@ pub(super) fn router(console: Console) -> Router {
         .route("/watch", get(watch).options(asked))
         .route("/plan", post(plan).options(asked))
         .route("/ask", post(ask).options(asked))
+        .route("/dialog", post(dialog).options(asked))
+        .route("/log", post(log).options(asked))
+        .fallback(unknown)
         .layer(from_fn_with_state(console.clone(), for_our_pages))
         .with_state(console)
         .route_service("/lockkeeper.v1.Operator/{call}", operator)
@@ -49,6 +56,8 @@ pub(super) fn router(console: Console) -> Router {
 struct Shown {
     #[serde(default)]
     pass: String,
+    /// The page has its pass from the fragment of its address, which no proxy sees or logs.
+    open: Option<String>,
 }
 
 /// The page, which holds nothing yet; or, for whoever is nobody, what to do about that.
@@ -60,7 +69,23 @@ async fn index(
     if console.by_certificate(&info).is_some() || console.by_pass(&shown.pass).is_some() {
         return page(StatusCode::OK, include_str!("page.html"), &console.others());
     }
+    if shown.open.is_some() {
+        return page(StatusCode::OK, include_str!("page.html"), &[]);
+    }
     page(StatusCode::FORBIDDEN, include_str!("door.html"), &[])
+}
+
+/// The page's relative addresses need the final slash of the public path.
+async fn unknown(State(console): State<Console>, uri: Uri) -> Response {
+    if uri.path() == console.prefix() {
+        return Redirect::temporary(&format!("{}/?{}", uri.path(), uri.query().unwrap_or_default()))
+            .into_response();
+    }
+    answer(
+        StatusCode::NOT_FOUND,
+        "text/plain",
+        "Not found. To serve the console under a path, set [console] public_url in agent.toml.\n",
+    )
 }
 
 async fn looks() -> Response {
@@ -78,18 +103,24 @@ async fn watch(
     };
     let pass = pass.opened();
     // The page may have to go on with another agent, where it has only this pass.
-    console.api.guests.welcome(pass.ends);
+    // The log admits the guests of a longer link, until it is revoked.
+    let usual = Pass::made(String::new(), pass.role, console.api.clock.wall_ms());
+    console.api.guests.welcome(pass.ends.min(usual.ends));
+    let actor = pass.actor(console.api.me.as_str());
     let mut reader = console.news.read();
     let lines = async_stream::stream! {
         yield Ok::<_, Infallible>(console.greeting(&pass));
-        while let Some(line) = reader.next().await {
+        while let Some(line) = reader.next(&actor).await {
             if !console.counts(&pass) {
                 return;
             }
             yield Ok(line);
         }
     };
-    answer(StatusCode::OK, "application/x-ndjson", Body::from_stream(lines))
+    let mut response = answer(StatusCode::OK, "application/x-ndjson", Body::from_stream(lines));
+    // Otherwise nginx holds the lines back until its buffer is full.
+    response.headers_mut().insert("x-accel-buffering", HeaderValue::from_static("no"));
+    response
 }
 
 #[derive(Deserialize)]
@@ -115,18 +146,48 @@ async fn plan(State(console): State<Console>, headers: HeaderMap, body: Body) ->
     }
 }
 
-/// Does what a person asks for.
-async fn ask(State(console): State<Console>, headers: HeaderMap, body: Body) -> Response {
+/// Answers a JSON request of somebody who has a pass.
+async fn call<Q: DeserializeOwned, A: Serialize, F: Future<Output = Result<A, String>>>(
+    console: Console,
+    headers: HeaderMap,
+    body: Body,
+    serve: impl FnOnce(Api, Pass, Q) -> F,
+) -> Response {
     let Some(pass) = console.by_header(&headers) else { return nobody() };
-    let Ok(body) = to_bytes(body, BODY_MAX).await else { return refused("it is too large") };
-    let asked: Asked = match serde_json::from_slice(&body) {
-        Ok(asked) => asked,
+    let Ok(body) = to_bytes(body, BODY_MAX).await else { return refused("the request is too large") };
+    let request = match serde_json::from_slice(&body) {
+        Ok(request) => request,
         Err(error) => return refused(&error.to_string()),
     };
-    match console.api.ask(&pass, asked.id, asked.ask).await {
+    match serve(console.api, pass, request).await {
         Ok(done) => json(StatusCode::OK, &json!({ "done": done })),
         Err(why) => refused(&why),
     }
+}
+
+/// Does what a person asks for.
+async fn ask(State(console): State<Console>, headers: HeaderMap, body: Body) -> Response {
+    call(console, headers, body, |api, pass, asked: Asked| async move {
+        api.ask(&pass, asked.id, asked.ask).await
+    })
+    .await
+}
+
+async fn dialog(State(console): State<Console>, headers: HeaderMap, body: Body) -> Response {
+    call(console, headers, body, |api, pass, open| async move {
+        api.dialog(&pass.actor(api.me.as_str()), open).await
+    })
+    .await
+}
+
+async fn log(State(console): State<Console>, headers: HeaderMap, body: Body) -> Response {
+    call(
+        console,
+        headers,
+        body,
+        |api, pass, query: OutputQuery| async move { api.step_log(&pass, query).await },
+    )
+    .await
 }
 
 /// A browser asks first whether a page of another agent may ask us; [`for_our_pages`] says so.
@@ -155,6 +216,12 @@ async fn for_our_pages(
 }
 
 impl Console {
+    /// The path of the public address without its final slash; empty for none.
+    pub(super) fn prefix(&self) -> String {
+        let public = self.api.public_url.get().and_then(|url| url.parse::<Uri>().ok());
+        public.map(|url| url.path().trim_end_matches('/').to_owned()).unwrap_or_default()
+    }
+
     /// Where the other agents' pages are.
     fn others(&self) -> Vec<String> {
         let state = self.api.group.follow().borrow().state.clone();
@@ -169,7 +236,9 @@ impl Console {
     /// Who watches, what they may do, and how to go on elsewhere.
     fn greeting(&self, pass: &Pass) -> String {
         let may = |right: Right| pass.role.may(right);
+        let state = self.api.group.follow().borrow().state.clone();
         let greeting = json!({
+            "origin": state.nodes.get(&self.api.me).map(|node| format!("https://{}", node.address)),
             "me": self.api.me,
             "others": self.others(),
             "pass": pass.signed(&self.api.keys),

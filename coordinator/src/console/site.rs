@@ -1,50 +1,94 @@
-//! The certificate that browsers see: for this node's address and name, under the cluster's own authority.
+//! The certificate that browsers see: the site's own, or one of the cluster's authority for this node's address and name.
 
-use crate::{
-    api::Api,
-    limits,
-    pki::{Keys, PkiError, PrivateKey, Validity},
+use crate::{api::Api, limits, pki::console::ConsoleCertificate};
+use lockkeeper_core::{observe::SettingProblem, rollout::people::CredentialKind, time::LogTime};
+use lockkeeper_proto::{
+    port::Group as _,
+    transport::{Guests, Site, Tls},
 };
-use lockkeeper_core::{ids::Digest, time::LogTime};
-use lockkeeper_proto::transport::{Guests, Site, Tls};
-use std::{collections::BTreeSet, sync::Arc};
+use std::{collections::BTreeSet, path::PathBuf, sync::Arc};
+use tokio::sync::watch;
 use tracing::warn;
 
-/// Shows browsers a certificate for `hosts`, and the next one in time, until its task is ended.
-pub async fn keep(api: Api, tls: Tls, hosts: BTreeSet<String>) {
-    let (welcome, clock) = (api.guests.clone(), api.clock.clone());
-    let guests: Guests = Arc::new(move || welcome.are_welcome(clock.wall_ms()));
-    let mut shown: Option<(Digest, Validity)> = None;
+/// Where the certificate comes from.
+pub struct Source {
+    /// The site's own chain and key.
+    pub own: Option<(PathBuf, PathBuf)>,
+    /// The names in one that the agent issues.
+    pub hosts: BTreeSet<String>,
+    /// Where that one is kept.
+    pub file: PathBuf,
+    /// What is wrong with the site's own, for `doctor`.
+    pub problem: watch::Sender<Option<SettingProblem>>,
+}
+
+/// Shows browsers a certificate, and the next one in time, until its task is ended.
+pub async fn keep(api: Api, tls: Tls, source: Source) {
+    let asked = api.clone();
+    let guests: Guests = Arc::new(move || admits_guests(&asked));
+    let show = |ConsoleCertificate { chain, key }| tls.show(Site { chain, key, guests: guests.clone() });
+    let mut issued = ConsoleCertificate::load(&source.file, &source.hosts);
+    // Once it is shown it stays, also while a renewal has replaced only one of its files.
+    let mut shows_own = false;
     loop {
         let now = LogTime(api.clock.wall_ms());
-        let issuer = api.keys.issuing().map(|issuing| issuing.digest());
-        let due = match (&shown, &issuer) {
-            (Some((by, validity)), Some(issuer)) => by != issuer || now >= validity.renew_at(),
-            (None, Some(_)) => true,
-            (_, None) => false,
-        };
-        if due {
-            match issue(&api.keys, &hosts, now) {
-                Ok((chain, key, validity)) => match tls.show(Site { chain, key, guests: guests.clone() }) {
-                    Ok(()) => shown = issuer.map(|issuer| (issuer, validity)),
-                    Err(error) => warn!(%error, "browsers are shown no certificate"),
-                },
-                // The agent does its work without a console.
-                Err(error) => warn!(%error, "browsers are shown no certificate"),
+        if let Some((certificate, key)) = &source.own {
+            let result = ConsoleCertificate::read(certificate, key).and_then(|own| {
+                let expired = own.validity().is_some_and(|validity| validity.not_after < now);
+                show(own).map_err(|error| {
+                    format!("{} cannot be used with {}: {error}", certificate.display(), key.display())
+                })?;
+                shows_own = true;
+                if expired { Err(format!("{} has expired", certificate.display())) } else { Ok(()) }
+            });
+            source.report(result.err());
+        }
+        if !shows_own {
+            source.renew(&api, &mut issued, now);
+            if let Some(mut issued) = issued.clone() {
+                // With the root, so that a person can compare its fingerprint in a browser that does not know it.
+                issued.chain.extend(api.keys.roots().pop());
+                if let Err(error) = show(issued) {
+                    warn!(%error, "the console has no certificate");
+                }
             }
         }
         api.clock.sleep(limits::SITE_LOOK).await;
     }
 }
 
-type Made = (Vec<Vec<u8>>, Vec<u8>, Validity);
+/// The log is asked as well, because a link outlives a restart of all agents.
+fn admits_guests(api: &Api) -> bool {
+    let (now, state) = (api.clock.wall_ms(), api.group.follow().borrow().state.clone());
+    let mut links =
+        state.trust.credentials.values().filter(|credential| credential.kind == CredentialKind::Link);
+    api.public_url.get().is_some()
+        || api.guests.are_welcome(now)
+        || links.any(|link| link.revoked.is_none() && now < link.expires.0)
+}
 
-fn issue(keys: &Keys, hosts: &BTreeSet<String>, now: LogTime) -> Result<Made, PkiError> {
-    let none = || PkiError::BadRequest { reason: "this node holds no issuing key".to_owned() };
-    let issuing = keys.issuing().ok_or_else(none)?;
-    let key = PrivateKey::generate()?;
-    let issued = issuing.issue_site(&key.request()?, hosts, Validity::leaf(now))?;
-    // With the root, so that a person can compare its fingerprint in a browser that does not know it.
-    let chain = issued.chain.into_iter().chain(keys.roots().pop()).collect();
-    Ok((chain, key.to_der(), issued.validity))
+impl Source {
+    fn renew(&self, api: &Api, issued: &mut Option<ConsoleCertificate>, now: LogTime) {
+        let Some(issuing) = api.keys.issuing() else { return };
+        if issued.as_ref().is_some_and(|issued| issued.is_current(&issuing, now)) {
+            return;
+        }
+        let new = ConsoleCertificate::issue(&issuing, &self.hosts, now);
+        if let Err(error) = new.and_then(|new| issued.insert(new).save(&self.file, &self.hosts)) {
+            warn!(%error, "cannot renew or save the console's certificate");
+        }
+    }
+
+    fn report(&self, error: Option<String>) {
+        let problem = error.map(|error| SettingProblem {
+            code: "LK7141".to_owned(),
+            text: format!("[console] certificate: {error}"),
+            remedy: "fix the files; the agent reads them again every minute".to_owned(),
+        });
+        if self.problem.send_replace(problem.clone()) != problem
+            && let Some(problem) = problem
+        {
+            warn!(code = problem.code, "{}", problem.text);
+        }
+    }
 }

@@ -5,6 +5,7 @@
 //! roll-over of the authority.
 
 mod authority;
+pub(crate) mod console;
 mod context;
 pub mod enrol;
 mod error;

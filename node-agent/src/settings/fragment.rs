@@ -47,6 +47,8 @@ pub struct Fragment {
     pub machine_sources: Option<Vec<Source>>,
     /// See [`super::Settings::isolation`].
     pub isolation: Option<Rules>,
+    /// See [`super::Settings::console`].
+    pub console: Option<super::Console>,
     /// Keys that were there with a value that is none; they do not count as missing.
     pub faulty: BTreeSet<&'static str>,
 }
@@ -71,6 +73,7 @@ impl Fragment {
             machine_root: over.machine_root.or(self.machine_root),
             machine_sources: over.machine_sources.or(self.machine_sources),
             isolation: over.isolation.or(self.isolation),
+            console: over.console.or(self.console),
             faulty: self.faulty.union(&over.faulty).copied().collect(),
         }
     }
@@ -138,6 +141,7 @@ fn fragment(top: &Section<'_>) -> Fragment {
         });
         isolation.finish();
     }
+    fragment.console = top.get("console").and_then(|item| item.table()).map(super::console::read);
     top.check_keys();
     fragment
 }
@@ -158,7 +162,7 @@ fn value<T>(
 fn actions(item: &Item<'_>) -> Option<Vec<ActionKind>> {
     let words = ActionKind::ALL.map(|kind| (kind.as_str(), kind));
     let list = item.list()?;
-    Some(list.iter().filter_map(|item| item.word(&words)).collect())
+    Some(list.iter().filter_map(|item| item.renamed_word(&words)).collect())
 }
 
 fn sources(item: &Item<'_>) -> Option<Vec<Source>> {
@@ -168,7 +172,7 @@ fn sources(item: &Item<'_>) -> Option<Vec<Source>> {
         item.fault(
             Fault::new(FaultCode::OutOfRange, format!("{:?} names no source", item.path()))
                 .allowed(Source::ALL.map(Source::as_str).join(", "))
-                .help("without a source no copy of this machine can be told from it; delete the key for all"),
+                .help("without a source a clone of this machine cannot be detected; delete the key to use all sources"),
         );
         return None;
     }
@@ -184,10 +188,10 @@ fn addresses<T: std::str::FromStr + Ord>(item: Option<Item<'_>>, allowed: &str) 
             return Some(address);
         }
         item.fault(
-            Fault::new(FaultCode::BadAddress, format!("{:?} is no address", item.path()))
+            Fault::new(FaultCode::BadAddress, format!("{:?} is not an address", item.path()))
                 .found(format!("{text:?}"))
                 .allowed(allowed)
-                .help("write numbers: names are not resolved while a machine is isolated"),
+                .help("write an IP address: names are not resolved while a machine is isolated"),
         );
         None
     };
@@ -246,7 +250,7 @@ fn endpoint(item: &Item<'_>) -> Option<String> {
     None
 }
 
-fn absolute(item: &Item<'_>) -> Option<PathBuf> {
+pub(super) fn absolute(item: &Item<'_>) -> Option<PathBuf> {
     let text = item.filled()?;
     if Path::new(text).has_root() && !text.contains('\0') {
         return Some(PathBuf::from(text));

@@ -3,10 +3,12 @@
 //! Three types, in this order: a [`Fragment`] is what one source says; put together they are the input; [`Settings`]
 //! is what follows, checked. Knows nothing about the cluster: that is in the replicated state.
 
+mod console;
 mod filter;
 mod fragment;
 mod resolve;
 
+pub use console::Console;
 pub use fragment::{Fragment, read};
 pub use resolve::{DATA, FILE, SOCKET, settings};
 
@@ -41,6 +43,8 @@ pub struct Settings {
     pub machine: Machine,
     /// What a copy of it may still talk to.
     pub isolation: Rules,
+    /// How browsers reach it.
+    pub console: Console,
 }
 
 /// By what a machine is told from a copy of it.
@@ -67,6 +71,8 @@ pub struct Socket {
     pub path: PathBuf,
     /// The group whose members are operators.
     pub group: SocketGroup,
+    /// Whether the file names the group. Only the default one may be missing without a warning.
+    pub group_is_set: bool,
 }
 
 /// Who beside root may use the socket.

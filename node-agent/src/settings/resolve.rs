@@ -84,7 +84,12 @@ pub fn settings(input: &Fragment, document: &Document<'_>) -> Option<Settings> {
         advertise: advertise?,
         data: input.data.clone().unwrap_or_else(|| PathBuf::from(DATA)),
         database_programs: input.database_programs.clone().unwrap_or_default(),
-        socket: Socket { path: input.socket_path.clone().unwrap_or_else(|| PathBuf::from(SOCKET)), group },
+        socket: Socket {
+            path: input.socket_path.clone().unwrap_or_else(|| PathBuf::from(SOCKET)),
+            group,
+            group_is_set: input.socket_group.is_some(),
+        },
+        console: input.console.clone().unwrap_or_default(),
         metrics,
         traces: input.otlp.clone().map_or(Traces::Off, Traces::Otlp),
         log: Log {

@@ -15,7 +15,8 @@ fn the_sample_reads_and_says_the_defaults() {
     assert!(sample.isolation.configured && !least.isolation.configured);
     assert!(!sample.isolation.allow.is_empty() && !sample.isolation.forbidden.is_empty());
     let (traces, isolation) = (Traces::Otlp("http://127.0.0.1:4317".into()), sample.isolation.clone());
-    assert_eq!(sample, Settings { traces, isolation, ..least.clone() });
+    let socket = Socket { group_is_set: true, ..least.socket.clone() };
+    assert_eq!(sample, Settings { socket, traces, isolation, ..least.clone() });
     assert_eq!(least.data, PathBuf::from("/var/lib/lockkeeper"));
     assert_eq!(least.allowed.len(), ActionKind::ALL.len());
     assert_eq!(least.metrics, Metrics::On("127.0.0.1:7441".parse().unwrap()));
@@ -108,4 +109,28 @@ proptest::proptest! {
     fn no_text_makes_it_panic(text in ".{0,200}") {
         let _ = read_text(&text);
     }
+}
+
+#[test]
+fn the_console_takes_an_https_address_and_a_certificate_with_its_key() {
+    let read = |keys: &str| read_text(&format!("name = 'n1'\nlisten = '10.0.0.1:7440'\n[console]\n{keys}"));
+    for url in ["https://ops.example.com", "https://[::1]:8443/a/b"] {
+        assert_eq!(
+            read(&format!("public_url = '{url}'")).unwrap().console.public_url,
+            Some(format!("{url}/"))
+        );
+    }
+    for url in [
+        "http://ops",
+        "ops/lk",
+        "https://",
+        "https://a:hunter2@ops",
+        "https://ops/?x",
+        "https://ops//x",
+        "https://ops/..",
+    ] {
+        let report = read(&format!("public_url = '{url}'")).unwrap_err();
+        assert!(report.has(FaultCode::BadAddress) && !report.text().contains("hunter2"), "{url}");
+    }
+    assert!(read("certificate = '/a.pem'").unwrap_err().has(FaultCode::MissingKey));
 }

@@ -77,7 +77,7 @@ struct Door {
 }
 
 /// Why a connection ends that did nothing wrong.
-const END: &str = "its time is over; the next call makes a new one";
+const END: &str = "it reached its maximum age; the next call reconnects";
 
 /// What a caller asks for, by the protocol it offers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -210,6 +210,7 @@ impl Door {
             ([only], _) if only == ALPN_JOIN => (Wish::Join, state.configs.joining.clone()),
             ([only], _) if only == ALPN_RENEW => (Wish::Renew, state.configs.renewing.clone()),
             (offered, Some(site)) if is_browser(offered) => (Wish::Browse, site.config(&state.trust)?),
+            ([], Some(site)) if site.admits_guests() => (Wish::Browse, site.proxy_config(&state.trust)?),
             _ => (Wish::Peer, state.configs.peers.clone()),
         };
         let accept = hello.into_stream(config).into_fallible();
@@ -234,7 +235,7 @@ impl Door {
         let info = PeerInfo { identity: PeerIdentity::Joining, address: Some(from), certificate: None };
         let end = async move {
             tokio::time::sleep(lifetime).await;
-            "the time for enrolment is over"
+            "enrolment timed out"
         };
         Ok(PeerIo::new(stream, info).until(Box::pin(end)).counted(slot))
     }
@@ -247,7 +248,7 @@ impl Door {
         let end = async move {
             tokio::select! {
                 reason = tls.ended(subject) => reason,
-                () = tokio::time::sleep(lifetime) => "the time for renewal is over",
+                () = tokio::time::sleep(lifetime) => "renewal timed out",
             }
         };
         Ok(PeerIo::new(stream, info).until(Box::pin(end)).counted(slot))

@@ -5,7 +5,7 @@ use rustls::ServerConfig;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::server::NoServerSessionStorage;
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
-use rustls::version::TLS13;
+use rustls::version::{TLS12, TLS13};
 use std::sync::Arc;
 
 use super::config::ALPN_H2;
@@ -23,7 +23,7 @@ pub type Guests = Arc<dyn Fn() -> bool + Send + Sync>;
 pub struct Site {
     /// The certificate, then its issuers; DER.
     pub chain: Vec<Vec<u8>>,
-    /// The private key of the first of them; PKCS#8 DER.
+    /// The private key of the first of them; PKCS#8, PKCS#1 or SEC1 DER.
     pub key: Vec<u8>,
     /// Whether others than holders of certificates are let in.
     pub guests: Guests,
@@ -48,6 +48,24 @@ impl Shown {
         let certified = CertifiedKey::from_der(chain, key, &provider);
         let certified = certified.map_err(|error| unusable(error.to_string()))?;
         Ok(Self { certificate: Arc::new(SingleCertAndKey::from(certified)), guests: site.guests })
+    }
+
+    /// Whether clients without a certificate get in at this moment.
+    pub fn admits_guests(&self) -> bool {
+        (self.guests)()
+    }
+
+    /// For a reverse proxy, which names no protocol. It is not asked for a certificate, because all its users would act as that
+    /// person. So TLS 1.2, the newest that nginx 1.22 offers by default, exposes none.
+    pub fn proxy_config(&self, trust: &Trust) -> Result<Arc<ServerConfig>, TransportError> {
+        let mut config = ServerConfig::builder_with_provider(trust.provider.clone())
+            .with_protocol_versions(&[&TLS13, &TLS12])
+            .map_err(|error| unusable(error.to_string()))?
+            .with_no_client_auth()
+            .with_cert_resolver(self.certificate.clone());
+        config.session_storage = Arc::new(NoServerSessionStorage {});
+        config.send_tls13_tickets = 0;
+        Ok(Arc::new(config))
     }
 
     /// For one handshake, by what is trusted at this moment.

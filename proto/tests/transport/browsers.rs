@@ -31,7 +31,12 @@ async fn a_browser_without_certificate_gets_in_only_while_guests_are_welcome() {
     let anna = ca.operator("anna", Role::Viewer);
     assert_eq!(browse(&port, Some(&anna)).await.unwrap(), "viewer anna");
 
+    let proxy = async || who(raw_channel(&port, raw_client(&[], Some(&anna)))).await;
+    assert!(proxy().await.is_err());
+
     welcome.store(true, Ordering::Relaxed);
+    // A proxy names no protocol, and lends its certificate to nobody.
+    assert_eq!(proxy().await.unwrap(), browse(&port, None).await.unwrap());
     assert_eq!(browse(&port, None).await.unwrap(), "a browser without certificate");
     // Whoever shows a bad certificate is no guest.
     assert!(browse(&port, Some(&foreign.operator("anna", Role::Admin))).await.is_err());

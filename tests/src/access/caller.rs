@@ -56,6 +56,10 @@ impl Caller {
     /// What it should get for a call. Written from the contract, not from the code.
     pub fn expected(self, needs: Needs) -> Answer {
         match (self, needs) {
+            (_, Needs::Either(one, other)) => match self.expected(Needs::Right(one)) {
+                Answer::Reached => Answer::Reached,
+                _ => self.expected(Needs::Right(other)),
+            },
             (Caller::Nobody, _) => Answer::Alert("certificate required"),
             (Caller::Foreign, _) => Answer::Alert("unknown authority"),
             (Caller::Expired, _) => Answer::Alert("expired"),

@@ -28,6 +28,8 @@ pub struct Call {
 pub enum Needs {
     /// A role with this right, or (reading) a node.
     Right(Right),
+    /// A role with one of these rights.
+    Either(Right, Right),
     /// A node; the message itself says which.
     Peer,
     /// A node.
@@ -72,6 +74,9 @@ fn needs(service: &str, comment: &str) -> Result<Needs> {
         "Group" => Needs::Node,
         "Enrol" => Needs::Joining,
         "Renew" => Needs::Renewing,
+        "Operator" if comment.trim().starts_with("operator or approver.") => {
+            Needs::Either(Right::Operate, Right::Approve)
+        }
         "Operator" => Needs::Right(match comment.trim().split('.').next().unwrap_or_default() {
             "viewer" => Right::Read,
             "operator" => Right::Operate,

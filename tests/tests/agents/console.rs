@@ -94,6 +94,46 @@ fn people_follow_a_night_and_decide_in_a_browser() -> Result<()> {
     Ok(())
 }
 
+/// `tests/bed/console_proxy.py` is the people and the proxies; this is the supervisor of the agents that it kills.
+#[test]
+fn behind_nginx_people_approve_retry_and_roll_back() -> Result<()> {
+    let mut site = KillSite::start()?;
+    site.prepare_next()?;
+    let agents: BTreeMap<_, _> =
+        site.group.agents.iter().map(|agent| (agent.name.clone(), agent.address.clone())).collect();
+    let setup = json!({
+        "root": site.path(), "program": site.group.binary, "context": site.group.context(), "agents": agents,
+        "proxies": site.group.addresses(2)?, "shots": shots()?,
+    });
+    let words = [
+        path(&browser()?)?.to_owned(),
+        path(&scripts().join("console_proxy.py"))?.to_owned(),
+        setup.to_string(),
+    ];
+    let write_pid = |site: &KillSite, at: usize| -> Result<()> {
+        Ok(fs::write(
+            site.path().join(NAMES[at]).join("pid"),
+            site.group.agents[at].pid()?.as_raw_nonzero().to_string(),
+        )?)
+    };
+    (0..NAMES.len()).try_for_each(|at| write_pid(&site, at))?;
+    let within = 2 * NIGHT_WITHIN;
+    let people =
+        thread::spawn(move || run(within, &words.each_ref().map(String::as_str)).and_then(|ran| ran.ok()));
+    wait_for("the browser to finish", within, || {
+        for at in 0..NAMES.len() {
+            if !site.path().join("keep-down").exists() && site.group.agents[at].has_ended()? {
+                site.group.spawn(at)?;
+                write_pid(&site, at)?;
+            }
+        }
+        Ok(people.is_finished().then_some(()))
+    })?;
+    println!("{}", people.join().map_err(|_| anyhow::anyhow!("the browser's thread broke"))??);
+    // Schema and releases are those of version 1 again.
+    site.judge()
+}
+
 /// Somebody else than who starts it has to approve, a stage has a name of its own, and who is away is told of the end.
 fn reword(site: &KillSite, mail: &str, chat: &str) -> Result<()> {
     let named = |text: &str, from: &str, to: &str| -> Result<String> {

@@ -7,20 +7,23 @@ use crate::{
     out,
     render::moment::{Moment, span},
 };
-use lockkeeper_core::identity::Role;
+use lockkeeper_core::{identity::Role, time::Millis};
 use lockkeeper_proto::client::operator::{ConsolePass, OperatorClient};
 use sha2::{Digest as _, Sha256};
 
-/// Print a link to the console: a page on which people follow a rollout, and decide about it.
+/// Print a link to the web console.
 ///
-/// Every agent serves it on its own port. Whoever opens the link is you there, with your role: to show others the page, use
-/// --role viewer.
+/// The console shows the rollout and lets you approve, retry and roll back. Whoever opens the link acts in your name and with
+/// your role; to share the page, use --role viewer.
 #[derive(Debug, clap::Args)]
 #[command(after_long_help = HELP)]
 pub struct Args {
     /// What may be done with the link: your own role, or viewer; an admin can give any.
     #[arg(long, value_name = "ROLE")]
     role: Option<Role>,
+    /// How long the link can be opened, such as 2h or 7d; at most 30d. Default: 10min, for a viewer 12h.
+    #[arg(long, value_name = "DURATION", value_parser = seconds)]
+    valid: Option<u64>,
     /// Print JSON: the links of all agents, and until when they can be opened.
     #[arg(long)]
     json: bool,
@@ -28,19 +31,23 @@ pub struct Args {
 
 const HELP: &str = "\
 Changes: the link is recorded in the log, so that it can be revoked; without a quorum you get an unrecorded one that can only
-  view. For twelve hours the agents let browsers in without a certificate; they see nothing without such a link.
+  view. While it lasts, the agents accept browsers without a certificate; those see nothing without a link.
   With your certificate in the browser you need none.
 Ctrl-C: ends this command only.
 Exit codes: 0 printed; 1 nobody answered; 4 rejected (LK3027: your role cannot give that one).
 Example:
   lockkeeper console
-  lockkeeper console --role viewer";
+  lockkeeper console --role viewer --valid 7d";
 
 pub async fn run(scene: &Scene, args: Args) -> Result<Exit, CliError> {
     let role = args.role.map(|role| role.to_string()).unwrap_or_default();
-    let ask = async |client: OperatorClient| client.console(role.clone(), 0).await;
+    let ask = async |client: OperatorClient| client.console(role.clone(), args.valid.unwrap_or(0)).await;
     let pass = scene.session()?.change("make a link to the console", ask).await?;
-    let links: Vec<String> = pass.addresses.iter().map(|address| link(address, &pass)).collect();
+    // Browsers do not send a fragment, so the pass stays out of a proxy's access log.
+    let public =
+        (!pass.public_url.is_empty()).then(|| format!("{}?open#pass={}", pass.public_url, pass.pass));
+    let links: Vec<String> =
+        public.into_iter().chain(pass.addresses.iter().map(|address| link(address, &pass))).collect();
     let ConsolePass { name, role, open_until, ends, root, id, unlisted, .. } = &pass;
     let authority = fingerprint(root);
     if !unlisted.is_empty() {
@@ -59,14 +66,22 @@ pub async fn run(scene: &Scene, args: Args) -> Result<Exit, CliError> {
     let moment = Moment::system();
     let left = |until: u64| span(until.saturating_sub(moment.now));
     out::say(&format!("open it within {}; the page lasts until {}", left(*open_until), moment.clock(*ends)));
-    out::say(&format!("whoever opens it is {name} there, with the role {role}"));
+    out::say(&format!("whoever opens it acts as {name}, with the role {role}"));
     if listed {
-        out::say(&format!("to end it: lockkeeper operator revoke {name} --id {id} --reason TEXT"));
+        out::say(&format!("to revoke it: lockkeeper operator revoke {name} --id {id} --reason TEXT"));
     }
-    out::say(&format!(
-        "if the browser does not know the certificate, compare its authority's SHA-256:\n  {authority}"
-    ));
+    if pass.public_url.is_empty() {
+        out::say(&format!(
+            "if the browser does not know the certificate, compare its authority's SHA-256:\n  {authority}"
+        ));
+    }
     Ok(Exit::Done)
+}
+
+fn seconds(text: &str) -> Result<u64, &'static str> {
+    let days = text.strip_suffix('d').and_then(|days| days.parse::<u64>().ok()?.checked_mul(24 * 3_600));
+    let seconds = days.or_else(|| Some(Millis::parse(text).ok()?.0 / 1000));
+    seconds.filter(|seconds| *seconds > 0).ok_or("expected a duration such as 30min, 2h or 7d")
 }
 
 fn link(address: &str, pass: &ConsolePass) -> String {

@@ -10,6 +10,7 @@ pub mod guard_service;
 pub mod isolated;
 mod memory;
 mod place;
+mod problems;
 mod programs;
 mod quarantine;
 mod recover;

@@ -1,23 +1,28 @@
 //! The console's page, section by section: whoever watches is sent only those that changed.
 
 use super::{
-    Clock, lanes,
+    Clock,
+    actions::Visitor,
+    cards, halts, lanes,
     node::{Element, el, says},
-    parts::{events, moment, owed, part},
+    parts::{events, folded, moment, owed, part},
+    plan,
 };
 use crate::{
+    ids::RolloutId,
     plan::outage,
-    rollout::{Rollout, State, Why, why::Owner},
-    time::{running, span},
+    rollout::{Rollout, State, state::FailedAttempt},
+    time::{LogTime, running, span},
     view::{
-        self, EventView, MemberView, RolloutView, StatusView,
+        self, EventView, HaltView, MemberView, RolloutView, StatusView,
         picture::{self, MemberPicture},
     },
+    wording,
 };
 use std::sync::Arc;
 
 /// Events shown, newest first: enough to see how it came to this.
-const EVENTS: usize = 60;
+const EVENTS: usize = 30;
 /// Former rollouts shown, newest first.
 const FORMER: usize = 20;
 
@@ -30,6 +35,10 @@ pub struct Page {
     pub events: Vec<EventView>,
     /// How long its plan said that users would be without service, milliseconds.
     pub forecast_outage: u64,
+    /// Its halts.
+    pub halts: Vec<HaltView>,
+    /// Its failed attempts.
+    pub failed_attempts: Vec<FailedAttempt>,
 }
 
 impl Page {
@@ -38,34 +47,76 @@ impl Page {
         let shown = state.rollout.as_ref().or_else(|| state.history.back().map(AsRef::as_ref));
         Self {
             status,
+            halts: shown.map(view::halts).unwrap_or_default(),
+            failed_attempts: shown
+                .map(|rollout| rollout.incidents.failed_attempts.clone())
+                .unwrap_or_default(),
             events: shown.map(view::events).unwrap_or_default(),
             forecast_outage: shown.map_or(0, |rollout| outage(&rollout.plan).0),
         }
     }
 }
 
-/// Every section but the last, each with the id of its place in the page.
-pub fn sections(page: &Page, clock: Clock<'_>) -> [(&'static str, Element); 6] {
+/// The sections that are the same for everybody, each with the id of its place in the page.
+pub fn sections(state: &State, page: &Page, clock: Clock<'_>) -> [(&'static str, Element); 6] {
     let now = page.status.stamp.as_of;
     let rollout = page.status.rollout.as_ref();
+    let timeline =
+        rollout.and_then(|rollout| lanes::picture(rollout, &page.halts, &page.failed_attempts, now, clock));
+    let newest = page.events.iter().rev().filter(|event| !wording::is_detail(&event.text)).take(EVENTS);
     [
-        ("now", now_part(page, clock)),
-        ("why", why(rollout, clock)),
-        ("night", night(rollout, now, clock)),
+        ("now", now_part(page, state.submission.is_some(), clock)),
+        ("pending", plan::submitted(state, LogTime(now), clock)),
+        ("night", unless_empty("Timeline", timeline.unwrap_or(el("div")))),
         ("members", members(&page.status, now)),
         ("owed", owed_part(rollout, clock)),
-        ("events", part("Events").put(events(page.events.iter().rev().take(EVENTS), clock))),
+        ("events", unless_empty("Events", events(newest, clock))),
     ]
 }
 
+/// The sections with buttons, which depend on who looks.
+pub fn personal_sections(
+    page: &Page,
+    visitor: &Visitor<'_>,
+    clock: Clock<'_>,
+) -> [(&'static str, Element); 3] {
+    let shown = page.status.rollout.as_ref();
+    let waits = visitor
+        .state
+        .rollout
+        .as_ref()
+        .zip(shown)
+        .map(|(active, view)| cards::merged(active, &view.why))
+        .unwrap_or_default();
+    let on_cards: Vec<_> = waits.iter().flat_map(|why| &why.actions).map(|advice| &advice.choice).collect();
+    let cards = waits.iter().filter_map(|why| Some(cards::card(why, shown?, visitor, clock)));
+    let earlier = page.halts.iter().filter(|halt| halt.ended.is_some()).map(|halt| {
+        let failed = page.failed_attempts.iter().find(|attempt| halts::caused(attempt, halt));
+        let log = failed
+            .zip(shown)
+            .and_then(|(failed, view)| visitor.log_button(RolloutId(view.id), failed.step, failed.attempt));
+        halts::halt(halt, page.status.stamp.as_of, clock).all(log)
+    });
+    [
+        ("asks", el("div").class("buttons").all(visitor.toolbar(&on_cards))),
+        ("why", el("ul").class("waits").all(cards)),
+        ("halts", unless_empty("Earlier halts", el("ul").class("rows").all(earlier))),
+    ]
+}
+
+fn unless_empty(title: &str, content: Element) -> Element {
+    if content.is_empty() { el("div") } else { part(title).put(content) }
+}
+
 /// Which cluster, which rollout, how long users have been out.
-fn now_part(page: &Page, clock: Clock<'_>) -> Element {
+fn now_part(page: &Page, has_plan: bool, clock: Clock<'_>) -> Element {
     let status = &page.status;
     let name = if status.cluster.is_empty() { "(not initialised)" } else { &status.cluster };
     let top = el("section").put(says("h1", name));
     let Some(rollout) = &status.rollout else {
-        return top
-            .put(says("p", "No rollout yet. Make a plan with lockkeeper plan --to VERSION -o night.plan"));
+        let hint =
+            says("p", "No rollout yet. To begin one: ").put(says("code", "lockkeeper upgrade --to VERSION"));
+        return top.all((!has_plan).then_some(hint));
     };
     let state = says("strong", picture::headline(rollout)).class("state").with("data-state", &*rollout.state);
     let who = match rollout.ended {
@@ -81,7 +132,8 @@ fn now_part(page: &Page, clock: Clock<'_>) -> Element {
         .put(says("span", format!("{} → {}", rollout.from, rollout.to)))
         .put(says("span", format!("rollout {}", rollout.id)))
         .put(who);
-    top.put(line).put(clocks(page, rollout, clock))
+    // The figures of a past rollout would be mistaken for those of the plan below them.
+    top.put(line).all((!has_plan || rollout.ended.is_none()).then(|| clocks(page, rollout, clock)))
 }
 
 /// The outage beside its forecast, progress, and whether there is a way back.
@@ -91,7 +143,7 @@ fn clocks(page: &Page, rollout: &RolloutView, clock: Clock<'_>) -> Element {
         el("div").put(says("dt", name)).put(el("dd").put(value).put(says("small", more)))
     };
     let outage = match picture::outage_ms(rollout, now) {
-        None => says("b", "not begun"),
+        None => says("b", "none"),
         Some(ms) if picture::outage_ended(rollout).or(rollout.ended).is_some() => says("b", running(ms)),
         // Counted on by the browser.
         Some(ms) => says("b", running(ms)).with("data-since", (now - ms).to_string()),
@@ -111,58 +163,14 @@ fn clocks(page: &Page, rollout: &RolloutView, clock: Clock<'_>) -> Element {
     };
     let after = match rollout.point_of_no_return {
         _ if picture::is_over(rollout) => "",
-        Some(_) => "left: forward, or a restore",
-        None => "abort undoes everything",
+        Some(_) => "a rollback restores the backup",
+        None => "a rollback needs no restore",
     };
     el("dl")
         .class("facts")
         .put(fact("Outage", outage, forecast))
         .put(fact("Steps", says("b", format!("{} of {}", rollout.done, rollout.total)), left))
         .put(fact("Point of no return", back, after.to_owned()))
-}
-
-fn why(rollout: Option<&RolloutView>, clock: Clock<'_>) -> Element {
-    let part = part("What waits");
-    let waits = rollout.filter(|rollout| !picture::is_over(rollout)).map_or(&[][..], |rollout| &rollout.why);
-    let (turns, told): (Vec<&Why>, Vec<&Why>) = waits.iter().partition(|why| picture::waits_its_turn(why));
-    let list = el("ul").class("waits").all(told.into_iter().map(|why| one(why, clock)));
-    let part = match (list.is_empty(), turns.len()) {
-        (true, 0) => return part.put(says("p", "Nothing waits.")),
-        (true, _) => part,
-        (false, _) => part.put(list),
-    };
-    match turns.len() {
-        0 => part,
-        1 => part.put(says("p", "One step waits its turn.")),
-        many => part.put(says("p", format!("{many} steps wait their turn."))),
-    }
-}
-
-fn one(why: &Why, clock: Clock<'_>) -> Element {
-    let (best, others) = why.advice();
-    let (class, who) = match &why.owner {
-        Owner::Person => ("person", "needs a person".to_owned()),
-        Owner::Agent(name) => ("agent", format!("{name} works on it")),
-        Owner::Rollout => ("itself", "goes on by itself".to_owned()),
-    };
-    el("li")
-        .class(class)
-        .put(says("b", who))
-        .put(says("span", &*why.subject))
-        .put(says("span", &*why.text).class("said"))
-        .put(el("span").text("then: ").put(says("code", best)))
-        .all(others.iter().map(|advice| {
-            el("span").text("or: ").put(says("code", advice.to_string())).text(format!(" {}", advice.effect))
-        }))
-        .put(el("small").text(format!("{} since ", why.code)).put(moment(why.since.0, clock)))
-}
-
-fn night(rollout: Option<&RolloutView>, now: u64, clock: Clock<'_>) -> Element {
-    let part = part("The night");
-    match rollout.and_then(|rollout| lanes::picture(rollout, now, clock)) {
-        Some(picture) => part.put(picture),
-        None => part.put(says("p", "No member was stopped or started.")),
-    }
 }
 
 fn members(status: &StatusView, now: u64) -> Element {
@@ -174,15 +182,19 @@ fn members(status: &StatusView, now: u64) -> Element {
 fn member(view: &MemberView, picture: MemberPicture) -> Element {
     let service = picture.service_text();
     let balancer = match picture.balancer {
+        // Outside a rollout nobody watches the balancers.
+        _ if view.in_balancer.is_none() => "",
         "in" => "in the balancer",
         "out" => "out of the balancer",
         other => other,
     };
-    let left = view.excluded.as_ref().map(|left| format!("left out by {}: {}", left.by, left.reason));
+    let left = view.excluded.as_ref().map(|left| format!("excluded by {}: {}", left.by, left.reason));
     let notes = [
-        picture.upgrader.then(|| "the upgrader".to_owned()),
+        picture.upgrader.then(|| "migrating node".to_owned()),
         view.isolated.then(|| "isolated".to_owned()),
-        view.last_seen.filter(|silent| *silent > SILENT_MS).map(|ms| format!("silent for {}", span(ms))),
+        view.last_seen
+            .filter(|silent| *silent > SILENT_MS)
+            .map(|ms| format!("agent not heard for {}", span(ms))),
         left,
     ];
     let notes = notes.into_iter().flatten().map(|note| says("b", note));
@@ -198,20 +210,14 @@ fn member(view: &MemberView, picture: MemberPicture) -> Element {
 const SILENT_MS: u64 = 5_000;
 
 fn owed_part(rollout: Option<&RolloutView>, clock: Clock<'_>) -> Element {
-    let part = part("Owed");
-    match rollout {
-        Some(rollout) if !rollout.owed.is_empty() => {
-            let (changed, open) = picture::owed(rollout);
-            let told = format!("{changed} settings were changed, {open} of them are not restored yet.");
-            part.put(says("p", told)).put(owed(&rollout.owed, clock))
-        }
-        Some(_) | None => part.put(says("p", "No setting was changed.")),
-    }
+    let Some(rollout) = rollout.filter(|rollout| !rollout.owed.is_empty()) else { return el("div") };
+    let (changed, open) = picture::owed(rollout);
+    part("Temporary changes")
+        .put(folded(format!("{open} of {changed} still to be reverted")).put(owed(&rollout.owed, clock)))
 }
 
 /// The last section: rollouts that are over, newest first. It changes only when one ends.
 pub fn former(state: &State, clock: Clock<'_>) -> Element {
-    let part = part("Former rollouts");
     let one = |over: &Arc<Rollout>| {
         let (rollout, forecast) = (view::rollout_view(over), outage(&over.plan).0);
         let outage = match picture::outage_ms(&rollout, rollout.started) {
@@ -227,5 +233,5 @@ pub fn former(state: &State, clock: Clock<'_>) -> Element {
             .put(says("code", format!("lockkeeper history --report {}", rollout.id)))
     };
     let list = el("ul").class("rows").all(state.history.iter().rev().take(FORMER).map(one));
-    if list.is_empty() { part.put(says("p", "There is none.")) } else { part.put(list) }
+    unless_empty("History", list)
 }

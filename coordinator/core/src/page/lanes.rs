@@ -7,11 +7,11 @@ use super::{
     parts::moment,
 };
 use crate::{
+    rollout::state::FailedAttempt,
     time::span as length,
     view::{
-        RolloutView,
+        HaltView, RolloutView,
         lanes::{Doing, Span, lanes},
-        picture::outage_ms,
     },
 };
 
@@ -23,17 +23,23 @@ const HEIGHT: u64 = 20;
 /// What a thing is called, and how much of a lane's height it fills.
 const fn look(doing: Doing) -> (&'static str, &'static str, u64) {
     match doing {
-        Doing::Serving => ("serving", "serves users", 20),
-        Doing::Draining => ("draining", "taken out", 13),
+        Doing::Serving => ("serving", "serving", 20),
+        Doing::Draining => ("draining", "drained", 13),
         Doing::Stopped => ("stopped", "stopped", 3),
-        Doing::Upgrading => ("upgrading", "upgrades the database", 20),
-        Doing::Starting => ("starting", "starts", 8),
-        Doing::Proving => ("proving", "is tested", 13),
+        Doing::Upgrading => ("upgrading", "migrating", 20),
+        Doing::Starting => ("starting", "starting", 8),
+        Doing::Proving => ("proving", "health check", 13),
     }
 }
 
 /// The picture; none of a rollout that stops and starts nobody.
-pub fn picture(rollout: &RolloutView, now: u64, clock: Clock<'_>) -> Option<Element> {
+pub fn picture(
+    rollout: &RolloutView,
+    halts: &[HaltView],
+    failed: &[FailedAttempt],
+    now: u64,
+    clock: Clock<'_>,
+) -> Option<Element> {
     let lanes = lanes(rollout, now);
     let (from, to) = (rollout.started, rollout.ended.unwrap_or(now).max(rollout.started + 1));
     if lanes.is_empty() {
@@ -42,24 +48,44 @@ pub fn picture(rollout: &RolloutView, now: u64, clock: Clock<'_>) -> Option<Elem
     let mut list = el("dl").class("lanes");
     for lane in lanes {
         let name = says("dt", lane.member.clone());
-        let name = if lane.upgrader { name.put(says("small", " upgrader")) } else { name };
-        let told: Vec<String> = lane.spans.iter().map(told).collect();
+        let failed = failed.iter().filter(|attempt| attempt.member.as_str() == lane.member);
+        let failures = failed.clone().map(|attempt| format!("step {} failed", attempt.step));
+        let told: Vec<String> = lane.spans.iter().map(told).chain(failures).collect();
         let bars = lane.spans.iter().map(|span| {
             let (class, _, height) = look(span.doing);
             bar((span.from, span.to), (from, to), height).class(class)
         });
+        let bars = bars.chain(
+            failed.map(|attempt| bar((attempt.began.0, attempt.ended.0), (from, to), 16).class("failed")),
+        );
         list = list.put(name).put(el("dd").put(drawing(&told.join(", "), bars)));
     }
-    if let Some(outage) = outage_ms(rollout, now) {
-        let began = rollout.outage_began.unwrap_or(from);
-        let told = format!("users without service for {}", length(outage));
-        let out = bar((began, began + outage), (from, to), 20).class("outage");
-        list = list.put(says("dt", "users")).put(el("dd").put(drawing(&told, [out])));
+    let outages = [
+        (rollout.outage_began, rollout.outage_ended),
+        (rollout.second_outage_began, rollout.second_outage_ended),
+    ];
+    let outages: Vec<_> =
+        outages.into_iter().filter_map(|(began, ended)| Some((began?, ended.unwrap_or(to)))).collect();
+    let halted = halts
+        .iter()
+        .filter(|halt| halt.recorded)
+        .map(|halt| (halt.since, halt.ended.unwrap_or(to)))
+        .collect();
+    let mut more_signs = Vec::from_iter((!failed.is_empty()).then_some(("failed", "failed step", 16)));
+    for (name, periods) in [("outage", outages), ("halted", halted)] {
+        if periods.is_empty() {
+            continue;
+        }
+        let total = periods.iter().map(|(began, ended)| ended.saturating_sub(*began)).sum();
+        let bars = periods.into_iter().map(|period| bar(period, (from, to), HEIGHT).class(name));
+        list = list
+            .put(says("dt", name))
+            .put(el("dd").put(drawing(&format!("{name} for {}", length(total)), bars)));
+        more_signs.push((name, name, HEIGHT));
     }
     let signs =
         [Doing::Serving, Doing::Draining, Doing::Stopped, Doing::Upgrading, Doing::Starting, Doing::Proving];
-    let legend = signs.map(|doing| {
-        let (class, word, height) = look(doing);
+    let legend = signs.into_iter().map(look).chain(more_signs).map(|(class, word, height)| {
         let sign = drawing("", [bar((0, 1), (0, 1), height).class(class)]).with("class", "sign");
         el("li").put(sign).text(word)
     });

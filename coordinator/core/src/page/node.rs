@@ -33,6 +33,26 @@ pub fn says(name: &'static str, text: impl Into<String>) -> Element {
     el(name).text(text)
 }
 
+/// A program's output without the colour codes and control characters that a browser would draw as boxes.
+pub fn printable(text: &str) -> String {
+    let (mut shown, mut rest) = (String::with_capacity(text.len()), text.chars().peekable());
+    while let Some(c) = rest.next() {
+        match c {
+            '\u{1b}' if rest.next_if_eq(&'[').is_some() => {
+                while rest.next_if(|c| (' '..='?').contains(c)).is_some() {}
+                rest.next_if(|c| ('@'..='~').contains(c));
+            }
+            // `tput sgr0` also selects a character set.
+            '\u{1b}' if rest.next_if_eq(&'(').is_some() => _ = rest.next_if_eq(&'B'),
+            '\r' if rest.peek() != Some(&'\n') => shown.push('\n'),
+            '\n' | '\t' | '\0' => shown.push(c),
+            c if c.is_control() => {}
+            c => shown.push(c),
+        }
+    }
+    shown
+}
+
 impl Element {
     /// With an attribute.
     #[must_use]
@@ -50,7 +70,7 @@ impl Element {
     /// With a text behind what it has.
     #[must_use]
     pub fn text(mut self, text: impl Into<String>) -> Self {
-        self.inside.push(Node::Text(text.into()));
+        self.inside.push(Node::Text(printable(&text.into())));
         self
     }
 
@@ -146,6 +166,14 @@ impl Serialize for Element {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn colour_codes_are_dropped() {
+        assert_eq!(
+            printable("\u{1b}[1;31mERROR\u{1b}(B\u{1b}[m: [x]\u{7}\r\n1%\r2%\u{1b}["),
+            "ERROR: [x]\n1%\n2%"
+        );
+    }
 
     #[test]
     fn text_of_others_stays_text() {

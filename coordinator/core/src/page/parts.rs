@@ -4,7 +4,10 @@ use super::{
     Clock,
     node::{Element, el, says},
 };
-use crate::view::{EventView, OwedView, StepView};
+use crate::{
+    view::{ApprovalView, EventView, OwedView, StepView},
+    wording,
+};
 
 /// A moment. A script may write it in the reader's own time zone.
 pub fn moment(at: u64, clock: Clock<'_>) -> Element {
@@ -22,12 +25,14 @@ pub fn owed(all: &[OwedView], clock: Clock<'_>) -> Element {
     all.sort_by_key(|owed| owed.state != "owed");
     let one = |owed: &OwedView| {
         let state = match owed.state.as_str() {
-            "owed" => says("b", "owed").class("bad"),
+            "owed" => says("b", "to be reverted"),
+            "restored" => says("span", "reverted"),
+            "accepted" => says("span", "left as it is"),
             other => says("span", other),
         };
         el("li")
             .put(state)
-            .put(says("code", &*owed.key))
+            .put(says("code", wording::change(&owed.key)))
             .put(says("span", format!("was {}", owed.captured)).class("said"))
             .put(el("small").text("changed ").put(moment(owed.since, clock)))
     };
@@ -45,5 +50,37 @@ pub fn events<'a>(all: impl Iterator<Item = &'a EventView>, clock: Clock<'_>) ->
 
 /// What a step does, and to what.
 pub fn step(step: &StepView) -> String {
-    format!("{} {}", step.action, step.target)
+    format!("{} {}", wording::title_of(&step.action), step.target)
+}
+
+/// Who approved, and with whose certificate.
+pub fn approvals(all: &[ApprovalView], clock: Clock<'_>) -> Element {
+    let one = |approval: &ApprovalView| {
+        el("li")
+            .put(moment(approval.at, clock))
+            .put(says("b", format!("approved by {}", approval.by)))
+            .put(says("span", &*approval.role))
+            .put(says("span", &*approval.reference).class("said"))
+            .all(approval.certificate.iter().map(|certificate| {
+                says("small", format!("certificate issued by {}, ", certificate.issued_by))
+                    .put(moment(certificate.issued.0, clock))
+            }))
+    };
+    el("ul").class("rows").all(all.iter().map(one))
+}
+
+/// A paragraph that keeps its line breaks.
+pub fn paragraph(text: impl Into<String>) -> Element {
+    says("p", text).class("said")
+}
+
+/// A part that opens with a click.
+pub fn folded(title: impl Into<String>) -> Element {
+    el("details").put(says("summary", title))
+}
+
+/// The text with a capital first letter.
+pub fn capitalised(text: &str) -> String {
+    let mut rest = text.chars();
+    rest.next().map(|first| first.to_uppercase().chain(rest).collect()).unwrap_or_default()
 }

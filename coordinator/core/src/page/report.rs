@@ -1,9 +1,10 @@
 //! The report of one rollout for people who were not there: one file that needs nothing else, to be read, sent and printed.
 
 use super::{
-    Clock, LOOKS, lanes,
+    Clock, LOOKS, halts, lanes,
     node::{Element, el, says},
-    parts::{events, moment, owed, part, step},
+    parts::{self, events, moment, owed, part, step},
+    plan,
 };
 use crate::{
     time::span,
@@ -18,17 +19,22 @@ pub fn report(cluster: &str, entry: &HistoryRollout, stamp: &Stamp, clock: Clock
     let mut main = el("main")
         .put(says("h1", format!("Upgrade of {}", what.trim())))
         .put(summary(entry, stamp.as_of, clock))
+        .put(failures(entry, stamp.as_of, clock))
+        .put(part("Trial").put(plan::trials(&entry.trials, clock)))
         .put(approvals(entry, clock));
-    if let Some(picture) = lanes::picture(rollout, stamp.as_of, clock) {
-        main = main.put(part("The night").put(picture));
+    if let Some(picture) = lanes::picture(rollout, &entry.halts, &entry.failed_attempts, stamp.as_of, clock) {
+        main = main.put(part("Timeline").put(picture));
     }
-    let main = main
-        .put(steps(rollout, clock))
-        .put(changed(rollout, clock))
-        .put(lost(entry, clock))
-        .put(part("Events").put(events(entry.events.iter(), clock)))
-        .put(source(stamp, clock))
-        .html();
+    let main =
+        main.put(steps(rollout, clock))
+            .put(changed(rollout, clock))
+            .put(lost(entry, clock))
+            .put(part("Events").put(events(
+                entry.events.iter().filter(|event| !crate::wording::is_detail(&event.text)),
+                clock,
+            )))
+            .put(source(stamp, clock))
+            .html();
     format!(
         "<!doctype html>\n<html lang=\"en\">\n<head>\n<meta charset=\"utf-8\">\n\
          <meta http-equiv=\"Content-Security-Policy\" content=\"default-src 'none'; style-src 'unsafe-inline'\">\n\
@@ -55,8 +61,14 @@ fn summary(entry: &HistoryRollout, now: u64, clock: Clock<'_>) -> Element {
         Some(ended) => el("b").put(moment(ended, clock)),
         None => says("b", "not yet"),
     };
+    let halted: Option<u64> = entry.halts.iter().map(|halt| halts::duration(halt, now)).sum();
+    let halted = match (entry.halts.len(), halted) {
+        (0, _) => "none".to_owned(),
+        (count, Some(ms)) => format!("{count}, for {} in total", span(ms)),
+        (count, None) => count.to_string(),
+    };
     let upgraders: Vec<String> =
-        rollout.grant.iter().map(|(database, grant)| format!("{database} by {}", grant.member)).collect();
+        rollout.grant.iter().map(|(database, grant)| format!("{} ({database})", grant.member)).collect();
     let facts = el("dl")
         .class("facts")
         .put(fact(
@@ -65,10 +77,11 @@ fn summary(entry: &HistoryRollout, now: u64, clock: Clock<'_>) -> Element {
         ))
         .put(fact("Started", el("b").put(moment(rollout.started, clock)).text(format!(" by {}", rollout.by))))
         .put(fact("Ended", ended))
-        .put(fact("Outage", outage));
+        .put(fact("Outage", outage))
+        .put(fact("Halts", says("b", halted)));
     let facts = match upgraders.is_empty() {
         true => facts,
-        false => facts.put(fact("Upgraded", says("b", upgraders.join(", ")))),
+        false => facts.put(fact("Migrating node", says("b", upgraders.join(", ")))),
     };
     el("section").put(facts).put(el("p").text("Plan ").put(says("code", &*rollout.plan)))
 }
@@ -76,20 +89,26 @@ fn summary(entry: &HistoryRollout, now: u64, clock: Clock<'_>) -> Element {
 fn approvals(entry: &HistoryRollout, clock: Clock<'_>) -> Element {
     let part = part("Approvals");
     if entry.approvals.is_empty() {
-        return part.put(says("p", "None is known."));
+        return part.put(says("p", "None is recorded."));
     }
-    let one = |approval: &crate::view::ApprovalView| {
-        el("li")
-            .put(moment(approval.at, clock))
-            .put(says("b", &*approval.by))
-            .put(says("span", &*approval.role))
-            .put(says("span", &*approval.reference).class("said"))
-            .all(approval.certificate.iter().map(|certificate| {
-                says("span", format!("certificate issued by {}, ", certificate.issued_by))
-                    .put(moment(certificate.issued.0, clock))
-            }))
-    };
-    part.put(el("ul").class("rows").all(entry.approvals.iter().map(one)))
+    part.put(parts::approvals(&entry.approvals, clock))
+}
+
+/// Every halt, then the failed attempts that caused none.
+fn failures(entry: &HistoryRollout, now: u64, clock: Clock<'_>) -> Element {
+    let others = entry
+        .failed_attempts
+        .iter()
+        .filter(|attempt| !entry.halts.iter().any(|halt| halts::caused(attempt, halt)));
+    let list = el("ul")
+        .class("rows")
+        .all(entry.halts.iter().map(|halt| halts::halt(halt, now, clock)))
+        .all(others.map(|attempt| halts::attempt(attempt, clock)));
+    part("Halts and failures").put(if list.is_empty() {
+        says("p", "The rollout did not halt.")
+    } else {
+        list
+    })
 }
 
 /// Every step that was taken, with what proves it; then those that were not needed, by their number alone.
@@ -109,7 +128,8 @@ fn steps(rollout: &RolloutView, clock: Clock<'_>) -> Element {
         let number = says("th", taken.id.to_string()).with("scope", "row");
         cells([
             number,
-            says("td", step(taken)),
+            says("td", step(taken))
+                .all((taken.attempts > 1).then(|| says("small", format!(" (attempt {})", taken.attempts)))),
             says("td", by),
             began,
             says("td", took.unwrap_or_default()),
@@ -117,47 +137,42 @@ fn steps(rollout: &RolloutView, clock: Clock<'_>) -> Element {
         ])
     };
     let heads =
-        ["Step", "What", "By", "Began", "Took", "Evidence"].map(|head| says("th", head).with("scope", "col"));
+        ["Step", "What", "Host", "Began", "Took", "Result"].map(|head| says("th", head).with("scope", "col"));
     let table = el("table").put(el("thead").put(el("tr").all(heads))).put(el("tbody").all(taken.map(one)));
-    let told = format!("{} of {} steps are settled.", rollout.done, rollout.total);
-    part("The plan, and what proves it").put(says("p", told)).put(table)
+    let told = format!("{} of {} steps are finished.", rollout.done, rollout.total);
+    part("Steps").put(says("p", told)).put(table)
 }
 
 fn changed(rollout: &RolloutView, clock: Clock<'_>) -> Element {
-    let part = part("Settings that were changed");
+    let part = part("Temporary changes");
     match picture::owed(rollout) {
         (0, _) => part.put(says("p", "None.")),
-        (changed, 0) => {
-            part.put(says("p", format!("All {changed} are answered for."))).put(owed(&rollout.owed, clock))
-        }
+        (changed, 0) => part
+            .put(says("p", format!("None of the {changed} is left to revert.")))
+            .put(owed(&rollout.owed, clock)),
         (changed, open) => part
-            .put(says("p", format!("{open} of {changed} are still owed.")).class("bad"))
+            .put(says("p", format!("{open} of {changed} are not reverted yet.")).class("bad"))
             .put(owed(&rollout.owed, clock)),
     }
 }
 
-/// What was given up, by whose word: rows of a restore, members that were left out; and what was tried in vain.
+/// What was given up, by whose word: rows of a restore, members that were left out.
 fn lost(entry: &HistoryRollout, clock: Clock<'_>) -> Element {
     let restored = entry.restore.iter().map(|restore| {
         let rows = match restore.accept_loss.as_deref() {
-            None => "no row written since was given up".to_owned(),
-            Some("all") => "all rows written since were given up".to_owned(),
-            Some(rows) => format!("up to {rows} rows written since were given up"),
+            None => "no data loss was accepted".to_owned(),
+            Some("all") => "the loss of all data written since the backup was accepted".to_owned(),
+            Some(rows) => format!("the loss of up to {rows} rows was accepted"),
         };
-        word("The old state was restored", &rows, (&restore.by, &restore.reason, restore.at), clock)
+        word("Rollback to the backup", &rows, (&restore.by, &restore.reason, restore.at), clock)
     });
     let left = entry
         .left_out
         .iter()
-        .map(|left| word(&left.what, "was left out", (&left.by, &left.reason, left.at), clock));
-    let again = entry.rollout.steps.iter().filter(|step| step.attempts > 1).map(|again| {
-        el("li")
-            .put(says("b", format!("step {}", again.id)))
-            .put(says("span", format!("took {} tries", again.attempts)))
-    });
-    let list = el("ul").class("rows").all(restored).all(left).all(again);
-    let part = part("What was lost or went wrong");
-    if list.is_empty() { part.put(says("p", "Nothing.")) } else { part.put(list) }
+        .map(|left| word(&left.what, "was excluded", (&left.by, &left.reason, left.at), clock));
+    let list = el("ul").class("rows").all(restored).all(left);
+    let part = part("Data loss and exclusions");
+    if list.is_empty() { part.put(says("p", "None.")) } else { part.put(list) }
 }
 
 /// A person's decision: who, why and when.
@@ -170,7 +185,7 @@ fn word(what: &str, came: &str, (by, reason, at): (&str, &str, u64), clock: Cloc
 }
 
 fn source(stamp: &Stamp, clock: Clock<'_>) -> Element {
-    let old = if stamp.stale { ", which heard no quorum" } else { "" };
+    let old = if stamp.stale { ", which had no quorum" } else { "" };
     el("footer")
         .text(format!("From the log of {}{old}, up to entry {}, as of ", stamp.source, stamp.applied.0))
         .put(moment(stamp.as_of, clock))

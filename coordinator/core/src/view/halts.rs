@@ -27,7 +27,7 @@ pub struct HaltView {
 }
 
 /// Oldest first.
-pub(super) fn halts(rollout: &Rollout) -> Vec<HaltView> {
+pub(crate) fn halts(rollout: &Rollout) -> Vec<HaltView> {
     let records = &rollout.incidents.halts;
     let earlier =
         rollout.events.iter().filter(|event| records.first().is_none_or(|first| event.time < first.since));
@@ -58,7 +58,9 @@ fn from_record(halt: &HaltRecord) -> HaltView {
         code: code.to_owned(),
         step,
         cause: match step.zip(halt.error.as_ref()) {
-            Some((step, (member, text))) => format!("step {step} failed on {member}: {text}"),
+            Some((step, (member, text))) => {
+                format!("step {step} failed on {member}: {}", crate::wording::failure(text))
+            }
             None => crate::wording::halt(&halt.cause),
         },
         ended_by: halt.end.as_ref().map(ended_by).unwrap_or_default(),

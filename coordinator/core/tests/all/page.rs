@@ -6,8 +6,8 @@ use crate::common::{
 };
 use lockkeeper_core::{
     audit::Trail,
-    identity::Role,
-    page::{Page, former, report, sections},
+    identity::{Actor, Role},
+    page::{Page, actions::Visitor, former, personal_sections, report, sections},
     rollout::{Command, apply_audited},
     view::{
         Stamp, history,
@@ -20,7 +20,7 @@ use std::collections::BTreeMap;
 /// What somebody may type as a reason.
 const TYPED: &str = "He said \"stop\"\n<script>alert('now')</script> & went";
 
-fn stamp(group: &Group) -> Stamp {
+pub fn stamp(group: &Group) -> Stamp {
     Stamp {
         source: "n1".into(),
         as_of: group.clock,
@@ -33,11 +33,18 @@ fn stamp(group: &Group) -> Stamp {
 
 /// Every section as HTML, by its id.
 fn shown(group: &mut Group) -> BTreeMap<&'static str, String> {
+    shown_to(group, &person("vera", Role::Viewer))
+}
+
+pub fn shown_to(group: &mut Group, actor: &Actor) -> BTreeMap<&'static str, String> {
     let facts = group.facts();
     let status = status(&group.state, stamp(group), &[], &BTreeMap::new(), &facts);
     let page = Page::of(&group.state, status);
     let clock = |at: u64| at.to_string();
-    let mut all: BTreeMap<_, _> = sections(&page, &clock).map(|(id, section)| (id, section.html())).into();
+    let mut all: BTreeMap<_, _> =
+        sections(&group.state, &page, &clock).map(|(id, section)| (id, section.html())).into();
+    let visitor = Visitor { state: &group.state, actor, quorum: true };
+    all.extend(personal_sections(&page, &visitor, &clock).map(|(id, section)| (id, section.html())));
     all.insert("former", former(&group.state, &clock).html());
     all
 }
