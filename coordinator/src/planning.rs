@@ -42,7 +42,7 @@ pub fn catalog(config: &Config) -> ProfileCatalog {
         && let Err(report) = catalog.add("profile", &config.profile)
     {
         // It was read when it was put into force; a build that cannot read it any more has no such profile.
-        tracing::warn!(faults = %report.text(), "the profile in force does not read");
+        tracing::warn!(faults = %report.text(), "the applied profile cannot be parsed");
     }
     catalog
 }
@@ -79,7 +79,7 @@ pub async fn difference(
     let (one, files) = trees.next()?;
     trees.find_map(|(other, theirs)| {
         let file = first_difference(files, theirs)?;
-        Some(format!("the first file that {one} and {other} do not have alike is {file}"))
+        Some(format!("the first file that differs between {one} and {other} is {file}"))
     })
 }
 
@@ -144,7 +144,7 @@ pub async fn foreign_locks(api: &Api, state: &State) -> BTreeMap<DatabaseName, R
     if config.spec.databases.keys().any(|name| !matches!(told(&looks, name), Some(Ok(_)))) {
         looks.extend(asked_of(api, state, |member| *member != api.me, wanted).await);
     }
-    let nobody = || Err("no agent that answers may look at it".to_owned());
+    let nobody = || Err("none of its executors is reachable".to_owned());
     config
         .spec
         .databases
@@ -209,7 +209,7 @@ fn unanswered(status: &Status, waited: Millis, lives: bool) -> Result<HostFacts,
     if lives {
         return Ok(HostFacts::all_late(waited));
     }
-    Err(format!("no answer and no sign of life for {waited}"))
+    Err(format!("no response and no heartbeat for {waited}"))
 }
 
 /// What the boot guard of one member's host asks: the version that is about to start, and every database.
@@ -301,7 +301,7 @@ pub fn observed(state: &State, looks: &Looks, at: LogTime) -> (Observed, Vec<Str
             Some(Ok(facts)) => {
                 seen.reachable = true;
                 notes.extend(
-                    facts.late.iter().map(|late| format!("{member} is slow and still looks at {late}")),
+                    facts.late.iter().map(|late| format!("{member} is slow and is still checking {late}")),
                 );
                 seen.version = version(member, facts, &mut notes);
                 seen.release = match &facts.release {
@@ -311,7 +311,9 @@ pub fn observed(state: &State, looks: &Looks, at: LogTime) -> (Observed, Vec<Str
                 for (name, servers) in &facts.balancers {
                     match servers {
                         Ok(servers) => drop(observed.balancers.insert(name.clone(), servers.clone())),
-                        Err(why) => notes.push(format!("{member} could not ask the balancer {name}: {why}")),
+                        Err(why) => {
+                            notes.push(format!("{member} could not query the balancer {name}: {why}"))
+                        }
                     }
                 }
                 for (name, found) in &facts.databases {
@@ -333,7 +335,7 @@ pub fn observed(state: &State, looks: &Looks, at: LogTime) -> (Observed, Vec<Str
     for (name, found) in databases {
         match found {
             Ok(found) => drop(observed.databases.insert(name, found)),
-            Err(why) => notes.push(format!("{name} could not be looked at: {why}")),
+            Err(why) => notes.push(format!("{name} could not be checked: {why}")),
         }
     }
     (observed, notes)

@@ -296,7 +296,7 @@ def agents_said(keep):
 
 
 # What agents log when one of them was struck, or another one has its name.
-FELT = ("peer does not answer", "the agent runs", "a second agent claims a living one's name")
+FELT = ("peer does not answer", "the agent runs", "a second agent claims the name of a running one")
 
 
 def judge_rollout(table, keep, result, last, upgrade):

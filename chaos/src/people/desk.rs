@@ -182,7 +182,7 @@ impl Desk {
                 }
                 // Facts are still coming in, or the cluster file is not in force yet.
                 Err(_) => {
-                    if planned.faults.contains("hops are needed") {
+                    if planned.faults.contains("upgrades are needed") {
                         to = story.target();
                     }
                     self.people.lock().lost = Some(planned.faults);

@@ -15,7 +15,7 @@ pub enum NotText {
     #[error("it is UTF-16: save it as UTF-8")]
     Utf16,
     /// Another encoding, or no text at all.
-    #[error("line {line}, column {column} is no UTF-8: save the file as UTF-8")]
+    #[error("line {line}, column {column} is not valid UTF-8: save the file as UTF-8")]
     Byte {
         /// From 1.
         line: usize,

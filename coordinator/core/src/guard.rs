@@ -204,21 +204,21 @@ impl Reason {
     /// A sentence for the operator.
     pub const fn text(self) -> &'static str {
         match self {
-            Reason::NoAgent => "no agent belongs to this host",
-            Reason::Identity => "this node's identity is not in order: it may be a clone",
-            Reason::Isolated => "this host is isolated, and its isolation is proven",
-            Reason::Opened => "a person opened the guard on this host",
+            Reason::NoAgent => "no agent is set up on this host",
+            Reason::Identity => "this host does not match its recorded identity: it may be a clone",
+            Reason::Isolated => "this host is verified to be isolated from production",
+            Reason::Opened => "an operator overrode the boot guard on this host",
             Reason::Stopped => "a rollout stopped this member and has not started it again",
-            Reason::Busy => "somebody is upgrading a database",
-            Reason::Unfit => "a database's schema does not fit the version that is about to start",
-            Reason::Unlike => "a database or its schema is not the one this version was seen to work with",
-            Reason::Committed => "the group says that nothing stands against it",
-            Reason::Fits => "no quorum answers, but every schema fits and no grant is open",
+            Reason::Busy => "a database migration is in progress",
+            Reason::Unfit => "a database's schema does not match the version that is about to start",
+            Reason::Unlike => "a database or its schema has changed since this version last ran successfully",
+            Reason::Committed => "the cluster allows the start",
+            Reason::Fits => "there is no quorum, but every schema matches and no migration is in progress",
             Reason::LastKnown => {
-                "no quorum answers and no database decides; what was last known is idle and young"
+                "there is no quorum and the databases give no answer either way, but the cluster was recently seen idle"
             }
-            Reason::Unknown => "no quorum answers, and nothing that is known speaks for a start",
-            Reason::Excluded => "a person excluded this member, and it was not included since",
+            Reason::Unknown => "there is no quorum, and nothing else shows that starting is safe",
+            Reason::Excluded => "this member was excluded and has not been included again",
         }
     }
 }

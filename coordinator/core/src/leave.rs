@@ -39,11 +39,11 @@ pub enum Wait {
 impl fmt::Display for Wait {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Wait::Rollout => write!(f, "a rollout is under way; it ends, or is paused, first"),
-            Wait::Away(name) => write!(f, "the agent of {name} has its turn and is not back yet"),
+            Wait::Rollout => write!(f, "a rollout is running; wait for it to end, or pause it"),
+            Wait::Away(name) => write!(f, "the agent of {name} is restarting and is not back yet"),
             Wait::Quorum { silent } => {
                 let silent: Vec<&str> = silent.iter().map(MemberName::as_str).collect();
-                write!(f, "without this agent the group could not decide: {} not heard", silent.join(", "))
+                write!(f, "stopping this agent would lose the quorum: no contact with {}", silent.join(", "))
             }
         }
     }

@@ -29,3 +29,4 @@ pub mod stored;
 pub mod time;
 pub mod version;
 pub mod view;
+pub mod wording;

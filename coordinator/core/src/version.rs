@@ -34,11 +34,11 @@ impl VersionError {
     pub fn why(&self) -> String {
         match (self.found.chars().next(), self.found.chars().find(|c| !fits(*c))) {
             (None, _) => "it is empty".to_owned(),
-            (_, Some(' ')) => "a blank may not stand in it".to_owned(),
-            (_, Some(bad)) => format!("{bad:?} may not stand in it"),
+            (_, Some(' ')) => "it contains a space".to_owned(),
+            (_, Some(bad)) => format!("it contains {bad:?}"),
             (Some(first), None) if !first.is_ascii_alphanumeric() => format!("it begins with {first:?}"),
             (_, None) if self.found.len() > VERSION_MAX => format!("it has {} characters", self.found.len()),
-            (_, None) => "two dots stand together".to_owned(),
+            (_, None) => "it has two dots in a row".to_owned(),
         }
     }
 }
@@ -147,10 +147,10 @@ mod tests {
         for (bad, why) in [
             ("", "it is empty"),
             ("..", "it begins with '.'"),
-            ("1..2", "two dots stand together"),
-            ("../x", "'/' may not stand in it"),
-            ("2021.1 SU1", "a blank may not stand in it"),
-            ("1\u{a0}2", "'\\u{a0}' may not stand in it"),
+            ("1..2", "it has two dots in a row"),
+            ("../x", "it contains '/'"),
+            ("2021.1 SU1", "it contains a space"),
+            ("1\u{a0}2", "it contains '\\u{a0}'"),
             ("-1", "it begins with '-'"),
             (&"9".repeat(41), "it has 41 characters"),
         ] {

@@ -19,7 +19,7 @@ use tracing::Instrument as _;
 /// A reason that says something.
 pub(super) fn reasoned(reason: String) -> Result<String, Status> {
     if reason.trim().is_empty() {
-        return Err(bad("reason", "it is needed: whoever reads the history wants to know why"));
+        return Err(bad("reason", "required; it is recorded in the history"));
     }
     Ok(reason)
 }

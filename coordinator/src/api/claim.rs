@@ -40,9 +40,9 @@ pub(super) async fn claim(api: &Api, name: &MemberName, speaker: Speaker) -> Cla
     match seen {
         Seen::Alive => {
             let address = address.unwrap_or_default();
-            tracing::warn!(code = "LK3311", member = %name, from = ?speaker.from, "a second agent claims a living one's name");
+            tracing::warn!(code = "LK3311", member = %name, from = ?speaker.from, "a second agent claims the name of a running one");
             copy_heard(api, name, &speaker);
-            Claimed::Alive(format!("{name} lives and answers at {address}"))
+            Claimed::Alive(format!("{name} is running and answers at {address}"))
         }
         Seen::Gone => {
             api.incumbents.adopt(name, speaker, api.clock.boot());

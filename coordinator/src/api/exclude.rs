@@ -35,12 +35,11 @@ pub(super) async fn exclusion(
             let balancer: BalancerName = balancer.parse().map_err(|e| bad("balancer", e))?;
             if let Some(member) = planning::reaches(api, &state, &balancer).await {
                 // It would go on to send users to members that are stopped.
-                let reason =
-                    format!("it answers {member}, so it is not gone; lockkeeper retry goes on with it");
+                let reason = format!("{member} can still reach it; continue with lockkeeper retry");
                 return Ok(Err(Rejection::CannotLeaveOut { balancer, reason }));
             }
             Command::ExcludeBalancer { balancer, reason }
         }
-        (_, _, _) => return Err(bad("address", "a member, an address or a balancer, and only one of them")),
+        (_, _, _) => return Err(bad("address", "give exactly one of a member, an address or a balancer")),
     }))
 }

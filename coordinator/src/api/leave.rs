@@ -43,7 +43,7 @@ impl Api {
         let Some(since) = since.filter(|_| leadership.leading) else { return Err(nobody_leads()) };
         let voters = leadership.voter_names();
         if voters.len() > 1 && now.since(since) < LISTENS {
-            return Ok(format!("{} leads since a moment ago and has to hear the others first", self.me));
+            return Ok(format!("{} has just become leader and is waiting for the other agents", self.me));
         }
         let sights = self.sightings.sights().into_iter();
         let heard = sights.filter(|(_, sight)| sight.last_seen.is_some_and(|at| now.since(at) < HEARD));
@@ -69,5 +69,5 @@ impl Api {
 }
 
 fn nobody_leads() -> Status {
-    group_status(&GroupError::NoLeader("nobody is known to lead".to_owned()))
+    group_status(&GroupError::NoLeader("no leader is known".to_owned()))
 }

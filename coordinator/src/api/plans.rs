@@ -40,7 +40,9 @@ pub(super) fn precondition(code: &'static str, text: String) -> Status {
 
 /// The cluster file in force, and the profile it names.
 pub(crate) fn in_force(state: &State) -> Result<(Arc<Config>, Profile), Status> {
-    let none = || precondition("LK3108", "no cluster file is in force; lockkeeper cluster apply FILE".into());
+    let none = || {
+        precondition("LK3108", "no cluster file has been applied; run lockkeeper cluster apply FILE".into())
+    };
     let config = state.config.clone().ok_or_else(none)?;
     let name = &config.spec.profile;
     let unknown = || precondition("LK3109", format!("this build has no profile {name}"));
@@ -150,7 +152,12 @@ impl Api {
         let again = match &made {
             Ok((plan, _)) => match amendment(rollout, plan, view.state.floor()) {
                 Ok(again) => again,
-                Err(rejection) => return Err(precondition(rejection.code(), rejection.to_string())),
+                Err(rejection) => {
+                    return Err(precondition(
+                        rejection.code(),
+                        lockkeeper_core::wording::rejection(&rejection),
+                    ));
+                }
             },
             Err(_) => BTreeSet::new(),
         };
@@ -258,7 +265,7 @@ fn amends(rollout: &Rollout, again: &BTreeSet<StepId>) -> String {
         rollout.plan.steps.iter().filter(|s| rollout.is_settled(s.id) && !again.contains(&s.id)).count();
     let again = made_again(again);
     format!(
-        "AMENDS rollout {}: {settled} steps stay as they are{again}; the failed ones are tried anew",
+        "AMENDS rollout {}: {settled} steps stay as they are{again}; failed steps are retried",
         rollout.id
     )
 }

@@ -32,20 +32,19 @@ pub fn actor<T>(
     }
     let (name, role) = match peer(request)? {
         PeerIdentity::Operator { name, role, .. } => {
-            let role = trust
-                .role_of(name.as_str(), *role)
-                .ok_or_else(|| refused(name.as_str(), "no role", right))?;
+            let role =
+                trust.role_of(name.as_str(), *role).ok_or_else(|| refused(name.as_str(), "none", right))?;
             (name.to_string(), role)
         }
         PeerIdentity::Unix { uid, .. } if local.admins.contains(uid) => (format!("uid:{uid}"), Role::Admin),
         // The socket lets in root, its owner and its group, so this one is in the group. The caller's `gid`
         // would not tell: it is the primary group, which `usermod -aG` leaves as it was.
         PeerIdentity::Unix { uid, .. } if local.operators.is_some() => (format!("uid:{uid}"), Role::Operator),
-        PeerIdentity::Unix { uid, .. } => return Err(refused(&format!("uid:{uid}"), "no role", right)),
+        PeerIdentity::Unix { uid, .. } => return Err(refused(&format!("uid:{uid}"), "none", right)),
         // Agents relay what they cannot answer themselves, such as a plan, which only the leader can make.
         PeerIdentity::Node { name, .. } => (format!("node:{name}"), Role::Viewer),
-        PeerIdentity::Joining => return Err(refused("a joining machine", "no role", right)),
-        PeerIdentity::Guest => return Err(refused("a browser without certificate", "no role", right)),
+        PeerIdentity::Joining => return Err(refused("a joining machine", "none", right)),
+        PeerIdentity::Guest => return Err(refused("a browser without certificate", "none", right)),
     };
     allowed(Actor { name, role, via: via.to_owned() }, right)
 }
@@ -66,7 +65,7 @@ pub fn counts(actor: &Actor, policy: &PlanPolicy) -> Result<(), Status> {
         return Ok(());
     }
     let rejection = Rejection::NotAPerson(actor.name.clone());
-    let text = format!("{}: {rejection}", rejection.code());
+    let text = format!("{}: {}", rejection.code(), lockkeeper_core::wording::rejection(&rejection));
     Err(coded_status(Code::FailedPrecondition, rejection.code(), text))
 }
 

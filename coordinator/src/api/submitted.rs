@@ -53,7 +53,7 @@ impl Api {
                 Ok(Err(OperatorReply { reply, faults: String::new() }))
             }
             Err(Refusal::NotDerived(report)) => {
-                tracing::warn!(code = "LK2030", by = %by.name, plan = %plan.hash, "refused a plan that the cluster would not make");
+                tracing::warn!(code = "LK2030", by = %by.name, plan = %plan.hash, "refused a plan that does not match the cluster file");
                 faults(report.text())
             }
         }

@@ -44,7 +44,7 @@ impl Api {
             "" => None,
             name => match MemberName::new(name) {
                 Ok(member) if state.nodes.contains_key(&member) => Some(member),
-                Ok(_) | Err(_) => return Ok(refused(format!("{name:?} is no member of this group"))),
+                Ok(_) | Err(_) => return Ok(refused(format!("{name:?} is not a member of this cluster"))),
             },
         };
         let tried = match (request.to.as_str(), named) {
@@ -82,7 +82,7 @@ impl Api {
     ) -> Result<Result<Tried, String>, Status> {
         if let Some(rollout) = &state.rollout {
             let rejection = Rejection::DuringRollout(rollout.id);
-            return Err(precondition(rejection.code(), rejection.to_string()));
+            return Err(precondition(rejection.code(), lockkeeper_core::wording::rejection(&rejection)));
         }
         let plan = match self.plan_from(state, &PlanRequest::new(to)).await? {
             Ok((plan, _)) => plan,
@@ -117,7 +117,9 @@ impl Api {
             if order.is_under_way(&tried.trials) {
                 Ok(Tried { in_the_way, ..tried })
             } else {
-                Err(format!("{member} is busy with another trial, or removes its copy; see lockkeeper trial, and try again"))
+                Err(format!(
+                    "{member} is running or cleaning up another trial; see lockkeeper trial, and try again"
+                ))
             }
         }))
     }
@@ -177,7 +179,7 @@ impl Api {
         let facts = facts.map_err(|why| format!("{member} did not answer: {why}"))?;
         match facts.trials {
             None if !facts.late.is_empty() => Err(format!("{member} is busy and did not answer in time")),
-            None if begins => Err(format!("the agent of {member} is of an older build, which tries nothing")),
+            None if begins => Err(format!("the agent of {member} is too old to run trials")),
             trials => {
                 Ok(Tried { member: Some(member), trials: trials.unwrap_or_default(), ..Tried::default() })
             }

@@ -69,7 +69,7 @@ impl Api {
             let text = format!("LK3110: {} gives no such issuing key to {}", self.me, peer.name);
             coded_status(Code::FailedPrecondition, "LK3110", text)
         })?;
-        tracing::info!(to = %peer.name, issuing = %request.digest, "issuing key handed on");
+        tracing::info!(to = %peer.name, issuing = %request.digest, "issuing key sent to a peer");
         Ok(IssuingAuthority { certificate: held.certificate().to_vec(), key: held.key_der() })
     }
 }

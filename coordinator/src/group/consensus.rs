@@ -32,7 +32,7 @@ pub struct Leadership {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ConsensusError {
     /// Somebody else leads, or nobody.
-    #[error("this node does not lead")]
+    #[error("this node is not the leader")]
     NotLeader,
     /// No answer in time; it may still be committed.
     #[error("no quorum answered within the deadline")]

@@ -110,7 +110,7 @@ impl LocalGroup {
     /// Asks whoever leads, this node or another one, until somebody answers or time is up.
     async fn at_leader(&self, ask: &Ask) -> Result<Answer, GroupError> {
         let begun = self.clock.boot();
-        let mut last = "nobody is known to lead".to_owned();
+        let mut last = "no leader is known".to_owned();
         while self.clock.boot().since(begun) < limits::REQUEST_DEADLINE {
             let mut changes = self.leadership.clone();
             let leadership = changes.borrow_and_update().clone();
@@ -211,14 +211,16 @@ impl Group for LocalGroup {
         }
         match self.at_leader(&Ask::Propose(proposal, bytes)).await? {
             Answer::Reply(reply) => Ok(reply),
-            Answer::Index(_) => Err(GroupError::Refused("the leader answered something else".into())),
+            Answer::Index(_) => Err(GroupError::Refused("unexpected response from the leader".into())),
         }
     }
 
     async fn read(&self) -> Result<Arc<View>, GroupError> {
         let index = match self.at_leader(&Ask::Read).await? {
             Answer::Index(index) => index,
-            Answer::Reply(_) => return Err(GroupError::Refused("the leader answered something else".into())),
+            Answer::Reply(_) => {
+                return Err(GroupError::Refused("unexpected response from the leader".into()));
+            }
         };
         let mut state = self.state.clone();
         let caught_up = state.wait_for(|s| s.applied >= index);

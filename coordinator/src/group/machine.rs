@@ -88,7 +88,7 @@ impl Machine for StateMachine {
         if let Err(error) = trail.verify(&state.audit) {
             // Whoever made the snapshot broke the chain; the state itself is not in doubt. What cannot be vouched for
             // is not shown as if it could.
-            tracing::error!(code = error.code(), %error, "the snapshot's audit does not fit its state; it begins anew");
+            tracing::error!(code = error.code(), %error, "the snapshot's audit entries do not match its state; discarding them");
             trail = Trail::begin(state.audit.clone());
         }
         self.trail.change(|old| *old = Arc::new(trail));

@@ -32,7 +32,7 @@ pub struct Speaker {
 
 /// Another agent has the name.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("LK3311: another running agent has the name {name}; it was heard {} ms ago and keeps it", silent.0)]
+#[error("LK3311: the name {name} is in use by another running agent, last seen {} ms ago", silent.0)]
 pub struct Rivalry {
     /// The name.
     pub name: MemberName,

@@ -145,7 +145,7 @@ impl Presence {
                 if code_of(&status) == Some("LK3311") {
                     self.alarm.refused(status.message());
                 }
-                debug!(%status, "the leader did not take the sign of life");
+                debug!(%status, "the leader did not accept the heartbeat");
                 None
             }
             Err(_) => None,

@@ -164,7 +164,11 @@ impl Sightings {
         let mut skews: Vec<i64> =
             voters.iter().filter_map(|voter| if voter == me { Some(0) } else { other(voter) }).collect();
         if skews.len() <= voters.len() / 2 {
-            return Some(format!("only {} of {} voters told {me} their time", skews.len(), voters.len()));
+            return Some(format!(
+                "only {} of {} voters reported their time to {me}",
+                skews.len(),
+                voters.len()
+            ));
         }
         skews.sort_unstable();
         // Of an even number the one that speaks for this clock: one voter alone against it proves nothing.
@@ -322,7 +326,7 @@ mod tests {
         let ahead = fault(&[("n2", 47_000), ("n3", 40_000)], 1_100);
         assert_eq!(ahead.as_deref(), Some("the clock of n1 is 3 s ahead of most voters'"));
         let alone = fault(&[("n2", 50_000), ("n3", 50_000)], 9_000);
-        assert_eq!(alone.as_deref(), Some("only 1 of 3 voters told n1 their time"));
+        assert_eq!(alone.as_deref(), Some("only 1 of 3 voters reported their time to n1"));
     }
 
     #[test]

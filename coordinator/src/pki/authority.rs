@@ -87,7 +87,7 @@ impl Validity {
     /// `LK4103` unless it is a span inside `issuer`'s. Leaves back-dated before their issuer are cut, not refused.
     fn inside(self, issuer: Validity) -> Result<Self, PkiError> {
         if self.not_before >= self.not_after {
-            return Err(PkiError::BadValidity { reason: "until a moment before it begins" });
+            return Err(PkiError::BadValidity { reason: "with an expiry before its start" });
         }
         if self.not_after > issuer.not_after {
             return Err(PkiError::BadValidity { reason: "longer than its issuer" });

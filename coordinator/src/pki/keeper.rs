@@ -63,7 +63,7 @@ impl Keeper {
             let pause = match self.turn(&state).await {
                 Ok(()) => LOOK_EVERY,
                 Err(error) => {
-                    tracing::warn!(code = error.code(), %error, "this node's certificate could not be kept");
+                    tracing::warn!(code = error.code(), %error, "this node's certificate could not be maintained");
                     RETRY
                 }
             };
@@ -97,7 +97,11 @@ impl Keeper {
         if left < WARN_BELOW.0 && now.saturating_sub(*warned) >= DAY {
             *warned = now;
             let hours = left / 3_600_000;
-            tracing::warn!(code = "LK4357", hours, "this node's certificate ends soon and was not renewed");
+            tracing::warn!(
+                code = "LK4357",
+                hours,
+                "this node's certificate expires soon and was not renewed"
+            );
         }
     }
 
@@ -233,7 +237,7 @@ impl Keeper {
                 Err(RenewError::Unavailable(format!("telling the group: {rejection}")))
             }
             Err(error) => {
-                tracing::debug!(%error, "the certificate was not told");
+                tracing::debug!(%error, "the certificate was not reported to the cluster");
                 Ok(())
             }
         }

@@ -86,7 +86,7 @@ impl PkiStore {
         let cluster = match subject.identity {
             PeerIdentity::Node { cluster, .. } | PeerIdentity::Operator { cluster, .. } => cluster,
             PeerIdentity::Unix { .. } | PeerIdentity::Joining | PeerIdentity::Guest => {
-                return Err(bad("its certificate names nobody".to_owned()));
+                return Err(bad("its certificate has no identity".to_owned()));
             }
         };
         Ok(Some(Credentials { cluster, chain, key, roots: self.load_roots()? }))

@@ -59,7 +59,7 @@ pub enum TokenError {
     )]
     Version,
     /// A character that cannot be there.
-    #[error("LK4203: character {at} of the join token cannot be part of one; it was damaged in copying")]
+    #[error("LK4203: character {at} of the join token is invalid; it was damaged in copying")]
     Character {
         /// Position, from 1.
         at: usize,

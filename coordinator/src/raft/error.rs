@@ -9,7 +9,7 @@ use std::time::Duration;
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum RaftError {
     /// Somebody else leads, or nobody. Nothing was done.
-    #[error("this node does not lead; leader: {}", show(leader.as_deref()))]
+    #[error("this node is not the leader; leader: {}", show(leader.as_deref()))]
     NotLeader {
         /// Who leads, as far as this node knows.
         leader: Option<Box<(NodeId, Seat)>>,

@@ -332,7 +332,7 @@ impl RaftHandle {
             return;
         }
         if timeout(HAND_OVER_TIMEOUT, self.hand_over()).await.is_err() {
-            tracing::warn!("stopping without hand-over of the leadership: nobody took it in time");
+            tracing::warn!("stopping without a leadership transfer: no node took over in time");
         }
         if timeout(STOP_TIMEOUT, self.inner.outbound.stop()).await.is_err() {
             tracing::warn!(

@@ -73,7 +73,7 @@ pub enum Refusal {
         name: MemberName,
     },
     /// The connection belongs to somebody else than the header says.
-    #[error("LK3308: the caller says it is {claimed}, its connection proves {proven}")]
+    #[error("LK3308: the caller claims to be {claimed}, but its certificate is for {proven}")]
     Impostor {
         /// As the header says.
         claimed: String,

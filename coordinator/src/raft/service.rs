@@ -50,7 +50,7 @@ fn unreadable(error: WireError) -> Status {
 
 /// The caller tries again elsewhere or later; the reason is this node's own business and in its log.
 fn stopped(_: Fatal) -> Status {
-    Status::unavailable("this node takes no part any more")
+    Status::unavailable("this node has left the Raft group")
 }
 
 #[async_trait]

@@ -57,7 +57,7 @@ impl MetricsSource {
         };
         put("raft_term", "Raft term", view.term);
         put("raft_leading", "1 on the leader", u64::from(leadership.leading));
-        put("raft_quorum", "1 while this node hears a quorum", u64::from(view.quorum));
+        put("raft_quorum", "1 while this node is in contact with a quorum", u64::from(view.quorum));
         put("raft_voters", "Voters", u64::try_from(leadership.voters.len()).unwrap_or(0));
         put("log_applied", "Last applied log index", view.applied.0);
         let rollout = view.state.rollout.as_ref();
@@ -66,7 +66,7 @@ impl MetricsSource {
         };
         put(
             "owed",
-            "Settings changed and not given back",
+            "Temporary changes that are not reverted yet",
             rollout.map_or(0, |r| u64::try_from(owed(r)).unwrap_or(0)),
         );
         put(
@@ -76,9 +76,9 @@ impl MetricsSource {
         );
         let shown = rollout.map(rollout_view);
         let of = |read: fn(&RolloutView) -> u64| shown.as_ref().map_or(0, read);
-        put("rollout_steps", "Steps of the present direction", of(|r| r.total.into()));
-        put("rollout_steps_done", "Those that are settled", of(|r| r.done.into()));
-        put("rollout_left_seconds", "Estimate of the steps that are not settled", of(|r| r.forecast / 1000));
+        put("rollout_steps", "Steps of the current upgrade or rollback", of(|r| r.total.into()));
+        put("rollout_steps_done", "Steps that are done or not needed", of(|r| r.done.into()));
+        put("rollout_left_seconds", "Estimated duration of the remaining steps", of(|r| r.forecast / 1000));
         let now = self.clock.wall_ms();
         put("outage_seconds", "Outage of the last rollout, while it lasts and after it", {
             shown.as_ref().and_then(|r| lockkeeper_core::view::picture::outage_ms(r, now)).unwrap_or(0) / 1000
@@ -101,7 +101,7 @@ impl MetricsSource {
         }
         registry.register(
             "member_silence_milliseconds",
-            "Since an agent was last heard of, on the leader",
+            "Time since the last contact with an agent, on the leader",
             silence,
         );
         let agents = Family::<VersionLabel, Gauge>::default();
@@ -119,7 +119,7 @@ impl MetricsSource {
         }
         registry.register(
             "certificate_left_seconds",
-            "Until an agent's certificate ends, negative after it",
+            "Time until an agent's certificate expires, negative afterwards",
             certificates,
         );
         put_feature(&mut registry, view.state.floor());

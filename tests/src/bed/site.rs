@@ -271,7 +271,7 @@ impl Site {
             let ran = self.as_person(bed, 0, OLA, &["check"])?;
             println!("check took {:.1} s", begun.elapsed().as_secs_f64());
             // Who is slow is asked again. Whatever else is found fails the night.
-            Ok((ran.code == 0 || !ran.stdout.contains("still looking")).then_some(ran))
+            Ok((ran.code == 0 || !ran.stdout.contains("still checking")).then_some(ran))
         })?;
         let told = format!("{}{}", checked.stdout, checked.stderr);
         ensure!(checked.code == 0, "check ended with {}:\n{told}", checked.code);

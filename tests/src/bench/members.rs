@@ -115,7 +115,11 @@ async fn timed(client: &OperatorClient, members: u64) -> Result<Vec<Figure>> {
         let begun = Instant::now();
         let checked = client.check(String::new()).await?;
         check.push(begun.elapsed());
-        ensure!(checked.json.contains(&format!("{members} of {members} agents could")), "{}", checked.text);
+        ensure!(
+            checked.json.contains(&format!("succeeded on {members} of {members} agents")),
+            "{}",
+            checked.text
+        );
         let begun = Instant::now();
         let planned = client.plan("2.0".to_owned(), String::new(), false).await?;
         plan.push(begun.elapsed());

@@ -155,7 +155,7 @@ fn a_committed_first_step_is_not_made_again() -> Result<()> {
         Ok(judged.then_some(rollout))
     })?;
     let why = halted["why"].to_string();
-    ensure!(why.contains("judged touched") && why.contains("lockkeeper rollback"), "{why}");
+    ensure!(why.contains("may be partly migrated") && why.contains("lockkeeper rollback"), "{why}");
     let upgrade = step(&site, "upgrade-database")?["id"].to_string();
     ensure!(!why.contains(&format!("retry {upgrade}")), "{why}");
     for refused in [&["retry", &upgrade][..], &["takeover", "main", "--reason", "once more"]] {

@@ -53,7 +53,7 @@ fn could_be_isolated(bed: &CloneBed) -> Result<()> {
     let isolation = findings.iter().find(|finding| finding["subject"] == "isolation");
     let isolation = isolation.with_context(|| format!("nobody tried it: {checked}"))?;
     let text = isolation["text"].as_str().unwrap_or_default();
-    ensure!(isolation["verdict"] == "good" && text.contains("3 of 3 agents could"), "{isolation}");
+    ensure!(isolation["verdict"] == "good" && text.contains("succeeded on 3 of 3 agents"), "{isolation}");
     for name in ["n1", "n2", "n3"] {
         let tables = bed.host(name).run(SOON, &["nft", "list", "tables"])?.ok()?;
         ensure!(!tables.contains("lockkeeper_isolation"), "{name} was isolated by a check: {tables}");
@@ -384,7 +384,7 @@ fn a_group_that_moved_as_a_whole_is_sealed_anew_and_makes_plans() -> Result<()> 
     for (name, _) in ALL {
         bed.kill_agent(name)?;
         let said = bed.must(name, &seal)?.stdout;
-        ensure!(said.contains("is sealed to this machine"), "{said}");
+        ensure!(said.contains("is bound to this machine"), "{said}");
         if name != "n1" {
             bed.lend_context("n1", name)?;
         }

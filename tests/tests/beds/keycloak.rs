@@ -21,7 +21,7 @@ const ACCOUNTS: usize = 20;
 
 /// Nobody is advised to try again on a database that is migrated half-way, and nobody can.
 fn only_the_way_back_is_offered(bed: &Keycloak, site: &Site) -> Result<()> {
-    site.told(bed, WITHIN, &["judged touched", "lockkeeper rollback"])?;
+    site.told(bed, WITHIN, &["may be partly migrated", "lockkeeper rollback"])?;
     let why = site.as_person(bed, 0, OLA, &["status", "--why"])?.stdout;
     ensure!(!why.contains("lockkeeper retry"), "{why}");
     let ran = site.as_person(bed, 0, OLA, &["retry"])?;

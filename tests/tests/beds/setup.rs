@@ -118,7 +118,7 @@ fn bare_hosts_become_a_cluster_by_one_command_however_often_it_breaks_off() -> R
     fs::rename(desk.home.join("n2"), &away)?;
 
     let ran = desk.setup(&["--dry-run"])?;
-    ensure!(ran.code == 2 && ran.stdout.contains("n1       would found the cluster library"), "{ran:?}");
+    ensure!(ran.code == 2 && ran.stdout.contains("n1       would create the cluster library"), "{ran:?}");
     ensure!(ran.stdout.matches("would join").count() == 3, "{ran:?}");
     ensure!(!first.join("etc/lockkeeper").exists(), "a dry run installs something");
 
@@ -134,9 +134,9 @@ fn bare_hosts_become_a_cluster_by_one_command_however_often_it_breaks_off() -> R
     fs::remove_file(silent)?;
 
     let done = desk.done()?;
-    ensure!(!done.iter().any(|one| one.contains("found the")), "founded twice: {done:?}");
+    ensure!(!done.iter().any(|one| one.contains("create the cluster")), "founded twice: {done:?}");
     ensure!(done.iter().filter(|one| one.ends_with("join the cluster")).count() == 3, "{done:?}");
-    ensure!(done.contains(&"n1 make the certificate of olga, operator".to_owned()), "{done:?}");
+    ensure!(done.contains(&"n1 issue a certificate for olga, operator".to_owned()), "{done:?}");
     for file in ["library-root.pem", ".config/lockkeeper/library.toml", "olga/library.toml"] {
         ensure!(desk.home.join(file).exists(), "{file} was not fetched");
     }

@@ -20,7 +20,7 @@ const WITHIN: Duration = Duration::from_secs(300);
 fn let_in_and_taken_out_again(bed: &Workspace, site: &Site, member: &str) -> Result<()> {
     bed.nodes.haproxy.set(member, Admin::Ready)?;
     wait_for(&format!("{member} to be taken out again"), WITHIN, || {
-        let history = site.operator(&bed.nodes, &["history", "--diff"])?;
+        let history = site.operator(&bed.nodes, &["history", "--diff", "--verbose"])?;
         let noticed = history.rsplit_once("re-enabled outside Lockkeeper");
         let (_, since) = noticed.context("nobody has noticed")?;
         Ok(since.contains(" done").then_some(()))

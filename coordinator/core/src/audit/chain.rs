@@ -7,7 +7,7 @@ use super::{AuditEntry, AuditHead};
 pub enum Break {
     /// Entries are missing, doubled or out of order.
     #[error(
-        "LK3601: entry {found} stands where entry {expected} belongs: entries were dropped, doubled or moved"
+        "LK3601: found entry {found}, expected entry {expected}: entries were removed, duplicated or reordered"
     )]
     Order {
         /// What belongs here.
@@ -17,7 +17,7 @@ pub enum Break {
     },
     /// The entry, or the digest before it, is not what was written.
     #[error(
-        "LK3602: the digest of entry {number} does not follow from it and the entry before it: one of them was changed"
+        "LK3602: the digest of entry {number} does not match: this entry or the previous one was changed"
     )]
     Digest {
         /// The entry.
@@ -25,7 +25,7 @@ pub enum Break {
     },
     /// The last entry is not the chain's head.
     #[error(
-        "LK3603: the entries end at {found}, the head is at {head}: the last entries were dropped, or the head is another chain's"
+        "LK3603: the entries end at {found}, but the head is at {head}: the last entries were removed, or the head belongs to another audit log"
     )]
     Head {
         /// Where the entries end.

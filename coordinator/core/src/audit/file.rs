@@ -57,10 +57,10 @@ pub enum Fault {
     #[error(transparent)]
     Break(#[from] Break),
     /// Not a line of an audit file, or not spelled as it is written.
-    #[error("LK3604: this is not, to the byte, a line of an audit file: {0}")]
+    #[error("LK3604: not a valid line of an audit file: {0}")]
     Spelling(String),
     /// First or last line do not have their digest.
-    #[error("LK3605: this line does not have the digest that stands in it")]
+    #[error("LK3605: this line does not match its digest")]
     Digest,
     /// A line is missing.
     #[error("LK3606: the file is cut off: {0}")]
@@ -120,7 +120,11 @@ pub fn render(cluster: &ClusterId, source: &str, trail: &Trail) -> String {
 /// Reads one line that must be spelled as it is written.
 fn spelled<T: Serialize + DeserializeOwned>(bytes: &[u8]) -> Result<T, Fault> {
     let value: T = serde_json::from_slice(bytes).map_err(|e| Fault::Spelling(e.to_string()))?;
-    if line(&value).as_bytes() == bytes { Ok(value) } else { Err(Fault::Spelling("other spelling".into())) }
+    if line(&value).as_bytes() == bytes {
+        Ok(value)
+    } else {
+        Err(Fault::Spelling("it was reformatted".into()))
+    }
 }
 
 /// An entry from its line.
@@ -137,12 +141,15 @@ pub fn verify(bytes: &[u8]) -> Result<Verified, FileFault> {
     let at = |line| move |fault| FileFault { line, fault };
     let whole = |bytes: &[u8]| match bytes.strip_suffix(b"\n") {
         Some(rest) => Ok(rest.to_vec()),
-        None => Err(Fault::CutOff("the last line has no end")),
+        None => Err(Fault::CutOff("the last line is incomplete")),
     };
     let Some((_, first)) = lines.next() else { return Err(at(1)(Fault::CutOff("it is empty"))) };
     let first: First = whole(first).and_then(|l| spelled(&l)).map_err(at(1))?;
     if first.audit != FORMAT {
-        return Err(at(1)(Fault::Spelling(format!("format {}, this build knows {FORMAT}", first.audit))));
+        return Err(at(1)(Fault::Spelling(format!(
+            "format {}, this version supports {FORMAT}",
+            first.audit
+        ))));
     }
     let (digest, first) = (first.digest.clone(), first.sealed());
     if first.digest != digest {

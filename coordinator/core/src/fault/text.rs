@@ -17,7 +17,7 @@ pub(super) fn report(report: &Report) -> String {
 fn counts(errors: usize, warnings: usize) -> String {
     let count = |n: usize, word: &str| format!("{n} {word}{}", if n == 1 { "" } else { "s" });
     match (errors, warnings) {
-        (0, 0) => "nothing to complain about\n".to_owned(),
+        (0, 0) => "no problems found\n".to_owned(),
         (0, w) => format!("{}\n", count(w, "warning")),
         (e, 0) => format!("{}: nothing was changed\n", count(e, "error")),
         (e, w) => format!("{}, {}: nothing was changed\n", count(e, "error"), count(w, "warning")),

@@ -15,7 +15,7 @@ pub(super) fn law(case: &Case<'_>, faults: &mut Vec<Fault>) {
         let rests = case.plan.bound.databases.get(database).map(|bound| bound.schema.as_str());
         let finished = adoption.finished.get(database);
         if !finished.is_some_and(|j| !j.query.is_empty() && !j.after.is_empty() && rests == Some(&j.after)) {
-            let text = format!("{database} is not finished by the facts this plan rests on");
+            let text = format!("the migration of {database} was not complete when the plan was made");
             faults.push(broken_whole(FaultCode::LawAdoptedJudged, text).found(rests.unwrap_or_default()));
         }
         for step in graph.steps() {
@@ -32,14 +32,15 @@ pub(super) fn law(case: &Case<'_>, faults: &mut Vec<Fault>) {
                 faults.push(broken(
                     FaultCode::LawAdoptedJudged,
                     step,
-                    format!("{database} is not judged before it"),
+                    format!("the schema of {database} is not checked before it"),
                 ));
             }
             let again = kind != ActionKind::Prove && relies;
             if again && !judges(case, database).any(|judge| graph.before(judge, step) && is_late(case, judge))
             {
-                let text =
-                    format!("{database} is not judged again before it, with every old release stopped");
+                let text = format!(
+                    "the schema of {database} is not checked again before it, with every old release stopped"
+                );
                 faults.push(broken(FaultCode::LawAdoptedJudged, step, text));
             }
         }
@@ -51,7 +52,7 @@ pub(super) fn law(case: &Case<'_>, faults: &mut Vec<Fault>) {
             faults.push(broken(
                 FaultCode::LawAdoptedJudged,
                 step,
-                "it judges by something else than the plan says",
+                "it checks for a different schema than the plan expects",
             ));
         }
     }

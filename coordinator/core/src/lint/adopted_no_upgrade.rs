@@ -20,7 +20,7 @@ pub(super) fn law(case: &Case<'_>, faults: &mut Vec<Fault>) {
                 | ActionKind::RestoreDatabase
         );
         if forbidden || step.irreversible || step.grant.is_some() {
-            let text = "the database is upgraded already, so it has no place in this plan";
+            let text = "the database is already migrated, so this step is not allowed";
             faults.push(broken(FaultCode::LawAdoptedNoUpgrade, step, text));
         }
     }
@@ -29,11 +29,16 @@ pub(super) fn law(case: &Case<'_>, faults: &mut Vec<Fault>) {
             && case.plan.bound.out.get(balancer).is_some_and(|servers| servers.contains_key(member))
             && (step.owes.is_some() || step.settles.is_some())
         {
-            let text = format!("{member} was out of {balancer} before this plan, so that is not ours");
+            let text = format!(
+                "{member} was disabled in {balancer} before this plan, so that is not a temporary change to revert"
+            );
             faults.push(broken(FaultCode::LawAdoptedNoUpgrade, step, text));
         }
     }
     if !case.plan.policy.upgraders.is_empty() {
-        faults.push(broken_whole(FaultCode::LawAdoptedNoUpgrade, "somebody could be elected upgrader"));
+        faults.push(broken_whole(
+            FaultCode::LawAdoptedNoUpgrade,
+            "the plan would allow a member to migrate the database",
+        ));
     }
 }

@@ -47,7 +47,7 @@ pub(super) fn law(case: &Case<'_>, faults: &mut Vec<Fault>) {
             Action::ShutDoor(shut) => {
                 let quiet = graph.on_database(ActionKind::ProveNoWriters, &shut.database);
                 if !graph.any_before(quiet, step) {
-                    fault(step, "nobody is proven to write before it".to_owned());
+                    fault(step, "there is no check for connected clients before it".to_owned());
                 }
             }
             Action::OpenDoor(_) => {
@@ -59,10 +59,10 @@ pub(super) fn law(case: &Case<'_>, faults: &mut Vec<Fault>) {
         }
     }
     for step in case.undo.steps().filter(|s| s.action.kind() != ActionKind::OpenDoor || s.settles.is_none()) {
-        fault(step, "on the way back of this plan only a door is opened".to_owned());
+        fault(step, "the rollback of this plan may only unlock a database".to_owned());
     }
     for step in case.restore.steps() {
-        fault(step, "there is no set to restore".to_owned());
+        fault(step, "there is no backup to restore".to_owned());
     }
     let door = |steps: &mut dyn Iterator<Item = &Step>| {
         steps
@@ -72,7 +72,7 @@ pub(super) fn law(case: &Case<'_>, faults: &mut Vec<Fault>) {
     };
     for shut in graph.of(ActionKind::ShutDoor) {
         if !shut.owes.as_ref().is_some_and(|key| door(&mut case.undo.steps()).contains(key)) {
-            let text = format!("the door of {} is not opened on the way back", shut.target);
+            let text = format!("the rollback does not unlock {}", shut.target);
             faults.push(broken_whole(FaultCode::LawAdoptedOldOut, text));
         }
     }
@@ -95,7 +95,7 @@ fn starts(
     for shut in graph.of(ActionKind::ShutDoor) {
         let Target::Database(database) = &shut.target else { continue };
         if !graph.any_before(graph.on_database(ActionKind::OpenDoor, database), step) {
-            fault(step, format!("the door of {database} is not open before it"));
+            fault(step, format!("{database} is not unlocked before it"));
         }
     }
 }

@@ -29,7 +29,10 @@ pub(super) fn law(case: &Case<'_>, faults: &mut Vec<Fault>) {
             };
             let drains = bound.version != case.plan.to;
             if !has(ActionKind::Admit) || has(ActionKind::Drain) != drains {
-                let text = format!("{member} does not pass {} as its version asks", balancer.0);
+                let text = format!(
+                    "the drain and admit steps of {member} in {} do not match its version",
+                    balancer.0
+                );
                 faults.push(broken_whole(FaultCode::LawAdoptedWhole, text));
             }
         }
@@ -38,7 +41,7 @@ pub(super) fn law(case: &Case<'_>, faults: &mut Vec<Fault>) {
         if let Target::Member(member) | Target::Balancer(_, member) = &step.target
             && !case.plan.bound.members.contains_key(member)
         {
-            faults.push(broken(FaultCode::LawAdoptedWhole, step, "it is about no member of this plan"));
+            faults.push(broken(FaultCode::LawAdoptedWhole, step, "its target is not a member of this plan"));
         }
     }
 }
@@ -49,17 +52,18 @@ fn new(case: &Case<'_>, member: &MemberName, faults: &mut Vec<Fault>) {
         let about = matches!(&step.target, Target::Member(m) | Target::Balancer(_, m) if m == member);
         let harmless = matches!(step.action.kind(), ActionKind::Prove | ActionKind::Admit);
         if about && (!harmless || step.owes.is_some() || step.settles.is_some()) {
-            let text = format!("{member} has {} already and is only proven and admitted", case.plan.to);
+            let text =
+                format!("{member} already has {} and may only be health-checked and enabled", case.plan.to);
             faults.push(broken(FaultCode::LawAdoptedWhole, step, text));
         }
     }
     if graph.on_member(ActionKind::Prove, member).next().is_none() {
-        faults.push(broken_whole(FaultCode::LawAdoptedWhole, format!("{member} is not proven")));
+        faults.push(broken_whole(FaultCode::LawAdoptedWhole, format!("{member} has no health check")));
     }
     let outs = graph.of(ActionKind::Drain).chain(graph.of(ActionKind::StopService));
     for out in outs {
         if graph.on_member(ActionKind::Prove, member).any(|proof| !graph.before(proof, out)) {
-            let text = format!("{member}, which stays, is not proven before it");
+            let text = format!("{member}, which keeps running, has no health check before it");
             faults.push(broken(FaultCode::LawAdoptedWhole, out, text));
         }
     }

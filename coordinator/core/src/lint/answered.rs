@@ -24,18 +24,23 @@ pub(super) fn law(case: &Case<'_>, faults: &mut Vec<Fault>) {
                 let wanted = usize::from(spec.maintenance.is_some() && !there.is_empty());
                 let found = of(kind).len();
                 if found != wanted {
-                    let text = format!("{balancer} has {found} steps {kind} on one way, not {wanted}");
+                    let text =
+                        format!("{balancer} has {found} {kind} steps in one direction, expected {wanted}");
                     faults.push(broken_whole(FaultCode::LawAnswered, text));
                 }
             }
             for on in of(ActionKind::MaintenanceOn) {
                 for drain in drains.iter().filter(|drain| !graph.before(on, drain)) {
-                    faults.push(broken(FaultCode::LawAnswered, drain, "nobody answers the users yet"));
+                    faults.push(broken(FaultCode::LawAnswered, drain, "the maintenance page is not on yet"));
                 }
             }
             let any: Vec<StepId> = admits.iter().map(|s| s.id).collect();
             for off in of(ActionKind::MaintenanceOff).into_iter().filter(|off| off.after_any != any) {
-                faults.push(broken(FaultCode::LawAnswered, off, "it does not wait for the first admission"));
+                faults.push(broken(
+                    FaultCode::LawAnswered,
+                    off,
+                    "it does not wait until the first member is enabled",
+                ));
             }
             for step in of(ActionKind::MaintenanceOn).into_iter().chain(of(ActionKind::MaintenanceOff)) {
                 let named = match &step.action {

@@ -8,10 +8,6 @@ use crate::{
 
 pub(super) fn law(case: &Case<'_>, faults: &mut Vec<Fault>) {
     for step in case.every_step().filter(|step| step.action.kind() != ActionKind::CleanUp) {
-        faults.push(broken(
-            FaultCode::LawCleanUp,
-            step,
-            "it stands in a plan that removes what rollouts left",
-        ));
+        faults.push(broken(FaultCode::LawCleanUp, step, "it is not allowed in a clean-up plan"));
     }
 }

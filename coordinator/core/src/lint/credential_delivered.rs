@@ -20,8 +20,12 @@ pub(super) fn law(case: &Case<'_>, faults: &mut Vec<Fault>) {
         };
         if spec.door == Door::Login && upgrade.credential == CredentialDelivery::None {
             faults.push(
-                broken(FaultCode::LawCredentialDelivered, step, "the door mints a login, but the tool is told none")
-                    .help("set upgrade.template or upgrade.environment; a door on the database's host, which needs no login, comes with a later version"),
+                broken(
+                    FaultCode::LawCredentialDelivered,
+                    step,
+                    "the lockout creates a temporary login, but the migration tool does not receive it",
+                )
+                .help("pass the login with upgrade.template or upgrade.environment"),
             );
         }
         let said: Vec<&String> = upgrade.command.argv.iter().chain(upgrade.command.env.values()).collect();

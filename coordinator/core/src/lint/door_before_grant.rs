@@ -13,20 +13,20 @@ pub(super) fn law(case: &Case<'_>, faults: &mut Vec<Fault>) {
     for step in graph.steps().filter(|s| s.grant.is_some() || s.irreversible) {
         for database in case.plan.targets.databases.keys() {
             if !graph.any_before(graph.on_database(ActionKind::ShutDoor, database), step) {
-                fault(step, format!("the door of {database} is not shut before it"));
+                fault(step, format!("clients are not locked out of {database} before it"));
             }
         }
     }
     for shut in graph.of(ActionKind::ShutDoor) {
         let Target::Database(database) = &shut.target else { continue };
         if !graph.any_before(graph.on_database(ActionKind::ProveNoWriters, database), shut) {
-            fault(shut, "nobody has looked for unknown clients before it".to_owned());
+            fault(shut, "there is no check for unknown clients before it".to_owned());
         }
     }
     for open in graph.of(ActionKind::OpenDoor) {
         let Target::Database(database) = &open.target else { continue };
         if !graph.any_before(graph.on_database(ActionKind::CloseGrant, database), open) {
-            fault(open, "the grant is not closed before it".to_owned());
+            fault(open, "the temporary login is not revoked before it".to_owned());
         }
     }
 }

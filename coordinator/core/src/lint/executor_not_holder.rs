@@ -36,11 +36,11 @@ pub(super) fn law(case: &Case<'_>, faults: &mut Vec<Fault>) {
         if upgraders.is_empty() {
             faults.push(broken_whole(
                 FaultCode::LawExecutorNotHolder,
-                format!("nobody may upgrade {database}"),
+                format!("no member may migrate {database}"),
             ));
         }
         for member in upgraders.iter().filter(|m| executors.iter().all(|e| e == *m)) {
-            let text = format!("if {member} upgrades {database}, nobody else can work its door");
+            let text = format!("if {member} migrates {database}, no other agent can manage its lockout");
             faults.push(broken_whole(FaultCode::LawExecutorNotHolder, text));
         }
     }

@@ -17,12 +17,12 @@ pub(super) fn law(case: &Case<'_>, faults: &mut Vec<Fault>) {
         {
             let whole = Action::CopyFiles(CopyFiles { ahead: false, ..files.clone() });
             if !graph.of(ActionKind::CopyFiles).any(|late| late.action == whole && graph.before(copy, late)) {
-                fault("no step finishes what is copied ahead");
+                fault("no step completes the advance copy");
             }
             continue;
         }
         if !graph.any_before(graph.on_database(ActionKind::ProveNoWriters, database), copy) {
-            fault("somebody may still write to them");
+            fault("the files may still be written to");
         }
         if graph
             .on_database(ActionKind::UpgradeDatabase, database)

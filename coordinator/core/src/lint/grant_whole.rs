@@ -21,9 +21,12 @@ pub(super) fn law(case: &Case<'_>, faults: &mut Vec<Fault>) {
         if kinds != GROUP {
             let found = kinds.iter().map(|k| k.as_str()).collect::<Vec<_>>().join(", ");
             faults.push(
-                broken_whole(FaultCode::LawGrantWhole, format!("the grant of {database} is not whole"))
-                    .found(if found.is_empty() { "no steps".to_owned() } else { found })
-                    .allowed("mint-credential, admit-holder, upgrade-database, close-grant"),
+                broken_whole(
+                    FaultCode::LawGrantWhole,
+                    format!("the migration of {database} does not have its four steps"),
+                )
+                .found(if found.is_empty() { "no steps".to_owned() } else { found })
+                .allowed("mint-credential, admit-holder, upgrade-database, close-grant"),
             );
         }
         for pair in group.windows(2) {
@@ -45,10 +48,14 @@ pub(super) fn law(case: &Case<'_>, faults: &mut Vec<Fault>) {
             Target::Member(_) | Target::Balancer(_, _) | Target::Maintenance(_) => None,
         };
         if belongs && (step.grant.is_none() || step.grant.as_ref() != target) {
-            faults.push(broken(FaultCode::LawGrantWhole, step, "it is not part of its database's grant"));
+            faults.push(broken(
+                FaultCode::LawGrantWhole,
+                step,
+                "it is not marked as part of its database's migration",
+            ));
         }
         if !belongs && step.grant.is_some() {
-            faults.push(broken(FaultCode::LawGrantWhole, step, "it is no part of a grant"));
+            faults.push(broken(FaultCode::LawGrantWhole, step, "it cannot be part of a migration"));
         }
     }
 }

@@ -155,11 +155,10 @@ pub fn lint(plan: &Plan) -> Report {
 /// A broken law, at a step.
 fn broken(code: FaultCode, step: &Step, text: impl std::fmt::Display) -> Fault {
     Fault::new(code, format!("step {} ({} {}): {text}", step.id, step.action.kind(), step.target))
-        .help("this plan was not made by this planner, or the planner is wrong; do not apply it")
+        .help("the plan was edited, or this is a bug in Lockkeeper; do not apply it")
 }
 
 /// A broken law, of the plan as a whole.
 fn broken_whole(code: FaultCode, text: impl Into<String>) -> Fault {
-    Fault::new(code, text)
-        .help("this plan was not made by this planner, or the planner is wrong; do not apply it")
+    Fault::new(code, text).help("the plan was edited, or this is a bug in Lockkeeper; do not apply it")
 }

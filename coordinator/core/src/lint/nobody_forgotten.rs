@@ -47,7 +47,7 @@ pub(super) fn law(case: &Case<'_>, faults: &mut Vec<Fault>) {
         }
     }
     // Twins: whoever does less than another on its own host was forgotten somewhere.
-    for (counts, way) in [(&forward, "way forward"), (&back, "way back"), (&restored, "restore")] {
+    for (counts, way) in [(&forward, "upgrade"), (&back, "rollback"), (&restored, "restore")] {
         let mut most: BTreeMap<ActionKind, usize> = BTreeMap::new();
         for ((_, kind), count) in counts {
             let known = most.entry(*kind).or_insert(0);
@@ -58,7 +58,7 @@ pub(super) fn law(case: &Case<'_>, faults: &mut Vec<Fault>) {
                 // Some may be asked, or run, what the others are not: a proof that is missing on the way in has its own law.
                 let alike = !matches!(kind, ActionKind::Prove | ActionKind::Run);
                 if alike && counts.get(&(member, *kind)).copied().unwrap_or(0) < *most {
-                    fault(format!("{member} has fewer steps {kind} on the {way} than others"));
+                    fault(format!("{member} has fewer {kind} steps in the {way} than other members"));
                 }
             }
         }
@@ -67,7 +67,7 @@ pub(super) fn law(case: &Case<'_>, faults: &mut Vec<Fault>) {
         if let Target::Member(member) | Target::Balancer(_, member) = &step.target
             && !case.plan.bound.members.contains_key(member)
         {
-            fault(format!("step {} is about {member}, which is no member of this plan", step.id));
+            fault(format!("step {} targets {member}, which is not a member of this plan", step.id));
         }
     }
 }
@@ -80,7 +80,7 @@ pub(super) fn excluded(case: &Case<'_>, faults: &mut Vec<Fault>) {
         let mut chosen =
             plan.policy.upgraders.values().chain(plan.policy.executors.iter().map(|(_, who)| who));
         if plan.bound.members.contains_key(member) || served || chosen.any(|who| who.contains(member)) {
-            let text = format!("{member} is excluded, and the plan counts on it");
+            let text = format!("{member} is excluded, but the plan needs it");
             faults.push(broken_whole(FaultCode::LawNobodyForgotten, text));
         }
     }

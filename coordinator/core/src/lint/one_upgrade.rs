@@ -20,7 +20,7 @@ pub(super) fn law(case: &Case<'_>, faults: &mut Vec<Fault>) {
             let text = if upgrades {
                 "it is not marked as a point of no return"
             } else {
-                "it is no point of no return"
+                "it is wrongly marked as a point of no return"
             };
             faults.push(broken(FaultCode::LawOneUpgrade, step, text));
         }

@@ -20,7 +20,7 @@ fn way(steps: &[Step], first: usize, faults: &mut Vec<Fault>) {
     for (at, step) in steps.iter().enumerate() {
         let place = first + at;
         if usize::try_from(step.id.0).ok() != Some(place) {
-            faults.push(broken(FaultCode::LawOrder, step, format!("it stands at place {place}")));
+            faults.push(broken(FaultCode::LawOrder, step, format!("it is at position {place}")));
         }
         let wrong = |id: &u32| usize::try_from(*id).ok().is_none_or(|id| id < first || id >= place);
         if let Some(bad) =

@@ -26,12 +26,16 @@ pub(super) fn law(case: &Case<'_>, faults: &mut Vec<Fault>) {
     for step in case.undo.steps() {
         match &step.settles {
             Some(key) if !owed.contains(key) => {
-                faults.push(broken(FaultCode::LawOwedUndo, step, format!("{key} is not owed by any step")));
+                faults.push(broken(
+                    FaultCode::LawOwedUndo,
+                    step,
+                    format!("{key} is not changed by any step"),
+                ));
             }
             Some(_) => {}
             None if step.while_owed.as_ref().is_some_and(|key| owed.contains(key)) => {}
             // A step that gives nothing back would never be taken.
-            None => faults.push(broken(FaultCode::LawOwedUndo, step, "it gives nothing back")),
+            None => faults.push(broken(FaultCode::LawOwedUndo, step, "it reverts nothing")),
         }
     }
 }

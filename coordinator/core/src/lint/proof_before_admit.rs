@@ -25,7 +25,7 @@ fn way(graph: &Graph<'_>, faults: &mut Vec<Fault>) {
             faults.push(broken(
                 FaultCode::LawProofBeforeAdmit,
                 admit,
-                format!("{member} is not proven before it"),
+                format!("{member} has no health check before it"),
             ));
         }
     }
@@ -33,17 +33,13 @@ fn way(graph: &Graph<'_>, faults: &mut Vec<Fault>) {
         let empty = matches!(&step.action, Action::Prove(prove) if prove.probes.is_empty())
             || matches!(&step.action, Action::Run(run) if run.done.is_empty() && run.until.is_none());
         if empty {
-            faults.push(broken(
-                FaultCode::LawProofBeforeAdmit,
-                step,
-                "a proof without a probe proves nothing",
-            ));
+            faults.push(broken(FaultCode::LawProofBeforeAdmit, step, "the health check has no probe"));
         }
     }
     for start in graph.of(ActionKind::StartService) {
         let Target::Member(member) = &start.target else { continue };
         if !graph.on_member(ActionKind::Prove, member).any(|proof| graph.before(start, proof)) {
-            faults.push(broken(FaultCode::LawProofBeforeAdmit, start, "nothing proves it"));
+            faults.push(broken(FaultCode::LawProofBeforeAdmit, start, "no health check follows it"));
         }
     }
 }

@@ -14,7 +14,7 @@ pub(super) fn law(case: &Case<'_>, faults: &mut Vec<Fault>) {
         for database in case.plan.targets.databases.keys() {
             if !is_proven(case, database, upgrade) {
                 let text = format!(
-                    "{database} has no backup before it that was taken with nobody writing and proven"
+                    "{database} has no verified backup before it that was taken with all clients stopped"
                 );
                 faults.push(broken(FaultCode::LawBackupBeforeUpgrade, upgrade, text));
             }

@@ -32,7 +32,7 @@ pub(super) fn law(case: &Case<'_>, faults: &mut Vec<Fault>) {
     {
         if let Some(upgrade) = graph.of(ActionKind::CloseGrant).find(|close| !graph.before(close, switch)) {
             let text = format!(
-                "it does not wait for step {}: before it an abort must find the old release",
+                "it does not wait for step {}: until then an abort needs the old release",
                 upgrade.id
             );
             fault(switch, text);
@@ -75,7 +75,7 @@ pub(super) fn law(case: &Case<'_>, faults: &mut Vec<Fault>) {
     {
         for database in case.plan.targets.databases.keys() {
             if !graph.any_before(graph.on_database(ActionKind::OpenDoor, database), start) {
-                fault(start, format!("the door of {database} is not open before it"));
+                fault(start, format!("{database} is not unlocked before it"));
             }
         }
     }

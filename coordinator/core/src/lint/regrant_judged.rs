@@ -14,13 +14,13 @@ pub(super) fn law(case: &Case<'_>, faults: &mut Vec<Fault>) {
         return;
     }
     if policy.approvals == 0 {
-        let text = "it restores a database without a person, and nobody has to approve it";
+        let text = "it restores a database automatically, but the plan requires no approval";
         faults.push(broken_whole(FaultCode::LawRegrantJudged, text));
     }
     for step in case.forward.of(ActionKind::UpgradeDatabase) {
         let Action::UpgradeDatabase(upgrade) = &step.action else { continue };
         if upgrade.schema.query.is_empty() || upgrade.schema.before.is_empty() {
-            let text = "nothing tells whether a restore brings its schema back";
+            let text = "there is no schema version to verify a restore against";
             faults.push(broken(FaultCode::LawRegrantJudged, step, text));
         }
     }

@@ -25,11 +25,11 @@ pub(super) fn law(case: &Case<'_>, faults: &mut Vec<Fault>) {
         let Target::Database(database) = &restore.target else { continue };
         let shut = graph.on_database(ActionKind::ShutDoor, database).find(|shut| graph.before(shut, restore));
         match shut {
-            None => fault(restore, format!("the door of {database} is not shut before it")),
+            None => fault(restore, format!("clients are not locked out of {database} before it")),
             Some(shut)
                 if !graph.any_before(graph.on_database(ActionKind::ProveNoWriters, database), shut) =>
             {
-                fault(shut, format!("nobody is proven to write to {database} before it"));
+                fault(shut, format!("{database} is not checked for connected clients before it"));
             }
             Some(_) => {}
         }

@@ -20,11 +20,7 @@ pub(super) fn law(case: &Case<'_>, faults: &mut Vec<Fault>) {
     members(case, faults);
     let given: BTreeSet<&OwedKey> = case.restore.steps().filter_map(|s| s.settles.as_ref()).collect();
     for step in case.forward.steps().filter(|s| s.owes.as_ref().is_some_and(|key| !given.contains(key))) {
-        faults.push(broken(
-            FaultCode::LawRestoreWhole,
-            step,
-            "what it changes is not given back by the restore",
-        ));
+        faults.push(broken(FaultCode::LawRestoreWhole, step, "the restore does not revert its change"));
     }
     for step in case.restore.steps() {
         let belongs = matches!(
@@ -46,7 +42,7 @@ pub(super) fn law(case: &Case<'_>, faults: &mut Vec<Fault>) {
                 | ActionKind::Run
         );
         if !belongs || step.grant.is_some() {
-            faults.push(broken(FaultCode::LawRestoreWhole, step, "it has no place in a restore"));
+            faults.push(broken(FaultCode::LawRestoreWhole, step, "it is not allowed in a restore"));
         }
     }
     for step in case.forward.steps().chain(case.undo.steps()) {
@@ -79,7 +75,7 @@ fn databases(case: &Case<'_>, faults: &mut Vec<Fault>) {
             })
             .collect();
         if restored.len() != 1 || restored.iter().any(|set| !proven.contains(set)) {
-            let text = format!("{database} is not restored once from the set that was proven");
+            let text = format!("{database} is not restored exactly once from the verified backup");
             faults.push(broken_whole(FaultCode::LawRestoreWhole, text).found(restored.join(", ")));
         }
     }

@@ -23,7 +23,7 @@ pub(super) fn law(case: &Case<'_>, faults: &mut Vec<Fault>) {
     floor(case, faults);
     for step in case.every_step() {
         if matches!(step.target, Target::Database(_)) || step.grant.is_some() || step.irreversible {
-            faults.push(broken(FaultCode::LawRolling, step, "a rolling plan does nothing at a database"));
+            faults.push(broken(FaultCode::LawRolling, step, "a rolling plan may not change a database"));
         }
         if step.phase != Phase::Before {
             faults.push(broken(FaultCode::LawRolling, step, "a rolling plan has no outage"));
@@ -44,7 +44,7 @@ pub(super) fn law(case: &Case<'_>, faults: &mut Vec<Fault>) {
                 _ => false,
             };
             if wrong {
-                faults.push(broken(FaultCode::LawRolling, step, format!("it is not about {version}")));
+                faults.push(broken(FaultCode::LawRolling, step, format!("it is not for version {version}")));
             }
         }
     }
@@ -55,7 +55,7 @@ pub(super) fn law(case: &Case<'_>, faults: &mut Vec<Fault>) {
 /// The floor is said, and whoever is taken out leaves enough others in.
 fn floor(case: &Case<'_>, faults: &mut Vec<Fault>) {
     let Some(floor) = case.plan.policy.capacity_floor else {
-        faults.push(broken_whole(FaultCode::LawRolling, "a rolling plan says no capacity floor"));
+        faults.push(broken_whole(FaultCode::LawRolling, "the rolling plan has no capacity floor"));
         return;
     };
     for (balancer, spec) in &case.plan.targets.balancers {
@@ -74,7 +74,11 @@ fn one_at_a_time(graph: &Graph<'_>, faults: &mut Vec<Fault>) {
             (Some(serial), Target::Member(m) | Target::Balancer(_, m)) if serial.member == *m => {
                 runs.insert(&serial.run);
                 if serial.first.is_some() {
-                    faults.push(broken(FaultCode::LawRolling, step, "there is no upgrader to go first"));
+                    faults.push(broken(
+                        FaultCode::LawRolling,
+                        step,
+                        "there is no migrating node to go first",
+                    ));
                 }
             }
             (_, _) => {
@@ -83,8 +87,10 @@ fn one_at_a_time(graph: &Graph<'_>, faults: &mut Vec<Fault>) {
         }
     }
     if runs.len() > 1 {
-        faults
-            .push(broken_whole(FaultCode::LawRolling, "members pass in runs that do not know of each other"));
+        faults.push(broken_whole(
+            FaultCode::LawRolling,
+            "members are in separate sequences, which could overlap",
+        ));
     }
 }
 
@@ -108,7 +114,7 @@ fn passes_whole(case: &Case<'_>, graph: &Graph<'_>, member: &MemberName, faults:
         if of(kind).is_empty() {
             faults.push(broken_whole(
                 FaultCode::LawRolling,
-                format!("{member} has no step {kind} on one of the ways"),
+                format!("{member} has no {kind} step in the upgrade or in the rollback"),
             ));
         }
     }
@@ -176,7 +182,7 @@ fn back(case: &Case<'_>, faults: &mut Vec<Fault>) {
     for step in graph.steps() {
         let (Target::Member(member) | Target::Balancer(_, member)) = &step.target else { continue };
         if !step.while_owed.as_ref().is_some_and(|key| owed.contains(&(key, member))) {
-            faults.push(broken(FaultCode::LawRolling, step, "it would touch a member that is not out"));
+            faults.push(broken(FaultCode::LawRolling, step, "it would change a member that is not drained"));
         }
     }
     for stop in graph.of(ActionKind::StopService) {

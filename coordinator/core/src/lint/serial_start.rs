@@ -23,7 +23,7 @@ fn way(case: &Case<'_>, graph: &Graph<'_>, forward: bool, faults: &mut Vec<Fault
         };
         runs.insert(&serial.run);
         if serial.together && (!forward || serial.first.is_none()) {
-            let text = "members could start at the same time before the upgrader is proven";
+            let text = "members could start together before the migrating node passes its health check";
             faults.push(broken(FaultCode::LawSerialStart, start, text));
         }
         let own_proof = graph.on_member(ActionKind::Prove, &serial.member).any(|proof| {
@@ -34,7 +34,7 @@ fn way(case: &Case<'_>, graph: &Graph<'_>, forward: bool, faults: &mut Vec<Fault
             faults.push(broken(
                 FaultCode::LawSerialStart,
                 start,
-                "the next member could start before it is proven",
+                "the next member could start before this one passes its health check",
             ));
         }
         let upgrades = case
@@ -46,14 +46,14 @@ fn way(case: &Case<'_>, graph: &Graph<'_>, forward: bool, faults: &mut Vec<Fault
                 faults.push(broken(
                     FaultCode::LawSerialStart,
                     start,
-                    "nobody is elected, so nobody is first",
+                    "there is no migrating node to start first",
                 ));
             }
         } else if forward && !case.plan.targets.databases.is_empty() && !upgrades {
             faults.push(broken(
                 FaultCode::LawSerialStart,
                 start,
-                "the elected upgrader is not the first to start",
+                "the migrating node is not the first to start",
             ));
         }
     }
@@ -63,7 +63,7 @@ fn way(case: &Case<'_>, graph: &Graph<'_>, forward: bool, faults: &mut Vec<Fault
         faults.push(broken(
             FaultCode::LawSerialStart,
             start,
-            "members start in runs that do not know of each other",
+            "members start in separate sequences, which could overlap",
         ));
     }
     for step in graph.steps() {
@@ -73,7 +73,7 @@ fn way(case: &Case<'_>, graph: &Graph<'_>, forward: bool, faults: &mut Vec<Fault
             faults.push(broken(
                 FaultCode::LawSerialStart,
                 step,
-                format!("it is in the run of {}", serial.member),
+                format!("it is in the sequence of {}", serial.member),
             ));
         }
     }

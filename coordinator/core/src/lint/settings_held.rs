@@ -27,7 +27,8 @@ pub(super) fn law(case: &Case<'_>, faults: &mut Vec<Fault>) {
         for back in case.forward.on_member(ActionKind::RestoreSetting, member) {
             let again = case.restore.on_member(ActionKind::ChangeSetting, member);
             if !case.restore.any_before(again.filter(|change| change.owes == back.settles), stop) {
-                let text = format!("what step {} gives back is not changed again before it", back.id);
+                let text =
+                    format!("the setting that step {} reverts is not changed again before it", back.id);
                 faults.push(broken(FaultCode::LawSettingsHeld, stop, text));
             }
         }
@@ -42,7 +43,7 @@ pub(super) fn law(case: &Case<'_>, faults: &mut Vec<Fault>) {
                     .any(|proof| graph.before(start, proof) && graph.before(proof, back))
             };
             if let Some(start) = graph.of(ActionKind::StartService).find(|start| !is_proven(start)) {
-                let text = format!("{} is not proven before it", start.target);
+                let text = format!("{} has no health check before it", start.target);
                 faults.push(broken(FaultCode::LawSettingsHeld, back, text));
             }
         }

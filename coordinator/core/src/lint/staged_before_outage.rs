@@ -13,7 +13,7 @@ pub(super) fn law(case: &Case<'_>, faults: &mut Vec<Fault>) {
     for out in &outs {
         if let Some(late) = graph.of(ActionKind::StageRelease).find(|stage| !graph.before(stage, out)) {
             let text = format!(
-                "users are put out before step {} has staged the release on {}",
+                "the outage begins before step {} has staged the release on {}",
                 late.id, late.target
             );
             faults.push(broken(FaultCode::LawStagedBeforeOutage, out, text));

@@ -26,10 +26,12 @@ pub(super) fn law(case: &Case<'_>, faults: &mut Vec<Fault>) {
     });
     let Some(database) = stays else {
         let stray = case.every_step().filter(|step| step.ends_stay);
-        faults.extend(stray.map(|step| broken(FaultCode::LawStayEnds, step, "no first start stays")));
+        faults.extend(
+            stray.map(|step| broken(FaultCode::LawStayEnds, step, "no migrating process stays in service")),
+        );
         return;
     };
-    let close = closing(&case.forward, database, "way forward", faults);
+    let close = closing(&case.forward, database, "upgrade", faults);
     let mut passes: BTreeMap<&MemberName, Vec<&Step>> = BTreeMap::new();
     for step in case.forward.ending_stay().filter(|step| Some(*step) != close) {
         match &step.target {
@@ -47,7 +49,7 @@ pub(super) fn law(case: &Case<'_>, faults: &mut Vec<Fault>) {
 }
 
 fn out_of_place(step: &Step) -> Fault {
-    broken(FaultCode::LawStayEnds, step, "it has no part in the end of a stay")
+    broken(FaultCode::LawStayEnds, step, "it is not part of replacing the migrating process")
 }
 
 /// The step of a way that takes the login away.
@@ -61,7 +63,7 @@ fn closing<'p>(
         |step: &&Step| matches!(&step.action, Action::CloseGrant(close) if close.database == *database);
     let close = graph.ending_stay().find(closes);
     if close.is_none() {
-        let text = format!("on the {way} the first start keeps its login to {database}");
+        let text = format!("in the {way} the migrating process keeps its login to {database}");
         faults.push(broken_whole(FaultCode::LawStayEnds, text));
     }
     close
@@ -84,7 +86,7 @@ fn restart(
         pass.iter().copied().filter(|step| step.action.kind() == kind).map(place).eq(before.map(place))
     };
     if !kinds.eq(RESTART) || !RESTART.into_iter().filter(|kind| *kind != ActionKind::Prove).all(alike) {
-        let text = format!("if {member} upgrades, its service does not take the place of the first start");
+        let text = format!("if {member} migrates, its service does not replace the migrating process");
         let allowed = RESTART.map(ActionKind::as_str).join(", ");
         return faults.push(broken_whole(FaultCode::LawStayEnds, text).allowed(allowed));
     }
@@ -107,9 +109,9 @@ fn restore(graph: &Graph<'_>, database: &DatabaseName, faults: &mut Vec<Fault>) 
     let Some(close) = closing(graph, database, "restore", faults) else { return };
     faults.extend(graph.ending_stay().filter(|step| step.id != close.id).map(out_of_place));
     if !graph.of(ActionKind::StopService).all(|stop| graph.before(stop, close)) {
-        faults.push(broken(FaultCode::LawStayEnds, close, "the first start may still serve"));
+        faults.push(broken(FaultCode::LawStayEnds, close, "the migrating process may still serve users"));
     }
     for quiet in graph.of(ActionKind::ProveNoWriters).filter(|quiet| !graph.before(close, quiet)) {
-        faults.push(broken(FaultCode::LawStayEnds, quiet, "the first start can still log in"));
+        faults.push(broken(FaultCode::LawStayEnds, quiet, "the migrating process can still log in"));
     }
 }

@@ -11,10 +11,10 @@ pub(super) fn law(case: &Case<'_>, faults: &mut Vec<Fault>) {
         let named: BTreeSet<_> =
             case.plan.policy.executors.iter().filter(|(t, _)| *t == target).flat_map(|(_, e)| e).collect();
         if named.is_empty() {
-            faults.push(broken_whole(FaultCode::LawTwoExecutors, format!("nobody may act on {target}")));
+            faults.push(broken_whole(FaultCode::LawTwoExecutors, format!("no agent may manage {target}")));
         } else if named.len() < 2 {
             faults.push(
-                Fault::new(FaultCode::FewExecutors, format!("one agent alone may act on {target}"))
+                Fault::new(FaultCode::FewExecutors, format!("only one agent may manage {target}"))
                     .help("name a second executor in the cluster file"),
             );
         }

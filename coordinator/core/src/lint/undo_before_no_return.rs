@@ -28,7 +28,7 @@ pub(super) fn law(case: &Case<'_>, faults: &mut Vec<Fault>) {
                 | ActionKind::Run
         );
         if !harmless || step.irreversible || step.grant.is_some() {
-            faults.push(broken(FaultCode::LawUndoBeforeNoReturn, step, "it has no place on the way back"));
+            faults.push(broken(FaultCode::LawUndoBeforeNoReturn, step, "it is not allowed in a rollback"));
         }
         let owing = step.settles.as_ref().and_then(|key| owing.get(key));
         if let Some(owing) = owing

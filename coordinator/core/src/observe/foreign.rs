@@ -146,7 +146,7 @@ impl ForeignLock {
 
     /// That the next migration of `database` would break on it, with users out; none of a lock that can end by itself.
     pub fn fault(&self, database: &DatabaseName) -> Option<Fault> {
-        let text = || format!("the migration of {database} would break on a lock that was left");
+        let text = || format!("the migration of {database} would fail on a stale lock");
         self.is_left().then(|| Fault::new(FaultCode::LockLeft, text()).found(self.told()).help(self.remedy()))
     }
 
@@ -166,7 +166,7 @@ impl ForeignLock {
         if !self.since.is_empty() {
             text += &format!(" since {}", self.since);
         }
-        text + &format!("; its holder is {}: {}", self.life.word(), self.proof)
+        text + &format!("; its owner is {}: {}", self.life.word(), self.proof)
     }
 
     /// The next step with its SQL, on one line.

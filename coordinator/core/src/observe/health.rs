@@ -91,10 +91,10 @@ impl Fault {
     /// Of these members only the installed version is known.
     pub fn release_unknown(members: &[&str]) -> Self {
         let text = format!(
-            "nothing tells which release runs on {}; only the installed one is known",
+            "cannot tell which release is running on {}; only the installed one is known",
             members.join(", ")
         );
         Fault::new(FaultCode::ReleaseUnknown, text)
-            .help("let the health check expect {version} in the application's answer")
+            .help("make the health check expect {version} in the application's response")
     }
 }

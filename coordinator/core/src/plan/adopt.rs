@@ -72,7 +72,7 @@ pub(super) fn adoption(input: &PlanInput<'_>, from: &Version) -> Result<Adoption
         let judge = match Build::new(input, from, input.to, None).finished(database) {
             Ok(judge) => judge,
             Err(unfilled) => {
-                let text = format!("how the schema of {database} is read: {unfilled}");
+                let text = format!("cannot build the schema query of {database}: {unfilled}");
                 faults
                     .push(Fault::new(FaultCode::Unfilled, text).help("see [parameters] of the cluster file"));
                 continue;
@@ -98,9 +98,9 @@ pub(super) fn adoption(input: &PlanInput<'_>, from: &Version) -> Result<Adoption
 fn unjudged(database: &DatabaseName) -> Fault {
     Fault::new(
         FaultCode::AdoptUnjudged,
-        format!("nobody can say whether the upgrade of {database} is finished"),
+        format!("cannot determine whether the migration of {database} is complete"),
     )
-    .found("the profile does not say what the schema reads after it")
+    .found("the profile does not give the schema version after the migration")
     .help(
         "set schema.query and schema.after in [parameters], apply the cluster file, then plan --adopt again",
     )
@@ -110,21 +110,19 @@ fn touched(input: &PlanInput<'_>, database: &DatabaseName, reads: &str, after: &
     let to = input.to;
     let help = if new_members(input).is_empty() {
         format!(
-            "if nobody began to upgrade {database}: lockkeeper plan --to {to}, without --adopt; if an upgrade broke \
-             half-way: restore the set that was taken before it, then plan without --adopt"
+            "if the migration of {database} never began: lockkeeper plan --to {to}, without --adopt; if it failed half-way: restore the backup taken before it, then plan without --adopt"
         )
     } else {
         format!(
-            "finish the upgrade of {database} by the vendor's guide, then plan --adopt; or go back by hand: restore the \
-             set that was taken before it, give every member its old release, then lockkeeper plan --to {to}"
+            "finish the migration of {database} by the vendor's guide, then plan --adopt; or roll back by hand: restore the backup taken before it, return every member to its old release, then lockkeeper plan --to {to}"
         )
     };
     Fault::new(
         FaultCode::AdoptTouched,
-        format!("the upgrade of {database} is not finished, so it cannot be adopted"),
+        format!("the migration of {database} is not complete, so it cannot be adopted"),
     )
-    .found(format!("its schema reads {reads:?}"))
-    .allowed(format!("{after:?}, which {to} brings"))
+    .found(format!("schema version {reads:?}"))
+    .allowed(format!("{after:?}, the schema version of {to}"))
     .help(help)
 }
 
@@ -139,15 +137,16 @@ fn left_over(input: &PlanInput<'_>, from: &Version, database: &DatabaseName, aft
     }
     let fault = Fault::new(
         FaultCode::SchemaLeftOver,
-        format!("schema.after is that of {from}: what {database} reads after the upgrade is not known"),
+        format!(
+            "schema.after is that of {from}: the schema version of {database} after the upgrade is unknown"
+        ),
     );
     Some(
         fault
-            .found(format!("{after:?}, with which the last rollout proved {from}"))
-            .allowed(format!("what the schema reads once {to} has upgraded it"))
+            .found(format!("{after:?}, which the last rollout verified for {from}"))
+            .allowed(format!("the schema version after the migration to {to}"))
             .help(
-                "correct schema.after in [parameters], apply the cluster file, then plan again; if both versions have one \
-                 schema, name them together in schema.same (profile generic) or ladder.same_schema",
+                "correct schema.after in [parameters], apply the cluster file, then plan again; if both versions use the same schema, list them together in schema.same (profile generic) or upgrade_paths.same_schema",
             ),
     )
 }
@@ -174,11 +173,10 @@ pub(super) fn check_unfinished(input: &PlanInput<'_>, from: &Version) -> Result<
 
 fn upgraded(input: &PlanInput<'_>, from: &Version, database: &DatabaseName, after: &str) -> Fault {
     let to = input.to;
-    Fault::new(FaultCode::SchemaFinished, format!("{database} is upgraded already, and no member is"))
-        .found(format!("its schema reads {after:?}, which {to} brings; members have {from}"))
+    Fault::new(FaultCode::SchemaFinished, format!("{database} already has the new schema, but no member has the new release"))
+        .found(format!("schema version {after:?}, which belongs to {to}; members have {from}"))
         .help(format!(
-            "is schema.after left from the last upgrade? Correct it first. If it is right: lockkeeper plan --to {to} --adopt \
-             brings the members after it and upgrades no database (also right when the new version needs no upgrade of it)"
+            "if schema.after is left over from the last upgrade, correct it. If it is right: lockkeeper plan --to {to} --adopt upgrades only the members (also use this when the new version needs no migration)"
         ))
 }
 

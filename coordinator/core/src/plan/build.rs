@@ -306,14 +306,14 @@ impl<'a> Build<'a> {
                             format!("the upgrade of {database} would differ between {other} and {member}"),
                         )
                         .found(format!("{:?} and {:?}", c.argv, command.argv))
-                        .allowed("the same command on every member that may be elected")
+                        .allowed("the same command on every member that may migrate")
                         .help("use a path that is the same everywhere instead of {member.…} or {release}"),
                     )));
                 }
             }
         }
         let Some((_, command, credential, until)) = made else {
-            return Err(problem("nobody may upgrade it"));
+            return Err(problem("no member may migrate it"));
         };
         let scope = self.scope().of_database(database);
         let (query, after) = match &self.input.profile.schema {
@@ -365,7 +365,7 @@ impl<'a> Build<'a> {
         }
         // Silence is never success: a proof without a probe proves nothing.
         if probes.is_empty() {
-            return Err(problem("no probe is set, so nothing would be proven"));
+            return Err(problem("the health check has no probe"));
         }
         Ok(probes)
     }

@@ -179,9 +179,9 @@ pub fn check_fresh(plan: &Plan, observed: &Observed) -> Result<(), Report> {
     Err(Report::one(
         Fault::new(
             FaultCode::StalePlan,
-            format!("stale plan: {} is not what was approved", plan.hash.short()),
+            format!("the plan is out of date: {} has changed since it was made", plan.hash.short()),
         )
         .found(found)
-        .help("plan and approve anew"),
+        .help("create and approve a new plan"),
     ))
 }

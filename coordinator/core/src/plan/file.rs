@@ -33,7 +33,7 @@ pub fn read_plan(file: &str, text: &str) -> Result<Plan, Report> {
             Fault::new(FaultCode::PlanFormat, format!("{file} is a plan of another format"))
                 .found(envelope.format.to_string())
                 .allowed(FORMAT.to_string())
-                .help("read it with the Lockkeeper that made it, or plan anew"),
+                .help("read it with the Lockkeeper version that made it, or create a new plan"),
         ));
     }
     let plan: Plan =
@@ -43,7 +43,11 @@ pub fn read_plan(file: &str, text: &str) -> Result<Plan, Report> {
         return Err(altered(file, text, &own));
     }
     if hash(&plan) != plan.hash {
-        let fault = altered_fault(file).found(format!("hash {}, of the content {}", plan.hash, hash(&plan)));
+        let fault = altered_fault(file).found(format!(
+            "the file says hash {}, its content has {}",
+            plan.hash,
+            hash(&plan)
+        ));
         return Err(Report::one(fault));
     }
     Ok(plan)
@@ -73,14 +77,14 @@ fn saved_again(file: &str, text: &str) -> Option<Fault> {
 }
 
 fn altered_fault(file: &str) -> Fault {
-    Fault::new(FaultCode::PlanAltered, format!("plan-altered: {file} is not what Lockkeeper wrote"))
-        .help("plan anew; what was approved is the plan as it was written, to the byte")
+    Fault::new(FaultCode::PlanAltered, format!("plan-altered: {file} was changed after Lockkeeper wrote it"))
+        .help("create a new plan; an approval is valid only for the unchanged file")
 }
 
 /// The first byte that differs from the plan's own rendering.
 fn altered(file: &str, text: &str, own: &str) -> Report {
     let at = text.bytes().zip(own.bytes()).position(|(a, b)| a != b).unwrap_or(text.len().min(own.len()));
-    let mut fault = altered_fault(file).found(format!("byte {at} differs from the plan's own rendering"));
+    let mut fault = altered_fault(file).found(format!("first difference at byte {at}"));
     fault.at = Some(place(file, text, at));
     Report::new(vec![fault], String::new())
 }

@@ -38,15 +38,15 @@ impl LockoutGaps {
 
     pub(super) fn warnings(self) -> impl Iterator<Item = Fault> {
         let all = [
-            (self.during_backup, "during its backup", "put shut-door before backup"),
+            (self.during_backup, "during its backup", "put lock-database before backup"),
             (
                 self.before_switch,
                 "before all members have the new release",
-                "put open-door after switch-release",
+                "put unlock-database after switch-release",
             ),
         ];
         all.into_iter().filter(|(open, ..)| *open).map(|(_, when, order)| {
-            Fault::new(FaultCode::LockoutGap, format!("the database is open {when}"))
+            Fault::new(FaultCode::LockoutGap, format!("clients can connect to the database {when}"))
                 .help(format!("switch off the application's cron jobs and timers, or {order} in the profile"))
         })
     }

@@ -139,9 +139,9 @@ fn has_version(input: &PlanInput<'_>, steps: &[Step]) -> Result<(), Report> {
         .filter(|database| reads_nothing(database))
         .map(|database| {
             Fault::new(FaultCode::SchemaUnread, format!("the schema of {database} has no version"))
-                .found("schema.query answers NULL or an empty text")
-                .allowed("one row with one value that is another one after the upgrade")
-                .help("mend schema.query, apply the cluster file, then plan again")
+                .found("schema.query returns NULL or an empty string")
+                .allowed("one row with one value, which the migration changes")
+                .help("fix schema.query, apply the cluster file, then plan again")
         })
         .collect();
     if faults.is_empty() { Ok(()) } else { Err(Report::new(faults, String::new())) }
@@ -158,12 +158,9 @@ fn can_be_judged(input: &PlanInput<'_>, steps: &[Step]) -> Result<(), Report> {
     });
     let faults: Vec<Fault> = blind
         .map(|database| {
-            Fault::new(
-                FaultCode::RegrantUnjudged,
-                format!("nothing could say that a restore brought {database} back"),
-            )
-            .found("its schema reads nothing")
-            .help("mend schema.query, or choose another policy.on_upgrader_loss")
+            Fault::new(FaultCode::RegrantUnjudged, format!("a restore of {database} could not be verified"))
+                .found("no schema version")
+                .help("fix schema.query, or choose another policy.on_upgrader_loss")
         })
         .collect();
     if faults.is_empty() { Ok(()) } else { Err(Report::new(faults, String::new())) }

@@ -105,9 +105,12 @@ impl Doubts {
         {
             // While it is stopped nobody can say what state a site is in.
             self.say(
-                Fault::new(FaultCode::BadText, "the web server cannot be stopped beside its own sites")
-                    .found(format!("{name:?} among the services"))
-                    .help("name the sites and pools alone, or the service alone"),
+                Fault::new(
+                    FaultCode::BadText,
+                    "the web server cannot be stopped together with its own sites",
+                )
+                .found(format!("{name:?} among the services"))
+                .help("list either the sites and pools, or the service"),
             );
         }
         if !service.sites.is_empty() && service.pools.is_empty() {
@@ -115,7 +118,7 @@ impl Doubts {
                 Fault::new(FaultCode::SitesWithoutPools, "the pools of these sites are not named")
                     .found(service.sites.join(", "))
                     .help(
-                        "name them under `pools`: a stopped site takes no requests, but its processes go on",
+                        "list them under `pools`: a stopped site takes no requests, but its processes keep running",
                     ),
             );
         }
@@ -131,7 +134,7 @@ impl Doubts {
             self.say(
                 Fault::new(FaultCode::ProgramWithBlanks, "a program has blanks in its name")
                     .found(format!("{program:?}"))
-                    .help("give every argument a text of its own: [\"PROGRAM\", \"ARGUMENT\"]"),
+                    .help("make each argument a separate string: [\"PROGRAM\", \"ARGUMENT\"]"),
             );
         }
     }
@@ -140,7 +143,7 @@ impl Doubts {
         for probe in probes {
             match probe {
                 Probe::Http { status, .. } if !STATUS.contains(status) => self.say(
-                    Fault::new(FaultCode::OutOfRange, "no server answers with this HTTP status")
+                    Fault::new(FaultCode::OutOfRange, "not a valid HTTP status")
                         .found(status.to_string())
                         .allowed(format!("{} to {}", STATUS.start(), STATUS.end())),
                 ),

@@ -186,7 +186,7 @@ impl PlanReport {
             stop: match plan.policy.max_failures {
                 0 => "at the first failure".to_owned(),
                 n => {
-                    format!("at failure number {}; a failed step of a grant stops at once", u64::from(n) + 1)
+                    format!("at failure number {}; a failed migration step halts at once", u64::from(n) + 1)
                 }
             },
             owed: forecast::split(plan).0.iter().filter_map(|s| s.owes.clone()).collect(),
@@ -206,7 +206,7 @@ fn floor(plan: &Plan) -> Vec<String> {
     let words = |(name, spec): (&crate::ids::BalancerName, &crate::spec::BalancerSpec)| {
         let all = spec.servers.len();
         format!(
-            "{name}: {} of {all} members stay in, one at a time is out; never fewer than {floor}",
+            "{name}: {} of {all} members keep serving, one at a time is drained; never fewer than {floor}",
             all.saturating_sub(1)
         )
     };
@@ -216,12 +216,12 @@ fn floor(plan: &Plan) -> Vec<String> {
 fn window(plan: &Plan) -> Vec<String> {
     let Some(window) = &plan.policy.window else { return Vec::new() };
     if plan.adopt.is_some() {
-        return vec![format!("{window}; holds nothing back, the point of no return was passed by hand")];
+        return vec![format!("{window}; not enforced, because the database was already migrated by hand")];
     }
-    let last = window.last_start.map(|last| format!(", begun by {last}")).unwrap_or_default();
+    let last = window.last_start.map(|last| format!(", latest start {last}")).unwrap_or_default();
     let past = match plan.strategy {
-        Strategy::Offline => "holds nothing back past the point of no return",
-        Strategy::Rolling => "a member that is out is brought back in at any time",
+        Strategy::Offline => "not enforced after the point of no return",
+        Strategy::Rolling => "a drained member is returned to service even outside it",
     };
     vec![format!("{window}{last}; {past}")]
 }
@@ -233,7 +233,7 @@ fn too_short(plan: &Plan, forecast: Forecast) -> Option<Fault> {
     (forecast.total > room).then(|| {
         let from = window.last_start.unwrap_or(window.start);
         let text = format!(
-            "the forecast is {}, and from {from} to the end of the window are {room}",
+            "the upgrade takes about {}, but the window has only {room} left from {from}",
             forecast.total
         );
         Fault::new(FaultCode::WindowShort, text)
@@ -247,11 +247,11 @@ fn guessed(plan: &Plan, forecast: Forecast) -> Option<Fault> {
     let upgrades = plan.steps.iter().any(|step| step.irreversible);
     (watched && upgrades && plan.bound.rehearsed.is_none()).then(|| {
         let text = format!(
-            "the window relies on an outage of {}, and nobody measured that: estimates know no sizes",
+            "the window assumes an outage of {}, an estimate that ignores the size of your data",
             forecast.outage
         );
         Fault::new(FaultCode::WindowGuessed, text).help(
-            "rehearse on clones and plan with --timings, or leave room for the backup, its proof and copies",
+            "rehearse on clones and plan with --timings, or allow time for the backup, its verification and file copies",
         )
     })
 }
@@ -268,20 +268,29 @@ fn door(plan: &Plan, name: &DatabaseName, spec: &DatabaseSpec) -> String {
     let shut = |step: &&Step| matches!(&step.action, Action::ShutDoor(shut) if shut.database == *name);
     if plan.adopt.is_some() {
         return match plan.steps.iter().find(shut) {
-            Some(_) => format!("{name}: shut until every member is switched; strangers block"),
-            None => format!("{name}: stays open for those that fit the schema; all others are stopped first"),
+            Some(_) => {
+                format!("{name}: locked until every member is switched; unknown clients block the upgrade")
+            }
+            None => format!("{name}: stays open for upgraded members; all others are stopped first"),
         };
     }
     match spec.door {
         Door::Login => {
-            let ledger =
-                if spec.engine.capabilities().transactional_fencing { "" } else { "; ledger: advisory" };
+            let ledger = if spec.engine.capabilities().transactional_fencing {
+                ""
+            } else {
+                "; fencing table: advisory"
+            };
             let sessions = spec.access.upgrade_connections;
             let sessions = sessions.map_or(String::new(), |most| format!(", at most {most} sessions"));
-            format!("{name}: login per grant{sessions}, proven by read-back; strangers block{ledger}")
+            format!(
+                "{name}: the migration gets a temporary login{sessions}; unknown clients block the upgrade{ledger}"
+            )
         }
         Door::PathPerEpoch => {
-            format!("{name}: a file per grant; a thawed holder's writes are diverted, not refused")
+            format!(
+                "{name}: each migration attempt gets its own file; late writes of an earlier one go to the old file"
+            )
         }
     }
 }
@@ -292,18 +301,17 @@ fn loss(plan: &Plan, voters: Option<&[MemberName]>) -> Vec<String> {
         all.push(
             match plan.policy.on_upgrader_loss {
                 OnUpgraderLoss::Halt => {
-                    "upgrader lost: HALT, a person decides (lockkeeper takeover)".to_owned()
+                    "migrating node unreachable: halt until an operator runs lockkeeper takeover".to_owned()
                 }
                 OnUpgraderLoss::RegrantIfUntouched => {
-                    "upgrader lost: another grant if it is proven out and the database is untouched, else HALT"
+                    "migrating node unreachable: lock it out, migrate again if the database is unmodified, else halt"
                         .to_owned()
                 }
                 OnUpgraderLoss::RestoreAndRegrant => {
                     let databases = plan.targets.databases.keys();
                     let ids = databases.flat_map(|name| plan.set_back(name)).map(|step| step.id.to_string());
                     format!(
-                        "upgrader lost: another grant, at most {REGRANTS_MAX} times; a touched database gets its proven set back \
-                         first (steps {})",
+                        "migrating node unreachable: migrate again, at most {REGRANTS_MAX} times; a modified database is restored from the backup first (steps {})",
                         ids.collect::<Vec<_>>().join(", ")
                     )
                 }
@@ -312,18 +320,18 @@ fn loss(plan: &Plan, voters: Option<&[MemberName]>) -> Vec<String> {
     }
     match voters {
         None | Some([]) => {}
-        Some([only]) => all.push(format!("{only} lost: the rollout stops, it is the only voter")),
+        Some([only]) => all.push(format!("{only} unreachable: the rollout stops, it is the only voter")),
         Some(voters) => all.push(format!(
-            "{} of {} voters lost: the rollout stops (lockkeeper recover)",
+            "{} of {} voters unreachable: the rollout stops (lockkeeper recover)",
             voters.len() / 2 + 1,
             voters.len()
         )),
     }
     all.push(match plan.strategy {
-        Strategy::Offline => format!("a member lost for {}: HALT", plan.policy.lost_after),
+        Strategy::Offline => format!("a member unreachable for {}: halt", plan.policy.lost_after),
         Strategy::Rolling => {
             format!(
-                "a member lost for {}: HALT if it had a step, else the others wait for it",
+                "a member unreachable for {}: halt if it was running a step, else wait for it",
                 plan.policy.lost_after
             )
         }
@@ -332,7 +340,7 @@ fn loss(plan: &Plan, voters: Option<&[MemberName]>) -> Vec<String> {
 }
 
 fn needs(plan: &Plan) -> String {
-    let eyes = if plan.policy.four_eyes { " (four eyes)" } else { "" };
+    let eyes = if plan.policy.four_eyes { ", not from the person who applies the plan" } else { "" };
     match plan.policy.approvals {
         0 => "no approval".to_owned(),
         1 => format!("1 approval{eyes}"),

@@ -63,7 +63,7 @@ pub(super) fn fits(input: &PlanInput<'_>) -> Result<(), Report> {
     for member in input.cluster.members.keys() {
         if !balancers.values().any(|spec| spec.servers.contains_key(member)) {
             faults.push(
-                Fault::new(FaultCode::RollingCapacity, format!("{member} is behind no balancer"))
+                Fault::new(FaultCode::RollingCapacity, format!("{member} is not behind a balancer"))
                     .allowed("every member behind a balancer, so that its users go to another one meanwhile")
                     .help("name its server in the cluster file, or plan --strategy offline"),
             );
@@ -98,10 +98,9 @@ pub(super) fn same_schema(input: &PlanInput<'_>, from: &Version) -> Result<(), R
             FaultCode::RollingSchema,
             format!("{from} -> {} may change the schema: members of both versions cannot run at once", input.to),
         )
-        .found(if said.is_empty() { "no versions are said to have one schema".to_owned() } else { said.join("; ") })
-        .allowed("versions that ladder.same_schema of the profile names together")
-        .help("plan --strategy offline; or, if the vendor says that both have one schema, name them together in \
-               schema.same (profile generic) or ladder.same_schema"),
+        .found(if said.is_empty() { "no versions are declared to use the same schema".to_owned() } else { said.join("; ") })
+        .allowed("versions listed together in the profile's upgrade_paths.same_schema")
+        .help("plan --strategy offline; or, if the vendor says that both use the same schema, list them together in schema.same (profile generic) or upgrade_paths.same_schema"),
     ))
 }
 
@@ -109,10 +108,10 @@ pub(super) fn same_schema(input: &PlanInput<'_>, from: &Version) -> Result<(), R
 fn groups(profile: &Profile, input: &PlanInput<'_>) -> Result<Vec<Vec<Version>>, Report> {
     let unreadable = |found: String| {
         Report::one(
-            Fault::new(FaultCode::Unfilled, "the versions that have one schema cannot be read")
+            Fault::new(FaultCode::Unfilled, "the list of versions with the same schema cannot be read")
                 .found(found)
-                .allowed("texts of versions with spaces between them, such as \"26.5.0 26.5.1\"")
-                .help("see schema.same or the profile's ladder.same_schema"),
+                .allowed("strings of space-separated versions, such as \"26.5.0 26.5.1\"")
+                .help("see schema.same or the profile's upgrade_paths.same_schema"),
         )
     };
     let texts = Scope::new(profile, input.cluster).list(&profile.same_schema);

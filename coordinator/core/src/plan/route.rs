@@ -38,31 +38,30 @@ pub(super) fn route(input: &PlanInput<'_>) -> Result<(Vec<Hop>, Version), Report
     }
     if order == Some(Ordering::Less) {
         return Err(Report::one(
-            Fault::new(FaultCode::Downgrade, format!("{to} is below what is installed"))
+            Fault::new(FaultCode::Downgrade, format!("{to} is older than the installed version"))
                 .found(from.to_string())
                 .allowed(format!("a version above {from}"))
-                .help("versions only rise; going back is lockkeeper rollback"),
+                .help("to return to the previous version, use lockkeeper rollback"),
         ));
     }
     let ladder = input.profile.ladder_of(input.cluster).map_err(|fault| Report::one(*fault))?;
     let Some(hops) = ladder.hops(&from, to) else {
         return Err(Report::one(
-            Fault::new(
-                FaultCode::OffLadder,
-                format!("the profile's ladder does not lead from {from} to {to}"),
-            )
-            .allowed(ladder.describe())
-            .help(match input.profile.rungs.as_str() {
-                "" => "choose a version on the ladder".to_owned(),
-                key => format!("choose a version on the ladder, or name the vendor's later ones in {key}"),
-            }),
+            Fault::new(FaultCode::OffLadder, format!("the profile has no upgrade path from {from} to {to}"))
+                .allowed(ladder.describe())
+                .help(match input.profile.rungs.as_str() {
+                    "" => "choose a version that the profile supports".to_owned(),
+                    key => format!(
+                        "choose a version that the profile supports, or add the vendor's later ones to {key}"
+                    ),
+                }),
         ));
     };
     if let [first, _, ..] = hops.as_slice() {
         return Err(Report::one(
             Fault::new(
                 FaultCode::ManyHops,
-                format!("{} hops are needed; this version plans one at a time", hops.len()),
+                format!("{} consecutive upgrades are needed; plan one at a time", hops.len()),
             )
             .found(hops_text(&hops))
             .help(format!("plan --to {} first", first.to)),
@@ -81,9 +80,9 @@ pub(super) fn unsure(input: &PlanInput<'_>, from: &Version) -> Option<Fault> {
     (!said && to.compared(from).is_none()).then(|| {
         Fault::new(
             FaultCode::OrderUnsure,
-            format!("whether {to} is newer than {from} is not sure: their names do not tell"),
+            format!("cannot tell from their names whether {to} is newer than {from}"),
         )
-        .help(format!("approve this plan only if {to} is the newer one; going back is lockkeeper rollback"))
+        .help(format!("approve this plan only if {to} is the newer one; to go back, use lockkeeper rollback"))
     })
 }
 
@@ -117,7 +116,7 @@ fn source(input: &PlanInput<'_>) -> Result<Version, Report> {
             faults.push(
                 Fault::new(
                     FaultCode::DatabaseNotObserved,
-                    format!("nobody could read the database {database}"),
+                    format!("no agent could read the database {database}"),
                 )
                 .help("see lockkeeper check"),
             );
@@ -132,10 +131,10 @@ fn source(input: &PlanInput<'_>) -> Result<Version, Report> {
         let list = |names: &[&MemberName]| names.iter().map(|m| m.as_str()).collect::<Vec<_>>().join(" ");
         let found = versions.iter().map(|(v, names)| format!("{v} on {}", list(names))).collect::<Vec<_>>();
         faults.push(
-            Fault::new(FaultCode::MixedVersions, "members stand at different versions")
+            Fault::new(FaultCode::MixedVersions, "members have different versions")
                 .found(found.join(", "))
                 .allowed(if input.adopt {
-                    "one old version beside the new one"
+                    "at most one old version besides the new one"
                 } else {
                     "one version on all members"
                 })
@@ -145,7 +144,7 @@ fn source(input: &PlanInput<'_>) -> Result<Version, Report> {
                     "bring those to one of the two by the vendor's guide, then plan --adopt".to_owned()
                 } else {
                     format!(
-                        "if somebody began to upgrade by hand: lockkeeper plan --to {} --adopt starts from there",
+                        "if the upgrade was begun by hand: lockkeeper plan --to {} --adopt continues it",
                         input.to
                     )
                 }),

@@ -179,15 +179,15 @@ fn candidates(
     let list = named.iter().map(MemberName::as_str).collect::<Vec<_>>().join(", ");
     if ready == 0 {
         faults.push(
-            Fault::new(FaultCode::NoExecutor, format!("nobody can act on {target}"))
-                .found(format!("named: {list}; none of them answers and can do what is needed"))
+            Fault::new(FaultCode::NoExecutor, format!("no agent can manage {target}"))
+                .found(format!("executors: {list}; each is unreachable or cannot run the required steps"))
                 .help("see lockkeeper members; name others under executors in the cluster file"),
         );
     } else if ready < 2 {
         faults.push(
-            Fault::new(FaultCode::FewExecutors, format!("one agent alone can act on {target}"))
-                .found(format!("named: {list}"))
-                .help("if it is lost, nobody can put back what is owed there until it is back"),
+            Fault::new(FaultCode::FewExecutors, format!("only one agent can manage {target}"))
+                .found(format!("executors: {list}"))
+                .help("while it is down, temporary changes there cannot be reverted"),
         );
     }
     candidates
@@ -229,12 +229,12 @@ fn upgraders(
                 Eligible::Pinned(role) => format!("members with the role {role:?}"),
             };
             faults.push(
-                Fault::new(FaultCode::NobodyMayUpgrade, format!("nobody may upgrade {database}"))
+                Fault::new(FaultCode::NobodyMayUpgrade, format!("no member may migrate {database}"))
                     .found(format!(
-                        "eligible: {found}; door: {}",
+                        "eligible: {found}; lockout managed by: {}",
                         doors.iter().map(MemberName::as_str).collect::<Vec<_>>().join(", ")
                     ))
-                    .allowed("a member that can do upgrade-database while another agent works the door")
+                    .allowed("a member that can run upgrade-database while another agent manages the lockout")
                     .help("name a second executor of this database, or update the agents"),
             );
         }

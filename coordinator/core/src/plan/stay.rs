@@ -51,10 +51,14 @@ pub(super) fn obstacle(input: &PlanInput<'_>) -> Option<String> {
             ActionKind::OpenDoor | ActionKind::SwitchRelease => continue,
             ActionKind::StartService => started = true,
             ActionKind::Prove if started => {}
-            kind => return Some(format!("the profile has {kind} between the upgrade and the admission")),
+            kind => {
+                return Some(format!(
+                    "the profile has {kind} between the migration and the return to the balancer"
+                ));
+            }
         }
         if step.prove.as_ref().is_some_and(|proof| !asks(proof)) {
-            return Some("a proof of the start has neither an http nor a tcp probe".to_owned());
+            return Some("a health check after the start has neither an http nor a tcp probe".to_owned());
         }
     }
     None
@@ -69,7 +73,8 @@ pub(super) fn warning(input: &PlanInput<'_>) -> Option<Fault> {
     };
     let wished = input.strategy == Strategy::Offline && !input.adopt && steps(input).any(wishes);
     let why = wished.then(|| obstacle(input)).flatten()?;
-    let fault = Fault::new(FaultCode::CannotStay, format!("the first start cannot stay in service: {why}"));
+    let fault =
+        Fault::new(FaultCode::CannotStay, format!("the migrating process cannot stay in service: {why}"));
     Some(fault.help("it is stopped and the service is started, which makes the outage longer by one start"))
 }
 

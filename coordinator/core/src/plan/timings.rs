@@ -164,10 +164,10 @@ impl Timings {
             format!("{} from {from} to {to} by profile {profile} ({digest})", strategy.as_str())
         };
         let bound = &plan.bound;
-        Fault::new(FaultCode::TimingsOther, "the timings are not of the way that is planned")
+        Fault::new(FaultCode::TimingsOther, "the timings were measured for a different upgrade")
             .found(way(self.strategy, &self.from, &self.to, &self.profile, &self.profile_digest))
             .allowed(way(plan.strategy, &plan.from, &plan.to, &bound.profile, &bound.profile_digest))
-            .help("rehearse this way on clones, or plan without --timings")
+            .help("rehearse this upgrade on clones, or plan without --timings")
     }
 }
 

@@ -37,7 +37,7 @@ pub(super) fn findings(looks: &Looks) -> Vec<Finding> {
     for (subject, by) in reached.into_iter().filter(|(_, by)| by.len() > 1) {
         let who: Vec<String> =
             by.into_iter().map(|(host, member)| format!("{member} reaches the one on {host}")).collect();
-        let text = format!("not one balancer but {}: {}", who.len(), who.join(", "));
+        let text = format!("this address leads to {} different balancers: {}", who.len(), who.join(", "));
         let remedy =
             "give each an entry of its own in [balancers], with a `tcp://` address that all agents reach";
         all.push(Finding::new(subject, Blocked, code::SEVERAL_BALANCERS, text, remedy));
@@ -53,6 +53,7 @@ fn coded<'a>(subject: &str, told: &'a str, otherwise: &'a str) -> &'a str {
 
 /// One finding for each code, so that skipping one hides no other.
 fn who_could((subject, act): (&str, &str), by: &[Tried<'_>], worst: FindingVerdict) -> Vec<Finding> {
+    let act = crate::wording::check(act);
     let mut unable: BTreeMap<&str, Vec<String>> = BTreeMap::new();
     for (member, seen) in by {
         if let Err(why) = seen {
@@ -61,7 +62,7 @@ fn who_could((subject, act): (&str, &str), by: &[Tried<'_>], worst: FindingVerdi
     }
     match by.first() {
         Some((_, Ok(seen))) if unable.is_empty() => {
-            vec![Finding::passed(subject, format!("{act}: {0} of {0} agents could; {seen}", by.len()))]
+            vec![Finding::passed(subject, format!("{act}: succeeded on {0} of {0} agents; {seen}", by.len()))]
         }
         _ => unable
             .into_iter()

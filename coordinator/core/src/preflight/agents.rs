@@ -23,7 +23,10 @@ pub(super) fn agent(state: &State, spec: &ClusterSpec, looks: &Looks, name: &Mem
     let blocked =
         |code: &str, text: &str, remedy: &str| Some(Finding::new(name.as_str(), Blocked, code, text, remedy));
     if let Some(by) = state.excluded.get(name) {
-        let text = format!("excluded by {}: {}; no plan is about it, and it must stay off", by.by, by.reason);
+        let text = format!(
+            "excluded by {}: {}; plans skip it, and its application must stay stopped",
+            by.by, by.reason
+        );
         let remedy = format!(
             "when it can come back: lockkeeper include {name} --reason R, then lockkeeper plan --adopt"
         );
@@ -69,7 +72,7 @@ pub(super) fn installed(member: &str, version: &str) -> Finding {
 }
 
 pub(super) fn unfinished(subject: &str, text: String) -> Finding {
-    let remedy = format!("run it again; if it stays so, look what keeps {subject} busy");
+    let remedy = format!("run the command again; if this persists, check the load on {subject}");
     Finding::new(subject, Warning, code::UNFINISHED, text, remedy)
 }
 
@@ -85,7 +88,7 @@ pub(super) fn late(looks: &Looks) -> Vec<Finding> {
     }
     let told = waiting.into_iter().map(|((subject, what), (members, waited))| {
         let who = if members == [subject] { String::new() } else { members.join(", ") + ": " };
-        let text = format!("{who}still looking at {what}, {waited} so far");
+        let text = format!("{who}still checking {what}, {waited} so far");
         unfinished(subject, text)
     });
     told.collect()
@@ -95,7 +98,9 @@ pub(super) fn certificates(state: &State, now: LogTime) -> Vec<Finding> {
     const DAY: u64 = 24 * 3_600_000;
     let soon = |expires: LogTime| match expires.0.checked_sub(now.0) {
         None => Some("its certificate has expired".to_owned()),
-        Some(left) => (left < WARN_BELOW.0).then(|| format!("its certificate ends in {} days", left / DAY)),
+        Some(left) => {
+            (left < WARN_BELOW.0).then(|| format!("its certificate expires in {} days", left / DAY))
+        }
     };
     let agents = state.nodes.keys().filter_map(|name| {
         let text =
@@ -107,7 +112,7 @@ pub(super) fn certificates(state: &State, now: LogTime) -> Vec<Finding> {
         person.revoked.is_none() && person.expires.0.saturating_add(WARN_BELOW.0) >= now.0
     });
     let people = people.filter_map(|(name, person)| {
-        let remedy = format!("lockkeeper operator create {name} --role {} makes the next one", person.role?);
+        let remedy = format!("lockkeeper operator create {name} --role {} issues a new one", person.role?);
         Some(Finding::new(format!("operator {name}"), Warning, code::EXPIRES, soon(person.expires)?, remedy))
     });
     agents.chain(people).collect()

@@ -25,7 +25,7 @@ pub fn balancer_states<'a>(
     looks: &'a Looks,
     name: &BalancerName,
 ) -> Result<&'a BTreeMap<MemberName, String>, String> {
-    let mut told: Result<_, String> = Err("no agent that answered looks at it".to_owned());
+    let mut told: Result<_, String> = Err("no reachable agent checks it".to_owned());
     for states in looks.values().filter_map(|look| look.as_ref().ok()?.balancers.get(name)) {
         match states {
             Ok(states) => return Ok(states),
@@ -46,10 +46,10 @@ fn left_out(
     for (member, state) in states.iter().filter(|(m, state)| (*state == "ready") == excluded.contains_key(*m))
     {
         let (text, wished, when) = if excluded.contains_key(member) {
-            (format!("it is excluded, and {name} sends users to it"), "maint", "take it out")
+            (format!("it is excluded, and {name} sends users to it"), "maint", "disable it")
         } else {
-            let text = format!("it is {state} in {name}, and no rollout is under way");
-            (text, "ready", "if nobody wants it out")
+            let text = format!("it is {state} in {name}, and no rollout is running");
+            (text, "ready", "if that is not intended")
         };
         let server = balancer.servers.get(member).map_or(member.as_str(), String::as_str);
         let remedy = match &balancer.kind {
@@ -59,7 +59,7 @@ fn left_out(
             ),
             BalancerKind::Program { .. } => {
                 format!(
-                    "{when}: run the command of [balancers.{name}] with `set {server} {wished}` behind it"
+                    "{when}: run the command of [balancers.{name}] with the arguments `set {server} {wished}`"
                 )
             }
         };
@@ -92,10 +92,10 @@ pub fn nobody_in(looks: &Looks, plan: &Plan) -> Vec<Finding> {
         out.then(|| Finding {
             subject: name.to_string(),
             verdict: FindingVerdict::Blocked,
-            text: "every member was taken out of it by hand, and would be out after the upgrade too"
+            text: "every member was disabled in it by hand, and would stay disabled after the upgrade"
                 .to_owned(),
             code: Word::LeftOut.into(),
-            remedy: "let them in: the rollout takes them out itself. lockkeeper doctor has the commands"
+            remedy: "enable them: the rollout drains them itself. lockkeeper doctor shows the commands"
                 .to_owned(),
         })
     };

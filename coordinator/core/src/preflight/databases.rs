@@ -54,16 +54,18 @@ fn reached(spec: &ClusterSpec, name: &DatabaseName, database: &DatabaseSpec, loo
     let schema = seen.iter().find_map(|seen| Some(&seen.as_ref().ok()?.schema));
     match (schema, seen.iter().find_map(|seen| seen.as_ref().err())) {
         (Some(schema), _) if schema.trim().is_empty() => {
-            problem(Blocked, "LK2062", "schema.query answers NULL or an empty text, no version")
+            problem(Blocked, "LK2062", "schema.query returns NULL or an empty string instead of a version")
         }
         (Some(schema), None) if good > 1 => {
             Finding::passed(name.as_str(), format!("schema {schema}, {good} agents reach it"))
         }
         (Some(schema), None) if is_slow => {
-            Finding::passed(name.as_str(), format!("schema {schema}, one agent has told so far"))
+            Finding::passed(name.as_str(), format!("schema {schema}, only one agent has reported so far"))
         }
         (Some(schema), None) => {
-            let text = format!("schema {schema}; one agent reaches it: losing that one stops a rollout");
+            let text = format!(
+                "schema {schema}; only one agent reaches it, and a rollout stops if that agent fails"
+            );
             Finding::new(name.as_str(), Warning, FaultCode::FewExecutors.to_string(), text, second)
         }
         (Some(schema), Some(why)) => problem(
@@ -72,15 +74,15 @@ fn reached(spec: &ClusterSpec, name: &DatabaseName, database: &DatabaseSpec, loo
             &format!("schema {schema}, but one agent says: {why}"),
         ),
         (None, Some(why)) => problem(Blocked, code_of(why).unwrap_or(code::FAILED), why),
-        (None, None) if is_slow => problem(Warning, code::UNFINISHED, "nobody has told of it so far"),
+        (None, None) if is_slow => problem(Warning, code::UNFINISHED, "no agent has reported on it yet"),
         (None, None) if looks.keys().any(|member| is_executor(spec, &database.executors, member)) => {
-            problem(Blocked, code::NO_ANSWER, "no agent that may look at it answers")
+            problem(Blocked, code::NO_ANSWER, "none of its executors is reachable")
         }
         (None, None) => Finding::new(
             name.as_str(),
             Blocked,
             FaultCode::NoExecutor.to_string(),
-            "no agent may look at it (executors)",
+            "no agent is configured to check it (executors)",
             second,
         ),
     }
@@ -106,8 +108,8 @@ fn locked(name: &DatabaseName, seen: &ForeignLocks) -> Vec<Finding> {
         finding(verdict, format!("{} {}", Word::ForeignLock, lock.told()), lock.remedy())
     });
     let unread = seen.unread.iter().map(|why| {
-        let remedy = "let the administrator's login read it, and run it again";
-        finding(Warning, format!("whether it is locked is not known: {why}"), remedy.into())
+        let remedy = "give the administrator's login read access, then run the command again";
+        finding(Warning, format!("cannot determine whether it is locked: {why}"), remedy.into())
     });
     locks.chain(unread).collect()
 }
@@ -132,7 +134,8 @@ pub fn clients(state: &State, spec: &ClusterSpec, looks: &Looks) -> Vec<Finding>
         own.retain(|writer| seen.unstoppable.contains(&writer.login) && !is_dump(writer));
         if !own.is_empty() {
             let text = format!("the lockout cannot stop the login of these sessions: {}", listed(&own));
-            let remedy = "give the application a login of its own that is no superuser; end sessions of administrators";
+            let remedy =
+                "give the application its own login that is not a superuser; close administrators' sessions";
             all.push(Finding::new(name.as_str(), Blocked, code::LOGIN_STAYS, text, remedy));
         }
         all.extend((!unknown.is_empty()).then(|| of_nobody(&hosts, name, &unknown)));
@@ -143,14 +146,18 @@ pub fn clients(state: &State, spec: &ClusterSpec, looks: &Looks) -> Vec<Finding>
 fn of_nobody(hosts: &Addresses, name: &DatabaseName, writers: &[&Writer]) -> Finding {
     if !hosts.untold.is_empty() {
         let names: Vec<&str> = hosts.untold.iter().take(NAMED).map(MemberName::as_str).collect();
-        let text =
-            format!("sessions show addresses, and these hosts have not told theirs: {}", names.join(", "));
-        let remedy = "let those agents answer, with this build of Lockkeeper, and run it again";
+        let text = format!(
+            "cannot identify database clients, because these hosts have not reported their addresses: {}",
+            names.join(", ")
+        );
+        let remedy = "start those agents or update them to this version, then run the command again";
         return Finding::new(name.as_str(), Warning, code::NO_ANSWER, text, remedy);
     }
-    let text = format!("sessions that can write come from no host of the cluster: {}", listed(writers));
-    let remedy = "stop it where it runs; a tool that may stay: infrastructure = [{ login, host, program }] of the database, then \
-                  lockkeeper cluster apply";
+    let text = format!(
+        "unknown clients with write access are connected from outside the cluster: {}",
+        listed(writers)
+    );
+    let remedy = "stop the client; to allow it, add infrastructure = [{ login, host, program }] to the database, then lockkeeper cluster apply";
     Finding::new(name.as_str(), Warning, code::UNKNOWN_CLIENT, text, remedy)
 }
 

@@ -33,7 +33,7 @@ pub fn unseen(looks: &Looks, needs: &Needs) -> Vec<Finding> {
         .flat_map(|(member, look)| look.iter().flat_map(|facts| &facts.late).map(move |late| (member, late)));
     let needed = late.filter(|(_, late)| late.what != Late::RELEASE).filter_map(|(member, late)| {
         let subject = late.subject_on(member);
-        let text = format!("not known to be in order: {member} still looks at {late}");
+        let text = format!("check incomplete: {member} is still checking {late}");
         needs
             .concerns(subject)
             .then(|| Finding { verdict: FindingVerdict::Blocked, ..unfinished(subject, text) })
@@ -58,8 +58,8 @@ pub fn warn(looks: &Looks, plan: &Plan) -> Vec<Fault> {
     let held = locks(looks, plan).filter_map(|(name, lock)| lock.obstacle(name));
     let silent = plan.targets.balancers.keys().filter_map(|name| {
         let why = silence(looks, name)?;
-        let text = format!("{name} cannot be asked now, and nobody could be taken out of it");
-        let help = "put it in order before lockkeeper apply; lockkeeper check looks again";
+        let text = format!("{name} cannot be queried now, so no member could be drained");
+        let help = "fix this before lockkeeper apply; verify with lockkeeper check";
         Some(Fault::new(FaultCode::InTheWay, text).found(why).help(help.to_owned()))
     });
     held.chain(silent).collect()
@@ -119,8 +119,8 @@ pub fn trials(plan: &Plan, known: &TrialHistory, now: LogTime, required: bool) -
         match objection {
             TrialObjection::UnderWay(on) => blocked(
                 code::TRIAL_RUNS,
-                format!("a trial of its upgrade is under way on {on}"),
-                "wait for its end, or break it off with Ctrl-C where it was begun",
+                format!("a trial of its upgrade is running on {on}"),
+                "wait for it to end, or press Ctrl-C where it was started",
             ),
             TrialObjection::Failed { on, told } => blocked(
                 code::TRIAL_FAILED,

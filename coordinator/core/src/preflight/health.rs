@@ -18,7 +18,8 @@ pub(super) fn failing(sightings: &BTreeMap<MemberName, Sighting>) -> Vec<Finding
     let nobody_serves = all.iter().all(|(_, health)| health.state.is_failure());
     let verdict = if nobody_serves { FindingVerdict::Blocked } else { FindingVerdict::Warning };
     let failing = all.into_iter().filter(|(_, health)| health.state.is_failure()).map(|(member, health)| {
-        let text = format!("its application did not serve {} s ago: {}", health.age.0 / 1000, health.text);
+        let text =
+            format!("its application failed the health check {} s ago: {}", health.age.0 / 1000, health.text);
         let remedy =
             "read the application's log and start it; after a bad upgrade: lockkeeper rollback --reason TEXT";
         Finding::new(member.as_str(), verdict, Word::MemberFailed, text, remedy)

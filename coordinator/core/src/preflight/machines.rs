@@ -26,28 +26,30 @@ pub(super) fn look(seen: &Seen<'_>, findings: &mut Vec<Finding>, unseen: &mut Ve
                     machine(name.as_str(), facts, (&seen.stamp.source, seen.asked), findings, unseen)
                 }
                 None if !facts.late.is_empty() => {
-                    unseen.push(format!("{name}: clock, room and identity; its agent still looks"));
+                    unseen
+                        .push(format!("{name}: clock, disk space and identity; its agent is still checking"));
                 }
                 None => unseen.push(format!(
-                    "{name}: clock, room and identity; its build ({}) does not tell",
+                    "{name}: clock, disk space and identity; its version ({}) does not report them",
                     node.agent_version
                 )),
             },
             Some(Err(_)) => {
-                unseen.push(format!("{name}: clock, room and identity; its agent does not answer"))
+                unseen.push(format!("{name}: clock, disk space and identity; its agent does not answer"))
             }
             None => {}
         }
         if !seen.state.trust.certificates.contains_key(name) {
-            unseen.push(format!("{name}: until when its certificate is valid; it has not said yet"));
+            unseen.push(format!("{name}: certificate expiry; not reported yet"));
         }
         copies(seen, name, findings);
         if let Some(opening) = seen.state.guard_openings.get(name)
             && opening.counts(seen.asked.1.0.max(opening.opened))
         {
-            let text = format!("{} opened its boot guard: {}", opening.by, opening.reason);
-            let remedy =
-                format!("it shuts by itself; earlier: rm guard-open.json in the data directory of {name}");
+            let text = format!("{} overrode its boot guard: {}", opening.by, opening.reason);
+            let remedy = format!(
+                "the override expires by itself; to end it now: rm guard-open.json in the data directory of {name}"
+            );
             findings.push(Finding::new(name.as_str(), FindingVerdict::Warning, "", text, remedy));
         }
     }
@@ -64,8 +66,8 @@ fn twins(seen: &Seen<'_>, findings: &mut Vec<Finding>) {
     }
     for names in ids.into_values().filter(|names| names.len() > 1) {
         let names = names.join(", ");
-        let text = format!("{names} have the same /etc/machine-id: they were made from one disk");
-        let remedy = "on all but one: lockkeeper explain LK6216 says how it gets an id of its own";
+        let text = format!("{names} have the same /etc/machine-id: they were cloned from one image");
+        let remedy = "give all but one a new id, see lockkeeper explain LK6216";
         findings.push(Finding::new("machine-id", FindingVerdict::Warning, "LK6216", text, remedy));
     }
 }
@@ -77,7 +79,7 @@ pub fn uncut(looks: &Looks) -> Option<Finding> {
     };
     let names: Vec<String> = looks.iter().filter_map(without).collect();
     let text = format!(
-        "agent.toml has no [isolation] on {}: a copy of such a machine does not cut its own network",
+        "agent.toml has no [isolation] on {}: a clone of such a machine could reach production",
         names.join(", ")
     );
     let remedy = "add the section as in deploy/sample/agent.toml, then systemctl restart lockkeeper";
@@ -91,7 +93,7 @@ fn copies(seen: &Seen<'_>, name: &MemberName, findings: &mut Vec<Finding>) {
         let ago = |at: u64| seen.asked.1.0.saturating_sub(at) / 60_000;
         let place = if copy.address.is_empty() { "an unknown address" } else { &copy.address };
         let text = format!(
-            "a copy of its machine runs at {place}: heard of first {} min ago, last {} min ago",
+            "a copy of its machine runs at {place}: first seen {} min ago, last seen {} min ago",
             ago(copy.since),
             ago(copy.last)
         );
@@ -113,13 +115,12 @@ pub fn machine(
     let (source, (asked, answered)) = asker;
     if let Some(weak) = &machine.weak {
         let (code, text) = weak.split_once(": ").unwrap_or(("", weak));
-        let remedy = "let the hypervisor show a SMBIOS UUID or a VM generation id, then enrol it anew: lockkeeper member remove, \
-                      token create, join";
+        let remedy = "make the hypervisor expose a SMBIOS UUID or a VM generation id, then enrol it again: lockkeeper member remove, token create, join";
         findings.push(Finding::new(name, FindingVerdict::Warning, code, text, remedy));
     }
     if let Some(unit) = &machine.ends_steps {
         let text = format!(
-            "a restart of its agent ends what the agent started, also the upgrade of a database: {unit}"
+            "restarting its agent would kill the agent's child processes, including a running migration: {unit}"
         );
         let remedy =
             "set KillMode=process in the [Service] section of the unit, then systemctl daemon-reload";
@@ -150,7 +151,7 @@ pub fn machine(
                 told.push((room.free, room.size));
                 findings.extend(low(name, room));
             }
-            Err(why) => unseen.push(format!("{name}: room on its disks: {why}")),
+            Err(why) => unseen.push(format!("{name}: disk space: {why}")),
         }
     }
 }
@@ -168,7 +169,7 @@ fn low(name: &str, room: &Room) -> Option<Finding> {
         room.directory
     );
     let remedy = format!(
-        "on {name}: df -h {0}; du -xhd1 {0}; sets that may go: lockkeeper backup list",
+        "on {name}: df -h {0}; du -xhd1 {0}; to find old backups: lockkeeper backup list",
         room.directory
     );
     Some(Finding::new(name, verdict, Word::DiskLow, text, remedy))

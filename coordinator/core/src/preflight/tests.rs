@@ -55,7 +55,7 @@ fn a_foreign_lock_blocks_unless_it_may_be_daily_work() {
         let told: Vec<&Finding> = all.iter().filter(|f| f.code == "foreign-lock").collect();
         assert_eq!(told.iter().map(|f| f.verdict).collect::<Vec<_>>(), [wanted, FindingVerdict::Warning]);
         let held = format!(
-            "foreign-lock {}: table t, held by web1 since today; its holder is {}: so it is",
+            "foreign-lock {}: table t, held by web1 since today; its owner is {}: so it is",
             tool.word(),
             life.word()
         );
@@ -67,7 +67,7 @@ fn a_foreign_lock_blocks_unless_it_may_be_daily_work() {
 fn a_version_that_no_plan_can_use_is_told_with_its_character() {
     assert_eq!(agents::installed("n1", "20_1"), Finding::passed("n1", "answers, application 20_1"));
     let Finding { verdict, text, code, .. } = agents::installed("n1", "2021.1 SU1");
-    assert!(verdict == FindingVerdict::Blocked && text.contains("a blank may not stand in it"), "{text}");
+    assert!(verdict == FindingVerdict::Blocked && text.contains("it contains a space"), "{text}");
     assert_eq!(code, "LK1102");
 }
 
@@ -86,7 +86,7 @@ fn an_act_is_good_when_every_agent_could_and_names_whoever_could_not() {
         acts(looks, &mut |subject, verdict, text| all.push((subject, verdict, text)));
         all
     };
-    let good = "end a session: 2 of 2 agents could; ended".to_owned();
+    let good = "end a session: succeeded on 2 of 2 agents; ended".to_owned();
     assert_eq!(said(&looks), [("main".into(), FindingVerdict::Good, good)]);
     looks.insert(name("n2"), tried(Err("LK5217: not allowed")));
     let bad = "end a session: n2: LK5217: not allowed".to_owned();
@@ -157,22 +157,22 @@ fn who_is_slow_is_told_with_what_it_looks_at() {
         let of = all.iter().filter(|finding| finding.subject == subject);
         of.map(|finding| (finding.verdict, finding.text.as_str())).collect::<Vec<_>>()
     };
-    let slow = (FindingVerdict::Warning, "still looking at its version, 34 s so far");
+    let slow = (FindingVerdict::Warning, "still checking its version, 34 s so far");
     assert_eq!(told(member.as_str()), [slow]);
-    let text = format!("{member}: still looking at the schema, 34 s so far");
+    let text = format!("{member}: still checking the schema, 34 s so far");
     assert_eq!(
         told(database.as_str()),
-        [(FindingVerdict::Warning, "nobody has told of it so far"), (FindingVerdict::Warning, text.as_str())]
+        [
+            (FindingVerdict::Warning, "no agent has reported on it yet"),
+            (FindingVerdict::Warning, text.as_str())
+        ]
     );
     // Where nobody answers, the cluster file is not to blame.
     let away = |member: &MemberName| (member.clone(), Err("LK4012: cannot connect".to_owned()));
     let looks: Looks = spec.members.keys().chain(spec.witnesses.keys()).map(away).collect();
     let all = findings(&state, &spec, &looks, LogTime(0));
     let of = all.iter().find(|finding| finding.subject == database.as_str()).unwrap();
-    assert_eq!(
-        (of.text.as_str(), of.code.as_str()),
-        ("no agent that may look at it answers", code::NO_ANSWER)
-    );
+    assert_eq!((of.text.as_str(), of.code.as_str()), ("none of its executors is reachable", code::NO_ANSWER));
 }
 
 /// Whoever has no rules for an isolation was not asked, and is not told of.
@@ -191,7 +191,7 @@ fn a_machine_that_could_not_be_isolated_is_a_warning() {
     let mut looks: Looks = [(name("n1"), tried(None))].into();
     assert!(said(&looks).is_empty());
     looks.insert(name("n2"), tried(Some(Ok("taken"))));
-    let good = "check its rules: 1 of 1 agents could; taken".to_owned();
+    let good = "check its rules: succeeded on 1 of 1 agents; taken".to_owned();
     assert_eq!(said(&looks), [("isolation".into(), FindingVerdict::Good, good)]);
     looks.insert(name("n3"), tried(Some(Err("LK5601: not root"))));
     let bad = "check its rules: n3: LK5601: not root".to_owned();

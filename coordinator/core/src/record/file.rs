@@ -120,14 +120,14 @@ pub fn parse(text: &str) -> Result<Script, RecordFault> {
     for (at, raw) in text.split_inclusive('\n').enumerate() {
         let line = at + 1;
         if end.is_some() {
-            return Err(fault(line, "something stands behind the last line"));
+            return Err(fault(line, "there is data after the last line"));
         }
         let parsed: Line =
             serde_json::from_slice(raw.trim_end().as_bytes()).map_err(|e| fault(line, &e.to_string()))?;
         match parsed {
             Line::Head(head) if at == 0 => {
                 if head.record != FORMAT {
-                    let reason = format!("format {}, this build knows {FORMAT}", head.record);
+                    let reason = format!("format {}, this version supports {FORMAT}", head.record);
                     return Err(fault(line, &reason));
                 }
                 script = Some((head, None));
@@ -157,10 +157,7 @@ pub fn parse(text: &str) -> Result<Script, RecordFault> {
                     ));
                 }
                 if (e, d) != (entries.len() as u64, decisions.len() as u64) {
-                    return Err(fault(
-                        line,
-                        "it counts other numbers of entries and decisions than there are",
-                    ));
+                    return Err(fault(line, "the numbers of entries and decisions do not match the content"));
                 }
                 end = Some(());
             }

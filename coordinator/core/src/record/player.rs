@@ -31,7 +31,7 @@ pub enum Difference {
     },
     /// The audit the node wrote at the time differs.
     #[error(
-        "LK3612: applying entry {index} ({what}) gives another answer or another history than it did at the time: audit {found}, then {expected}"
+        "LK3612: replaying entry {index} ({what}) gives a different result: audit {found}, recorded {expected}"
     )]
     Audit {
         /// Where.
@@ -44,9 +44,7 @@ pub enum Difference {
         found: String,
     },
     /// The state differs.
-    #[error(
-        "LK3613: after entry {index} ({what}) the state is another one: digest {found}, recorded {expected}"
-    )]
+    #[error("LK3613: after entry {index} ({what}) the state differs: digest {found}, recorded {expected}")]
     State {
         /// Where.
         index: LogIndex,
@@ -58,7 +56,7 @@ pub enum Difference {
         found: Digest,
     },
     /// The leader decides otherwise.
-    #[error("LK3614: after entry {after} the leader decides otherwise: {found}, recorded {expected}")]
+    #[error("LK3614: after entry {after} the leader decides differently: {found}, recorded {expected}")]
     Decision {
         /// After which entry.
         after: LogIndex,
@@ -69,7 +67,7 @@ pub enum Difference {
     },
     /// The state the node held at the end is not the one its log leads to.
     #[error(
-        "LK3615: the node held another state at the end, entry {index}, than its log leads to: digest {expected}, played {found}"
+        "LK3615: the node's final state, at entry {index}, does not match its log: digest {expected}, replayed {found}"
     )]
     Live {
         /// Where.

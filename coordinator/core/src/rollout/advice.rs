@@ -64,7 +64,7 @@ impl From<Choice> for Advice {
     fn from(choice: Choice) -> Self {
         let (words, effect) = match &choice {
             Choice::Retry { step } => (format!("retry {step}"), "run the step again"),
-            Choice::Resume => ("resume".to_owned(), "go on"),
+            Choice::Resume => ("resume".to_owned(), "continue the rollout"),
             Choice::Abort => ("abort".to_owned(), "revert the temporary changes"),
             Choice::Rollback { .. } => ("rollback".to_owned(), "return to the old release"),
             Choice::AcceptLoss { rows } => {
@@ -86,18 +86,18 @@ impl From<Choice> for Advice {
             }
             Choice::Exclude { member, powered_off } => {
                 let off = if *powered_off { " --powered-off" } else { "" };
-                (format!("exclude {member}{off} --reason R"), "go on without it")
+                (format!("exclude {member}{off} --reason R"), "continue without it")
             }
             Choice::ExcludeBalancer { balancer } => {
-                (format!("exclude --balancer {balancer} --reason R"), "go on without it")
+                (format!("exclude --balancer {balancer} --reason R"), "continue without it")
             }
             Choice::RemoveMember { member } => {
-                (format!("member remove {member} --reason R"), "go on without it")
+                (format!("member remove {member} --reason R"), "continue without it")
             }
             Choice::AcceptOwed { key } => {
-                (format!("owed accept {key} --reason R"), "end without reverting it")
+                (format!("owed accept {key} --reason R"), "finish without reverting it")
             }
-            Choice::Cancel { step } => (format!("cancel {step}"), "end the step now, as failed"),
+            Choice::Cancel { step } => (format!("cancel {step}"), "stop the step and mark it as failed"),
             Choice::Logs { step } => (format!("logs {step}"), "show the full output"),
             Choice::Manual => (String::new(), ""),
         };
@@ -127,7 +127,7 @@ pub(super) fn manual(what: impl Into<String>) -> Advice {
 impl fmt::Display for Advice {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let then = if self.first.is_empty() || self.command.is_empty() { "" } else { ", then " };
-        write!(f, "{}{then}{}{}", self.first, if self.admin { "an admin may: " } else { "" }, self.command)
+        write!(f, "{}{then}{}{}", self.first, if self.admin { "as admin: " } else { "" }, self.command)
     }
 }
 

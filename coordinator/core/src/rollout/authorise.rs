@@ -181,8 +181,7 @@ fn not_derived(plan: &Plan, mut differences: Vec<String>) -> Refusal {
     if differences.is_empty() {
         differences.push("its header or the order of its steps differs".to_owned());
     }
-    let message =
-        format!("plan {} does not follow from the cluster file and profile in force", plan.hash.short());
+    let message = format!("plan {} does not match the current cluster file and profile", plan.hash.short());
     Refusal::NotDerived(Report::one(
         Fault::new(FaultCode::PlanNotDerived, message)
             .found(differences.join("; "))

@@ -49,7 +49,7 @@ impl Inventory {
             }
         }
         for place in &known.unfinished {
-            let text = format!("the files that were copied ahead for {place} stay");
+            let text = format!("the files copied in advance for {place} are kept");
             let help = "remove the hidden directory *.lockkeeper-copying beside it by hand";
             known.stays.push(Fault::new(FaultCode::CleanUpLeaves, text).help(help));
         }
@@ -95,11 +95,11 @@ impl Inventory {
             }
             Action::RestoreDatabase(restored) => {
                 let (id, database) = (rollout.id, &restored.database);
-                let text = format!("the failed {database} that rollout {id} set aside stays");
+                let text = format!("the failed copy of {database} that rollout {id} renamed is kept");
                 let seen = evidence.lines().last().unwrap_or_default();
                 self.stays.push(
                     Fault::new(FaultCode::CleanUpLeaves, text)
-                        .help(format!("drop it by hand when nobody needs it; {seen}")),
+                        .help(format!("drop it by hand when it is no longer needed; {seen}")),
                 );
             }
             Action::CleanUp(gone) => self.forget(by, &gone.directory),
@@ -121,7 +121,7 @@ impl Inventory {
 fn accepted(state: &State) -> Result<&Rollout, Report> {
     let refused = |found: String| {
         Report::one(
-            Fault::new(FaultCode::CleanUpTooEarly, "what rollouts left may still be needed")
+            Fault::new(FaultCode::CleanUpTooEarly, "old releases and backups may still be needed")
                 .found(found)
                 .allowed("the last rollout is completed, and no member is excluded")
                 .help("see lockkeeper history and lockkeeper members"),
@@ -136,7 +136,7 @@ fn accepted(state: &State) -> Result<&Rollout, Report> {
     match state.history.iter().rev().find(|rollout| !rollout.plan.is_clean_up()) {
         Some(last) if matches!(last.status(), Status::Completed { .. }) => Ok(last),
         Some(last) => Err(refused(format!("rollout {}, the last one, is {}", last.id, last.status().word()))),
-        None => Err(refused("the log knows of no rollout".to_owned())),
+        None => Err(refused("no rollout is recorded".to_owned())),
     }
 }
 
@@ -174,7 +174,7 @@ pub fn make(
     let accepted = accepted(state)?;
     let gone = leftovers(state, &known, accepted);
     if gone.is_empty() {
-        let text = "nothing to do: the log names nothing that rollouts left and nobody needs";
+        let text = "nothing to do: earlier rollouts left nothing that can be removed";
         let mut faults = known.stays;
         faults.push(Fault::new(FaultCode::NothingToDo, text));
         return Err(Report::new(faults, String::new()));
@@ -187,7 +187,7 @@ pub fn make(
     if !unable.is_empty() {
         let fault = |member: &&MemberName| {
             Fault::new(FaultCode::ActionNotAnnounced, format!("{member}'s agent cannot remove anything"))
-                .help("allow clean-up in [policy] of its agent.toml, or bring it to this version")
+                .help("allow clean-up in [policy] of its agent.toml, or update it to this version")
         };
         return Err(Report::new(unable.iter().map(fault).collect(), String::new()));
     }

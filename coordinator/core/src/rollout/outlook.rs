@@ -75,7 +75,9 @@ fn held(
 ) -> Option<Outlook> {
     match rollout.phase(step.id)? {
         StepPhase::Assigned { .. } => Some(Outlook::UnderWay),
-        StepPhase::Failed { code, text, .. } => Some(Outlook::Waits(failed::wait(rollout, step, code, text))),
+        StepPhase::Failed { code, text, .. } => {
+            Some(Outlook::Waits(failed::wait(rollout, step, code, &crate::wording::failure(text))))
+        }
         _ if is_shutting(rollout, step) => None,
         _ if !rollout.goes_on() => Some(Outlook::Stopped),
         StepPhase::Pending | StepPhase::Done { .. } | StepPhase::NotNeeded => {

@@ -1,4 +1,6 @@
 //! Committed commands that lost, each with a code and a page. A rejection is an answer, not an error.
+//!
+//! These texts are hashed into the audit chain and must not change. People are shown `wording::rejection`.
 
 use crate::{
     ids::{Attempt, BalancerName, DatabaseName, MemberName, RolloutId, StepId, Token},

@@ -104,7 +104,7 @@ pub fn why(state: &State, facts: &Facts) -> Vec<Why> {
         let wait = match outlook {
             Outlook::Waits(wait) => wait,
             Outlook::UnderWay => under_way::wait(rollout, facts, step)?,
-            Outlook::Ready(_) => Wait::for_rollout(Word::Ready, "ready, not handed out yet"),
+            Outlook::Ready(_) => Wait::for_rollout(Word::Ready, "about to start"),
             Outlook::Stopped => return None,
         };
         let mut why = Why::of_step(rollout, step, wait);

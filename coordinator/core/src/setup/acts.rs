@@ -140,14 +140,14 @@ impl fmt::Display for Deed {
             Deed::Install => f.write_str("install lockkeeper"),
             Deed::Secret(name) => write!(f, "write secrets/{name}"),
             Deed::Settings(_) => f.write_str("write agent.toml"),
-            Deed::Guard(unit) => write!(f, "put the boot guard before {unit}"),
+            Deed::Guard(unit) => write!(f, "add the boot guard to {unit}"),
             Deed::Start => f.write_str("start the agent"),
             Deed::Restart => f.write_str("restart the agent, for its new agent.toml"),
-            Deed::Found(cluster) => write!(f, "found the cluster {cluster}"),
+            Deed::Found(cluster) => write!(f, "create the cluster {cluster}"),
             Deed::Fetch => f.write_str("fetch the root key and the admin's context"),
-            Deed::ClusterFile => f.write_str("put the cluster file into force"),
+            Deed::ClusterFile => f.write_str("apply the cluster file"),
             Deed::Join => f.write_str("join the cluster"),
-            Deed::Person(name, role) => write!(f, "make the certificate of {name}, {role}"),
+            Deed::Person(name, role) => write!(f, "issue a certificate for {name}, {role}"),
             Deed::Renew(name) => write!(f, "let {name} renew the expired certificate"),
         }
     }
@@ -247,11 +247,13 @@ pub fn unfit(wanted: &Wanted, seen: &Seen) -> Vec<Unfit> {
             tell(format!("there is no unit {unit}"), "install the application first, or correct `unit`");
         }
         if here.enrolled && home.is_some() && !seen.group.members.contains(host.name.as_str()) {
-            let text =
-                format!("it is a node already, and the group of {} does not know it", wanted.hosts.cluster);
+            let text = format!(
+                "it is already set up as a node, but cluster {} does not know it",
+                wanted.hosts.cluster
+            );
             tell(
                 text,
-                "if it shall join: systemctl disable --now lockkeeper, and move /var/lib/lockkeeper away",
+                "to let it join: systemctl disable --now lockkeeper, and move /var/lib/lockkeeper away",
             );
         }
     }
@@ -269,7 +271,7 @@ pub fn unfit(wanted: &Wanted, seen: &Seen) -> Vec<Unfit> {
             Some(Person::Revoked) => {
                 tell(
                     format!("the group has revoked {name}"),
-                    "a revoked name is never given out again: choose another one",
+                    "a revoked name cannot be reused: choose another one",
                 );
             }
             Some(Person::Has(other)) if other != role => tell(
@@ -290,15 +292,13 @@ pub fn notes(wanted: &Wanted, seen: &Seen) -> Vec<String> {
     {
         let name = wanted.hosts.cluster_file.as_deref().unwrap_or("cluster.toml");
         all.push(format!(
-            "another cluster file is in force than {name}: compare with `lockkeeper cluster show`, then `lockkeeper cluster apply`"
+            "the applied cluster file differs from {name}: compare with `lockkeeper cluster show`, then `lockkeeper cluster apply`"
         ));
     }
     let builds: BTreeSet<&str> = seen.hosts.values().filter_map(|host| host.program.as_deref()).collect();
     if builds.len() > 1 {
         let builds = builds.into_iter().collect::<Vec<_>>().join(", ");
-        all.push(format!(
-            "the hosts have different builds ({builds}): update one agent after another, as the guide says"
-        ));
+        all.push(format!("the hosts have different builds ({builds}): update the agents one at a time"));
     }
     all
 }
@@ -356,7 +356,7 @@ impl Seen {
                 (secrets > 0).then(|| format!("{secrets} of {} secrets", wanted.secrets.len())),
                 fits.then(|| "agent.toml".to_owned()),
                 (seen.application == Some(Application::Guarded)).then(|| "boot guard".to_owned()),
-                seen.enrolled.then(|| "a node".to_owned()),
+                seen.enrolled.then(|| "joined".to_owned()),
                 seen.running.then(|| "agent runs".to_owned()),
             ];
             (host.name.clone(), so.into_iter().flatten().collect())

@@ -94,10 +94,10 @@ fn target(item: &Item<'_>) -> Option<String> {
         return Some(text.to_owned());
     }
     item.fault(
-        Fault::new(FaultCode::BadAddress, format!("{:?} is not what ssh takes for a host", item.path()))
+        Fault::new(FaultCode::BadAddress, format!("{:?} is not a valid ssh destination", item.path()))
             .found(format!("{text:?}"))
             .allowed("HOST, USER@HOST, ssh://USER@HOST:PORT, or a name from your ssh configuration")
-            .help("options belong into your ssh configuration (~/.ssh/config)"),
+            .help("put options in your ssh configuration (~/.ssh/config)"),
     );
     None
 }
@@ -133,7 +133,7 @@ fn isolation(top: &Section<'_>) -> Isolation {
     let (at, allow) = allow.unwrap_or_default();
     if allow.is_empty() && !top.document().failed() {
         let fault = Fault::new(FaultCode::BadText, "\"isolation.allow\" is empty").allowed("[\"IP\"]");
-        top.document().at(at, fault.help("nobody could reach a machine that cut its own network"));
+        top.document().at(at, fault.help("an isolated machine would be unreachable"));
     }
     Isolation { allow, forbidden }
 }
@@ -146,10 +146,10 @@ fn addresses(item: &Item<'_>, good: impl Fn(&str) -> bool, allowed: &str) -> Vec
             return Some(text.to_owned());
         }
         item.fault(
-            Fault::new(FaultCode::BadAddress, format!("{:?} is no address", item.path()))
+            Fault::new(FaultCode::BadAddress, format!("{:?} is not an IP address", item.path()))
                 .found(format!("{text:?}"))
                 .allowed(allowed)
-                .help("write numbers: names are not resolved while a machine is isolated"),
+                .help("use IP addresses: names are not resolved while a machine is isolated"),
         );
         None
     };
@@ -203,7 +203,7 @@ fn told_once(document: &Document<'_>, all: &[Placed]) {
         let host = &placed.host;
         if before.iter().any(|other| other.host.name == host.name) {
             let fault =
-                Fault::new(FaultCode::DuplicateMember, format!("{:?} is there twice", host.name.as_str()));
+                Fault::new(FaultCode::DuplicateMember, format!("{:?} is defined twice", host.name.as_str()));
             document.at(placed.name_at.clone(), fault.help("a host is a member or a witness, not both"));
         }
         let spelled = |address: &str| split_address(address).map(|(host, port)| (canonical_host(host), port));
@@ -214,7 +214,7 @@ fn told_once(document: &Document<'_>, all: &[Placed]) {
             let fault = Fault::new(FaultCode::DuplicateAddress, text).found(format!("{:?}", host.address));
             document.at(placed.address_at.clone(), fault.help("give every agent an address of its own"));
         } else if let Some(other) = before.iter().find(|other| other.host.ssh == host.ssh) {
-            let text = format!("{} is reached as {} is", host.name, other.host.name);
+            let text = format!("{} has the same ssh destination as {}", host.name, other.host.name);
             let fault = Fault::new(FaultCode::DuplicateAddress, text).found(format!("{:?}", host.ssh));
             document.at(
                 placed.ssh_at.clone(),
@@ -233,7 +233,7 @@ fn same_cluster(
 ) {
     let document = top.document();
     if spec.cluster != *name {
-        let fault = Fault::new(FaultCode::UnknownReference, "the cluster file is that of another cluster");
+        let fault = Fault::new(FaultCode::UnknownReference, "the cluster file belongs to another cluster");
         document.at(
             at,
             fault.found(format!("{:?}", name.as_str())).allowed(format!("{:?}", spec.cluster.as_str())),
@@ -250,7 +250,7 @@ fn same_cluster(
                 document.at(placed.name_at.clone(), fault.help("add it there, or delete it here"));
             }
             Some((_, agent)) if agent.address != host.address => {
-                let text = format!("the cluster file has another address of {}", host.name);
+                let text = format!("the cluster file has a different address for {}", host.name);
                 let fault = Fault::new(FaultCode::BadAddress, text).found(format!("{:?}", host.address));
                 let fault =
                     fault.allowed(format!("{:?}", agent.address)).help("correct one of the two files");
@@ -262,7 +262,7 @@ fn same_cluster(
     for (name, _) in agents().filter(|(name, _)| all.iter().all(|placed| placed.host.name != **name)) {
         top.fault(
             Fault::new(FaultCode::MissingKey, format!("the cluster file has {name}, and this file does not"))
-                .help("a host that is forgotten here gets no agent: add it"),
+                .help("add it, or it gets no agent"),
         );
     }
 }

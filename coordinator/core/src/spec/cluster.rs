@@ -202,8 +202,9 @@ impl DatabaseSpec {
     /// That its engine was never tried on a real server, and who accepts that; none for engines that were.
     pub fn doubt(&self) -> Option<String> {
         let can = self.engine.capabilities();
-        (!can.tested)
-            .then(|| format!("{} is not proven on a real server; accepted: {:?}", can.title, self.unproven))
+        (!can.tested).then(|| {
+            format!("{} support is not tested on a real server; accepted: {:?}", can.title, self.unproven)
+        })
     }
 }
 

@@ -19,7 +19,7 @@ pub enum StoredError {
     #[error("LK3201: empty, expected a version byte")]
     Empty,
     /// Written by a newer build, or not by us.
-    #[error("LK3202: format version {found}, this build knows up to {known}")]
+    #[error("LK3202: format version {found}, this release supports up to {known}")]
     Version {
         /// What was found.
         found: u8,

@@ -118,7 +118,7 @@ fn foreign_lock(state: &State, database: &DatabaseName, mut lock: ForeignLock) -
         && lock.life != Life::Dead
     {
         lock.next = format!(
-            "{} upgrades this database for the rollout: this is its own lock, unless somebody else's; let it finish",
+            "{} is migrating this database for the rollout and probably holds this lock; let it finish",
             grant.member
         );
         lock.sql.clear();

@@ -5,6 +5,7 @@ use super::{MemberView, RolloutView, StatusView, StepView};
 use crate::{
     rollout::{Why, Word, was_out, why::Owner},
     time::span,
+    wording::{label, title_of},
 };
 
 /// One member as the rollout left it.
@@ -85,7 +86,7 @@ fn member(view: &StatusView, member: &MemberView, now: u64) -> MemberPicture {
             "admit" if !stays_out(&step.target) => picture.balancer = "in",
             "stop-service" => picture.service = "stopped",
             "start-service" => picture.service = "started",
-            "prove" => picture.service = "proven",
+            "prove" => picture.service = "healthy",
             _ => {}
         }
     }
@@ -109,15 +110,15 @@ fn doing(rollout: &RolloutView, member: &str, now: u64) -> String {
     }
     let failed = rollout.steps.iter().find(|s| s.state == "failed" && concerns(s, member));
     if let Some(step) = failed {
-        return format!("FAILED step {} ({}): {}", step.id, step.action, step.text);
+        return format!("FAILED step {} ({}): {}", step.id, title_of(&step.action), step.text);
     }
     let next = rollout.steps.iter().find(|s| s.state == "pending" && !s.undo && concerns(s, member));
     match next {
         Some(step) if !is_over(rollout) && !["aborting", "restoring"].contains(&rollout.state.as_str()) => {
             match rollout.why.iter().find(|w| step_of(w) == Some(step.id)) {
-                Some(why) => format!("waits: {}", why.text),
-                None if rollout.state == "running" => format!("next: {}", step.action),
-                None => format!("{} before {}", rollout.state, step.action),
+                Some(why) => format!("waiting: {}", why.text),
+                None if rollout.state == "running" => format!("next: {}", title_of(&step.action)),
+                None => format!("{}; next: {}", rollout.state, title_of(&step.action)),
             }
         }
         Some(_) | None => String::new(),
@@ -126,13 +127,13 @@ fn doing(rollout: &RolloutView, member: &str, now: u64) -> String {
 
 fn under_way(step: &StepView, now: u64) -> String {
     let since = step.began.map(|at| span(now.saturating_sub(at))).unwrap_or_default();
-    let tries = if step.attempts > 1 { format!(", try {}", step.attempts) } else { String::new() };
+    let tries = if step.attempts > 1 { format!(", attempt {}", step.attempts) } else { String::new() };
     let why = match (step.text.as_str(), step.not_yet.as_str()) {
         ("", "") => String::new(),
         ("", not_yet) => format!("  not yet: {not_yet}"),
         (blocked, _) => format!("  BLOCKED: {blocked}"),
     };
-    format!("{} {}  {since}{tries}{why}", step.action, step.target)
+    format!("{} ({})  {since}{tries}{why}", title_of(&step.action), step.target)
 }
 
 /// Whether nothing of the rollout will move again.
@@ -169,7 +170,11 @@ pub fn headline(rollout: &RolloutView) -> String {
             stages.push(&step.stage);
         }
     }
-    if stages.is_empty() { rollout.state.clone() } else { stages.join(", ") }
+    if stages.is_empty() {
+        rollout.state.clone()
+    } else {
+        Vec::from_iter(stages.into_iter().map(label)).join(", ")
+    }
 }
 
 /// How long users have been without service, also during a restore; none before it began.

@@ -137,7 +137,7 @@ pub fn rollback(
                 let known =
                     |found: &&String| [&plan.from, &plan.to].iter().any(|version| version.as_str() == *found);
                 let other = facts.version.iter().flatten().find(|found| ended.is_some() && !known(found));
-                problems.extend(other.map(|found| format!("{member} has {found} by now, not {}", plan.to)));
+                problems.extend(other.map(|found| format!("{member} now has {found}, not {}", plan.to)));
             }
             Err(why) => {
                 problems.push(format!("{member} does not answer, and would have to be excluded: {why}"))

@@ -100,7 +100,7 @@ fn a_cluster_that_is_all_there_is_proven_and_admitted() {
         ]
     );
     assert_eq!(lint(&plan).errors(), 0, "{}", lint(&plan));
-    assert!(report.text(Glyphs::Ascii).contains("no hop"));
+    assert!(report.text(Glyphs::Ascii).contains("no version change"));
 }
 
 #[test]
@@ -148,8 +148,8 @@ fn a_value_left_from_the_last_upgrade_is_neither_planned_nor_adopted() {
 #[test]
 fn what_is_not_finished_is_not_adopted() {
     for (new, schema, advice) in [
-        (&["n1"][..], "24", "finish the upgrade of main"),
-        (&["n1"], "23", "finish the upgrade of main"),
+        (&["n1"][..], "24", "finish the migration of main"),
+        (&["n1"], "23", "finish the migration of main"),
         (&[], "24", "without --adopt"),
     ] {
         let (spec, seen) = half(new, schema);
@@ -272,7 +272,7 @@ fn servers_found_out_are_not_owed_and_are_named() {
     seen.balancers.insert(front.clone(), states.into_iter().collect());
     let (mut plan, report) = plan_with(&spec, &seen, "26.5.0", true).unwrap_or_else(|r| panic!("{r}"));
     assert_eq!(lint(&plan).errors(), 0, "{}", lint(&plan));
-    assert!(report.text(Glyphs::Ascii).contains("neither owed nor undone: n1 maint, n2 drain"));
+    assert!(report.text(Glyphs::Ascii).contains("not reverted by an abort: n1 maint, n2 drain"));
     let owed: Vec<&str> = report.owed.iter().map(|key| key.0.as_str()).collect();
     assert_eq!(owed, ["front/n3", "n2/service", "n3/service"]);
     let admits = plan.steps.iter().filter(|s| s.action.kind() == ActionKind::Admit);

@@ -264,7 +264,7 @@ fn what_is_a_members_own_and_what_does_no_harm_is_the_cluster_files_to_say() {
     let spec = cluster(&file);
     let (after, report) = plan(&spec, &observed(&spec, from, schema), to).unwrap_or_else(|r| panic!("{r}"));
     assert_eq!(staged(&after), ["tomcat/conf/server.xml"]);
-    assert!(report.text(Glyphs::Ascii).contains("but for"), "{}", report.text(Glyphs::Ascii));
+    assert!(report.text(Glyphs::Ascii).contains("except"), "{}", report.text(Glyphs::Ascii));
     let harmless = serde_json::to_string(&after.steps).unwrap().matches("no mail server").count();
     assert_eq!(harmless, 5, "the try, the upgrade and every member");
 }

@@ -326,7 +326,7 @@ fn an_upgraded_database_stays_shut_while_who_is_left_out_may_run() {
         group.lead();
         let remedy = held(&mut group).expect("it runs still");
         assert!(
-            remedy.contains("its agent stops it") && remedy.contains("exclude n2 --powered-off"),
+            remedy.contains("its agent is stopping") && remedy.contains("exclude n2 --powered-off"),
             "{remedy}"
         );
         if by_hand {

@@ -45,7 +45,7 @@ fn a_lost_witness_is_removed_and_another_agent_closes() {
     assert_eq!(closer, member("db1"));
     let (owner, text, remedy) = night.advice();
     assert_eq!(owner, Owner::Person, "{text}");
-    let remove = "without the backup on it, then an admin may: lockkeeper member remove db1 --reason R";
+    let remove = "the backup stored on it, then as admin: lockkeeper member remove db1 --reason R";
     assert!(remedy.contains(remove), "{remedy}");
 
     let remove = TrustCommand::MemberRemove { member: closer.clone(), reason: "its disk is gone".into() };
@@ -76,7 +76,7 @@ fn a_lost_member_is_excluded_and_another_agent_closes() {
     assert_eq!(closer, member("n3"));
     let (owner, text, remedy) = night.advice();
     assert_eq!(owner, Owner::Person, "{text}");
-    assert!(remedy.contains("an admin may: lockkeeper exclude n3 --reason R"), "{remedy}");
+    assert!(remedy.contains("as admin: lockkeeper exclude n3 --reason R"), "{remedy}");
     assert_eq!(exclude(&mut night, &closer, Role::Operator), "LK3035");
     assert_eq!(exclude(&mut night, &closer, Role::Admin), "applied");
     assert!(night.halted(), "the failed upgrade waits for a person still");

@@ -58,7 +58,7 @@ fn the_plan_puts_the_set_back_by_itself() {
     night.lose("24");
     let (owner, text, _) = night.advice();
     assert_eq!(owner, Owner::Rollout, "{text}");
-    assert!(text.contains("its proven set is restored"), "{text}");
+    assert!(text.contains("the backup is restored"), "{text}");
     assert_eq!(night.ends(), "completed");
     assert_eq!(handed(&night, ActionKind::RestoreDatabase), 1);
 

@@ -216,7 +216,7 @@ fn the_floor_is_kept_while_a_member_is_missing() {
     let facts = group.facts();
     let whys = why(&group.state, &facts);
     let hold = whys.iter().find(|w| w.code == "capacity-floor").unwrap_or_else(|| panic!("{whys:#?}"));
-    assert!(hold.text.contains("missing: n3") && hold.text.contains("the floor is 2"), "{}", hold.text);
+    assert!(hold.text.contains("missing: n3") && hold.text.contains("the minimum is 2"), "{}", hold.text);
     // It is back, and everything goes on by itself.
     group.up.insert(member("n3"));
     go(&mut group, 80);

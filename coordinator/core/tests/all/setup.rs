@@ -153,7 +153,7 @@ fn what_only_a_person_can_decide_is_told_before_anything_is_done() {
         told(&|seen| {
             seen.group.members.remove("n3");
         }),
-        ["n3: it is a node already, and the group of library does not know it"]
+        ["n3: it is already set up as a node, but cluster library does not know it"]
     );
     assert_eq!(
         told(&|seen| seen.group.cluster = "museum".into()),

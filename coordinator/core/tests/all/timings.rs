@@ -130,7 +130,7 @@ fn a_plan_takes_its_forecast_from_the_last_upgrade() {
     assert_eq!((is.estimate, is.deadline), (Millis::from_secs(900), was.deadline));
     let upgrade = |plan| step(plan, ActionKind::UpgradeDatabase).estimate;
     assert_eq!(upgrade(&plan), upgrade(&estimated), "a quick migration says nothing of the next");
-    assert!(report.text(Glyphs::Ascii).contains("(by what 20.6.1 -> 26.5.0 took, never rehearsed)"));
+    assert!(report.text(Glyphs::Ascii).contains("(based on 20.6.1 -> 26.5.0, not rehearsed)"));
     // Of another profile or strategy nothing is taken, and a rehearsal of this very way knows better.
     let other = Timings { strategy: Strategy::Rolling, ..last.clone() };
     assert_eq!(planned_after("26.6.0", None, vec![other]).unwrap_or_else(|r| panic!("{r}")).0, estimated);
@@ -144,7 +144,7 @@ fn a_plan_takes_its_forecast_and_limits_from_a_rehearsal() {
     let slow = timings.steps.iter_mut().find(|m| m.step.action == ActionKind::StartService).unwrap();
     slow.took = Millis::from_secs(400);
     let (estimated, told) = planned("26.5.0", None).unwrap_or_else(|r| panic!("{r}"));
-    assert!(told.text(Glyphs::Ascii).contains("(estimates, never rehearsed)"));
+    assert!(told.text(Glyphs::Ascii).contains("(estimated, not rehearsed)"));
     let (plan, report) = planned("26.5.0", Some(&timings)).unwrap_or_else(|r| panic!("{r}"));
 
     let (was, is) = (step(&estimated, ActionKind::Backup), step(&plan, ActionKind::Backup));

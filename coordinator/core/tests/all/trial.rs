@@ -95,7 +95,7 @@ fn a_trial_that_failed_or_goes_on_speaks_against_beginning_and_none_only_where_o
         assert!(against(&known(tried(TrialVerdict::Succeeded, Millis(0))), asked).is_empty());
         let failed = against(&known(tried(TrialVerdict::Failed, Millis(0))), asked);
         assert!(failed.starts_with("LK8011") && failed.contains("so it was"), "{failed}");
-        assert!(against(&known(going.clone()), asked).contains("under way on n2"));
+        assert!(against(&known(going.clone()), asked).contains("running on n2"));
     }
     for nothing in [
         Trials::new(),
@@ -173,7 +173,9 @@ fn a_backup_that_no_trial_timed_is_called_so_and_a_copy_grows_with_the_database(
     assert!(!told(succeeded.clone()).contains("not timed"));
     let elsewhere = told(Trial { server: Some("db-test:5432".into()), ..succeeded.clone() });
     assert!(elsewhere.ends_with("times are those of trial server db-test:5432"), "{elsewhere}");
-    assert!(told(Trial { rate: Some(5), ..succeeded.clone() }).ends_with("the night's backup is not timed"));
+    assert!(
+        told(Trial { rate: Some(5), ..succeeded.clone() }).ends_with("the upgrade's backup is not timed")
+    );
 
     let mut spec = cluster(SAMPLE);
     spec.databases.get_mut(&main()).unwrap().way_back = WayBack::Copy;

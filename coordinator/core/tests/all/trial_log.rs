@@ -68,7 +68,7 @@ fn a_trial_under_way_is_not_hidden_by_one_that_another_host_gave_up() {
     let going = Trial { end: None, ..tried(Open, Millis(9_000)) };
     let given_up = Trial { on: member("n1"), ..tried(Open, Millis(1_000)) };
     let known = history([&going, &given_up]);
-    assert!(against(&known, false).contains("under way on n2"));
+    assert!(against(&known, false).contains("running on n2"));
     assert_eq!(known.last(), [(main(), going.clone())].into());
     // A host may answer what it knew a moment before the log had the end.
     let ended = tried(Succeeded, Millis(9_000));

@@ -31,7 +31,7 @@ fn faults(lines: &str) -> String {
 #[test]
 fn sql_server_needs_somebody_who_accepts_it() {
     let tls = "tls = { ca = \"file:/etc/ca.pem\" }";
-    assert!(faults(tls).contains("not proven on a real server"));
+    assert!(faults(tls).contains("write accept_untested"));
     assert!(faults(ACCEPTED).contains("lacks the key \"tls\""));
     assert_eq!(faults(&format!("{tls}\n{ACCEPTED}")), "");
 }
@@ -58,10 +58,10 @@ fn everybody_who_may_upgrade_has_an_account_of_its_own() {
     };
     assert_eq!(read(r"n1 = 'FIRM\a', n2 = 'FIRM\b', n3 = 'FIRM\c'"), None);
     for (holders, told) in [
-        (r"n1 = 'FIRM\a', n2 = 'FIRM\b'", "n3 may upgrade, and has no account"),
+        (r"n1 = 'FIRM\a', n2 = 'FIRM\b'", "n3 may run the migration but has no account"),
         (r"n1 = 'FIRM\a', n2 = 'FIRM\b', n3 = 'firm\A'", "share an account"),
-        (r"n1 = 'FIRM\a', n2 = 'FIRM\b', n3 = 'c'", "is no account of Windows"),
-        (r"n1 = 'FIRM\a', n2 = 'FIRM\b', n3 = 'FIRM\LK'", "gets in without a grant"),
+        (r"n1 = 'FIRM\a', n2 = 'FIRM\b', n3 = 'c'", "is not a Windows account"),
+        (r"n1 = 'FIRM\a', n2 = 'FIRM\b', n3 = 'FIRM\LK'", "cannot be locked out"),
         (r"n1 = 'FIRM\a', n2 = 'FIRM\b', n3 = 'FIRM\c', n9 = 'FIRM\d'", "n9"),
     ] {
         let said = read(holders).unwrap_or_default();
@@ -90,8 +90,8 @@ fn every_plan_says_that_it_is_not_proven_and_who_accepts_that() {
     let shown = PlanReport::new(&made, None, Vec::new()).text(Glyphs::Unicode);
     // Lines are wrapped at the screen's width.
     let words = shown.split_whitespace().collect::<Vec<_>>().join(" ");
-    assert!(words.contains("not proven on a real server; accepted: \"Ada: tried on a copy\""), "{shown}");
-    assert!(words.contains("ledger: advisory"), "{shown}");
+    assert!(words.contains("not tested on a real server; accepted: \"Ada: tried on a copy\""), "{shown}");
+    assert!(words.contains("fencing table: advisory"), "{shown}");
     // Whoever accepts it is in the hash that is approved.
     let mut other = spec.clone();
     other.databases.values_mut().for_each(|database| database.unproven = "Bob".to_owned());

@@ -98,7 +98,7 @@ fn after_the_last_start_only_what_has_begun_goes_on() {
     let (mut group, _) = started(Strategy::Offline, open(200, 0));
     group.work(|_| false);
     let told = waits(&mut group, Word::Window);
-    assert!(told.text.starts_with("no rollout begins after 01:30 in the window"), "{}", told.text);
+    assert!(told.text.starts_with("it is past 01:30, the latest start in the window"), "{}", told.text);
     group.hours = open(420, 210);
     group.work(|group| done(group, ActionKind::Drain));
     group.hours = open(200, 0);

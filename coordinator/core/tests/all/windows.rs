@@ -92,7 +92,7 @@ fn the_tools_of_windows_may_work_the_servers_of_uwm() {
     assert_eq!(told("sites = [\"Management\"]\npools = [\"Management\"]").faults, []);
     assert_eq!(told("services = [\"W3SVC\"]").faults, [], "all sites at once");
     let both = read("sites = [\"Management\"]\npools = [\"Management\"]\nservices = [\"w3svc\"]");
-    assert!(both.unwrap_err().text().contains("cannot be stopped beside its own sites"));
+    assert!(both.unwrap_err().text().contains("cannot be stopped together with its own sites"));
 }
 
 /// Else the outage would begin, and the old site could not get out of the way.

@@ -9,7 +9,7 @@ use super::super::error::PkiError;
 #[derive(Debug, thiserror::Error)]
 pub enum EnrolError {
     /// No token has this secret.
-    #[error("LK4301: the group knows no such join token")]
+    #[error("LK4301: unknown join token")]
     UnknownToken,
     /// By the group's clock.
     #[error("LK4302: the join token has expired; ask for a new one")]
@@ -27,7 +27,7 @@ pub enum EnrolError {
     #[error("LK4306: the join request cannot be used: {0}")]
     BadRequest(String),
     /// Nobody who can decide now.
-    #[error("LK4307: the group cannot decide now: {0}")]
+    #[error("LK4307: the cluster is unavailable: {0}")]
     Unavailable(String),
     /// The answer is not in order.
     #[error("LK4308: the group's answer cannot be used: {0}")]

@@ -33,7 +33,7 @@ pub async fn renew(
         }
     }
     Err(RenewError::Unavailable(if tried.is_empty() {
-        "nobody else is known".to_owned()
+        "no other agent is known".to_owned()
     } else {
         tried.join(", ")
     }))

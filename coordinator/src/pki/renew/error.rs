@@ -10,7 +10,7 @@ use super::super::error::PkiError;
 #[derive(Debug, thiserror::Error)]
 pub enum RenewError {
     /// Removed, or enrolled anew under the same name.
-    #[error("LK4351: the group does not know {member} with incarnation {incarnation}; it has to join anew")]
+    #[error("LK4351: the cluster does not know {member} with incarnation {incarnation}; it must join again")]
     NotAdmitted {
         /// Who asked.
         member: MemberName,

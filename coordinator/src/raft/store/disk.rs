@@ -120,7 +120,7 @@ pub(super) fn open_copy(path: &Path) -> Result<Database, StoreError> {
     // A store that was closed is not compared with its checksums when it is opened; a copy need not be so fast.
     match database.check_integrity().map_err(StoreError::engine("check the copy"))? {
         true => Ok(database),
-        false => Err(StoreError::damaged("its pages do not fit their checksums")),
+        false => Err(StoreError::damaged("its pages do not match their checksums")),
     }
 }
 
@@ -181,7 +181,7 @@ pub(super) fn load(database: &Database) -> Result<Loaded, StoreError> {
         Some((key, value)) => {
             let entry = wire::Entry::from_record(value.value()).map_err(StoreError::record("last entry"))?;
             if entry.id.index.0 != key.value() {
-                return Err(StoreError::damaged(format!("entry {} stands at {}", entry.id, key.value())));
+                return Err(StoreError::damaged(format!("entry {} is stored at {}", entry.id, key.value())));
             }
             Some(entry.id)
         }

@@ -197,7 +197,7 @@ impl Store {
             changes.push(Change::Piece { snapshot: ID, number, bytes: state.slice_ref(piece) });
         }
         changes.push(Change::Snapshot { id: ID, record: record.to_record().map_err(sealed("snapshot"))? });
-        disk::commit(&database, &changes).map_err(StoreError::engine("found the store"))?;
+        disk::commit(&database, &changes).map_err(StoreError::engine("initialise the store"))?;
         // Last: a store without owner can be founded again.
         disk::write_marker(&database, marker)
     }

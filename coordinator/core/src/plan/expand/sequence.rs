@@ -28,11 +28,11 @@ pub(super) fn databases<'a>(input: &PlanInput<'a>, faults: &mut Vec<Fault>) -> V
         if let Some(at) = rest.iter().position(|database| database.as_str() == name) {
             order.push(rest.remove(at));
         } else {
-            let text = format!("the database {name:?} is to be upgraded before others, and there is none");
+            let text = format!("the database order names {name:?}, which is not defined");
             faults.push(
                 Fault::new(FaultCode::UnknownReference, text)
                     .allowed(rest.iter().map(|database| database.as_str()).collect::<Vec<_>>().join(", "))
-                    .help("say in [parameters] which databases come first, see lockkeeper profile show"),
+                    .help("set the order of the databases in [parameters], see lockkeeper profile show"),
             );
         }
     }

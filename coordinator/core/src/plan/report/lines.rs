@@ -10,6 +10,7 @@ use crate::{
     ids::{MemberName, StepId},
     plan::{ActionKind, Phase, Plan, Step, Strategy, Target},
     time::Millis,
+    wording,
 };
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -125,7 +126,12 @@ fn line(plan: &Plan, group: &[&Step]) -> Line {
         place: place(plan, group),
         what: texts.join(if own_lines { "\n" } else { ", " }),
         serial,
-        undo: shown.iter().map(|s| s.undo.as_str()).find(|u| !u.is_empty()).unwrap_or_default().to_owned(),
+        undo: shown
+            .iter()
+            .map(|s| s.undo.as_str())
+            .find(|u| !u.is_empty())
+            .map(wording::label)
+            .unwrap_or_default(),
         about: lane_time(group),
         each: serial,
     }
@@ -183,7 +189,7 @@ fn serial(plan: &Plan, steps: &[Step]) -> Vec<Line> {
         });
     }
     let one_by_one = !others_together(plan);
-    let how = if one_by_one { "one member after another" } else { "all at once" };
+    let how = if one_by_one { "one at a time" } else { "all at once" };
     let first_end = Line {
         before: Some(Ruler::OutageEnds),
         steps: all.iter().map(|s| s.id).collect(),

@@ -29,22 +29,23 @@ pub(super) fn text(report: &PlanReport, glyphs: Glyphs) -> String {
     let hops = if report.clean_up {
         "clean-up".to_owned()
     } else if report.hops == 0 {
-        if report.adopts.is_empty() { "restart".to_owned() } else { "no hop".to_owned() }
+        if report.adopts.is_empty() { "restart".to_owned() } else { "no version change".to_owned() }
     } else if report.hops == 1 {
-        "1 hop".to_owned()
+        "direct upgrade".to_owned()
     } else {
-        format!("{} hops", report.hops)
+        format!("{} upgrades", report.hops)
     };
-    let parent = report.parent.as_ref().map_or("none", |parent| parent.short());
+    let parent =
+        report.parent.as_ref().map_or(String::new(), |parent| format!("   amends {}", parent.short()));
     say(format!(
-        "PLAN {}  {}  {} -> {}   {hops}   strategy {strategy}   parent: {parent}",
+        "PLAN {}  {}  {} -> {}   {hops}   strategy {strategy}{parent}",
         report.plan.short(),
         report.cluster,
         report.from,
         report.to
     ));
     say(format!(
-        "profile {} ({})   facts as of {}, {} members",
+        "profile {} ({})   cluster state as of {}, {} members",
         report.profile,
         report.profile_digest.get(..8).unwrap_or_default(),
         utc(report.observed),
@@ -70,20 +71,21 @@ pub(super) fn text(report: &PlanReport, glyphs: Glyphs) -> String {
     say(String::new());
     match (report.strategy, report.adopts.is_empty()) {
         (_, _) if report.clean_up => {
-            say("way back: none, what is removed is gone, with all that applications wrote into it"
-                .to_owned());
-            say(format!("whoever approves this accepts {}", report.to));
+            say("rollback: none; these directories are deleted for good, with everything in them".to_owned());
+            say(format!("approving this makes the upgrade to {} final", report.to));
         }
-        (Strategy::Offline, true) => say("way back, before the point of no return".to_owned()),
+        (Strategy::Offline, true) => {
+            say("rollback before the point of no return (the database is unmodified)".to_owned())
+        }
         (Strategy::Rolling, _) => {
-            say(format!("way back: the member that is out; those that are in again stay at {}", report.to));
+            say(format!(
+                "rollback on abort: only the drained member; members that are finished stay at {}",
+                report.to
+            ));
         }
         (Strategy::Offline, false) => {
-            say(
-                "way back: none for the database, its point of no return was passed by hand before this plan"
-                    .to_owned(),
-            );
-            say("abort stops here: members that were taken out stay out and are owed until a person answers"
+            say("rollback: none for the database, which was migrated by hand before this plan".to_owned());
+            say("after an abort, drained members stay out of service; confirm that with lockkeeper owed accept"
                 .to_owned());
         }
     }
@@ -92,7 +94,8 @@ pub(super) fn text(report: &PlanReport, glyphs: Glyphs) -> String {
     }
     if report.point_of_no_return.is_some() {
         let sets = report.sets.join(" ");
-        let after = format!("after it: forward, or restore of the whole set {sets} (lockkeeper rollback)");
+        let after =
+            format!("rollback after the point of no return: lockkeeper rollback restores backup {sets}");
         wrap(&after, WIDTH).into_iter().for_each(&mut say);
         for line in &report.restore {
             columns.line(line).into_iter().for_each(&mut say);
@@ -105,16 +108,16 @@ pub(super) fn text(report: &PlanReport, glyphs: Glyphs) -> String {
             say(format!("{:<8}{line}", if at == 0 { name } else { "" }));
         }
     };
-    field("serial", &report.serial);
-    field("floor", &report.floor);
-    field("door", &report.door);
-    field("loss", &report.loss);
+    field("order", &report.serial);
+    field("serving", &report.floor);
+    field("lockout", &report.door);
+    field("faults", &report.loss);
     field("window", &report.window);
     field("times", &report.times);
-    field("tried", &report.tried);
+    field("trial", &report.tried);
     field("exclude", &report.exclude);
-    field("stop", std::slice::from_ref(&report.stop));
-    field("owed", &[owed(report)]);
+    field("halts", std::slice::from_ref(&report.stop));
+    field("reverts", &[owed(report)]);
     field("needs", std::slice::from_ref(&report.needs));
     let warnings: Vec<String> =
         report.warnings.iter().map(|w| format!("[{}] {}; {}", w.code, w.message, w.help)).collect();
@@ -129,13 +132,15 @@ fn rule(ruler: Ruler, report: &PlanReport, glyphs: Glyphs) -> String {
     };
     let (mark, text) = match ruler {
         Ruler::OutageBegins => (light, "outage begins".to_owned()),
-        Ruler::PointOfNoReturn => (heavy, "point of no return".to_owned()),
+        Ruler::PointOfNoReturn => {
+            (heavy, "point of no return: from here, rollback restores the backup".to_owned())
+        }
         Ruler::OutageEnds => {
             let from = match &report.earlier {
                 _ if !report.times.is_empty() => "as rehearsed".to_owned(),
-                _ if !report.tried.is_empty() => "what the trial timed, the rest estimates".to_owned(),
-                Some(earlier) => format!("by what {earlier} took, never rehearsed"),
-                None => "estimates, never rehearsed".to_owned(),
+                _ if !report.tried.is_empty() => "partly timed by the trial, partly estimated".to_owned(),
+                Some(earlier) => format!("based on {earlier}, not rehearsed"),
+                None => "estimated, not rehearsed".to_owned(),
             };
             let about = format!("outage ends: about {} ({from})", report.forecast.outage);
             (light, about)
@@ -166,7 +171,12 @@ fn owed(report: &PlanReport) -> String {
     }
     let told = groups.iter().map(|(common, members)| {
         let list = if members.len() > 6 { format!("({} members)", members.len()) } else { members.join(" ") };
-        if common.starts_with('/') { format!("{list}{common}") } else { format!("{common}{list}") }
+        match common.strip_prefix('/') {
+            Some("door") => format!("lockout of {list}"),
+            Some("service") => format!("stop of {list}"),
+            Some(setting) => format!("{setting} of {list}"),
+            None => format!("drain of {list} in {}", common.trim_end_matches('/')),
+        }
     });
     told.collect::<Vec<_>>().join(", ")
 }

@@ -4,13 +4,14 @@ use crate::{
     ids::{MemberName, StepId},
     plan::{Action, Plan, Rehearsed, Step, Strategy, Target, action::Leftover},
     spec::{Door, WayBack},
+    wording,
 };
 use std::collections::BTreeSet;
 
 /// What a step does, for people, and what it is about.
 pub(super) fn what(plan: &Plan, step: &Step) -> String {
     let does = does(plan, step);
-    if step.about.is_empty() { does } else { format!("{does}: {}", step.about) }
+    if step.about.is_empty() { does } else { format!("{does}: {}", wording::label(&step.about)) }
 }
 
 fn does(plan: &Plan, step: &Step) -> String {
@@ -20,32 +21,32 @@ fn does(plan: &Plan, step: &Step) -> String {
     };
     match &step.action {
         Action::StageRelease(stage) if stage.source.is_empty() => match stage.own.join(", ").as_str() {
-            "" => format!("compare the staged release {}", stage.version),
-            own => format!("compare the staged release {}, but for {own}", stage.version),
+            "" => format!("verify the staged release {}", stage.version),
+            own => format!("verify the staged release {}, except {own}", stage.version),
         },
         Action::StageRelease(stage) => format!("stage release {}, compare hashes", stage.version),
         Action::SwitchRelease(switch) => format!("switch to {}", switch.version),
-        Action::Drain(_) => "drain, wait for zero, out".to_owned(),
-        Action::Admit(server) => format!("back into {}", server.balancer),
+        Action::Drain(_) => "drain connections, disable in balancer".to_owned(),
+        Action::Admit(server) => format!("enable in balancer {}", server.balancer),
         Action::StopService(_) => "stop".to_owned(),
         Action::StartService(start) => format!("start {}", start.version),
-        Action::ProveNoWriters(_) => "prove nobody writes (no session, no stranger)".to_owned(),
+        Action::ProveNoWriters(_) => "verify that no clients are connected".to_owned(),
         Action::Backup(_) => "back up".to_owned(),
         Action::ProveBackup(proof) => {
             match plan.targets.databases.get(&proof.database).map(|d| &d.way_back) {
                 Some(WayBack::Program(_)) => "let the backup program verify its restore point".to_owned(),
                 Some(WayBack::Copy) => "compare the server's copy with the database".to_owned(),
                 Some(WayBack::Snapshot) => "compare the snapshot with the database".to_owned(),
-                Some(WayBack::Dump) | None => "prove the backup by restore".to_owned(),
+                Some(WayBack::Dump) | None => "verify the backup with a test restore".to_owned(),
             }
         }
         Action::ShutDoor(shut) => match plan.targets.databases.get(&shut.database).map(|d| d.door) {
-            Some(Door::Login) => "shut the door (login per grant)".to_owned(),
-            Some(Door::PathPerEpoch) => "shut the door (file per grant)".to_owned(),
-            None => "shut the door".to_owned(),
+            Some(Door::Login) => "lock clients out of the database".to_owned(),
+            Some(Door::PathPerEpoch) => "lock clients out of the database file".to_owned(),
+            None => "lock clients out of the database".to_owned(),
         },
-        Action::MintCredential(_) => "make the holder's credential".to_owned(),
-        Action::AdmitHolder(_) => "let the holder in".to_owned(),
+        Action::MintCredential(_) => "create a temporary login".to_owned(),
+        Action::AdmitHolder(_) => "enable the temporary login".to_owned(),
         Action::UpgradeDatabase(upgrade) => {
             let may = plan.policy.upgraders.get(&upgrade.database).map(|m| names(m)).unwrap_or_default();
             let schema = match (upgrade.schema.before.as_str(), upgrade.schema.after.as_str()) {
@@ -54,32 +55,32 @@ fn does(plan: &Plan, step: &Step) -> String {
                 ("", after) => format!(" to schema {after}"),
                 (before, after) => format!(" {before} -> {after}"),
             };
-            let how = if upgrade.until.is_some() { " by its first start" } else { "" };
+            let how = if upgrade.until.is_some() { " by starting the new release" } else { "" };
             let stays = if upgrade.stays() { "; it stays in service" } else { "" };
-            format!("upgrade database{schema}{how} on one of {may}{by_hand}{stays}")
+            format!("migrate database{schema}{how} on one of {may}{by_hand}{stays}")
         }
-        Action::CloseGrant(_) if step.ends_stay => "drop the login of the first start".to_owned(),
-        Action::CloseGrant(_) => "shut the holder out".to_owned(),
-        Action::OpenDoor(_) => "reopen the door".to_owned(),
-        Action::RestoreDatabase(a) => format!("restore {} beside, prove it, swap names", a.set),
-        Action::MaintenanceOn(_) => "maintenance answer on".to_owned(),
-        Action::MaintenanceOff(_) => "maintenance answer off, once one member is in".to_owned(),
-        Action::JudgeSchema(judge) => format!("judge the schema: {} is finished", judge.schema.after),
-        Action::ChangeSetting(setting) => format!("{} to {}{by_hand}", setting.name, setting.value),
-        Action::RestoreSetting(setting) => format!("{} back to what it was{by_hand}", setting.name),
+        Action::CloseGrant(_) if step.ends_stay => "drop the login of the migrating process".to_owned(),
+        Action::CloseGrant(_) => "revoke the temporary login".to_owned(),
+        Action::OpenDoor(_) => "unlock the database".to_owned(),
+        Action::RestoreDatabase(a) => format!("restore {} to a new database, verify it, swap names", a.set),
+        Action::MaintenanceOn(_) => "maintenance page on".to_owned(),
+        Action::MaintenanceOff(_) => "maintenance page off, once one member serves".to_owned(),
+        Action::JudgeSchema(judge) => format!("verify that the schema version is {}", judge.schema.after),
+        Action::ChangeSetting(setting) => format!("set {} to {}{by_hand}", setting.name, setting.value),
+        Action::RestoreSetting(setting) => format!("revert {}{by_hand}", setting.name),
         Action::KeepSetting(setting) => format!("{} stays {}", setting.name, setting.value),
-        Action::CopyFiles(copy) if copy.ahead => "copy the shared files while users work".to_owned(),
+        Action::CopyFiles(copy) if copy.ahead => "copy the shared files before the outage".to_owned(),
         Action::CopyFiles(_) => "copy the shared files, compare hashes".to_owned(),
         Action::CleanUp(gone) => match &gone.holds {
             Leftover::Release { version } => format!("remove release {version}: {}", gone.directory),
-            Leftover::Files { set } => format!("remove files of set {set}: {}", gone.directory),
-            Leftover::Backup { .. } => format!("remove backup set: {}", gone.directory),
+            Leftover::Files { set } => format!("remove files of backup {set}: {}", gone.directory),
+            Leftover::Backup { .. } => format!("remove backup: {}", gone.directory),
         },
-        Action::Prove(prove) if prove.by_hand.is_empty() && prove.settle.0 == 0 => "prove".to_owned(),
-        Action::Prove(prove) if prove.by_hand.is_empty() => format!("prove, settle {}", prove.settle),
-        Action::Prove(prove) => format!("by hand, then prove: {}", prove.by_hand.join("; ")),
+        Action::Prove(prove) if prove.by_hand.is_empty() && prove.settle.0 == 0 => "health check".to_owned(),
+        Action::Prove(prove) if prove.by_hand.is_empty() => format!("health check for {}", prove.settle),
+        Action::Prove(prove) => format!("by hand, then health check: {}", prove.by_hand.join("; ")),
         Action::Run(run) => {
-            let does = if run.only_looks() { "ask" } else { "run" };
+            let does = if run.only_looks() { "check with" } else { "run" };
             run.command.argv.first().map_or(does.to_owned(), |program| format!("{does} {program}"))
         }
     }
@@ -132,25 +133,28 @@ pub(super) fn serial(plan: &Plan) -> Vec<String> {
     let mut lines = Vec::new();
     if plan.bound.members.len() > 1 && plan.steps.iter().any(|step| step.serial.is_some()) {
         let why = match plan.strategy {
-            Strategy::Offline => "a fault stops one and not all",
-            Strategy::Rolling => "the others serve meanwhile",
+            Strategy::Offline => "a failure affects only one",
+            Strategy::Rolling => "the others keep serving",
         };
         let how = if super::forecast::others_together(plan) {
-            "the upgrader alone, and the others together once it is proven"
+            "the migrating node first, the others together once it is healthy"
         } else {
-            "one member after another, each proven before the next"
+            "one member at a time, each healthy before the next"
         };
         lines.push(format!("{how}: {why}"));
     }
     if plan.steps.iter().any(|step| step.ends_stay) {
-        lines.push("the first start serves until the others do; then its service takes its place".to_owned());
+        lines.push(
+            "the migrating process serves users until the other members do; then its service replaces it"
+                .to_owned(),
+        );
     }
     let grant =
         |id: &StepId| plan.steps.iter().find(|step| step.id == *id).and_then(|step| step.grant.as_ref());
     let follows =
         |step: &Step| step.after.iter().filter_map(grant).any(|other| step.grant.as_ref() != Some(other));
     if plan.steps.iter().any(|step| step.grant.is_some() && follows(step)) {
-        lines.push("one database after another: a failed upgrade leaves the next ones untouched".to_owned());
+        lines.push("one database at a time: a failed migration leaves the next ones unmodified".to_owned());
     }
     lines
 }
@@ -166,23 +170,25 @@ pub(super) fn adopts(plan: &Plan) -> Vec<String> {
         .finished
         .iter()
         .map(|(database, judge)| {
-            format!("{database} reads {}: its upgrade is finished, there will be no other", judge.after)
+            format!("{database} has schema version {}: already migrated, no migration will run", judge.after)
         })
         .collect();
     if !at(true).is_empty() {
-        lines.push(format!("{} at {}: only proven and admitted", names(&at(true)), plan.to));
+        lines.push(format!(
+            "{} at {}: only health-checked and enabled in the balancer",
+            names(&at(true)),
+            plan.to
+        ));
     }
     if !at(false).is_empty() {
-        lines.push(format!(
-            "{} at {}: out and stopped before anything is relied on",
-            names(&at(false)),
-            plan.from
-        ));
+        lines.push(format!("{} at {}: drained and stopped first", names(&at(false)), plan.from));
     }
     for (balancer, servers) in &plan.bound.out {
         let out =
             servers.iter().map(|(member, state)| format!("{member} {state}")).collect::<Vec<_>>().join(", ");
-        lines.push(format!("found out of {balancer}, not ours, neither owed nor undone: {out}"));
+        lines.push(format!(
+            "already disabled in {balancer} before this plan, not reverted by an abort: {out}"
+        ));
     }
     lines
 }
@@ -200,9 +206,9 @@ pub(super) fn exclude(plan: &Plan) -> Vec<String> {
     let (all, floor) = (plan.bound.members.len(), plan.policy.exclude_floor.unwrap_or(1));
     if all > 1 {
         lines.push(if usize::try_from(floor).is_ok_and(|floor| floor < all) {
-            format!("down to {floor} of {all} members by an operator alone")
+            format!("an operator may exclude members while {floor} of {all} remain; fewer needs an admin")
         } else {
-            "nobody by an operator alone".to_owned()
+            "only an admin may exclude members".to_owned()
         });
     }
     lines

@@ -277,7 +277,7 @@ pub fn order(
             return Err(refused("this upgrade cannot be tried on a copy", text, REHEARSE));
         }
         if !upgrade.by_hand.is_empty() {
-            let text = format!("a person does a part of the upgrade of {database}");
+            let text = format!("the migration of {database} has a manual step");
             return Err(refused("this upgrade cannot be tried on a copy", text, REHEARSE));
         }
     }
@@ -388,9 +388,9 @@ pub(super) fn put_on(plan: &mut Plan, trials: &TrialHistory) -> Vec<String> {
                 for step in steps_for(plan, database, TrialPart::Backup) {
                     step.estimate = step.estimate.max(Millis(trial.bytes / COPIED_IN_A_MILLISECOND));
                 }
-                "; the night's backup is not timed, but estimated at 200 MB/s"
+                "; the upgrade's backup is not timed, but estimated at 200 MB/s"
             }
-            _ => "; the night's backup is not timed",
+            _ => "; the upgrade's backup is not timed",
         };
         let elsewhere =
             trial.server.as_ref().map(|server| format!("; times are those of trial server {server}"));
@@ -410,7 +410,7 @@ fn steps_for<'p>(plan: &'p mut Plan, database: &DatabaseName, part: TrialPart) -
 
 /// One trial as a line for people.
 fn told(database: &DatabaseName, trial: &Trial) -> String {
-    let Some(end) = &trial.end else { return format!("{database}: under way on {}", trial.on) };
+    let Some(end) = &trial.end else { return format!("{database}: running on {}", trial.on) };
     let came = match end.verdict {
         TrialVerdict::Succeeded => "the copy was upgraded",
         TrialVerdict::Failed => "FAILED: see lockkeeper trial",

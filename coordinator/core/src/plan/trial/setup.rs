@@ -125,6 +125,6 @@ fn omitted(steps: &[&Step]) -> Vec<String> {
         _ => step.may_install(),
     });
     omitted
-        .map(|step| format!("step {} ({}), which a trial does not take", step.id, step.action.kind()))
+        .map(|step| format!("step {} ({}), which a trial does not run", step.id, step.action.kind()))
         .collect()
 }

@@ -200,7 +200,7 @@ fn each_thing_that_is_wrong_is_one_finding_with_its_remedy() {
         balancer.kind = BalancerKind::Program { command: vec!["/opt/f5".into()] };
     }
     let view = seen(&other, &everyone_sees("maint"), false);
-    assert!(view.findings[0].remedy.contains("with `set n2 ready` behind it"), "{view:?}");
+    assert!(view.findings[0].remedy.contains("`set n2 ready`"), "{view:?}");
 }
 
 #[test]
@@ -268,7 +268,7 @@ fn a_copy_of_a_member_is_told_with_its_address() {
     assert_eq!((found.subject.as_str(), found.code.as_str()), (member.as_str(), "LK6215"));
     assert_eq!(
         found.text,
-        "a copy of its machine runs at 10.77.0.40: heard of first 10 min ago, last 1 min ago"
+        "a copy of its machine runs at 10.77.0.40: first seen 10 min ago, last seen 1 min ago"
     );
 }
 

@@ -132,7 +132,7 @@ fn a_plan_is_refused_when_everybody_was_taken_out_by_hand() {
     };
     assert!(seen(["maint", "drain", "ready"]).is_ok(), "somebody is in front");
     let refused = seen(["maint", "drain", "maint"]).unwrap_err().text();
-    assert!(refused.contains("left-out") && refused.contains("let them in"), "{refused}");
+    assert!(refused.contains("left-out") && refused.contains("enable them"), "{refused}");
 }
 
 #[test]
@@ -144,7 +144,7 @@ fn what_was_not_looked_at_in_time_is_not_taken_to_be_in_order() {
         would_stop(&unseen(&looks, &needs(&plan)), &plan).err().map(|report| report.text())
     };
     let said = stops("main", "the schema").unwrap();
-    assert!(said.contains("LK2069") && said.contains("n1 still looks at the schema of main"), "{said}");
+    assert!(said.contains("LK2069") && said.contains("n1 is still checking the schema of main"), "{said}");
     assert!(stops("", "its application").is_some());
     assert_eq!((stops("another", "the schema"), stops("", Late::RELEASE)), (None, None));
 }

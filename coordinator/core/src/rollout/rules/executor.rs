@@ -22,7 +22,7 @@ pub(super) fn assign(
             Ok(Command::Assign { rollout: rollout.id, step: step.id, member })
         }
         Some(member) => Ok(Command::SetExecutor { rollout: rollout.id, target, member }),
-        None => Err((Word::NoExecutor, format!("no executor of {target} is heard of"))),
+        None => Err((Word::NoExecutor, format!("no agent that can manage {target} is reachable"))),
     }
 }
 

@@ -11,7 +11,7 @@ pub(super) fn holds(sight: &Sight<'_>, step: &Step) -> Option<Wait> {
     let difference = sight.facts.bound_differs.as_ref().filter(|_| rests_on_facts(sight.rollout, step))?;
     Some(Wait::for_person(
         Word::FactsChanged,
-        format!("facts the approval rests on have changed: {difference}"),
+        format!("the cluster has changed since the plan was made: {difference}"),
         [Advice {
             effect: "revert the temporary changes; then plan and approve again".to_owned(),
             ..Choice::Abort.into()

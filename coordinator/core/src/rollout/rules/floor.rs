@@ -23,7 +23,7 @@ pub(super) fn holds(sight: &Sight<'_>, step: &Step) -> Option<Wait> {
     }
     if !facts.is_alive(member, rollout) {
         let text =
-            format!("{member} has not been heard of for {}, it stays where it is", facts.silence(member));
+            format!("{member} has been unreachable for {}, so it is not drained", facts.silence(member));
         // An excluded member serves nobody, so nobody is missed.
         return (!rollout.excluded.has(member))
             .then(|| Wait::for_person(Word::MemberAway, text, remedy::away(rollout, member)));
@@ -39,7 +39,7 @@ pub(super) fn holds(sight: &Sight<'_>, step: &Step) -> Option<Wait> {
         let away = away.iter().map(|member| member.as_str()).collect::<Vec<_>>().join(" ");
         let left = present.len();
         let text = format!(
-            "without {member} only {left} would be left in {balancer}, the floor is {floor}; missing: {away}"
+            "without {member} only {left} would be left in {balancer}, the minimum is {floor}; missing: {away}"
         );
         Wait::for_person(Word::CapacityFloor, text, [manual(REMEDY)])
     })

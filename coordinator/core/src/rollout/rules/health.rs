@@ -45,7 +45,7 @@ pub(in crate::rollout) fn unconfirmed(rollout: &Rollout, facts: &Facts) -> Optio
         ));
     }
     let text = format!(
-        "whether {member} still serves is unknown: its agent has been silent for {}",
+        "the health of {member} is unknown: its agent has been unreachable for {}",
         facts.silence(member)
     );
     Some(Wait::for_person(Word::MemberAway, text, remedy::away(rollout, member)))

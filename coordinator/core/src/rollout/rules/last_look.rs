@@ -20,14 +20,13 @@ pub enum LastLook {
 
 pub(super) fn holds(sight: &Sight<'_>, step: &Step) -> Option<Wait> {
     Some(match sight.last_look.filter(|_| step.phase == Phase::Outage)? {
-        LastLook::UnderWay => Wait::for_rollout(
-            Word::LastLook,
-            "everything that the plan needs is looked at once more before users are out",
-        ),
+        LastLook::UnderWay => {
+            Wait::for_rollout(Word::LastLook, "repeating the preflight checks before the outage begins")
+        }
         LastLook::Stops(why) => Wait::for_person(
             Word::LastLook,
-            format!("users are still served, because this would stop the rollout: {why}"),
-            [manual("fix that, and the rollout goes on by itself within a minute"), Choice::Abort.into()],
+            format!("the outage has not begun, because a preflight check failed: {why}"),
+            [manual("fix that; the rollout then continues by itself within a minute"), Choice::Abort.into()],
         ),
     })
 }

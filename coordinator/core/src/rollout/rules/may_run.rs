@@ -18,11 +18,14 @@ pub(super) fn refuses<'a>(survey: &Survey<'a>, step: &Step) -> Option<Refusal<'a
     Some(Refusal::new(rejection, move |facts, text| {
         let off = Choice::Exclude { member: member.clone(), powered_off: true };
         if facts.is_alive(member, rollout) {
-            let remedy = [off.after("nothing to do: its agent stops it now; if it does not, stop it there")];
+            let remedy = [off.after(
+                "nothing to do: its agent is stopping the application; if that fails, stop it by hand",
+            )];
             let owner = Owner::Agent(member.to_string());
             return Wait { owner, ..Wait::for_person(Word::MayRun, text, remedy) };
         }
-        let remedy = [off.after("switch its host off"), manual("bring its agent back, which stops it")];
+        let remedy =
+            [off.after("power off its host"), manual("bring its agent back, which stops the application")];
         Wait::for_person(Word::MayRun, text, remedy)
     }))
 }

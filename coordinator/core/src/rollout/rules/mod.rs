@@ -86,7 +86,7 @@ impl<'a> Refusal<'a> {
 
     /// What people read.
     pub fn wait(self, facts: &Facts) -> Wait {
-        (self.wait)(facts, self.rejection.to_string())
+        (self.wait)(facts, crate::wording::rejection(&self.rejection))
     }
 }
 

@@ -18,12 +18,12 @@ pub fn undelivered(state: &State, since: LogTime) -> Vec<Why> {
     let failed = failed.filter_map(|(key, delivery)| Some((key, delivery, delivery.error.as_ref()?)));
     let told = failed.map(|(key, delivery, error)| {
         let (owner, more) = if delivery.tries < limits::NOTICE_TRIES {
-            (Owner::Rollout, "it is sent again")
+            (Owner::Rollout, "will retry")
         } else {
-            (Owner::Person, "it is not sent again")
+            (Owner::Person, "giving up")
         };
-        let text = format!("not taken at try {}, {more}: {error}", delivery.tries);
-        let remedy = "fix the program that [[notify]] names; it must be on every voter";
+        let text = format!("delivery attempt {} failed, {more}: {error}", delivery.tries);
+        let remedy = "fix the target in [[notify]], then run lockkeeper notify test --all-voters";
         let wait = Wait { owner, ..Wait::for_person(Word::NoticeFailed, text, [manual(remedy)]) };
         Why::new(format!("notice {key}"), delivery.at, wait)
     });

@@ -29,7 +29,7 @@ fn wait(rollout: &Rollout, facts: &Facts, step: StepId, waits_for: StepId, text:
         && let Some(StepPhase::Assigned { member, .. }) = rollout.phase(waits_for)
         && !facts.is_alive(member, rollout)
     {
-        let back = format!("bring {member}'s agent back: it has step {waits_for}");
+        let back = format!("bring {member}'s agent back: it must run step {waits_for}");
         return Wait::for_person(
             Word::Order,
             text,

@@ -10,8 +10,11 @@ pub(in crate::rollout) fn waits(rollout: &Rollout) -> Vec<Why> {
         return Vec::new();
     }
     let owed = rollout.owed_open().map(|(key, owed)| {
-        let text = format!("taken from {:?} by step {}, and no step gives it back", owed.captured, owed.step);
-        let remedy = [Choice::AcceptOwed { key: key.clone() }.after("put it right by hand")];
+        let text = format!(
+            "changed from {:?} by step {}, and no remaining step reverts it",
+            owed.captured, owed.step
+        );
+        let remedy = [Choice::AcceptOwed { key: key.clone() }.after("fix it by hand")];
         Why::new(key.to_string(), owed.since, Wait::for_person(Word::StillOwed, text, remedy))
     });
     owed.collect()

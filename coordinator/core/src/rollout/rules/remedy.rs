@@ -56,7 +56,7 @@ pub(in crate::rollout) fn rollback(rollout: &Rollout) -> Option<Advice> {
         .databases
         .keys()
         .any(|name| rollout.outputs.contains_key(&StepValue::OpenedMark.of(name)));
-    let loss = if restores && opened { "it first says what would be lost" } else { "no data is lost" };
+    let loss = if restores && opened { "shows first what data would be lost" } else { "no data is lost" };
     Some(Advice { effect: format!("return to {}; {loss}", plan.from), ..Choice::Rollback { method }.into() })
 }
 

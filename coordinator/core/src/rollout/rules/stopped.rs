@@ -9,10 +9,11 @@ use crate::{
         apply::failed_steps,
         command::HaltCause,
         next::Facts,
-        state::{Decision, Rollout, Status},
+        state::{Decision, Rollout, Status, StepPhase},
         word::Word,
     },
     time::LogTime,
+    wording,
 };
 
 /// Why it stands still and since when; none if it does not.
@@ -34,7 +35,7 @@ pub(in crate::rollout) fn wait(rollout: &Rollout, facts: &Facts) -> Option<(LogT
 
 /// As long as a step is failed, only trying that again helps, whatever the first cause was.
 fn halted(rollout: &Rollout, facts: &Facts, cause: &HaltCause) -> Wait {
-    let (code, text) = (cause.code(), cause.to_string());
+    let (code, text) = (cause.code(), describe(rollout, cause));
     if let HaltCause::UpgraderLost { database, .. } = cause
         && let Some(wait) = upgrade::after_grant(rollout, database, code, &text)
     {
@@ -59,11 +60,22 @@ fn halted(rollout: &Rollout, facts: &Facts, cause: &HaltCause) -> Wait {
         }
         HaltCause::MemberFailed { member, .. } => (remedy::FIX.to_owned(), remedy::without(rollout, member)),
         HaltCause::UpgraderLost { member, .. } => (format!("bring {member}'s agent back"), None),
-        HaltCause::OwedDiffers { key } => (format!("put {key} right by hand"), None),
-        HaltCause::Recovered { .. } => ("let the lost members join anew".to_owned(), None),
+        HaltCause::OwedDiffers { key } => (format!("fix {key} by hand"), None),
+        HaltCause::Recovered { .. } => ("join the lost members again".to_owned(), None),
         HaltCause::TwinGroup { .. } => return twin::wait(rollout, code, &text),
     };
     Wait::for_person(code, text, remedy::or(next.after(first), without))
+}
+
+/// The cause of a halt; for a failed step also what it does and where it ran.
+fn describe(rollout: &Rollout, cause: &HaltCause) -> String {
+    if let HaltCause::StepFailed { step: id, code } = cause
+        && let (Some(step), Some(StepPhase::Failed { member, .. })) = (rollout.step(*id), rollout.phase(*id))
+    {
+        let title = wording::step_title(step.action.kind());
+        return format!("step {id} failed on {member}: {title} ({}), {code}", step.target);
+    }
+    wording::halt(cause)
 }
 
 /// Whether its agent was heard. That it counts as alive is too little: a new leader lets everybody count so for a while.

@@ -16,8 +16,7 @@ pub(super) fn wait(rollout: &Rollout, code: &str, text: &str) -> Wait {
         None => Choice::Resume,
     };
     let remedy = format!(
-        "if this group is the copy: switch all of it off; if it is the original: switch the copy off, take group {cluster} out of \
-         the database's ledger as `lockkeeper explain twin-group` says"
+        "if this cluster is the clone: power off all its hosts; if it is the original: power off the clone, remove {cluster} from the database's fencing table (see `lockkeeper explain twin-group`)"
     );
     Wait::for_person(code, text, [then.after(remedy)])
 }

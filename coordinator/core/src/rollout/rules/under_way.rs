@@ -36,18 +36,18 @@ pub(in crate::rollout) fn wait(rollout: &Rollout, facts: &Facts, step: &Step) ->
     let spent = facts.assigned.get(&(step.id, record.attempt)).map(|since| facts.now.since(*since));
     // Past it people shall know; only the hard limit ends the attempt.
     let late = if spent.is_some_and(|spent| spent >= step.deadline.soft) {
-        format!("; it takes longer than {}, and ends after {}", step.deadline.soft, step.deadline.hard)
+        format!("; slower than the expected {}, times out after {}", step.deadline.soft, step.deadline.hard)
     } else {
         String::new()
     };
     if !step.dialog().is_empty() {
         // Its command waits for somebody, and nobody can tell from outside whether that is over.
-        let text = format!("a person has to do something on {member}, heard of {silent} ago{late}");
+        let text = format!("waiting for a manual step on {member}, last contact {silent} ago{late}");
         let remedy = format!("on {member}: {}", step.dialog().join("; "));
         return Some(Wait::for_person(Word::ByHand, text, [manual(remedy)]));
     }
-    let seen = blocked.as_ref().map(|b| format!("; not proven yet: {}", b.text)).unwrap_or_default();
-    let text = format!("{member} works on it, heard of {silent} ago{late}{seen}");
+    let seen = blocked.as_ref().map(|b| format!("; not healthy yet: {}", b.text)).unwrap_or_default();
+    let text = format!("running on {member}, last contact {silent} ago{late}{seen}");
     Some(Wait { owner: Owner::Agent(member.to_string()), ..Wait::for_rollout(Word::UnderWay, text) })
 }
 
@@ -58,7 +58,7 @@ fn perhaps_excluded(rollout: &Rollout, blocked: &BlockedReport) -> String {
         return String::new();
     }
     format!(
-        "; if it is {}, which is excluded: stop its application there, or switch its host off",
+        "; if it is {}, which is excluded: stop its application there, or power off its host",
         names.join(" or ")
     )
 }
@@ -69,7 +69,7 @@ pub(super) fn missed(rollout: &Rollout, member: &MemberName) -> Vec<Advice> {
     let remove = witness.then(|| {
         let keeps = rollout.plan.targets.databases.keys().any(|d| rollout.keeper(d) == Some(member));
         Choice::RemoveMember { member: member.clone() }.after(if keeps {
-            "if you can do without the backup on it"
+            "if you do not need the backup stored on it"
         } else {
             ""
         })

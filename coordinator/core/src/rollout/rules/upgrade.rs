@@ -58,11 +58,11 @@ pub(super) fn after_grant(
                 close(rollout, database)
                 && report.is_missed()
             {
-                let more = format!("{} is not shut out of {database} yet: {}", grant.member, report.text);
+                let more = format!("{} is not locked out of {database} yet: {}", grant.member, report.text);
                 return by_person(more, under_way::missed(rollout, member));
             }
             return by_itself(format!(
-                "{} is being shut out of {database}, then {database} is judged",
+                "locking {} out of {database}, then checking whether the database was modified",
                 grant.member
             ));
         }
@@ -71,14 +71,14 @@ pub(super) fn after_grant(
         GrantState::Closed => {}
     }
     let verdict = match grant.verdict {
-        Some(Verdict::Untouched) => "untouched",
-        Some(Verdict::Finished) => "finished",
-        Some(Verdict::Touched) | None => "touched",
+        Some(Verdict::Untouched) => "was not modified",
+        Some(Verdict::Finished) => "has the new schema version",
+        Some(Verdict::Touched) | None => "may be partly migrated",
     };
-    let judged = format!("{} is proven out of {database}, which was judged {verdict}", grant.member);
+    let judged = format!("{} is locked out; database \"{database}\" {verdict}", grant.member);
     if let Ok(next) = may_regrant(rollout, database) {
-        let first = if next == Takeover::Restored { "its proven set is restored, then " } else { "" };
-        return by_itself(format!("{judged}: {first}another grant follows, as the plan says"));
+        let first = if next == Takeover::Restored { "the backup is restored, then " } else { "" };
+        return by_itself(format!("{judged}: {first}the migration runs again automatically"));
     }
     let takeover = |restore_first| Choice::Takeover { database: database.clone(), restore_first }.into();
     let again = may_restore_first(rollout, database).is_ok().then(|| takeover(true));
@@ -97,7 +97,7 @@ pub(super) fn after_grant(
             by_person(text, from_backup.chain([overrule]).collect())
         }
         Err(Rejection::RestoreNeeded) => {
-            by_person(format!("{judged}, and its tool does not resume"), from_backup.collect())
+            by_person(format!("{judged}, and the migration tool cannot resume"), from_backup.collect())
         }
         Err(_) => None,
     }

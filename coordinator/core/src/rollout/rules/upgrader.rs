@@ -17,14 +17,14 @@ pub(super) fn elect(
 ) -> Result<Command, Nobody> {
     // Only the grant's first step asks for an election; the others wait for it by their order.
     if grant_first_step(rollout, database).map(|s| s.id) != Some(step.id) {
-        return Err((Word::NoGrant, format!("no grant is open for {database}")));
+        return Err((Word::NoGrant, format!("no migration of {database} is in progress")));
     }
     let Some((member, other)) = best(rollout, facts, database) else {
         let text = match rollout.successors.get(database) {
             Some(named) => format!(
-                "{named}, which the take-over of {database} named, is not heard of; `lockkeeper takeover` may name another"
+                "{named}, chosen to take over the migration of {database}, is unreachable; choose another with `lockkeeper takeover`"
             ),
-            None => format!("no member that may upgrade {database} is heard of"),
+            None => format!("no member that may migrate {database} is reachable"),
         };
         return Err((Word::NoUpgrader, text));
     };
@@ -35,7 +35,9 @@ pub(super) fn elect(
     match other {
         Some(other) => Ok(Command::SetExecutor { rollout: rollout.id, target, member: other }),
         None => {
-            let text = format!("{member} would have to work the door and hold the grant of {database}");
+            let text = format!(
+                "{member} cannot both migrate {database} and manage its lockout; a second agent is needed"
+            );
             Err((Word::NoExecutor, text))
         }
     }

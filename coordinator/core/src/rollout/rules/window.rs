@@ -66,27 +66,27 @@ pub(super) fn holds(sight: &Sight<'_>, step: &Step) -> Option<Wait> {
         Some(Hours::Open { begin: Millis(0), again, .. }) if !budget.begun => {
             let last = window.last_start.unwrap_or(window.end);
             return Some(until_open(
-                format!("no rollout begins after {last} in the window {window}"),
+                format!("it is past {last}, the latest start in the window {window}"),
                 *again,
             ));
         }
         Some(Hours::Open { left, again, .. }) => (left, again),
         Some(Hours::Shut { again }) => {
-            return Some(until_open(format!("the maintenance window {window} is shut"), *again));
+            return Some(until_open(format!("the maintenance window {window} is closed"), *again));
         }
         Some(Hours::Unsure { why }) => return Some(unsure(window, why)),
-        None => return Some(unsure(window, "nobody looked at a clock")),
+        None => return Some(unsure(window, "the time has not been checked yet")),
     };
     let need = budget.need(sight.rollout, step);
     if need <= *left {
         None
     } else if need <= window.length() {
-        let text = format!("with its way back it takes {need}, and the window {window} closes in {left}");
+        let text = format!("including a rollback it takes {need}, and the window {window} closes in {left}");
         Some(until_open(text, *again))
     } else {
         Some(Wait::for_person(
             Word::Window,
-            format!("with its way back it takes {need}, longer than the window {window} is"),
+            format!("including a rollback it takes {need}, longer than the window {window}"),
             [Advice {
                 effect: "revert the temporary changes; then widen [window] and plan again".to_owned(),
                 ..Choice::Abort.into()
@@ -170,7 +170,7 @@ fn is_inside(rollout: &Rollout, step: &Step) -> bool {
 
 fn until_open(text: String, again: Millis) -> Wait {
     Wait {
-        actions: vec![manual("nothing to do: it goes on when the window opens"), Choice::Abort.into()],
+        actions: vec![manual("nothing to do: it continues when the window opens"), Choice::Abort.into()],
         ..Wait::for_rollout(Word::Window, format!("{text}; it opens in {again}"))
     }
 }
@@ -178,7 +178,7 @@ fn until_open(text: String, again: Millis) -> Wait {
 fn unsure(window: &Window, why: &str) -> Wait {
     Wait::for_person(
         Word::ClockSkew,
-        format!("whether the window {window} is open cannot be said: {why}"),
-        [manual("set the voters' clocks right (chronyc tracking); the rollout then goes on by itself")],
+        format!("cannot determine whether the window {window} is open: {why}"),
+        [manual("synchronise the voters' clocks (chronyc tracking); the rollout then continues by itself")],
     )
 }

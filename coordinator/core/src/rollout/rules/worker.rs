@@ -22,7 +22,7 @@ pub(in crate::rollout) fn choose(rollout: &Rollout, facts: &Facts, step: &Step) 
         if may && facts.is_alive(member, rollout) {
             return Ok(Command::Assign { rollout: rollout.id, step: step.id, member: member.clone() });
         }
-        Err((Word::MemberAway, format!("{member} has not been heard of for {}", facts.silence(member))))
+        Err((Word::MemberAway, format!("{member} has been unreachable for {}", facts.silence(member))))
     };
     let chosen = match &step.who {
         Who::Member(member) => by(member, true),
