@@ -34,7 +34,8 @@ save_dependencies() (
   local to=$cache/dependencies/$1 from=${2:-$target/$1} files
   files=$(dependency_files "$from")
   exec 9>"$cache/dependencies.lock"
-  flock 9
+  # A later build saves them if another is at work now.
+  flock --nonblock 9 && flock --nonblock "$from/.cargo-lock" true || return 0
   # Nothing is new.
   [ ! -d "$to" ] || [ -n "$(comm -23 <(echo "$files") <(dependency_files "$to"))" ] || return 0
   rm -rf "$to.part"
