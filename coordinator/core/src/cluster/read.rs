@@ -151,9 +151,9 @@ fn profile<'p>(
         }
         item.fault(fault.allowed(known.join(", ")).help("see lockkeeper profile list"));
     } else if let Some(own) = profiles.own().filter(|own| **own != name) {
-        let text = format!("this file names the profile {name}, and {own} was given with it");
+        let text = format!("this file names the profile {name}, but the profile file defines {own}");
         let fault = Fault::new(FaultCode::OtherProfile, text).allowed(own.as_str());
-        item.fault(fault.help("name the one that is meant, or leave the other file out"));
+        item.fault(fault.help("correct the name, or do not pass the profile file"));
     }
     Some((name, profile))
 }

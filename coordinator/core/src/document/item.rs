@@ -13,7 +13,7 @@ use toml::{Spanned, de::DeValue};
 /// A value with its place.
 #[derive(Clone)]
 pub struct Item<'d> {
-    document: &'d Document<'d>,
+    pub(super) document: &'d Document<'d>,
     path: String,
     value: &'d Spanned<DeValue<'d>>,
 }
@@ -86,7 +86,7 @@ impl<'d> Item<'d> {
         if text.is_empty() {
             self.fault(
                 Fault::new(FaultCode::BadText, format!("{:?} is empty", self.path))
-                    .allowed("a text that is not empty"),
+                    .allowed("a non-empty string"),
             );
             return None;
         }
@@ -104,7 +104,7 @@ impl<'d> Item<'d> {
             None => self.wrong_type("a whole number"),
             Some(number) => match i64::from_str_radix(number.as_str(), number.radix()) {
                 Ok(number) => Some(number),
-                Err(_) => self.range_fault(number.as_str(), "a whole number of 64 bits"),
+                Err(_) => self.range_fault(number.as_str(), "a 64-bit integer"),
             },
         }
     }
@@ -122,7 +122,7 @@ impl<'d> Item<'d> {
 
     fn range_fault<T>(&self, found: &str, allowed: &str) -> Option<T> {
         self.fault(
-            Fault::new(FaultCode::OutOfRange, format!("{:?} is out of its bounds", self.path))
+            Fault::new(FaultCode::OutOfRange, format!("{:?} is out of range", self.path))
                 .found(found)
                 .allowed(allowed),
         );
@@ -152,14 +152,21 @@ impl<'d> Item<'d> {
         let found = words.iter().find(|(word, _)| *word == text).map(|(_, value)| *value);
         if found.is_none() {
             let list = words.iter().map(|(word, _)| format!("{word:?}")).collect::<Vec<_>>().join(", ");
-            let mut fault =
-                Fault::new(FaultCode::BadWord, format!("{:?} does not know this word", self.path));
+            let mut fault = Fault::new(FaultCode::BadWord, format!("{:?} has an unknown value", self.path));
             if let Some(word) = closest(text, words.iter().map(|(word, _)| *word)) {
                 fault.message.push_str(&format!("; did you mean {word:?}?"));
             }
             self.fault(fault.found(format!("{text:?}")).allowed(list));
         }
         found
+    }
+
+    /// Like [`Item::word`], but after a typo it returns the word that was probably meant, so that no further errors follow from it.
+    pub fn word_or_closest<T: Copy>(&self, words: &[(&str, T)]) -> Option<T> {
+        self.word(words).or_else(|| {
+            let meant = closest(self.value().as_str()?, words.iter().map(|(word, _)| *word))?;
+            words.iter().find(|(word, _)| *word == meant).map(|(_, value)| *value)
+        })
     }
 
     /// A name.
@@ -208,7 +215,7 @@ pub fn bad_name(text: &str, error: &NameError) -> Fault {
         NameError::TooLong(bytes) => format!("{bytes} bytes"),
         NameError::Character(character) => format!("{character:?}"),
     };
-    Fault::new(FaultCode::BadName, format!("{text:?} is not a name")).found(found).allowed(format!(
+    Fault::new(FaultCode::BadName, format!("{text:?} is not a valid name")).found(found).allowed(format!(
         "1 to {} of a-z, 0-9, '-' and '_', beginning with a letter or digit",
         crate::ids::NAME_MAX
     ))

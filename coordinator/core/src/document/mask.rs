@@ -79,6 +79,8 @@ struct Line {
     end: usize,
     /// The last `#` with a quote behind it.
     comment: Option<usize>,
+    /// It is a comment or an intact table header, so it assigns no value.
+    no_value: bool,
 }
 
 impl Line {
@@ -87,7 +89,13 @@ impl Line {
         let line = rest.split('\n').next().unwrap_or_default();
         let quote = line.rfind(['"', '\'']).unwrap_or(0);
         let comment = line.get(..quote).and_then(|before| before.rfind('#'));
-        Self { end: at + line.len(), comment: comment.map(|hash| at + hash) }
+        let end = at + line.len();
+        let whole = text.get(..end).and_then(|text| text.rsplit('\n').next()).unwrap_or_default();
+        let code = whole.split('#').next().unwrap_or_default().trim();
+        let header = code.starts_with('[')
+            && code.ends_with(']')
+            && code.chars().all(|c| c.is_ascii_alphanumeric() || "[]._-".contains(c));
+        Self { end, comment: comment.map(|hash| at + hash), no_value: code.is_empty() || header }
     }
 }
 
@@ -116,7 +124,10 @@ fn values_of_secret_keys(text: &str, broken: bool) -> Vec<Range<usize>> {
             let Some(rest) = rest.get(key..) else { continue };
             let Some(value) = rest.trim_start_matches(['"', '\'', ' ', '\t']).strip_prefix('=') else {
                 // Not `KEY = VALUE`; in a broken text it may have been meant so.
-                if broken {
+                let before = text.get(..start).unwrap_or_default();
+                let placeholder =
+                    rest.starts_with('}') && (before.ends_with('{') || before.ends_with("{credential."));
+                if broken && !line.no_value && !placeholder {
                     found.push(key_end..line.end);
                 }
                 continue;
@@ -182,27 +193,59 @@ pub(super) fn pieces<'t>(text: &'t str, hidden: &[Range<usize>], broken: bool) -
 /// Takes hidden pieces out of what faults say of the text. What is allowed and what to do are our own words, which a secret may
 /// happen to hold; only names that are known come from the file.
 pub(super) fn purge(faults: &mut [Fault], pieces: &[&str]) {
-    let mut texts: Vec<&mut String> = faults
+    let mut texts: Vec<(&mut String, bool)> = faults
         .iter_mut()
         .flat_map(|fault| {
             let names = (fault.code == FaultCode::UnknownReference).then_some(&mut fault.allowed);
-            [Some(&mut fault.message), Some(&mut fault.found), names]
+            // These describe the value and never repeat it.
+            let described = matches!(fault.code, FaultCode::SecretValue | FaultCode::WrongType);
+            [
+                Some((&mut fault.message, true)),
+                Some((&mut fault.found, described)),
+                names.map(|names| (names, false)),
+            ]
         })
         .flatten()
         .collect();
     // A file may have many thousand pieces; most begin with what stands in no text.
     let begins: BTreeSet<[u8; 3]> = texts
         .iter()
-        .flat_map(|text| text.as_bytes().windows(3))
+        .flat_map(|(text, _)| text.as_bytes().windows(3))
         .filter_map(|three| three.try_into().ok())
         .collect();
     let occurs =
         |piece: &&&str| piece.as_bytes().first_chunk::<3>().is_some_and(|three| begins.contains(three));
     for piece in pieces.iter().filter(occurs) {
-        for text in texts.iter_mut().filter(|text| text.contains(piece)) {
-            **text = text.replace(piece, "***");
+        let words = piece.bytes().all(|byte| byte.is_ascii_alphabetic() || byte == b' ');
+        for (text, sentence) in texts.iter_mut().filter(|(text, _)| text.contains(piece)) {
+            **text = if *sentence && words { mask_quoted(text, piece) } else { text.replace(piece, "***") };
         }
     }
+}
+
+/// Masks `words` where a sentence quotes the file: in quotes, brackets or braces. Masking the sentence's own words would garble it
+/// and give the secret away.
+fn mask_quoted(sentence: &str, words: &str) -> String {
+    let (mut closer, mut escaped) = (None, false);
+    let mut masked = String::new();
+    for (index, part) in sentence.split(words).enumerate() {
+        if index > 0 {
+            masked.push_str(if closer.is_some() { "***" } else { words });
+            escaped = false;
+        }
+        for c in part.chars() {
+            closer = match (closer, c) {
+                (None, '"') => Some('"'),
+                (None, '[') => Some(']'),
+                (None, '{') => Some('}'),
+                (Some(end), _) if end == c && !escaped => None,
+                _ => closer,
+            };
+            escaped = c == '\\' && !escaped;
+        }
+        masked.push_str(part);
+    }
+    masked
 }
 
 /// `PASSWORD` of `://USER:PASSWORD@`.
@@ -264,6 +307,12 @@ mod tests {
         ] {
             assert!(!mask(text, &[], false).contains("hunter2"), "{text}");
         }
+    }
+
+    #[test]
+    fn only_what_a_sentence_quotes_is_masked() {
+        let sentence = r#"unknown key "a\"key" in [key], a key"#;
+        assert_eq!(mask_quoted(sentence, "key"), r#"unknown key "a\"***" in [***], a key"#);
     }
 
     #[test]

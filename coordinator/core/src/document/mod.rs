@@ -7,6 +7,7 @@ mod address;
 mod item;
 mod lines;
 mod mask;
+mod renamed;
 mod section;
 mod short;
 mod suggest;
@@ -15,6 +16,7 @@ pub use address::{canonical_host, is_host, is_loopback, split_address};
 pub use item::{Item, bad_name};
 pub use mask::looks_secret;
 pub(crate) use mask::nearly_secret;
+pub use renamed::current_name;
 pub use section::Section;
 pub use suggest::closest;
 pub(crate) use suggest::distance;
@@ -24,7 +26,10 @@ use crate::{
     fault::{Fault, FaultCode, Location, Report, Severity},
 };
 use lines::{Header, Lines};
-use std::{cell::RefCell, ops::Range};
+use std::{
+    cell::{Cell, RefCell},
+    ops::Range,
+};
 use toml::de::DeTable;
 
 /// The largest file read, in bytes. A thousand members with labels and values take about 200 KiB.
@@ -40,13 +45,21 @@ pub struct Document<'t> {
     lines: Lines<'t>,
     faults: RefCell<Vec<Fault>>,
     secrets: RefCell<Vec<Range<usize>>>,
+    new_names: Cell<bool>,
 }
 
 impl<'t> Document<'t> {
     /// Parses as much of `text` as can be parsed; syntax faults are already in the document.
     pub fn parse(file: &'t str, text: &'t str) -> (Self, DeTable<'t>) {
         let lines = Lines::new(if text.len() > FILE_MAX { "" } else { text });
-        let document = Self { file, text, lines, faults: RefCell::default(), secrets: RefCell::default() };
+        let document = Self {
+            file,
+            text,
+            lines,
+            faults: RefCell::default(),
+            secrets: RefCell::default(),
+            new_names: Cell::new(false),
+        };
         if text.len() > FILE_MAX {
             document.push(
                 Fault::new(FaultCode::FileTooLarge, "the file is too large")
@@ -82,17 +95,17 @@ impl<'t> Document<'t> {
     fn syntax(&self, message: &str, start: usize, header: Option<&Header<'_>>) -> Fault {
         if !message.contains("duplicate key") {
             let help = self.text.get(start..).and_then(|rest| look_alike(rest.chars().next()?));
-            return Fault::new(FaultCode::Syntax, format!("this is not TOML: {message}"))
-                .help(help.unwrap_or_else(|| "see toml.io for the notation".to_owned()));
+            return Fault::new(FaultCode::Syntax, format!("invalid TOML: {message}"))
+                .help(help.unwrap_or_else(|| "see toml.io for the syntax".to_owned()));
         }
         let name = self.word_at(start);
         if header.is_some_and(|header| header.names_agent(start)) {
-            return Fault::new(FaultCode::DuplicateMember, format!("{name:?} is there twice"))
-                .found("a second one")
-                .help("give every member and witness a name of its own, or delete one of the two");
+            return Fault::new(FaultCode::DuplicateMember, format!("{name:?} is defined twice"))
+                .found("a second definition")
+                .help("give every member and witness a unique name, or delete one of the two");
         }
-        Fault::new(FaultCode::DuplicateKey, format!("the key {name:?} is there twice"))
-            .found("a second one")
+        Fault::new(FaultCode::DuplicateKey, format!("the key {name:?} is defined twice"))
+            .found("a second definition")
             .help("keep one of the two")
     }
 
@@ -147,6 +160,11 @@ impl<'t> Document<'t> {
         self.faults.borrow().iter().any(|fault| codes.contains(&fault.code))
     }
 
+    /// Whether a key or value was read under a name that releases before 0.3.0 do not know.
+    pub fn uses_new_names(&self) -> bool {
+        self.new_names.get()
+    }
+
     /// Hides these bytes from every excerpt.
     pub fn hide(&self, span: Range<usize>) {
         self.secrets.borrow_mut().push(span);
@@ -165,8 +183,7 @@ impl<'t> Document<'t> {
         // Of a broken text a value may have been taken for a key, and told in quotes of another kind.
         for fault in faults.iter_mut().filter(|fault| broken && fault.code != FaultCode::Syntax) {
             if fault.at.as_ref().is_some_and(|at| mask::touches(&hidden, &at.span)) {
-                fault.message =
-                    "what stands here has no place here; it may be a secret and is not shown".to_owned();
+                fault.message = "unexpected text; it may be a secret and is not shown".to_owned();
                 fault.found = String::new();
             }
         }
@@ -198,11 +215,11 @@ fn look_alike(c: char) -> Option<String> {
     let code = u32::from(c);
     match c {
         '\u{201c}'..='\u{201f}' | '\u{ab}' | '\u{bb}' => {
-            Some(format!("{c} (U+{code:04X}) is a quote of word processors: write \""))
+            Some(format!("{c} (U+{code:04X}) is a typographic quote: write \""))
         }
-        '\u{2018}'..='\u{201b}' => Some(format!("{c} (U+{code:04X}) is a quote of word processors: write '")),
+        '\u{2018}'..='\u{201b}' => Some(format!("{c} (U+{code:04X}) is a typographic quote: write '")),
         _ if !c.is_ascii() && trimmed(c.encode_utf8(&mut [0; 4])).is_empty() => Some(format!(
-            "an invisible character (U+{code:04X}) stands here, as in text copied from a web page: delete it"
+            "an invisible character (U+{code:04X}) is here, perhaps copied from a web page: delete it"
         )),
         _ => None,
     }

@@ -12,6 +12,8 @@ pub struct Section<'d> {
     table: &'d DeTable<'d>,
     span: Range<usize>,
     asked: RefCell<BTreeSet<&'static str>>,
+    /// Former names of keys: accepted, but never suggested.
+    unlisted: RefCell<BTreeSet<&'static str>>,
 }
 
 impl<'d> Section<'d> {
@@ -21,7 +23,7 @@ impl<'d> Section<'d> {
         table: &'d DeTable<'_>,
         span: Range<usize>,
     ) -> Self {
-        Self { document, path, table, span, asked: RefCell::new(BTreeSet::new()) }
+        Self { document, path, table, span, asked: RefCell::default(), unlisted: RefCell::default() }
     }
 
     /// The document this is part of.
@@ -33,6 +35,16 @@ impl<'d> Section<'d> {
     pub fn get(&self, key: &'static str) -> Option<Item<'d>> {
         self.asked.borrow_mut().insert(key);
         self.table.get(key).map(|value| Item::new(self.document, self.join(key), value))
+    }
+
+    pub(super) fn get_unlisted(&self, key: &'static str) -> Option<Item<'d>> {
+        self.unlisted.borrow_mut().insert(key);
+        self.table.get(key).map(|value| Item::new(self.document, self.join(key), value))
+    }
+
+    /// Accepts keys without reading them, after an error in the value that decides which of them apply.
+    pub fn skip(&self, keys: &[&'static str]) {
+        self.asked.borrow_mut().extend(keys);
     }
 
     /// The value of a key that must be there.
@@ -71,7 +83,7 @@ impl<'d> Section<'d> {
     pub fn check_keys(&self) {
         let asked = self.asked.borrow();
         for (key, span, item) in self.entries() {
-            if asked.contains(key.as_str()) {
+            if asked.contains(key.as_str()) || self.unlisted.borrow().contains(key.as_str()) {
                 continue;
             }
             // The value under a mistyped key may be a secret ("pasword").
@@ -88,7 +100,7 @@ impl<'d> Section<'d> {
             }
             let fault = fault
                 .allowed(asked.iter().copied().collect::<Vec<_>>().join(", "))
-                .help("correct or delete the key; Lockkeeper ignores nothing");
+                .help("correct or delete the key");
             self.document.at(span, fault);
         }
     }

@@ -122,7 +122,7 @@ impl Profile {
                 Ok(Ladder::Rungs { versions, max_hop: *max_hop })
             }
             Some(_) | None => Err(Box::new(
-                Fault::new(FaultCode::Unfilled, format!("{} is no ladder", self.rungs))
+                Fault::new(FaultCode::Unfilled, format!("{} is not a valid list of versions", self.rungs))
                     .found(format!("{said:?}"))
                     .allowed("at least two versions, each higher than the one before"),
             )),

@@ -146,10 +146,10 @@ impl Refusal {
             Refusal::Password => {
                 "every process of the host can read argument lists; use the environment or a file"
             }
-            Refusal::NoMember => "no single member is meant here",
-            Refusal::NoDatabase => "no single database is meant here",
+            Refusal::NoMember => "it is available only in the context of one member",
+            Refusal::NoDatabase => "it is available only in the context of one database",
             Refusal::NoVersions => "the versions are not known here",
-            Refusal::NoSetting => "it stands only in the command that writes a [[setting]]",
+            Refusal::NoSetting => "it is available only in the write command of a [[setting]]",
         }
     }
 }

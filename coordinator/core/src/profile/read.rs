@@ -21,7 +21,7 @@ use super::{
     template::{Slot, Template},
 };
 use crate::{
-    document::{Document, Section, closest},
+    document::{Document, Section, closest, current_name},
     fault::{Fault, FaultCode, Report},
     ids::{Digest, ProfileName},
     step::ActionKind,
@@ -53,10 +53,10 @@ fn profile(top: &Section<'_>, text: &str) -> Option<Profile> {
         let found = item.integer()?;
         if found != FORMAT {
             item.fault(
-                Fault::new(FaultCode::ProfileFormat, "this profile has another format")
+                Fault::new(FaultCode::ProfileFormat, "unsupported profile format")
                     .found(found.to_string())
                     .allowed(FORMAT.to_string())
-                    .help("use a Lockkeeper that knows this format"),
+                    .help("use a Lockkeeper release that supports this format"),
             );
         }
         (found == FORMAT).then_some(())
@@ -107,6 +107,7 @@ fn profile(top: &Section<'_>, text: &str) -> Option<Profile> {
         stages,
         undo,
         restore,
+        uses_new_names: top.document().uses_new_names(),
         uses: context.uses.into_inner(),
     })
 }
@@ -121,16 +122,18 @@ fn upgrader(top: &Section<'_>) -> Option<Eligible> {
         (Some(Some(true)), None) => Some(Eligible::Any),
         (None, Some(role)) => Some(Eligible::Pinned(role?)),
         (_, _) => {
-            item.fault(Fault::new(FaultCode::BadStep, "who may upgrade is not said clearly").allowed(
-                "{ any = true }, or { pinned = \"ROLE\" } for members with the label role = \"ROLE\"",
-            ));
+            item.fault(
+                Fault::new(FaultCode::BadStep, "upgrader needs exactly one of any and pinned").allowed(
+                    "{ any = true }, or { pinned = \"ROLE\" } for members with the label role = \"ROLE\"",
+                ),
+            );
             None
         }
     }
 }
 
 fn release(top: &Section<'_>, context: &Context) -> Option<ReleaseLayout> {
-    let table = top.need("release", "say where releases lie: [release] root, each, link")?.table()?;
+    let table = top.need("release", "add [release] with root = \"DIRECTORY OF THE RELEASES\"")?.table()?;
     let root = context.need_text(&table, "root", Place::PLAIN.of_member());
     let each = context.text_or(&table, "each", "{version}", Place::PLAIN.of_member().with_versions());
     let link = context.text_or(&table, "link", "current", Place::PLAIN.of_member());
@@ -140,7 +143,10 @@ fn release(top: &Section<'_>, context: &Context) -> Option<ReleaseLayout> {
     for (key, template) in [("root", root.as_ref()), ("each", Some(&each)), ("link", Some(&link))] {
         let own = |slot: &&Slot| **slot == Slot::ReleaseLink || (key == "each" && **slot == Slot::Release);
         if let (Some(slot), Some(item)) = (template.and_then(|t| t.slots().find(own)), table.get(key)) {
-            item.fault(Fault::new(FaultCode::BadPlaceholder, format!("{slot} is made of this very key")));
+            item.fault(Fault::new(
+                FaultCode::BadPlaceholder,
+                format!("{slot} is defined by this key and cannot be used in it"),
+            ));
         }
     }
     table.finish();
@@ -177,7 +183,13 @@ fn alternatives<T>(
 fn service(table: &Section<'_>, context: &Context) -> Option<ServiceTemplate> {
     let place = Place::PLAIN.of_member().with_versions().with_runtime(RuntimeUse::Everything);
     let kinds = [("process", Kind::Process), ("command", Kind::Command), ("windows", Kind::Windows)];
-    match table.need("kind", "write kind = \"process\", \"command\" or \"windows\"")?.word(&kinds)? {
+    let kind = table.need("kind", "write kind = \"process\", \"command\" or \"windows\"");
+    let Some(kind) = kind.and_then(|item| item.word(&kinds)) else {
+        table.skip(&["command", "log", "stop_wait", "start", "stop", "status"]);
+        table.skip(&["sc", "appcmd", "sites", "pools", "services", "wait"]);
+        return None;
+    };
+    match kind {
         Kind::Process => {
             let command = context.need_command(table, "command", place);
             let log = context.need_text(table, "log", Place::PLAIN.of_member().with_versions());
@@ -270,6 +282,7 @@ fn whole(
     let kinds: Vec<ActionKind> = stages.iter().flat_map(|s| &s.steps).map(|s| s.kind).collect();
     let has = |kind: ActionKind| kinds.contains(&kind);
     let back = |kind: ActionKind| undo.iter().flat_map(|s| &s.steps).any(|s| s.kind == kind);
+    let name = |kind: ActionKind| current_name(kind.as_str());
     let lacks = |text: String| {
         let fault = Fault::new(FaultCode::IncompleteProfile, text).help("see the built-in profile generic");
         top.document().push(fault);
@@ -284,10 +297,10 @@ fn whole(
         (ActionKind::ShutDoor, ActionKind::OpenDoor),
     ] {
         if has(take) && !has(give) {
-            lacks(format!("a [[stage]] has the step {take} but none has {give}"));
+            lacks(format!("a [[stage]] has the step {} but none has {}", name(take), name(give)));
         }
         if has(take) && !back(give) {
-            lacks(format!("a [[stage]] has the step {take} but no [[undo]] has {give}"));
+            lacks(format!("a [[stage]] has the step {} but no [[undo]] has {}", name(take), name(give)));
         }
     }
     setting::unsettled(stages, undo).into_iter().for_each(lacks);
@@ -300,18 +313,21 @@ fn whole(
             ActionKind::ShutDoor,
         ] {
             if !has(kind) {
-                lacks(format!("a database is upgraded without the step {kind}"));
+                lacks(format!("a database is upgraded without the step {}", name(kind)));
             }
         }
     }
     let once = |s: &&StepTemplate| s.on == On::Holder || s.kind == ActionKind::CopyFiles;
     for step in undo.iter().flat_map(|s| &s.steps).filter(once) {
-        lacks(format!("the step {} cannot be part of the way back", step.kind));
+        lacks(format!("the step {} is not allowed in [[undo]]", step.kind));
     }
     let other =
         |s: &&StepTemplate| s.on != On::Each || !matches!(s.kind, ActionKind::Prove | ActionKind::Run);
     for step in restore.iter().flat_map(|s| &s.steps).filter(other) {
-        lacks(format!("a [[restore]] only has the steps run and prove, on members: not {}", step.kind));
+        lacks(format!(
+            "a [[restore]] allows only the steps run and verify, on members: not {}",
+            name(step.kind)
+        ));
     }
 }
 

@@ -34,7 +34,7 @@ pub enum Unfilled {
         key: String,
     },
     /// The placeholder has no meaning at this place.
-    #[error("{0} has no meaning here")]
+    #[error("{0} is not available here")]
     NoMeaning(String),
     /// What came out is of the wrong type.
     #[error("{0:?} is not {1}")]
@@ -220,7 +220,7 @@ impl<'a> Scope<'a> {
                 .into_iter()
                 .map(|(name, value)| {
                     let text = scalar(value)
-                        .ok_or_else(|| Unfilled::ParameterType(key.clone(), "a table of texts"))?;
+                        .ok_or_else(|| Unfilled::ParameterType(key.clone(), "a table of strings"))?;
                     Ok((name.to_owned(), self.value(key, &text)?))
                 })
                 .collect(),

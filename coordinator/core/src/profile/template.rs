@@ -84,7 +84,7 @@ pub struct UnknownSlot(pub String);
 
 /// Text that is nearly a placeholder, and would be passed on as it stands.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("{found} is no placeholder; did you mean {{{meant}}}?")]
+#[error("{found} is not a placeholder; did you mean {{{meant}}}?")]
 pub struct Slip {
     /// With its braces.
     pub found: String,

@@ -138,7 +138,7 @@ fn a_way_back_by_a_program_needs_its_command_and_no_other_has_one() {
     for (lines, told) in [
         ("way_back = \"program\"", "write backup_command"),
         ("way_back = \"program\"\nbackup_command = []", "backup_command"),
-        (command, "is only for way_back = \"program\""),
+        (command, "is only for backup_method = \"program\""),
         (&format!("way_back = \"programm\"\n{command}"), "program"),
     ] {
         let refused = read_cluster("cluster.toml", &file(lines), &ProfileCatalog::built_in()).unwrap_err();

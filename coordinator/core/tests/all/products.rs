@@ -78,7 +78,7 @@ fn a_ladder_leads_only_where_the_vendor_says() {
     assert!(refused.has(FaultCode::OffLadder) && refused.text().contains("ladder.versions"), "{refused}");
     let wrong = sample("uwm") + "\n[parameters.ladder]\nversions = [\"10.1\", \"10.0\"]\n";
     let refused = read_cluster("cluster.toml", &wrong, &ProfileCatalog::built_in()).expect_err("it falls");
-    assert!(refused.text().contains("ladder.versions is no ladder"), "{refused}");
+    assert!(refused.text().contains("ladder.versions is not a valid list"), "{refused}");
     let mut bare = observed(&spec, "2.3.1", "23");
     bare.members.values_mut().for_each(|member| member.version = None);
     assert!(plan(&spec, &bare, "2.7").expect_err("nothing installed").has(FaultCode::MemberNotObserved));

@@ -191,10 +191,10 @@ fn a_setting_that_would_not_come_back_is_refused() {
             "no [[stage]] has restore-setting",
         ),
         (generic.split(again).next().unwrap().to_owned(), "no [[undo]] has restore-setting"),
-        (generic.replace("name  = \"replication\"", "name  = \"door\""), "is owed as"),
+        (generic.replace("name  = \"replication\"", "name  = \"door\""), "is reserved"),
         (
             generic.replace("\"{parameter.replication.read}\"", "[\"x\", \"{setting.value}\"]"),
-            "{setting.value} may not stand here",
+            "{setting.value} is not allowed here",
         ),
         (generic.replace("on    = \"database\"\nread ", "ready = [\"x\"]\nread "), "unknown key \"ready\""),
     ];

@@ -94,8 +94,8 @@ fn a_default_is_made_of_parameters_that_can_stand_there() {
     assert!(text.contains(used));
     for (wrong, told) in [
         ("\"{parameter.windows.directory}\"", "did you mean"),
-        ("\"--within={parameter.windows.directories}\"", "a list may stand alone in a list"),
-        ("\"{parameter.service.start}\"", "is made of parameters itself"),
+        ("\"--within={parameter.windows.directories}\"", "as a whole list element"),
+        ("\"{parameter.service.start}\"", "itself refers to parameters"),
     ] {
         let said = read_profile("mine.toml", &text.replace(used, wrong)).expect_err(wrong).text();
         assert!(said.contains(told) && said.contains("website.own"), "{said}");
@@ -116,7 +116,7 @@ fn what_a_member_changes_before_the_upgrade_can_be_read_by_day() {
 /// The program for replication is on the executor alone. A member on Windows that tried it would wait for good, with users out.
 #[test]
 fn settings_of_a_database_are_read_again_by_its_executor() {
-    let text = sample("uwm").replace("door      =", "executors = [\"n3\"]\ndoor      =");
+    let text = sample("uwm").replace("lockout   =", "executors = [\"n3\"]\nlockout   =");
     let (spec, (_, from, to, schema)) = (cluster(&text), PRODUCTS[3]);
     let mut group = Group::new(&text);
     let plan = group.bound_here(plan(&spec, &observed(&spec, from, schema), to).unwrap().0);

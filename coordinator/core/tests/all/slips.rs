@@ -127,7 +127,7 @@ fn secrets_are_hidden_in_what_comes_out_of_the_file_alone() {
     assert!(quote.errors() > 0 && !quote.text().contains("***"), "{quote}");
     let curly = check(&with("cluster = \"library\"", "cluster = “library”"));
     assert!(curly.errors() > 0 && !curly.text().contains("***"), "{curly}");
-    assert!(curly.text().contains("quote of word processors"), "{curly}");
+    assert!(curly.text().contains("typographic quote"), "{curly}");
     let blank = check(&with("cluster = ", "cluster =\u{a0}"));
     assert!(blank.text().contains("an invisible character (U+00A0)"), "{blank}");
 }

@@ -108,7 +108,7 @@ fn such_a_plan_can_be_simulated() {
 fn where_it_cannot_stay_the_plan_is_the_usual_one_and_says_why() {
     let run = "[[stage]]\nname = \"convert\"\n[[stage.step]]\ndo = \"run\"\nwith = { command = [\"/bin/convert\"] }\n\
                prove = [{ command = [\"/bin/converted\"] }]\n\n[[stage]]\nname   = \"up\"";
-    let page = profile().lines().find(|line| line.starts_with("prove ")).unwrap().to_owned();
+    let page = profile().lines().find(|line| line.starts_with("verify ")).unwrap().to_owned();
     let alone = cluster().replace(", n3 = \"n3\" }", " }");
     for (cluster, profile, why) in [
         (cluster(), profile().replace("[[stage]]\nname   = \"up\"", run), "has run between"),

@@ -120,7 +120,7 @@ fn word(item: &Item<'_>) -> Option<String> {
         return Some(text.to_owned());
     }
     item.fault(
-        Fault::new(FaultCode::BadName, format!("{:?} is not a name of the balancer", item.path()))
+        Fault::new(FaultCode::BadName, format!("{:?} is not a valid backend or server name", item.path()))
             .found(format!("{text:?}"))
             .allowed("up to 128 of a-z, A-Z, 0-9, '-', '_', '.', ':'"),
     );

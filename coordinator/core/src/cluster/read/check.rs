@@ -59,7 +59,7 @@ fn agents(document: &Document<'_>, draft: &Draft) {
                 agent.address_at.clone(),
                 Fault::new(FaultCode::DuplicateAddress, format!("{name} has the address of {other}"))
                     .found("the same address")
-                    .help("every agent listens at an address of its own"),
+                    .help("give every agent a unique address"),
             ),
             Some(_) => {}
             None => {
@@ -74,7 +74,7 @@ fn agents(document: &Document<'_>, draft: &Draft) {
                 document.at(
                     agent.address_at.clone(),
                     Fault::new(FaultCode::LoopbackAddress, format!("no other host can reach {name}"))
-                        .found("an address of the host itself")
+                        .found("a loopback address")
                         .help("write the address under which the others reach it"),
                 );
             }
@@ -100,8 +100,11 @@ fn voters(document: &Document<'_>, draft: &Draft) {
             let count = all.len().min(VOTERS_MAX);
             if count == 2 && draft.agents_known {
                 document.push(
-                    Fault::new(FaultCode::OneVoter, "two agents make one voter: its loss stops Lockkeeper")
-                        .help("add a witness, for example on the balancer's or the database's host"),
+                    Fault::new(
+                        FaultCode::OneVoter,
+                        "with two agents only one votes; if it fails, Lockkeeper stops",
+                    )
+                    .help("add a witness, for example on the balancer's or the database's host"),
                 );
             }
             let odd = if count.is_multiple_of(2) { count.saturating_sub(1) } else { count };
@@ -126,13 +129,10 @@ fn voters(document: &Document<'_>, draft: &Draft) {
             } else if names.len().is_multiple_of(2) {
                 document.at(
                     at.clone(),
-                    Fault::new(
-                        FaultCode::EvenVoters,
-                        "an even number of voters survives no more than one less",
-                    )
-                    .found(names.len().to_string())
-                    .allowed("1, 3 or 5")
-                    .help("take one away, or add a witness"),
+                    Fault::new(FaultCode::EvenVoters, "the number of voters must be odd")
+                        .found(names.len().to_string())
+                        .allowed("1, 3 or 5")
+                        .help("remove one, or add a witness"),
                 );
             }
             names.iter().collect()
@@ -184,10 +184,10 @@ fn policy(document: &Document<'_>, draft: &Draft) {
     if draft.policy.policy.four_eyes && draft.policy.policy.approvals == 0 {
         document.at(
             draft.policy.four_eyes_at.clone(),
-            Fault::new(FaultCode::PolicyConflict, "four eyes without any approval")
+            Fault::new(FaultCode::PolicyConflict, "four_eyes needs at least one approval")
                 .found("approvals = 0")
                 .allowed("approvals = 1 or more")
-                .help("ask for an approval, or say four_eyes = false"),
+                .help("set approvals = 1, or four_eyes = false"),
         );
     }
 }
@@ -207,7 +207,7 @@ fn balancers(document: &Document<'_>, draft: &Draft) {
                         FaultCode::SharedServer,
                         format!("{} and {other} share a server", member.name),
                     )
-                    .found(format!("{server:?} is there twice"))
+                    .found(format!("{server:?} is used twice"))
                     .help("draining one member must not drain another"),
                 );
             }
@@ -216,12 +216,12 @@ fn balancers(document: &Document<'_>, draft: &Draft) {
             && let Some((member, _, _)) =
                 balancer.servers.iter().find(|(m, s, _)| s == server || m.name.as_str() == "maintenance")
         {
-            let text = format!("the maintenance answer and {} share a server or a name", member.name);
+            let text = format!("the maintenance server and {} share a server or a name", member.name);
             document.at(
                 at.clone(),
                 Fault::new(FaultCode::SharedServer, text)
                     .found(format!("{server:?}"))
-                    .help("name a server that answers with a page and stands for no member"),
+                    .help("name a separate server that serves the maintenance page"),
             );
         }
         for executor in &balancer.executors {
@@ -235,8 +235,8 @@ fn balancers(document: &Document<'_>, draft: &Draft) {
             if !draft.balancers.values().any(|b| b.servers.iter().any(|(m, _, _)| m.name == *name)) {
                 document.at(
                     agent.name_at.clone(),
-                    Fault::new(FaultCode::NotBalanced, format!("{name} is behind no balancer"))
-                        .help("add it to servers of a balancer, unless nobody shall reach it"),
+                    Fault::new(FaultCode::NotBalanced, format!("{name} is not behind any balancer"))
+                        .help("add it to servers of a balancer, unless it serves no users"),
                 );
             }
         }
@@ -256,8 +256,8 @@ fn executors(document: &Document<'_>, named: &[Reference], what: &str, at: &Rang
     if one {
         document.at(
             at.clone(),
-            Fault::new(FaultCode::OneExecutor, format!("one agent alone may act on {what}"))
-                .help("name two in executors: if that one is lost, nobody can put it back"),
+            Fault::new(FaultCode::OneExecutor, format!("only one agent may act on {what}"))
+                .help("list two in executors, so that changes can be reverted if one host fails"),
         );
     }
 }
@@ -273,7 +273,7 @@ fn databases(document: &Document<'_>, draft: &Draft) {
         let Some(admin) = &database.spec.admin else { continue };
         let shared = |who: &str| {
             Fault::new(FaultCode::SharedLogin, format!("the login {:?} is shared with {who}", admin.user))
-                .help("whoever knows that login passes the shut door; give Lockkeeper a login of its own")
+                .help("this login bypasses the lockout; give Lockkeeper its own login")
         };
         if database.spec.door == Door::Login {
             if [&database.spec.owner, &database.spec.access.application].contains(&&admin.user) {
@@ -289,7 +289,7 @@ fn databases(document: &Document<'_>, draft: &Draft) {
                 document.at(
                     database.admin_at.clone(),
                     Fault::new(FaultCode::SharedLogin, text).help(
-                        "the application could write through the shut door; give the tool a read-only login",
+                        "the application could write during the lockout; give the tool a read-only login",
                     ),
                 );
             }
@@ -326,9 +326,9 @@ fn holders(document: &Document<'_>, draft: &Draft, profile: &Profile) {
             if others().any(|other| other.to_lowercase() == account.to_lowercase()) {
                 say(Fault::new(
                     FaultCode::SharedLogin,
-                    format!("the holder {account} gets in without a grant"),
+                    format!("the migration account {account} cannot be locked out"),
                 )
-                .help("take an account that is neither the administrator nor declared infrastructure"));
+                .help("use an account that is neither the administrator nor declared infrastructure"));
             }
         }
         for (name, member) in draft.members.all.iter().filter(|_| !holders.is_empty()) {
@@ -339,9 +339,9 @@ fn holders(document: &Document<'_>, draft: &Draft, profile: &Profile) {
             if may && !holders.contains_key(name) {
                 say(Fault::new(
                     FaultCode::CredentialMissing,
-                    format!("{name} may upgrade, and has no account"),
+                    format!("{name} may run the migration but has no account"),
                 )
-                .help(format!(r"add {name} = 'DOMAIN\NAME' to holders")));
+                .help(format!(r"add {name} = 'DOMAIN\NAME' to migration_accounts")));
             }
         }
     }
@@ -367,10 +367,10 @@ fn credentials(document: &Document<'_>, draft: &Draft, profile: &Profile) {
                 database.door_at.clone(),
                 Fault::new(
                     FaultCode::CredentialMissing,
-                    format!("the door of {name} mints a login, but the upgrade tool is told none"),
+                    format!("the temporary login for database {name} is not passed to the migration command"),
                 )
-                .allowed("a parameter that delivers it, such as upgrade.template or upgrade.environment")
-                .help("see lockkeeper profile show; a door on the database's host will need none, in a later version"),
+                .allowed("a parameter that passes it, such as upgrade.template or upgrade.environment")
+                .help("all other logins are locked out during the migration; see lockkeeper profile show"),
             );
         }
     }

@@ -55,15 +55,16 @@ fn database(item: &Item<'_>, name_at: Range<usize>) -> Option<ReadDatabase> {
         table.need("engine", "write engine = \"postgres\", \"mariadb\", \"sqlserver\" or \"sqlite\"");
     let engine = engine_item.as_ref().and_then(|item| item.word(&Engine::by_key()));
     let instances = instances(&table, engine);
-    let name =
-        table.need("name", "name the database (SQLite: the file's stem)").and_then(|item| item.filled());
+    let name = table
+        .need("name", "name the database (SQLite: the file name without its extension)")
+        .and_then(|item| item.filled());
     let admin_item = table.get("admin");
     let admin = admin_item.as_ref().and_then(|item| admin(item));
     match (engine.map(Engine::has_server), &admin_item) {
         (Some(true), None) => table.fault(
-            Fault::new(FaultCode::MissingAdmin, format!("{} has no administrator's login", table.place()))
+            Fault::new(FaultCode::MissingAdmin, format!("{} has no admin login", table.place()))
                 .allowed("admin = { user = \"lockkeeper\", password = \"file:/PATH\" }")
-                .help("Lockkeeper shuts the door and proves backups with this login"),
+                .help("Lockkeeper uses this login to lock out clients and to make and verify backups"),
         ),
         (Some(false), Some(item)) => item.fault(
             Fault::new(FaultCode::UnknownKey, "SQLite has no logins")
@@ -87,9 +88,9 @@ fn database(item: &Item<'_>, name_at: Range<usize>) -> Option<ReadDatabase> {
     let accept_differences = key_if(&table, engine, |can| can.unclassified_differences, "accept_differences")
         .and_then(|item| accepted(&item))
         .unwrap_or_default();
-    let door_item = table.get("door");
+    let door_item = table.get_renamed("lockout", "door");
     let door = door_item.as_ref().map_or(engine.map(|engine| engine.capabilities().lockout), |item| {
-        item.word(&[("login", Door::Login), ("path-per-epoch", Door::PathPerEpoch)])
+        item.renamed_word(&[("login", Door::Login), ("rename-file", Door::PathPerEpoch)])
     });
     let owner = table.get("owner").and_then(|item| item.filled()).unwrap_or_default().to_owned();
     let infrastructure = infrastructure(&table);
@@ -103,8 +104,8 @@ fn database(item: &Item<'_>, name_at: Range<usize>) -> Option<ReadDatabase> {
     {
         table.document().at(
             door_at.clone(),
-            Fault::new(FaultCode::DoorNotForEngine, "this engine has no such door")
-                .allowed("postgres, mariadb, sqlserver: login; sqlite: path-per-epoch"),
+            Fault::new(FaultCode::DoorNotForEngine, "this engine does not support this lockout method")
+                .allowed("postgres, mariadb, sqlserver: login; sqlite: rename-file"),
         );
     }
     table.finish();
@@ -133,7 +134,9 @@ fn way_back(table: &Section<'_>, engine: Option<Engine>) -> Option<WayBack> {
     let methods = engine.unwrap_or(Engine::Postgres).capabilities().backup_methods;
     let has_program = methods.iter().any(|(_, method)| *method == BackupMethod::Program);
     let command = has_program.then(|| table.get("backup_command")).flatten();
-    let chosen = (!methods.is_empty()).then(|| table.get("way_back")).flatten();
+    let chosen = (!methods.is_empty()).then(|| table.get_renamed("backup_method", "way_back")).flatten();
+    // Which methods exist depends on the engine, whose error is already reported.
+    engine?;
     match (chosen.map_or(Some(BackupMethod::Dump), |item| item.word(methods))?, command) {
         (BackupMethod::Dump, None) => Some(WayBack::Dump),
         (BackupMethod::Copy, None) => Some(WayBack::Copy),
@@ -143,8 +146,8 @@ fn way_back(table: &Section<'_>, engine: Option<Engine>) -> Option<WayBack> {
             values::program(&table.need("backup_command", help)?).map(WayBack::Program)
         }
         (_, Some(command)) => {
-            let text = "\"backup_command\" is only for way_back = \"program\"";
-            command.fault(Fault::new(FaultCode::UnknownKey, text).help("delete it, or change way_back"));
+            let text = "\"backup_command\" is only for backup_method = \"program\"";
+            command.fault(Fault::new(FaultCode::UnknownKey, text).help("delete it, or change backup_method"));
             None
         }
     }
@@ -195,7 +198,7 @@ fn trial_server(item: &Item<'_>, live: &[String], way_back: &WayBack) -> Option<
     let tls = table.get("tls").and_then(|item| tls(&item, Some(Engine::Postgres)));
     let standby = table.get("standby").and_then(|item| {
         if matches!(way_back, WayBack::Program(_)) {
-            let text = "with way_back = \"program\" a trial reads what the program opens, and no standby";
+            let text = "with backup_method = \"program\" a trial reads from the backup, not from a standby";
             item.fault(Fault::new(FaultCode::UnknownKey, text).help("delete standby"));
         }
         item.address()
@@ -219,15 +222,16 @@ fn key_if<'d>(
 fn unproven<'d>(table: &Section<'d>, engine: Option<Engine>) -> Option<&'d str> {
     let item = match engine.map(Engine::capabilities) {
         Some(can) if can.tested => None,
-        Some(can) => table.need(
+        Some(can) => table.need_renamed(
+            "accept_untested",
             "unproven",
             &format!(
-                "{} is not proven on a real server: write unproven = \"WHO ACCEPTS THAT, AND WHY\"",
+                "{} was never tested on a real server: write accept_untested = \"WHO ACCEPTS THAT, AND WHY\"",
                 can.title
             ),
         ),
         // A mistyped engine makes no fault of this key.
-        None => table.get("unproven"),
+        None => table.get_renamed("accept_untested", "unproven"),
     };
     item?.filled()
 }
@@ -303,7 +307,7 @@ fn tls(item: &Item<'_>, engine: Option<Engine>) -> Option<DatabaseTls> {
             item.fault(
                 Fault::new(FaultCode::BadText, format!("{:?} names no file", item.path()))
                     .found(format!("{text:?}"))
-                    .allowed("file:/PATH of the authority's certificates (PEM), the same on every agent"),
+                    .allowed("file:/PATH of the CA certificates (PEM), the same on every agent"),
             );
         }
         path
@@ -328,7 +332,10 @@ fn access(table: &Section<'_>, engine: Option<Engine>) -> Access {
         pooler_reset: get(|can| can.poolers, "pooler_reset")
             .and_then(|item| item.texts())
             .unwrap_or_default(),
-        holders: get(|can| can.windows_accounts, "holders")
+        holders: engine
+            .is_none_or(|engine| engine.capabilities().windows_accounts)
+            .then(|| table.get_renamed("migration_accounts", "holders"))
+            .flatten()
             .and_then(|item| holders(&item))
             .unwrap_or_default(),
     }
@@ -341,14 +348,14 @@ fn holders(item: &Item<'_>) -> Option<BTreeMap<MemberName, String>> {
     for (member, span, item) in table.entries() {
         let Some(account) = item.filled() else { continue };
         if !account.split_once('\\').is_some_and(|(domain, user)| !domain.is_empty() && !user.is_empty()) {
-            let fault = Fault::new(FaultCode::BadText, format!("{:?} is no account of Windows", item.path()));
+            let fault = Fault::new(FaultCode::BadText, format!("{:?} is not a Windows account", item.path()));
             item.fault(fault.found(format!("{account:?}")).allowed(r"'DOMAIN\NAME', in single quotes"));
         }
         if let Some((other, _)) = all.iter().find(|(_, taken)| taken.to_lowercase() == account.to_lowercase())
         {
             item.fault(
                 Fault::new(FaultCode::SharedLogin, format!("{member} and {other} share an account"))
-                    .help("a member that lost its grant could come back by it; give each one its own"),
+                    .help("give each member its own account, so that it can be locked out separately"),
             );
         }
         match MemberName::new(member.as_str()) {
@@ -365,7 +372,7 @@ fn pooler(item: &Item<'_>) -> Option<ClientAddress> {
     let address = text.parse().ok();
     if address.is_none() {
         item.fault(
-            Fault::new(FaultCode::BadAddress, format!("{:?} is no address of a session", item.path()))
+            Fault::new(FaultCode::BadAddress, format!("{:?} is not a client address", item.path()))
                 .found(format!("{text:?}"))
                 .allowed(
                     "an IP address as the server sees the pooler, or \"local\" for the server's own socket",

@@ -113,7 +113,7 @@ fn entries(
 fn unknown(profile: &Profile, key: &str) -> Fault {
     let mut fault = Fault::new(
         FaultCode::UnknownParameter,
-        format!("the profile {} knows no parameter {key:?}", profile.name),
+        format!("the profile {} has no parameter {key:?}", profile.name),
     );
     let known = || profile.parameters.keys().map(String::as_str);
     if let Some(word) = closest(key, known()) {
@@ -157,8 +157,8 @@ fn allowed_in(item: &Item<'_>, key: &str, value: &Parameter, profile: &Profile) 
                     if matches!(slot, template::Slot::Parameter(_)) {
                         good = false;
                         item.fault(
-                            Fault::new(FaultCode::BadPlaceholder, format!("{slot} may not stand here"))
-                                .help("a parameter is not made of parameters; write the text itself"),
+                            Fault::new(FaultCode::BadPlaceholder, format!("{slot} is not allowed here"))
+                                .help("parameters cannot refer to other parameters; write the value itself"),
                         );
                     } else if let Some(refusal) = place.refuses(slot) {
                         good = false;

@@ -45,10 +45,10 @@ pub(super) fn read(top: &Section<'_>) -> ReadPolicy {
     }
     let words = [
         ("halt", OnUpgraderLoss::Halt),
-        ("regrant-if-untouched", OnUpgraderLoss::RegrantIfUntouched),
-        ("restore-and-regrant", OnUpgraderLoss::RestoreAndRegrant),
+        ("retry-if-unmodified", OnUpgraderLoss::RegrantIfUntouched),
+        ("restore-and-retry", OnUpgraderLoss::RestoreAndRegrant),
     ];
-    if let Some(word) = table.get("on_upgrader_loss").and_then(|item| item.word(&words)) {
+    if let Some(word) = table.get("on_upgrader_loss").and_then(|item| item.renamed_word(&words)) {
         policy.on_upgrader_loss = word;
     }
     if let Some(item) = table.get("lost_after")
@@ -60,7 +60,7 @@ pub(super) fn read(top: &Section<'_>) -> ReadPolicy {
             item.fault(
                 crate::fault::Fault::new(
                     crate::fault::FaultCode::OutOfRange,
-                    "\"policy.lost_after\" is out of its bounds",
+                    "\"policy.lost_after\" is out of range",
                 )
                 .found(duration.to_string())
                 .allowed("1s to 1h"),

@@ -55,7 +55,7 @@ pub(crate) fn secret(item: &Item<'_>) -> Option<SecretRef> {
     let form = SECRET_FORMS.iter().find_map(|form| Some((*form, trimmed(text.strip_prefix(form)?))));
     let bad = |why: &str| Fault::new(FaultCode::BadSecretRef, format!("{:?} {why}", item.path()));
     let fault = match form {
-        Some((_, "")) => bad("refers to nothing"),
+        Some((_, "")) => bad("is an empty reference"),
         Some(("file:", path)) if !is_absolute(path) => bad("needs an absolute path"),
         Some(("file:", path)) if !names_file(path) => bad("names no file").found(format!("{path:?}")),
         Some(("env:", name)) if !is_variable(name) => {
@@ -114,7 +114,7 @@ pub(super) fn no_secret(item: &Item<'_>, key: &str, text: &str) -> bool {
     }
     item.hide();
     item.fault(
-        Fault::new(FaultCode::SecretValue, format!("{:?} looks like a secret written down", item.path()))
+        Fault::new(FaultCode::SecretValue, format!("{:?} looks like a plaintext secret", item.path()))
             .found("a value that is not shown")
             .allowed("a placeholder such as {credential.password}, or a reference such as file:PATH")
             .help("the cluster file is kept in the replicated log; secrets stay on the nodes that need them"),
@@ -148,8 +148,8 @@ pub(super) fn program(item: &Item<'_>) -> Option<Vec<String>> {
     let mut argv = vec![path(program)?];
     if argv.iter().any(|program| program.contains(char::is_whitespace)) {
         program.fault(
-            Fault::new(FaultCode::ProgramWithBlanks, "a program has blanks in its name")
-                .help("give every argument a text of its own: [\"PROGRAM\", \"ARGUMENT\"]"),
+            Fault::new(FaultCode::ProgramWithBlanks, "the program's name contains spaces")
+                .help("write each argument as a separate string: [\"PROGRAM\", \"ARGUMENT\"]"),
         );
     }
     for argument in rest {

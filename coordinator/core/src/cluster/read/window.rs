@@ -20,8 +20,8 @@ pub(super) fn read(top: &Section<'_>) -> Option<Window> {
         end_item?.fault(
             Fault::new(FaultCode::PolicyConflict, "the window ends when it starts")
                 .found(window.end.to_string())
-                .allowed("another time than start")
-                .help("delete [window] if a rollout may work at any time"),
+                .allowed("a time different from start")
+                .help("delete [window] if a rollout may run at any time"),
         );
         return None;
     }
@@ -29,10 +29,10 @@ pub(super) fn read(top: &Section<'_>) -> Option<Window> {
         && window.start.until(last) >= window.length()
     {
         item.fault(
-            Fault::new(FaultCode::PolicyConflict, "the last start lies outside of the window")
+            Fault::new(FaultCode::PolicyConflict, "last_start is outside the window")
                 .found(last.to_string())
                 .allowed(format!("after {} and before {}", window.start, window.end))
-                .help("name a time inside of the window that leaves room for the whole rollout"),
+                .help("choose a time inside the window, early enough for the whole rollout"),
         );
     }
     Some(window)

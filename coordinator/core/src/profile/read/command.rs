@@ -59,9 +59,9 @@ impl Context {
             table.fault(
                 Fault::new(
                     FaultCode::BadStep,
-                    format!("nobody could tell the exit code {code} from another"),
+                    format!("the exit code {code} cannot be distinguished from another"),
                 )
-                .help("only the last 8 bits arrive here: no two codes may have the same ones"),
+                .help("Linux reports only the low 8 bits of an exit code, so these must differ"),
             );
         }
         table.finish();

@@ -51,8 +51,9 @@ pub(super) fn check(top: &Section<'_>, context: &Context) {
         let place = uses.get(key).copied().unwrap_or(Place::PLAIN);
         for (template, _) in templates(decl).filter(|(_, listed)| !listed) {
             if !decl.defaults.is_empty() && !place.database {
-                let text =
-                    format!("{key:?} has a default for each engine, and stands where no database is meant");
+                let text = format!(
+                    "{key:?} has a default for each engine, but is used outside the context of a database"
+                );
                 top.document().push(Fault::new(FaultCode::BadPlaceholder, text));
             }
             for (slot, refusal) in template.slots().filter_map(|slot| Some((slot, place.refuses(slot)?))) {
@@ -66,13 +67,17 @@ pub(super) fn check(top: &Section<'_>, context: &Context) {
 fn used_by(context: &Context, key: &str, inner: &str, alone: bool) -> Option<Fault> {
     let Some(decl) = context.parameters.get(inner) else { return Some(context.undeclared(inner)) };
     if templates(decl).any(|(template, _)| parameters(&template).next().is_some()) {
-        let text = format!("the default of {inner:?} is made of parameters itself");
-        return Some(Fault::new(FaultCode::BadPlaceholder, text).help("name those parameters here"));
+        let text = format!("the default of {inner:?} itself refers to parameters");
+        return Some(Fault::new(FaultCode::BadPlaceholder, text).help("refer to those parameters directly"));
     }
     if decl.kind == ParameterKind::Table || decl.kind == ParameterKind::List && !alone {
         let fault =
-            Fault::new(FaultCode::ParameterType, format!("the parameter {inner:?} cannot stand here"));
-        return Some(fault.found(format!("a {}", decl.kind.word())).help("a list may stand alone in a list"));
+            Fault::new(FaultCode::ParameterType, format!("the parameter {inner:?} cannot be used here"));
+        return Some(
+            fault
+                .found(format!("a {}", decl.kind.word()))
+                .help("use a list parameter as a whole list element"),
+        );
     }
     let place = context.uses.borrow().get(key).copied();
     if let Some(place) = place {

@@ -14,7 +14,11 @@ use crate::{
 
 /// The ladder, the parameter that may name its versions, and what has one schema.
 pub(super) fn read(top: &Section<'_>, context: &Context) -> Option<(Ladder, String, Vec<Template>)> {
-    let item = top.need("ladder", "write ladder = { any = true } or { versions = [...], max_hop = 1 }")?;
+    let item = top.need_renamed(
+        "upgrade_paths",
+        "ladder",
+        "write upgrade_paths = { any = true } or { versions = [...], max_hop = 1 }",
+    )?;
     let table = item.table()?;
     let any = table.get("any").and_then(|i| i.flag()).unwrap_or(false);
     let rungs = table.get("versions");
@@ -27,7 +31,7 @@ pub(super) fn read(top: &Section<'_>, context: &Context) -> Option<(Ladder, Stri
     table.finish();
     let bad = |text: &str| -> Option<Ladder> {
         item.fault(Fault::new(FaultCode::BadLadder, text).allowed(
-            "{ any = true }, { versions = [\"1.0\", \"2.0\", ...] rising, max_hop = 1 }, or { from = [\"1.0\", ...], to = \"2.0\" }",
+            "{ any = true }, { versions = [\"1.0\", \"2.0\", ...], max_hop = 1 }, or { from = [\"1.0\", ...], to = \"2.0\" }",
         ));
         None
     };
@@ -43,7 +47,7 @@ pub(super) fn read(top: &Section<'_>, context: &Context) -> Option<(Ladder, Stri
                 None => list(&versions)?,
             };
             if versions.len() < 2 || !rising(&versions) {
-                bad("a ladder has at least two versions, each higher than the one before")
+                bad("versions needs at least two entries, each higher than the one before")
             } else {
                 Some(Ladder::Rungs { versions, max_hop: max_hop? })
             }
@@ -51,13 +55,13 @@ pub(super) fn read(top: &Section<'_>, context: &Context) -> Option<(Ladder, Stri
         (false, None, Some(from), Some(to)) => {
             let (from, to) = (list(&from)?, to?);
             if from.is_empty() || !rising(&from) || from.last().is_some_and(|last| !above(last, &to)) {
-                bad("a ladder leads from rising versions to a higher one")
+                bad("\"from\" must be in ascending order, and \"to\" higher than all of it")
             } else {
                 Some(Ladder::Only { from, to })
             }
         }
-        (false, None, None, None) => bad("this ladder leads nowhere"),
-        (_, _, _, _) => bad("a ladder is either any, or a list of versions, or from some to one"),
+        (false, None, None, None) => bad("upgrade_paths allows no upgrade"),
+        (_, _, _, _) => bad("upgrade_paths needs exactly one of: any, versions, from with to"),
     };
     Some((ladder?, named.flatten().unwrap_or_default(), same_schema.unwrap_or(Some(Vec::new()))?))
 }
@@ -76,7 +80,7 @@ fn same_schema(item: &Item<'_>, context: &Context) -> Option<Vec<Template>> {
         if plain.split_whitespace().count() < 2 || plain.split_whitespace().any(|v| Version::new(v).is_err())
         {
             item.fault(
-                Fault::new(FaultCode::BadLadder, "these are no versions that have one schema")
+                Fault::new(FaultCode::BadLadder, "invalid entry in same_schema")
                     .found(format!("{plain:?}"))
                     .allowed("two or more versions with spaces between them, such as \"26.5.0 26.5.1\""),
             );

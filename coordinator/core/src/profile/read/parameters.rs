@@ -22,7 +22,9 @@ pub(super) fn read(top: &Section<'_>) -> BTreeMap<String, ParameterDecl> {
 fn declaration(item: &Item<'_>) -> Option<ParameterDecl> {
     let table = item.table()?;
     let kinds = ["text", "word", "number", "flag", "duration", "list", "table"].map(|word| (word, word));
-    let kind = table.need("type", "say of which type it is").and_then(|item| item.word(&kinds));
+    let kind = table
+        .need("type", "write type = \"text\", or another type")
+        .and_then(|item| item.word_or_closest(&kinds));
     let allowed = table.get("allowed").and_then(|item| item.texts()).unwrap_or_default();
     let kind = match kind? {
         "text" => ParameterKind::Text,
@@ -75,9 +77,9 @@ pub(crate) fn parameter(item: &Item<'_>, kind: &ParameterKind) -> Option<Paramet
         (ParameterKind::Table, DeValue::String(_)) => Some(Parameter::Text(item.text()?.to_owned())),
         (ParameterKind::Table, DeValue::Integer(_)) => Some(Parameter::Number(item.integer()?)),
         (ParameterKind::Table, DeValue::Boolean(flag)) => Some(Parameter::Flag(*flag)),
-        (ParameterKind::Table, _) => wrong("a text"),
+        (ParameterKind::Table, _) => wrong("a string"),
         (ParameterKind::Text, DeValue::Integer(_)) => Some(Parameter::Number(item.integer()?)),
-        (ParameterKind::Text, _) => wrong("a text"),
+        (ParameterKind::Text, _) => wrong("a string"),
         (ParameterKind::Word(words), DeValue::String(_)) => {
             let words: Vec<(&str, &String)> = words.iter().map(|word| (word.as_str(), word)).collect();
             item.word(&words).map(|word| Parameter::Text(word.clone()))
@@ -92,6 +94,6 @@ pub(crate) fn parameter(item: &Item<'_>, kind: &ParameterKind) -> Option<Paramet
         }
         (ParameterKind::Duration, _) => wrong("a duration such as \"10s\""),
         (ParameterKind::List, DeValue::Array(_)) => Some(Parameter::List(item.texts()?)),
-        (ParameterKind::List, _) => wrong("a list of texts in [ ]"),
+        (ParameterKind::List, _) => wrong("a list of strings in [ ]"),
     }
 }

@@ -18,18 +18,19 @@ impl Context {
     pub(super) fn proof(&self, step: &Section<'_>, place: Place) -> Option<ProofTemplate> {
         let (settle, interval) = self.pace(step);
         let within = self.text_or(step, "within", "5min", Place::PLAIN);
-        let probes = self.probes(&step.get("prove")?, place)?;
+        let probes = self.probes(&step.get_renamed("verify", "prove")?, place)?;
         Some(ProofTemplate { probes, settle, interval, within })
     }
 
     /// When a command that goes on serving has done its work, if the table says it.
     pub(super) fn until(&self, with: &Section<'_>, place: Place) -> Option<UntilTemplate> {
         let item = with.get("until")?;
-        let probes = self.probes(&item, place)?;
+        let probes = self.probes(&item, place).unwrap_or_default();
         if probes.iter().any(|probe| matches!(probe.what, ProbeTemplate::Sql { .. })) {
             item.fault(
-                Fault::new(FaultCode::BadStep, "a query cannot tell when a command has done its work")
-                    .help("the database's door is shut meanwhile; use http, tcp, command, log or settings"),
+                Fault::new(FaultCode::BadStep, "an sql check is not allowed in until").help(
+                    "other logins are locked out at that time; use http, tcp, command, log or settings",
+                ),
             );
         }
         let (settle, interval) = self.pace(with);
@@ -51,6 +52,10 @@ impl Context {
             let table = item.table()?;
             let when = self.condition(&table);
             let what = self.probe(&table, item, place);
+            if what.is_none() {
+                table.skip(&["status", "contains", "headers", "json", "timeout", "equals"]);
+                table.skip(&["must", "must_not", "harmless", "values"]);
+            }
             table.finish();
             Some(Alternative { when, what: what? })
         };
@@ -107,6 +112,6 @@ impl Context {
         if let Some(directory) = table.get("unused") {
             return Some(ProbeTemplate::Unused(self.template(&directory, place)?));
         }
-        item.wrong_type("a probe: a table with one of http, tcp, sql, command, log, settings, unused")
+        item.wrong_type("a health check: a table with one of http, tcp, sql, command, log, settings, unused")
     }
 }

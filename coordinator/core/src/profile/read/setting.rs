@@ -28,14 +28,17 @@ fn setting(item: &Item<'_>, context: &Context, names: &mut BTreeSet<SettingName>
         let name = item.name::<SettingName>()?;
         if TAKEN.contains(&name.as_str()) || !names.insert(name.clone()) {
             item.fault(
-                Fault::new(FaultCode::DuplicateName, format!("something else is owed as {name:?} already"))
-                    .help("give the setting another name"),
+                Fault::new(
+                    FaultCode::DuplicateName,
+                    format!("the setting name \"{name}\" is reserved or already used"),
+                )
+                .help("give the setting another name"),
             );
         }
         Some(name)
     });
     let words = [("each", On::Each), ("database", On::Database)];
-    let on = table.get("on").map_or(Some(On::Each), |item| item.word(&words));
+    let on = table.get("on").map_or(Some(On::Each), |item| item.word_or_closest(&words));
     let place = match on {
         Some(On::Database) => Place::PLAIN.of_database().with_versions(),
         Some(On::Each | On::Holder) | None => Place::PLAIN.of_member().with_versions(),
@@ -62,7 +65,7 @@ fn setting(item: &Item<'_>, context: &Context, names: &mut BTreeSet<SettingName>
 impl Context {
     /// The setting that a step names.
     pub(super) fn setting_of(&self, step: &Section<'_>) -> Option<&SettingTemplate> {
-        let with = step.need("with", "say with = { setting = \"NAME\" }")?.table()?;
+        let with = step.need("with", "write with = { setting = \"NAME\" }")?.table()?;
         let item = with.need("setting", "write setting = \"NAME\"")?;
         with.finish();
         let name = item.text()?;
@@ -97,18 +100,18 @@ pub(super) fn unsettled(stages: &[Stage], undo: &[Stage]) -> Vec<String> {
     for name in &changed {
         if !given.contains(name) {
             missing.push(format!(
-                "the setting {name} is changed, and no [[stage]] has restore-setting or keep-setting"
+                "the setting {name} is changed, but no [[stage]] has restore-setting or keep-setting"
             ));
         }
         if !undone.contains(name) {
-            missing.push(format!("the setting {name} is changed, and no [[undo]] has restore-setting"));
+            missing.push(format!("the setting {name} is changed, but no [[undo]] has restore-setting"));
         }
     }
     for name in given.union(&undone).filter(|name| !changed.contains(*name)) {
-        missing.push(format!("the setting {name} is given back, and no [[stage]] has change-setting"));
+        missing.push(format!("the setting {name} is reverted or kept, but no [[stage]] has change-setting"));
     }
     for name in named(undo, &[ActionKind::ChangeSetting, ActionKind::KeepSetting]) {
-        missing.push(format!("an [[undo]] can only give the setting {name} back"));
+        missing.push(format!("an [[undo]] can only use restore-setting on the setting {name}"));
     }
     missing
 }

@@ -3,7 +3,7 @@
 use super::Context;
 use crate::step::properties::{Performer, PlacedBy};
 use crate::{
-    document::{Item, Section, closest},
+    document::{Item, Section, closest, current_name},
     fault::{Fault, FaultCode},
     profile::{
         model::{Members, On, Stage, StepTemplate, Wait, With},
@@ -33,13 +33,12 @@ fn stage(item: &Item<'_>, context: &Context, names: &mut BTreeSet<String>) -> Op
     let about = table.get("about").and_then(|i| i.text()).unwrap_or_default().to_owned();
     let wait = table.get("wait").and_then(|i| i.word(&[("all", Wait::All), ("own", Wait::Own)]));
     let serial = table.get("serial").and_then(|i| i.flag()).unwrap_or(false);
-    let first = table.get("first").and_then(|i| i.word(&[("upgrader", true)])).unwrap_or(false);
+    let first = table.get("first").and_then(|i| i.word_or_closest(&[("upgrader", true)])).unwrap_or(false);
     let others = table.get("others");
     let together = others.as_ref().and_then(|i| i.word(&[("one-by-one", false), ("together", true)]));
     if let Some(others) = others.filter(|_| !first) {
         others.fault(
-            Fault::new(FaultCode::BadStep, "there are no others where nobody is first")
-                .help("add first = \"upgrader\""),
+            Fault::new(FaultCode::BadStep, "\"others\" requires \"first\"").help("add first = \"upgrader\""),
         );
     }
     let phases = [("before", Phase::Before), ("outage", Phase::Outage), ("after", Phase::After)];
@@ -57,7 +56,7 @@ fn stage(item: &Item<'_>, context: &Context, names: &mut BTreeSet<String>) -> Op
     if steps.windows(2).any(|pair| (pair[0].on == On::Each) != (pair[1].on == On::Each)) {
         table.fault(
             Fault::new(FaultCode::BadStep, "a stage's steps are either all on members or all on databases")
-                .help("make two stages of it"),
+                .help("split it into two stages"),
         );
     }
     table.finish();
@@ -75,9 +74,10 @@ fn stage(item: &Item<'_>, context: &Context, names: &mut BTreeSet<String>) -> Op
 
 fn step(item: &Item<'_>, context: &Context) -> Option<StepTemplate> {
     let table = item.table()?;
-    let kind = table.need("do", "say what the step does").and_then(|item| kind(&item));
+    let kind = table.need("do", "write do = \"KIND OF STEP\"").and_then(|item| kind(&item));
     let on = table.get("on").and_then(|i| {
-        i.word(&[("each", On::Each), ("database", On::Database), ("holder", On::Holder)]).map(|on| (on, i))
+        i.renamed_word(&[("each", On::Each), ("database", On::Database), ("upgrader", On::Holder)])
+            .map(|on| (on, i))
     });
     let when = context.condition(&table);
     let members = table.get("members").and_then(|item| members(&item));
@@ -98,15 +98,16 @@ fn step(item: &Item<'_>, context: &Context) -> Option<StepTemplate> {
             let word = |on: On| match on {
                 On::Each => "each",
                 On::Database => "database",
-                On::Holder => "holder",
+                On::Holder => "upgrader",
             };
             at.fault(
-                Fault::new(FaultCode::BadStep, "this step is done elsewhere")
+                Fault::new(FaultCode::BadStep, "this kind of step cannot run there")
                     .found(format!("{:?}", word(found)))
                     .allowed(format!("on = {:?}", word(natural))),
             );
             natural
         }
+        Some((found, _)) if kind.is_none() => found,
         Some(_) | None => natural,
     };
     let with = match setting {
@@ -117,26 +118,29 @@ fn step(item: &Item<'_>, context: &Context) -> Option<StepTemplate> {
     let proves_itself = matches!(&with, Some(With::Run { until: Some(_), .. }));
     if matches!(kind, Some(ActionKind::Prove | ActionKind::Run)) && prove.is_none() && !proves_itself {
         table.fault(
-            Fault::new(FaultCode::BadStep, "this step has no proof")
-                .help("add prove = [{ http = \"…\" }] or another probe"),
+            Fault::new(FaultCode::BadStep, "this step has no health check")
+                .help("add verify = [{ http = \"…\" }] or another check"),
         );
     }
-    if prove.is_some() && chosen != On::Each && kind != Some(ActionKind::Run) {
-        table.fault(Fault::new(FaultCode::BadStep, "only a member can be proven by probes"));
+    if prove.is_some() && chosen != On::Each && kind.is_some_and(|kind| kind != ActionKind::Run) {
+        table.fault(Fault::new(
+            FaultCode::BadStep,
+            "only steps on members and run steps can have health checks",
+        ));
     }
     if let Some(members) = table.get("members").filter(|_| chosen != On::Each) {
-        members.fault(Fault::new(FaultCode::BadStep, "this step is not done on members"));
+        members.fault(Fault::new(FaultCode::BadStep, "this step does not run on members"));
     }
     let by_hand = table.get("by_hand").and_then(|item| {
         let upgrades = kind == Some(ActionKind::UpgradeDatabase);
         let sets = matches!(kind, Some(ActionKind::ChangeSetting | ActionKind::RestoreSetting));
-        if !upgrades && !sets && kind != Some(ActionKind::Prove) {
+        if !upgrades && !sets && kind.is_some_and(|kind| kind != ActionKind::Prove) {
             item.fault(
                 Fault::new(
                     FaultCode::BadStep,
-                    "only a proof, an upgrade and the change of a setting can wait for what a person does",
+                    "by_hand is allowed only in verify, upgrade-database, change-setting and restore-setting",
                 )
-                .help("make it a step of its own: do = \"prove\", by_hand = […], prove = […]"),
+                .help("add a separate step: do = \"verify\", by_hand = […], verify = […]"),
             );
         }
         let logs = |proof: &ProofTemplate| {
@@ -144,8 +148,8 @@ fn step(item: &Item<'_>, context: &Context) -> Option<StepTemplate> {
         };
         if prove.as_ref().is_some_and(logs) {
             item.fault(
-                Fault::new(FaultCode::BadStep, "a log does not show what was done by hand")
-                    .help("a log is read from the step's begin on; use another probe"),
+                Fault::new(FaultCode::BadStep, "a log check cannot verify a manual step")
+                    .help("only lines written after the step starts are read; use another check"),
             );
         }
         // A plan leaves open who is elected, so whoever that is reads the same.
@@ -178,17 +182,21 @@ fn step(item: &Item<'_>, context: &Context) -> Option<StepTemplate> {
 fn with(table: &Section<'_>, kind: Option<ActionKind>, place: Place, context: &Context) -> Option<With> {
     let needs = match kind {
         Some(ActionKind::UpgradeDatabase | ActionKind::Run) => {
-            table.need("with", "say with = { command = [\"…\"] }")?.table()?
+            table.need("with", "write with = { command = [\"…\"] }")?.table()?
         }
         Some(ActionKind::CopyFiles) => {
-            let needs = table.need("with", "say with = { from = \"…\", to = \"…\" }")?.table()?;
+            let needs = table.need("with", "write with = { from = \"…\", to = \"…\" }")?.table()?;
             let from = context.need_text(&needs, "from", place);
             let to = context.need_text(&needs, "to", place);
             let ahead = context.text_or(&needs, "ahead", "false", Place::PLAIN);
             needs.finish();
             return Some(With::Copy { from: from?, to: to?, ahead });
         }
-        Some(_) | None => return Some(With::Nothing),
+        Some(_) => return Some(With::Nothing),
+        None => {
+            table.skip(&["with"]);
+            return None;
+        }
     };
     let run_time =
         if kind == Some(ActionKind::UpgradeDatabase) { RuntimeUse::Everything } else { RuntimeUse::Nothing };
@@ -219,11 +227,9 @@ fn members(item: &Item<'_>) -> Option<Members> {
         }
         Some(_) | None => {
             item.fault(
-                Fault::new(FaultCode::BadStep, "which members are meant is not said clearly")
-                    .found(format!("{text:?}"))
-                    .allowed(
-                        "\"LABEL = VALUE\" or \"LABEL != VALUE\", by the members' labels in the cluster file",
-                    ),
+                Fault::new(FaultCode::BadStep, "invalid member selector").found(format!("{text:?}")).allowed(
+                    "\"LABEL = VALUE\" or \"LABEL != VALUE\", by the members' labels in the cluster file",
+                ),
             );
             None
         }
@@ -231,26 +237,24 @@ fn members(item: &Item<'_>) -> Option<Members> {
 }
 
 fn kind(item: &Item<'_>) -> Option<ActionKind> {
-    let text = item.text()?;
+    let text = item.renamed_text()?;
+    let name = |kind: ActionKind| current_name(kind.as_str());
     let open = || ActionKind::ALL.into_iter().filter(|kind| !reserved(*kind));
-    match ActionKind::ALL.into_iter().find(|kind| kind.as_str() == text) {
+    match ActionKind::ALL.into_iter().find(|kind| name(*kind) == text) {
         Some(kind) if reserved(kind) => {
             item.fault(
-                Fault::new(
-                    FaultCode::ReservedStep,
-                    format!("the planner itself places {kind:?}", kind = kind.as_str()),
-                )
-                .help("delete it: every upgrade-database gets its grant's steps around it, and a restore behind it"),
+                Fault::new(FaultCode::ReservedStep, format!("the step {text:?} cannot be used in a profile"))
+                    .help("delete it; the planner adds it where it is needed"),
             );
             None
         }
         Some(kind) => Some(kind),
         None => {
             let mut fault = Fault::new(FaultCode::UnknownStep, format!("unknown step {text:?}"));
-            if let Some(word) = closest(text, open().map(ActionKind::as_str)) {
+            if let Some(word) = closest(text, open().map(name)) {
                 fault.message.push_str(&format!("; did you mean {word:?}?"));
             }
-            item.fault(fault.allowed(open().map(ActionKind::as_str).collect::<Vec<_>>().join(", ")));
+            item.fault(fault.allowed(open().map(name).collect::<Vec<_>>().join(", ")));
             None
         }
     }

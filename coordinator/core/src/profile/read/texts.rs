@@ -74,9 +74,9 @@ impl Context {
         };
         if !fits {
             item.fault(
-                Fault::new(FaultCode::ParameterType, format!("the parameter {key:?} cannot stand here"))
+                Fault::new(FaultCode::ParameterType, format!("the parameter {key:?} cannot be used here"))
                     .found(format!("a {}", decl.kind.word()))
-                    .help("a list may stand alone in a list, a table alone in place of a table"),
+                    .help("use a list parameter as a whole list element, and a table parameter in place of a table"),
             );
         }
         self.uses_at(key, place);
@@ -115,7 +115,7 @@ impl Context {
             | DeValue::Float(_)
             | DeValue::Boolean(_)
             | DeValue::Datetime(_)
-            | DeValue::Table(_) => return item.wrong_type("a list of texts"),
+            | DeValue::Table(_) => return item.wrong_type("a list of strings"),
         };
         let mut out = Vec::new();
         for item in &items {
@@ -137,9 +137,12 @@ impl Context {
                 None => item.fault(self.undeclared(key)),
                 Some(ParameterKind::Table) => self.uses_at(key, place),
                 Some(other) => item.fault(
-                    Fault::new(FaultCode::ParameterType, format!("the parameter {key:?} cannot stand here"))
-                        .found(format!("a {}", other.word()))
-                        .allowed("a table"),
+                    Fault::new(
+                        FaultCode::ParameterType,
+                        format!("the parameter {key:?} cannot be used here"),
+                    )
+                    .found(format!("a {}", other.word()))
+                    .allowed("a table"),
                 ),
             }
             return Some(TableTemplate::Parameter(key.to_owned()));
@@ -163,5 +166,5 @@ pub(crate) fn refused(slot: &Slot, refusal: Refusal) -> Fault {
             FaultCode::BadPlaceholder
         }
     };
-    Fault::new(code, format!("{slot} may not stand here")).help(refusal.text())
+    Fault::new(code, format!("{slot} is not allowed here")).help(refusal.text())
 }
