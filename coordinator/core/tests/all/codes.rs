@@ -75,13 +75,17 @@ fn words_and_pages_are_paired() {
 #[test]
 fn the_table_of_codes_is_current() {
     let mut table = String::from(
-        "# Every code and word\n\nMade from the titles of `deploy/errors/`; `lockkeeper explain CODE` shows a page.\n\n| code | what it says |\n| --- | --- |\n",
+        "# Error codes and reasons to wait\n\nGenerated from the titles in `deploy/errors/`. `lockkeeper explain CODE` shows meaning, cause and remedy.\n\n| code | meaning |\n| --- | --- |\n",
     );
     for name in names() {
         let page = fs::read_to_string(errors().join(format!("{name}.md"))).unwrap();
         let title = page.lines().next().unwrap().trim_start_matches("# ");
         let title = title.strip_prefix(&format!("{name}: ")).unwrap_or(title).replace('|', "\\|");
-        table.push_str(&format!("| [{name}](../deploy/errors/{name}.md) | {title} |\n"));
+        let title = match title.split_once(": ") {
+            Some((word, rest)) if !word.contains(' ') => format!("`{word}`: {rest}"),
+            Some(_) | None => title,
+        };
+        table.push_str(&format!("| [{name}](../../deploy/errors/{name}.md) | {title} |\n"));
     }
     let path = errors().join("../../docs/reference/errors.md");
     if std::env::var("INSTA_UPDATE").is_ok_and(|word| word == "always") {
@@ -91,6 +95,31 @@ fn the_table_of_codes_is_current() {
         fs::read_to_string(&path).is_ok_and(|text| text == table),
         "docs/reference/errors.md is not current: INSTA_UPDATE=always tests/quick core/all codes"
     );
+}
+
+/// Terms that an administrator would have to learn first, and former names of keys.
+const JARGON: &str = "night, night.plan, by day, way back, way_back, door, doors, shut, shuts, a grant, the grant, its grant, \
+    holder, holders, mint, mints, minted, prove, proves, proven, unproven, proof, proofs, last look, the look, looks again, owed, \
+    stranger, strangers, the set, judge, judged, touched, untouched, room, mend, mended, in force, into force, ledger, ladder";
+
+/// Released identifiers are exempt: a title's code word, and names such as `still-owed` or `ledger.db`.
+fn jargon(page: &str) -> Vec<&'static str> {
+    let page = page.replacen(": ledger: ", ": ", 1).to_lowercase();
+    let words = page.split(|c: char| !c.is_alphanumeric() && !"-_.".contains(c));
+    let words: Vec<&str> = words.map(|word| word.trim_matches('.')).filter(|word| !word.is_empty()).collect();
+    let text = format!(" {} ", words.join(" "));
+    JARGON.split(", ").filter(|term| text.contains(&format!(" {term} "))).collect()
+}
+
+#[test]
+fn pages_use_no_jargon() {
+    assert_eq!(jargon("The way\nback opens the Door. See `ledger.db`, still-owed."), ["way back", "door"]);
+    let found: Vec<_> = names()
+        .into_iter()
+        .map(|name| (jargon(&fs::read_to_string(errors().join(format!("{name}.md"))).unwrap()), name))
+        .filter(|(terms, _)| !terms.is_empty())
+        .collect();
+    assert!(found.is_empty(), "{found:?}");
 }
 
 /// The names of all pages, sorted.
