@@ -22,7 +22,8 @@ from jsonschema import Draft7Validator
 
 SAMPLES = {path: read(path) for path in sorted((ROOT / "deploy/sample").rglob("*.toml"))}
 EVERY_KEY = Path(__file__).with_name("every-key.toml")
-UNKNOWN_KEY, MISSING_KEY = "LK1007", "LK1006"
+UNKNOWN_KEY, MISSING_KEY, UNKNOWN_VALUE, OUT_OF_RANGE = "LK1007", "LK1006", "LK1105", "LK1106"
+UNKNOWN_STEP = "LK1401"
 
 
 def toml(value: Any) -> str:
@@ -93,9 +94,9 @@ def changed(table: dict, changes: dict) -> Iterator[None]:
         table.update(before)
 
 
-def allowed(page: str, document: dict, table: dict, changes: dict) -> set[str]:
+def allowed(page: str, document: dict, table: dict, changes: dict, *codes: str) -> set[str]:
     with changed(table, changes):
-        return {word for _, text in errors(page, document) for word in re.findall(r"[\w-]+", text)}
+        return {word for code, text in errors(page, document) if code in codes for word in re.findall(r"[\w-]+", text)}
 
 
 class Pages(unittest.TestCase):
@@ -117,7 +118,7 @@ class Readers(unittest.TestCase):
         for page in READERS:
             accepted = defaultdict(set)
             for document, name, table in variants(page):
-                accepted[name] |= allowed(page, document, table, {"zzz": 1})
+                accepted[name] |= allowed(page, document, table, {"zzz": 1}, UNKNOWN_KEY)
             for name, table in load(page).items():
                 with self.subTest(page=page, table=name):
                     self.assertEqual(accepted[name], set(table))
@@ -149,7 +150,8 @@ class Readers(unittest.TestCase):
                     chosen = [place for place in tables if word in place[1]][: None if key.only else 1] or tables[:1]
                     wrong = -1 if key.range else "zzz"
                     changes = {word: [wrong] if key.type[0] == "[" else wrong}
-                    told = set().union(*(allowed(page, document, table, changes) for document, table in chosen))
+                    codes = [OUT_OF_RANGE] if key.range else [UNKNOWN_VALUE, UNKNOWN_STEP]
+                    told = set().union(*(allowed(page, document, table, changes, *codes) for document, table in chosen))
                     with self.subTest(page=page, table=name, key=word):
                         self.assertEqual(told - {"to"}, set(map(str, key.values or key.range)))
 
