@@ -14,11 +14,10 @@ import sys
 from pathlib import Path
 
 DOCS = Path(__file__).resolve().parents[2] / "docs"
-PAGES = ["install.md", "first-night.md", "when-it-halts.md"]
+PAGES = ["start/install.md", "start/first-upgrade.md", "start/troubleshooting.md"]
 # What is not typed by this test, and where it is.
 ELSEWHERE = {
     "deploy/package/build": "tests/packages",
-    "lockkeeper setup": "this is the command's name; with its file it is typed",
 }
 
 

@@ -14,7 +14,7 @@ types() { # CODE LINE: a command that has to end with this code (a pattern); wha
   local code=0 begin=$SECONDS
   echo "$2" >>"$run/typed"
   printf '\n$ %s\n' "$2"
-  case $2 in *" apply "*--follow) echo yes >&7 ;; esac
+  case $2 in *" apply "*--follow | *" rollback "*--follow | *" upgrade "* | *" approve") echo y >&7 ;; esac
   terminal "$2" <&7 >"$run/screen" || code=$?
   tr -d '\r' <"$run/screen" >"$run/said"
   cat "$run/said"
@@ -23,17 +23,27 @@ types() { # CODE LINE: a command that has to end with this code (a pattern); wha
   [[ $code == $1 ]] || die "$2 ended with $code instead of $1"
 }
 
-says() { # WORDS...: what the last command has said
+says() { # WORDS...: what the last command has said. A miss fails the run at its end, so that one run finds all
   local words
-  for words in "$@"; do grep -qF -- "$words" "$run/said" || die "\"$words\" was not said"; done
+  for words in "$@"; do grep -qF -- "$words" "$run/said" || echo "$(tail -1 "$run/typed"): \"$words\" was not said" | tee -a "$run/unsaid"; done
 }
 
 follows() { # LINE: the same for a command that shows a rollout, and the test goes on beside it
   echo "$1" >>"$run/typed"
   printf '\n$ %s   # in another terminal\n' "$1"
   echo yes >&8
+  : >"$run/screen2"
   terminal "$1" <&8 >"$run/screen2" &
   follower=$!
+}
+
+shows() { # SECONDS WORDS: waits until that terminal shows them
+  local until=$((SECONDS + $1))
+  until grep -qF -- "$2" "$run/screen2"; do
+    [ $SECONDS -lt $until ] || { cat "$run/screen2"; die "not within $1 s: $2"; }
+    sleep 0.2
+  done
+  tr -d '\r' <"$run/screen2"
 }
 
 interrupts() { # Ctrl-C in that terminal
@@ -42,7 +52,7 @@ interrupts() { # Ctrl-C in that terminal
   wait $follower || code=$?
   tr -d '\r' <"$run/screen2" >"$run/said"
   [ $code = 130 ] || { cat "$run/said"; die "Ctrl-C ended it with $code"; }
-  says "goes on; attach again with: lockkeeper"
+  says "continues; attach again with: lockkeeper"
 }
 
 comes() { # SECONDS CONDITION: waits until it holds for the rollout
@@ -98,7 +108,7 @@ without_quorum() {
       sleep 0.2
     done
   done
-  for view in status owed locks; do
+  for view in status changes locks; do
     types 0 "lockkeeper $view"
     says STALE
   done
@@ -107,43 +117,70 @@ without_quorum() {
 }
 
 # ---- the pages ---------------------------------------------------------------------------------------------------------------
-planned() { # the plan of a night, approved
-  rm -f night.plan
-  types 2 'lockkeeper plan --to 26.5.0 -o night.plan'
-  says 'point of no return' 'needs   1 approval (four eyes)' 'next: lockkeeper approve night.plan --as approver'
+planned() { # a plan, approved
+  rm -f upgrade.plan
+  types 2 'lockkeeper plan --to 26.5.0 -o upgrade.plan'
+  says 'point of no return' 'needs   1 approval, not from' 'next: lockkeeper approve upgrade.plan --as approver'
   [ $# = 0 ] || "$@"
-  types 0 'lockkeeper --context rita/library.toml approve night.plan --as approver --reference CHG-4711'
-  says 'approved: plan' 'next: lockkeeper apply night.plan --follow'
+  types 0 'lockkeeper --context rita/library.toml approve upgrade.plan --as approver --reference CHG-4711'
+  says 'approved: plan' 'next: lockkeeper apply upgrade.plan --follow'
 }
 
 unapproved() {
-  types 4 'lockkeeper --context olga/library.toml apply night.plan --yes'
+  types 4 'lockkeeper --context olga/library.toml apply upgrade.plan --yes'
   says 'rejected[LK3005] the plan has 0 of 1 approvals' 'lockkeeper explain LK3005'
+}
+
+printed_file() { # N: the Nth TOML block of the install page, with the addresses of these hosts
+  awk -v wanted="$1" '/^```/ { inside = $0 == "```toml" && ++block == wanted; next } inside' "$project/docs/start/install.md" |
+    sed "s/10\.77\.0/$net/g"
+}
+
+serves() { # VERSION SCHEMA: asks the balancer and the database, not Lockkeeper
+  local query="select max(value::int) from metadata where name = 'storage_schema_version'"
+  on db1 curl -sf "http://$net.20/v1/" | jq -e ".project_version == \"$1\"" >/dev/null || die "users do not get $1"
+  [ "$(on db1 runuser -u postgres -- psql -tAc "$query" kinto)" = "$2" ] || die "the schema is not $2"
 }
 
 installed() {
   say "docs/start/install.md"
+  printed_file 1 >cluster.toml
+  printed_file 2 >hosts.toml
   types '[02]' 'lockkeeper cluster check cluster.toml'
   cp "$PACKAGE" .
   types 0 "lockkeeper setup hosts.toml --package ${PACKAGE##*/}"
-  says 'n1       install lockkeeper' 'n2       join the cluster' 'root key    library-root.pem: keep it away from this machine' \
-    'give the files in olga to olga' 'next: lockkeeper --context library check'
+  says 'n1       install lockkeeper' 'n2       join the cluster' 'library-root.pem' 'next: lockkeeper --context library check'
   types '[02]' 'lockkeeper check'
   says 'checks passed'
-  types 0 'lockkeeper operator create olga --role operator'
-  says 'olga is operator, with a certificate until' 'give the files in olga to olga, for ~/.config/lockkeeper'
+}
+
+first_upgrade() {
+  say "docs/start/first-upgrade.md"
+  types 0 'lockkeeper upgrade --to 26.5.0'
+  says ': passed' 'point of no return' COMPLETED
+  serves 26.5.0 26
+  types 0 'lockkeeper status --watch'
+  types 0 'lockkeeper rollback --dry-run'
+  serves 26.5.0 26
+  types 0 "lockkeeper rollback --reason 'logins fail' --follow"
+  comes 5 '.state == "restored"'
+  serves 20.6.1 23
+  types 0 'lockkeeper history'
+  sed -i 's/^approvals = 0.*/approvals = 1\nfour_eyes = true/' cluster.toml
+  types 0 'lockkeeper cluster apply cluster.toml'
   types 0 'lockkeeper operator create rita --role approver'
+  says 'rita/library.toml' '/.config/lockkeeper'
+  types 0 'lockkeeper operator create olga --role operator'
 }
 
 # Paused, and turned back before the point of no return.
-first_night() {
-  say "docs/start/first-upgrade.md"
-  types 0 'lockkeeper cluster apply cluster.toml'
+unknown_client() {
+  say "docs/start/troubleshooting.md: an unknown client"
   types 0 'lockkeeper trial --to 26.5.0'
   says ': passed' 'passed its health check' 'schema 23 -> 26'
   planned unapproved
   fault busy
-  follows 'lockkeeper --context olga/library.toml apply night.plan --follow'
+  follows 'lockkeeper --context olga/library.toml apply upgrade.plan --follow'
   comes 60 'any(.current[]; .action == "stop-service")'
   # It keeps the rollout before the point of no return.
   stranger
@@ -155,24 +192,24 @@ first_night() {
   types 0 'lockkeeper console --role viewer'
   says ':7440/?pass=' 'with the role viewer'
   types 0 "lockkeeper pause --reason 'storage team asks for ten minutes'"
-  says 'no further step is handed out; running steps end. Go on with: lockkeeper resume'
+  says 'paused; running steps will finish. Continue with: lockkeeper resume'
   types 0 'lockkeeper status'
-  says PAUSED 'paused before' 'front/n1, front/n2, front/n3'
+  says PAUSED 'paused; next:' 'temporary changes left'
   types 0 'lockkeeper resume'
-  says 'it goes on; follow with: lockkeeper status --watch'
+  says 'resumed; follow with: lockkeeper status --watch'
 
   say "docs/start/troubleshooting.md: go back"
   types 0 "lockkeeper pause --reason 'somebody is in the database'"
   on db1 sh -c 'kill "$(cat /run/stranger)"'
   comes 60 '.current == []'
   without_quorum
-  types 0 'lockkeeper owed'
-  says 'front/n2    owed' 'n3/service  owed' '6 owed, 0 settled'
-  types 0 "lockkeeper owed accept front/n2 --reason 'n2 is being replaced'"
+  types 0 'lockkeeper changes'
+  says 'front/n2    to revert' 'n3/service  to revert' '6 to revert, 0 resolved'
+  types 0 "lockkeeper changes accept front/n2 --reason 'n2 is being replaced'"
   types 0 "lockkeeper abort --reason 'load test still running'"
-  says 'it turns back; follow with: lockkeeper status --watch'
+  says 'reverting its changes; follow with: lockkeeper status --watch'
   types 0 'lockkeeper status --watch'
-  says ABORTED 'point of no return never passed'
+  says ABORTED 'rollback ['
   # What a person has accepted is left to people.
   exec 9<>"/dev/tcp/$net.20/9999"
   echo 'set server app/n2 state ready' >&9
@@ -181,19 +218,21 @@ first_night() {
 }
 
 # The vendor's tool fails, then what the plan expects of it is wrong; in the end the old version is wanted back.
-second_night() {
+failed_migration() {
   local step
   say "docs/start/troubleshooting.md: a step failed"
   sed -i 's/after = "26"/after = "27"/' cluster.toml
   types 0 'lockkeeper cluster apply cluster.toml'
   planned
   fault full
-  types 5 'lockkeeper --context olga/library.toml apply night.plan --follow'
+  types 5 'lockkeeper --context olga/library.toml apply upgrade.plan --follow'
   says HALTED
   comes 60 '.grant.main.state == "closed"'
   step=$(rollout 'steps[] | select(.action == "upgrade-database") | .id')
   types 0 'lockkeeper status --why'
-  says HALTED "step-failed: step $step failed: LK5002" 'ended with status 3' 'no space left in the table space' "lockkeeper retry $step"
+  says HALTED "(step $step, LK5002)" 'exited with status 3' 'no space left in the table space' "lockkeeper retry $step"
+  types 0 "lockkeeper logs $step"
+  says 'no space left in the table space'
   types 0 'lockkeeper explain LK5002'
   types 4 'lockkeeper resume'
   says LK3023
@@ -207,7 +246,7 @@ second_night() {
   say "docs/start/troubleshooting.md: the plan is wrong"
   comes 120 ".state == \"halted\" and .grant.main.state == \"closed\" and any(.steps[]; .id == $step and .attempts == 3)"
   types 0 'lockkeeper status --why'
-  says 'judged touched' 'lockkeeper takeover main --restore-first --reason R' 'lockkeeper rollback'
+  says 'may be partly migrated' 'lockkeeper takeover main --restore-first --reason R' 'lockkeeper rollback'
   types 4 "lockkeeper retry $step"
   says LK3019
   types 0 "lockkeeper takeover main --restore-first --reason 'schema.after was wrong'"
@@ -215,60 +254,62 @@ second_night() {
   comes 60 '.current == []'
   sed -i 's/after = "27"/after = "26"/' cluster.toml
   types 0 'lockkeeper cluster apply cluster.toml'
-  types 2 'lockkeeper plan --amend -o night-2.plan'
-  types 2 'lockkeeper plan diff night.plan night-2.plan'
+  types 2 'lockkeeper plan --amend -o amended.plan'
+  types 2 'lockkeeper plan diff upgrade.plan amended.plan'
   says 26 27
-  types 0 'lockkeeper --context rita/library.toml approve night-2.plan --as approver'
-  follows 'lockkeeper --context olga/library.toml apply night-2.plan --follow'
+  LOCKKEEPER_CONTEXT=rita/library.toml types 0 'lockkeeper approve amended.plan'
+  LOCKKEEPER_CONTEXT=olga/library.toml follows 'lockkeeper apply amended.plan --follow'
   comes 120 "any(.steps[]; .id == $step and .state == \"done\")"
   types 0 "lockkeeper pause --reason 'storage team asks for ten minutes'"
   interrupts
   comes 60 '.current == []'
   types 0 'lockkeeper status'
-  says PAUSED 'point of no return passed' '* paused before'
+  says PAUSED 'a rollback restores the backup' '* paused; next:'
   types 0 "lockkeeper restore --reason 'the old version is wanted back'"
   types 0 'lockkeeper status --watch'
   says RESTORED
 }
 
 # The host that upgrades the database dies.
-third_night() {
+lost_node() {
   local lost
-  say "docs/start/troubleshooting.md: the upgrader is lost"
-  planned
+  say "docs/start/troubleshooting.md: the migrating node is lost"
+  LOCKKEEPER_CONTEXT=olga/library.toml follows 'lockkeeper upgrade --to 26.5.0'
+  shows 240 '0 of 1 approval'
+  comes 5 '.state == "restored"' # nothing starts without the approval
   fault slow
-  follows 'lockkeeper --context olga/library.toml apply night.plan --follow'
+  LOCKKEEPER_CONTEXT=rita/library.toml types 0 'lockkeeper approve'
   comes 120 'any(.current[]; .action == "upgrade-database")'
   lost=$(rollout 'grant.main.member')
   say "$lost loses its power"
   kill -KILL "$(cat "$run/$lost/init")"
   comes 120 '.state == "halted" and .grant.main.state == "closed"'
   types 0 'lockkeeper status --why'
-  says upgrader-lost 'judged untouched' 'lockkeeper takeover main --reason R'
+  says upgrader-lost 'was not modified' 'lockkeeper takeover main --reason R'
   mended slow
   types 0 "lockkeeper takeover main --reason 'its host has no power'"
   types 0 "lockkeeper exclude $lost --powered-off --reason 'its disk died, INC-7'"
-  says "$lost is excluded, and its host is off: keep it so."
+  says "$lost is excluded, and its host is off: keep it off."
   types 0 'lockkeeper status --watch'
   says COMPLETED
   types 0 'lockkeeper history'
   says aborted restored completed
-  on db1 curl -sf "http://$net.20/v1/" | jq -e '.project_version == "26.5.0"' || die "users do not get the new version"
+  serves 26.5.0 26
 }
 
 by_guide() {
   asked=db1
   site
   desk
-  hosts_file
-  printf '[policy]\nfour_eyes = true\n' >>cluster.toml
   fragile
   export NO_COLOR=1
   terminals
   installed
-  first_night
-  second_night
-  third_night
+  first_upgrade
+  unknown_client
+  failed_migration
+  lost_node
   say "every command of the pages"
   "$project/tests/bed/guide.py" "$run/typed"
+  [ ! -e "$run/unsaid" ] || die "$(cat "$run/unsaid")"
 }

@@ -3,6 +3,9 @@
 
 #![allow(clippy::disallowed_methods, reason = "a test of the repository reads it")]
 
+#[path = "architecture/docs.rs"]
+mod docs;
+
 use std::{
     collections::{BTreeMap, BTreeSet},
     fs,
@@ -401,13 +404,16 @@ fn pages_of_proofs_name_tests_that_exist() {
     let named = |word: &&str| {
         word.contains('_') && word.bytes().all(|b| b.is_ascii_lowercase() || b.is_ascii_digit() || b == b'_')
     };
-    for (page, least) in [("matrix", 25), ("support", 20)] {
-        let text = fs::read_to_string(root().join(format!("docs/{page}.md"))).unwrap();
+    for (page, least) in [("matrix", 25), ("coverage", 20)] {
+        let text = fs::read_to_string(root().join(format!("docs/internals/{page}.md"))).unwrap();
         let names: BTreeSet<&str> = text.split('`').skip(1).step_by(2).filter(named).collect();
-        assert!(names.len() >= least, "docs/{page}.md names {names:?}: the rule would hold for nothing");
+        assert!(
+            names.len() >= least,
+            "docs/internals/{page}.md names {names:?}: the rule would hold for nothing"
+        );
         for name in names {
             let there = [format!("fn {name}("), format!("mod {name};")].iter().any(|is| code.contains(is));
-            assert!(there, "docs/{page}.md: there is no test {name}");
+            assert!(there, "docs/internals/{page}.md: there is no test {name}");
         }
     }
 }
