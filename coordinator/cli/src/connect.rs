@@ -24,11 +24,11 @@ pub const DEFAULT_SOCKET: &str = lockkeeper_agent::settings::SOCKET;
 /// How a person said where the cluster is.
 #[derive(Debug, Clone, Default, clap::Args)]
 pub struct Where {
-    /// Which cluster, and as whom: the name of a context, or a context file.
+    /// The cluster and identity to use: a context's name or file.
     ///
-    /// A context is what `lockkeeper init` and `lockkeeper operator create` write: the cluster's addresses and an
-    /// operator's certificate. A value with a `/` or ending in `.toml` is a file; anything else is looked for in the
-    /// directory of contexts.
+    /// A context holds the cluster's addresses and an operator's certificate; `init` and `operator create`
+    /// write one. A value with a `/` or ending in `.toml` is a file; other values name one in the directory
+    /// of contexts.
     #[arg(long, global = true, value_name = "NAME|FILE", env = "LOCKKEEPER_CONTEXT", hide_env_values = true)]
     #[arg(help_heading = "Connection")]
     pub context: Option<String>,
@@ -236,9 +236,9 @@ impl Session {
             ViewKind::Status => "read the status",
             ViewKind::History => "read the history",
             ViewKind::Members => "read the members",
-            ViewKind::Owed => "read what is owed",
+            ViewKind::Owed => "read the temporary changes",
             ViewKind::Locks => "read the locks",
-            ViewKind::Doctor => "look for what is wrong",
+            ViewKind::Doctor => "run the diagnosis",
             ViewKind::Cluster => "read the cluster file",
             ViewKind::Trust => "read operators and authorities",
             ViewKind::Audit => "read the audit",
@@ -265,7 +265,8 @@ impl Session {
         what: &'static str,
         call: impl AsyncFn(OperatorClient) -> Result<T, Status>,
     ) -> Result<T, CliError> {
-        ask(&self.read, what, &[Round::Patient], call).await
+        let answer = ask(&self.read, what, &[Round::Patient], call);
+        crate::progress::during(format!("waiting for the agents to {what}"), answer).await
     }
 
     /// Like [`Session::read`] for a change. The same request may reach an agent twice, or two agents; its id makes that harmless.

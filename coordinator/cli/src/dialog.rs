@@ -101,7 +101,7 @@ impl Dialog {
                 Err(TryLockError::Error(error)) => return Err(unwritten(&path)(error)),
             }
         }
-        Err(CliError::NotAsked("another command waits for a person on this host already"))
+        Err(CliError::NotAsked("another manual step is already waiting on this host"))
     }
 
     /// Shows the question until somebody answers. What was confirmed before it says nothing of what comes after it.
@@ -137,7 +137,7 @@ impl Dialog {
     /// Answers it: done, or why not.
     pub fn answer(&self, failed: Option<&str>) -> Result<(), CliError> {
         if self.open()?.is_none() {
-            return Err(CliError::NotAsked("no step waits for a person on this host"));
+            return Err(CliError::NotAsked("no manual step is waiting on this host"));
         }
         self.write(ANSWER, failed.unwrap_or_default())
     }

@@ -15,7 +15,7 @@ use std::{borrow::Cow, io, path::PathBuf, time::Duration};
 #[derive(Debug, thiserror::Error)]
 pub enum CliError {
     /// Nothing says where the cluster is.
-    #[error("no cluster is known on this machine: no agent's socket at {}, no context in {}", socket.display(), contexts.display())]
+    #[error("no cluster found on this machine: no agent socket at {}, no context in {}", socket.display(), contexts.display())]
     NoWay {
         /// Where the socket would be.
         socket: PathBuf,
@@ -112,7 +112,7 @@ pub enum CliError {
         source: io::Error,
     },
     /// Something else is there already.
-    #[error("{} is there already and holds something else", path.display())]
+    #[error("{} already exists with different content", path.display())]
     Exists {
         /// Which file.
         path: PathBuf,
@@ -126,16 +126,16 @@ pub enum CliError {
         limit: u64,
     },
     /// Nobody can be asked, and `--yes` was not given.
-    #[error("this is not a terminal, so nobody can be asked")]
+    #[error("cannot ask for confirmation without a terminal; nothing was changed")]
     NeedsYes,
     /// The person said no.
     #[error("not confirmed: nothing was changed")]
     Declined,
     /// Neither a code with a page nor a step's number.
-    #[error("nothing is known of {0:?}: it is neither a code with a page nor the number of a step")]
+    #[error("{0:?} is neither a known error code nor a step number")]
     UnknownCode(String),
     /// There was never a rollout.
-    #[error("there is no rollout to look into")]
+    #[error("there has been no rollout yet")]
     NoRollout,
     /// The rollout has no such step.
     #[error("{whose} has no step {step}; it has the steps 1 to {last}")]
@@ -148,7 +148,7 @@ pub enum CliError {
         last: u32,
     },
     /// Following ended because nobody answered.
-    #[error("no agent has answered for {} s; the rollout goes on without this command", silence.as_secs())]
+    #[error("no agent has answered for {} s; the rollout continues without this command", silence.as_secs())]
     LostSight {
         /// For how long.
         silence: Duration,
@@ -198,7 +198,7 @@ pub enum CliError {
         text: String,
     },
     /// Clones on which nothing may be rehearsed, or nothing was.
-    #[error("nothing is rehearsed on these clones: {0}")]
+    #[error("cannot rehearse on these clones: {0}")]
     Clones(String),
     /// Setting up hosts.
     #[error("{text}")]
@@ -229,13 +229,13 @@ pub enum CliError {
     #[error("{0}")]
     LongerLog(String),
     /// The survivors can still decide.
-    #[error("the survivors are a quorum of the voters: the group goes on by itself")]
+    #[error("the survivors still form a quorum: no recovery is needed")]
     StillQuorum,
     /// The state does not allow it.
-    #[error("no new generation can be made: {0}")]
+    #[error("cannot recover: {0}")]
     CannotRecover(String),
     /// The audit's chain is broken, or two do not fit together.
-    #[error("the audit of {whose} is not what was written: {text}")]
+    #[error("the audit log of {whose} failed verification: {text}")]
     Audit {
         /// An agent, a file or a data directory.
         whose: String,
@@ -266,7 +266,7 @@ pub enum CliError {
     #[error("{0}")]
     NotAsked(&'static str),
     /// The person who was asked could not do it.
-    #[error("whoever did it by hand says that it failed: {0}")]
+    #[error("the manual step was reported as failed: {0}")]
     FailedByHand(String),
     /// A unit of this host.
     #[error(transparent)]
@@ -392,7 +392,7 @@ impl From<NodeError> for CliError {
 
 /// What is left open about a change without an answer.
 fn open(seen_by: Option<&'static str>) -> String {
-    seen_by.map(|command| format!("; it may have been done all the same: {command}")).unwrap_or_default()
+    seen_by.map(|command| format!("; it may have been done anyway: {command}")).unwrap_or_default()
 }
 
 /// The code a message begins with.

@@ -18,7 +18,7 @@ pub fn valid_context(path: &Path) -> Result<OperatorContext, CliError> {
     if let Some(left) = end.checked_sub(now) {
         if left < WARN_BELOW.0 {
             out::say(&format!(
-                "warning: the certificate of {name} ends in {}; it is renewed then if an admin has run: lockkeeper operator renew {name}",
+                "warning: the certificate of {name} expires in {}; it is renewed then if an admin has run: lockkeeper operator renew {name}",
                 span(left)
             ));
         }

@@ -13,6 +13,7 @@ mod node;
 mod offline;
 mod out;
 mod pages;
+mod progress;
 mod render;
 mod systemd;
 mod version;
@@ -39,6 +40,6 @@ fn main() -> ExitCode {
         // Its service manager calls before there may be a runtime.
         #[cfg(windows)]
         args::Command::Agent(args) if args.is_service() => args.serve(),
-        command => cmd::run(cli.place, command),
+        command => cmd::run(cli.place, cli.verbose, command),
     }
 }

@@ -55,11 +55,14 @@ pub fn say(text: &str) {
     let _ = writeln!(io::stderr().lock(), "{}", text.trim_end_matches('\n'));
 }
 
+/// `LK7011` unless a question could be asked.
+pub fn require_terminal() -> Result<(), CliError> {
+    if io::stdin().is_terminal() && io::stderr().is_terminal() { Ok(()) } else { Err(CliError::NeedsYes) }
+}
+
 /// Asks a question that only `y` or `yes` answers with yes; the default is no. `LK7011` without a person to ask.
 pub fn confirm(question: &str) -> Result<(), CliError> {
-    if !io::stdin().is_terminal() || !io::stderr().is_terminal() {
-        return Err(CliError::NeedsYes);
-    }
+    require_terminal()?;
     let _ = write!(io::stderr().lock(), "{question} [y/N] ");
     let mut answer = String::new();
     io::stdin()

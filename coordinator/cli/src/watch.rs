@@ -180,12 +180,9 @@ impl Feed {
             } else if self.ways.len() > 1 && good.elapsed() > BEHIND_MAX {
                 let source = &view.stamp.source;
                 return Left::Failed(if stale {
-                    format!("{source} hears no quorum")
+                    format!("{source} has no quorum")
                 } else {
-                    format!(
-                        "{source} knows less (log {}) than was shown ({})",
-                        view.stamp.applied, self.floor
-                    )
+                    format!("{source} is behind (log {}, already shown {})", view.stamp.applied, self.floor)
                 });
             }
             if behind {

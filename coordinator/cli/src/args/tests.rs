@@ -1,8 +1,8 @@
 //! The command line is complete, consistent, and its help is enough for an operator.
 
-use super::Cli;
+use super::{Cli, overview};
 use clap::{Command, CommandFactory as _};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 fn whole() -> Command {
     let mut top = Cli::command().term_width(100).disable_help_subcommand(true);
@@ -18,7 +18,7 @@ fn commands(command: &Command, words: &str, all: &mut Vec<(String, Command)>) {
     }
 }
 
-fn all() -> Vec<(String, Command)> {
+pub(super) fn all() -> Vec<(String, Command)> {
     let mut all = Vec::new();
     commands(&whole(), "lockkeeper", &mut all);
     all
@@ -115,13 +115,36 @@ fn every_help_says_what_changes_what_ctrl_c_does_exit_codes_and_an_example() {
 }
 
 #[test]
-fn every_help_text() {
-    for (words, command) in all() {
-        let help = command.term_width(100).render_long_help().to_string();
-        let name = words.replace(' ', "-");
-        // What clap aligns with, and editors take away.
-        let text: Vec<&str> = help.lines().map(str::trim_end).collect();
-        insta::assert_snapshot!(name, text.join("\n"));
+fn the_first_page_of_help() {
+    let help = overview::grouped(Cli::command()).term_width(100).render_long_help().to_string();
+    // What clap aligns with, and editors take away.
+    let text: Vec<&str> = help.lines().map(str::trim_end).collect();
+    assert_eq!(text.iter().find(|line| line.chars().count() > 100), None);
+    insta::assert_snapshot!("lockkeeper", text.join("\n"));
+}
+
+#[test]
+fn every_command_is_in_exactly_one_group() {
+    let top = whole();
+    let mut visible: Vec<&str> =
+        top.get_subcommands().filter(|c| !c.is_hide_set()).map(Command::get_name).collect();
+    let mut grouped = overview::GROUPS.map(|(_, names)| names).concat();
+    visible.sort_unstable();
+    grouped.sort_unstable();
+    assert_eq!(visible, grouped);
+}
+
+#[test]
+fn plain_aliases_mean_the_released_commands() {
+    let read = |line: &str| format!("{:?}", Cli::read(words_of(&format!("lockkeeper {line}"))).unwrap());
+    for (plain, released) in [
+        ("changes", "owed"),
+        ("isolation verify n1", "isolation prove n1"),
+        ("manual done", "by-hand done"),
+        ("emergency show", "breakglass show"),
+        ("trial --to 2 --disk-space 5GB", "trial --to 2 --room 5GB"),
+    ] {
+        assert_eq!(read(plain), read(released));
     }
 }
 
@@ -132,7 +155,8 @@ fn who_is_in_a_hurry_is_told_what_does_it() {
         ("stop", "lockkeeper pause"),
         ("halt", "lockkeeper abort"),
         ("undo", "lockkeeper rollback"),
-        ("upgrade --to 2.0", "lockkeeper plan --to"),
+        ("update --to 2.0", "lockkeeper upgrade --to"),
+        ("upgrade 2.0", "--to 2.0"),
         ("plan 2.0", "lockkeeper plan --to 2.0"),
         ("plan v2.0", "lockkeeper plan --to v2.0"),
         ("apply --to 2.0", "lockkeeper plan --to VERSION"),
@@ -161,8 +185,7 @@ fn examples_in_the_help_are_accepted_as_they_stand() {
 #[test]
 fn commands_in_the_documents_are_accepted_as_they_stand() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
-    let docs = std::fs::read_dir(root.join("docs")).unwrap().map(|entry| entry.unwrap().path());
-    let docs = docs.filter(|path| path.extension().is_some_and(|end| end == "md"));
+    let docs = pages(&root.join("docs")).into_iter();
     let mut tried = 0;
     for path in docs.chain([root.join("README.md")]) {
         let page = std::fs::read_to_string(&path).unwrap();
@@ -174,9 +197,18 @@ fn commands_in_the_documents_are_accepted_as_they_stand() {
     assert!(tried > 60, "only {tried} commands were found");
 }
 
+/// The Markdown files in a directory and below it.
+fn pages(path: &Path) -> Vec<PathBuf> {
+    if path.is_dir() {
+        return std::fs::read_dir(path).unwrap().flat_map(|entry| pages(&entry.unwrap().path())).collect();
+    }
+    path.extension().filter(|end| *end == "md").map(|_| path.to_owned()).into_iter().collect()
+}
+
 fn accepted(place: &str, call: &[String]) {
     let parsed = Cli::read(call);
-    assert!(parsed.is_ok(), "{place}: {}: {}", call.join(" "), parsed.unwrap_err());
+    let is_help = parsed.as_ref().is_err_and(|error| !error.use_stderr());
+    assert!(parsed.is_ok() || is_help, "{place}: {}: {}", call.join(" "), parsed.unwrap_err());
 }
 
 /// The lines of a page's fenced blocks: continued ones in one piece, without the prompts that documents show.
@@ -238,9 +270,12 @@ fn mistakes_are_refused() {
         "lockkeeper plan --to 2.0 show x.plan",
         "lockkeeper plan --to 2.0 --strategy yolo",
         "lockkeeper plan --to 2.0 --force",
+        "lockkeeper upgrade",
+        "lockkeeper upgrade --to 2.0 --no-trial --rate 5",
+        "lockkeeper approve --plan 1",
         "lockkeeper join",
         "lockkeeper join --token a --token-file b",
-        "lockkeeper approve x.plan",
+        "lockkeeper approve x.plan --plan 0123abcd",
         "lockkeeper approve x.plan --as king",
         "lockkeeper pause",
         "lockkeeper retry first",

@@ -17,7 +17,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-/// Run this node's agent, start it anew, or ask whether the application may start.
+/// Run or restart this node's agent, or run the boot guard.
 #[derive(Debug, clap::Args)]
 pub struct Args {
     #[command(subcommand)]
@@ -26,76 +26,77 @@ pub struct Args {
 
 #[derive(Debug, Subcommand)]
 enum Command {
-    /// Run the agent in the foreground until it is told to stop.
+    /// Run the agent in the foreground until it is stopped.
     ///
-    /// It takes part in the group, carries out the steps it is given, and serves peers, operators and metrics. The
-    /// node must have an identity (`lockkeeper init` or `lockkeeper join`). Logs go to stderr.
+    /// It takes part in the group, runs its steps, and serves peers, operators and metrics. The node must
+    /// have an identity (`lockkeeper init` or `lockkeeper join`). Logs go to stderr.
     #[command(after_long_help = HELP)]
     Run {
-        /// This node's settings.
+        /// This node's agent.toml.
         #[arg(long, value_name = "FILE", default_value = lockkeeper_agent::settings::FILE)]
         config: PathBuf,
     },
-    /// Make the agent a service of Windows, which starts with it.
+    /// Install the agent as a Windows service that starts at boot.
     #[command(hide = cfg!(unix))]
     Install {
-        /// This node's settings.
+        /// This node's agent.toml.
         #[arg(long, value_name = "FILE", default_value = lockkeeper_agent::settings::FILE)]
         config: PathBuf,
     },
-    /// End the service and remove it. Settings and data stay.
+    /// Stop and remove the service. Settings and data are kept.
     #[command(hide = cfg!(unix))]
     Uninstall,
     /// What the service manager starts.
     #[cfg(windows)]
     #[command(hide = true)]
     Service {
-        /// This node's settings.
+        /// This node's agent.toml.
         #[arg(long)]
         config: PathBuf,
         /// As the boot guard, and not as the agent.
         #[arg(long)]
         guard: bool,
     },
-    /// Start the application only if nothing speaks against it: the boot guard.
+    /// Run the boot guard: start the application only if that is safe.
     ///
-    /// Looks at this node's identity, what a rollout did with this member (by the local agent, a peer, or else what is on
-    /// the disk), the grant ledger and the schema. Then it becomes CMD, or refuses with a code. Without CMD it only
-    /// answers, for `ExecStartPre=`. Where no agent belongs to the host, or its package was purged, everything may start.
+    /// Checks this node's identity, the member's state in the rollout (from the local agent, a peer, or the
+    /// disk), the fencing table and the schema version. Then it executes CMD, or refuses with an error code.
+    /// Without CMD it only checks, for `ExecStartPre=`. If the host has no agent, or the package was purged,
+    /// every start is allowed.
     #[command(after_long_help = GUARD_HELP)]
     Guard {
-        /// This node's settings.
+        /// This node's agent.toml.
         #[arg(long, value_name = "FILE", default_value = lockkeeper_agent::settings::FILE)]
         config: PathBuf,
         /// The application's start command.
         #[arg(value_name = "CMD", last = true)]
         command: Vec<OsString>,
     },
-    /// Start this host's agent anew when the group can spare it, as after an update.
+    /// Restart this host's agent when it is safe, for example after an update.
     ///
-    /// Waits until no rollout is active, no other agent is away, and the others are a quorum. All hosts may ask at once: the
-    /// leader gives one a turn after the other. The package does this when a newer one is installed.
+    /// Waits until no rollout is active, no other agent is down, and the others form a quorum. All hosts may
+    /// run this at once: they restart one at a time. The package runs it after an update.
     #[command(after_long_help = restart::HELP)]
     Restart(restart::Args),
-    /// Ask whether this host can do without Lockkeeper.
+    /// Check whether Lockkeeper can be removed from this host.
     #[command(after_long_help = removable::HELP)]
     Removable(removable::Args),
 }
 
 const HELP: &str = "\
-Changes: what the steps it is given change, on this host and on the targets it is the executor of.
-Ctrl-C: like SIGTERM: leadership is handed over, running commands go on in units of their own and are adopted again by
-  the next start.
-Exit codes: 0 told to stop; 1 it could not start or go on (the log says why, with a code).
+Changes: whatever its steps change on this host, in databases and in load balancers.
+Ctrl-C: like SIGTERM: leadership is transferred. Running commands continue in their own units, and
+  the agent reattaches to them at its next start.
+Exit codes: 0 stopped; 1 failed to start or to continue (see its log).
 Example:
   lockkeeper agent run --config /etc/lockkeeper/agent.toml";
 
 const GUARD_HELP: &str = "\
-Changes: nothing outside this host. A start that the group confirmed is noted (guard.json in the
-  data directory), and so is the use of an opened guard. A copy of a member tells the group.
-Ctrl-C: before CMD runs, nothing has happened; afterwards it is CMD's. It decides within 20 seconds.
-Exit codes: those of CMD once it runs; without CMD 0 may start; 3 refused; 1 the settings have faults, or CMD cannot be
-  started; 64 wrong usage.
+Changes: nothing outside this host. Confirmed starts (guard.json in the data directory) and
+  overrides are recorded. A cloned member reports itself to the cluster.
+Ctrl-C: harmless before CMD runs; afterwards CMD receives it. The check takes at most 20 seconds.
+Exit codes: those of CMD once it runs; without CMD 0 may start; 3 refused; 1 agent.toml has errors,
+  or CMD cannot be started; 64 wrong usage.
 Example:
   lockkeeper agent guard -- /opt/app/bin/serve --port 8080";
 
@@ -128,14 +129,11 @@ pub async fn run(scene: &Scene, args: Args) -> Result<Exit, CliError> {
         Command::Uninstall => {
             // Its program would go next, and then they could never start.
             if let Some(guarded) = super::guard::windows::standing().first() {
-                out::say(&format!(
-                    "first take the boot guard away: lockkeeper guard disable {}",
-                    guarded.unit
-                ));
+                out::say(&format!("disable the boot guard first: lockkeeper guard disable {}", guarded.unit));
                 return Ok(Exit::Blocked);
             }
             node::service::remove(node::service::NAME).map_err(managed)?;
-            out::say("the service is removed; its settings and data are left");
+            out::say("the service is removed; its settings and data are kept");
             Ok(Exit::Done)
         }
         // Started from `main`, or by a person.
@@ -226,17 +224,18 @@ fn say(verdict: Verdict, details: &[String], only_asked: bool) {
     match verdict {
         // Every start of a healthy member would say the same.
         Verdict::Allow(Reason::Committed) if !only_asked => {}
-        Verdict::Allow(_) => out::say(&format!("note[{code}] it may start: {text}{details}")),
-        Verdict::Warn(_) => out::say(&format!("warning[{code}] it may start, but look: {text}{details}")),
+        Verdict::Allow(_) => out::say(&format!("note[{code}] the application may start: {text}{details}")),
+        Verdict::Warn(_) => {
+            out::say(&format!("warning[{code}] the application may start, but check this: {text}{details}"))
+        }
         Verdict::Refuse(Reason::Identity) => out::say(&format!(
             "refused[{code}] the application is not started: {text}{details}\n\
              what to do:  lockkeeper explain {code}"
         )),
         Verdict::Refuse(_) => out::say(&format!(
-            "refused[{code}] the application is not started: {text}{details}\n\
-             what to do:  lockkeeper explain {code}\n\
-             break glass: lockkeeper breakglass show\n             \
-             lockkeeper breakglass guard-open --reason …   lets it start on this host all the same"
+            "refused[{code}] the application is not started: {text}{details}\nwhat to do:  lockkeeper explain \
+             {code}\nemergency:   lockkeeper breakglass show\n             lockkeeper breakglass guard-open \
+             --reason …   start it on this host anyway"
         )),
     }
 }

@@ -1,25 +1,25 @@
 //! `lockkeeper apply`.
 
 use super::{Scene, follow, plan, reply};
-use crate::{connect::Session, error::CliError, exit::Exit, out};
+use crate::{connect::Session, error::CliError, exit::Exit, out, progress};
 use lockkeeper_core::ids::{LogIndex, RolloutId};
 use lockkeeper_proto::client::operator::OperatorClient;
 use std::path::PathBuf;
 
-/// Start the rollout of an approved plan.
+/// Start the rollout of a plan file.
 ///
-/// The agents carry it out; this command is not needed for that. Applying the same plan again attaches to its rollout.
+/// The agents run the rollout; it does not depend on this command. Applying the same plan again attaches to
+/// its rollout.
 #[derive(Debug, clap::Args)]
 #[command(after_long_help = HELP)]
 pub struct Args {
     /// The plan file.
     #[arg(value_name = "FILE")]
     file: PathBuf,
-    /// Follow the rollout to its end: a live screen on a terminal, a line per change elsewhere, a JSON object per line
-    /// with --json. Goes on with another agent when the one it asks dies.
+    /// Show progress until the rollout ends or halts. Switches to another agent if one fails.
     #[arg(long)]
     follow: bool,
-    /// Do not ask. Needed where nobody can be asked.
+    /// Do not ask for confirmation; required without a terminal.
     #[arg(long)]
     yes: bool,
     /// Start without the preflight checks, although something may stop the rollout (LK2069).
@@ -34,20 +34,21 @@ pub struct Args {
 }
 
 const HELP: &str = "\
-Changes: starts the rollout. Users are without service from the first drain to the first admission; past the point of
-  no return only forward or a whole restore is left. `lockkeeper plan show FILE` says all of it.
-Before that it tries all that `lockkeeper check` tries. If something would stop the rollout, it is
-  named while everybody is served, and nothing begins.
-Ctrl-C: never stops the rollout. With --follow it ends the watching (exit 130) and says how to attach again.
-  To stop: lockkeeper pause, or before the point of no return lockkeeper abort.
-Exit codes: 0 accepted, with --follow completed or aborted; 1 error, or not confirmed; 4 rejected, stale or not ready
-  (LK3003, LK3004, LK3005, LK3006, LK2069); with --follow 5 halted, needs a person; 64 nobody can be asked and --yes is missing.
+Changes: runs the preflight checks, then starts the rollout. If a check fails, nothing starts. An
+  offline plan causes downtime from the first drain until a member is back in the load balancer.
+  Once the migration has started, a rollback means restoring the backup. See `lockkeeper plan show
+  FILE`.
+Ctrl-C: stops watching (exit 130), never the rollout. To stop that: lockkeeper pause, or lockkeeper
+  rollback.
+Exit codes: 0 accepted, with --follow completed or aborted; 1 error, or not confirmed; 4 rejected,
+  stale or not ready (LK3003, LK3004, LK3005, LK3006, LK2069); with --follow 5 halted, needs an
+  operator; 64 no terminal and no --yes.
 Example:
-  lockkeeper apply night.plan --follow
-  lockkeeper apply night.plan --yes && lockkeeper status --watch";
+  lockkeeper apply upgrade.plan --follow
+  lockkeeper apply upgrade.plan --yes && lockkeeper status --watch";
 
-const ANYWAY: &str = "--anyway: not looking for what would stop the rollout. If it waits more than ten minutes before its outage, \
-    the leader looks, and holds it for what it finds";
+const ANYWAY: &str = "--anyway: skipping the preflight checks. They still run, and can block the rollout, if it waits more \
+             than ten minutes before its outage";
 
 pub async fn run(scene: &Scene, args: Args) -> Result<Exit, CliError> {
     let (plan, text) = match plan::read(scene, &args.file)? {
@@ -56,10 +57,10 @@ pub async fn run(scene: &Scene, args: Args) -> Result<Exit, CliError> {
     };
     let session = scene.session()?;
     if !args.yes {
-        out::confirm(&format!("{}\nGo on?", plan.question()))?;
+        out::confirm(&format!("{}\nContinue?", plan.question()))?;
     }
     if !args.json {
-        out::say(if args.anyway { ANYWAY } else { "looking once more at everything that the plan needs" });
+        out::say(if args.anyway { ANYWAY } else { "running the preflight checks" });
     }
     let (rollout, index) = match start(scene, &session, &text, args.anyway, &args.skip).await? {
         Ok(started) => started,
@@ -74,7 +75,7 @@ pub async fn run(scene: &Scene, args: Args) -> Result<Exit, CliError> {
         out::data(&format!("{accepted:#}"))?;
     } else {
         out::data(&format!("rollout {rollout} accepted: {} {} -> {}", plan.cluster, plan.from, plan.to))?;
-        out::say("it goes on by itself; follow with: lockkeeper status --watch");
+        out::say("it runs in the background; follow with: lockkeeper status --watch");
     }
     Ok(Exit::Done)
 }
@@ -91,14 +92,16 @@ pub async fn start(
     let id = reply::request_id();
     let apply =
         async |client: OperatorClient| client.apply(id.clone(), text.to_owned(), anyway, skip.to_vec()).await;
-    let answer = session.change("apply the plan", apply).await?;
+    let answer =
+        progress::during("checking and starting the plan", session.change("apply the plan", apply)).await?;
     // The rollout is named after the entry that started it, so a missing name is that entry.
     let named =
         |applied: reply::Applied| (applied.rollout.unwrap_or(RolloutId(applied.index.0)), applied.index);
     Ok(reply::applied(scene, answer, Exit::Rejected).map(named))
 }
 
-fn finding(text: &str) -> Result<String, &'static str> {
+/// Parses a value of `--skip`.
+pub fn finding(text: &str) -> Result<String, &'static str> {
     let (code, subject) = text.split_at(text.find(':').unwrap_or(text.len()));
     let title = crate::pages::page(code).and_then(|page| page.strip_prefix("# ")?.split_once(':'));
     match title {

@@ -26,7 +26,10 @@ use std::{
     str::FromStr,
 };
 
-/// The audit: every command that was applied or rejected, with who, when, why and the answer, chained by digests.
+/// Show or verify the audit log.
+///
+/// It lists every accepted or rejected command with who, when, why and the result. Entries are chained by
+/// hashes.
 #[derive(Debug, clap::Args)]
 pub struct Args {
     #[command(subcommand)]
@@ -49,14 +52,15 @@ enum Command {
         /// Write all kept entries to this audit file.
         #[arg(short, long, value_name = "FILE", conflicts_with = "json")]
         output: Option<PathBuf>,
-        /// Replace the file if it holds something else.
+        /// Replace the file if it exists with different content.
         #[arg(long, requires = "output")]
         force: bool,
     },
-    /// Follow the chain from its first kept entry to the head, and say where it breaks.
+    /// Verify the hash chain, and report where it is broken.
     ///
-    /// Without FILE and --data an agent is asked, and its entries must end at the head in the replicated state. With
-    /// FILE the file alone is checked; with --data as well, the file's head must lie on that node's chain.
+    /// Without FILE and --data an agent is asked, and its entries must end at the head in the replicated
+    /// state. With FILE the file alone is checked; with --data as well, the file's head must be part of that
+    /// node's chain.
     #[command(after_long_help = VERIFY_HELP)]
     Verify {
         /// An audit file, written by audit show -o.
@@ -73,7 +77,8 @@ enum Command {
 const SHOW_HELP: &str = "\
 Changes: nothing on any host; with -o one file here.
 Ctrl-C: ends this command only; no half-written file is left.
-Exit codes: 0 shown; 1 nobody answered, or the entries do not form a chain (nothing is written then).
+Exit codes: 0 shown; 1 no agent answered, or the entries do not form a chain (nothing is written
+  then).
 Example:
   lockkeeper audit show --since 2h
   lockkeeper audit show -o 2026-11.audit";
@@ -81,7 +86,7 @@ Example:
 const VERIFY_HELP: &str = "\
 Changes: nothing.
 Ctrl-C: ends this command only.
-Exit codes: 0 the chain is whole; 1 it is broken (where is said), or error.
+Exit codes: 0 the chain is intact; 1 it is broken, or error.
 Example:
   lockkeeper audit verify
   lockkeeper audit verify 2026-11.audit
@@ -258,10 +263,10 @@ fn tell(report: &Report, as_json: bool) -> Result<Exit, CliError> {
     }
     let begin = match report.after.count {
         0 => "from the first".to_owned(),
-        count => format!("behind entry {count} ({}), older ones are not kept there", report.after.digest),
+        count => format!("after entry {count} ({}), older ones are not kept there", report.after.digest),
     };
     out::data(&format!(
-        "the chain is whole: {} entries {begin}, up to entry {}\nhead {}\nsource: {}\n",
+        "the whole chain is intact: {} entries {begin}, up to entry {}\nhead {}\nsource: {}\n",
         report.entries, report.head.count, report.head.digest, report.source
     ))?;
     Ok(Exit::Done)

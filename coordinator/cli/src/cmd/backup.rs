@@ -8,10 +8,10 @@ use lockkeeper_proto::client::operator::ViewKind;
 use serde::{Deserialize, Serialize};
 use std::{collections::BTreeSet, path::PathBuf};
 
-/// Show and verify backup sets on this host.
+/// List and verify the backups on this host.
 ///
-/// Sets lie on the host of the agent that took them, the executor of the database, in the directory that the cluster
-/// file names under `backups`. This reads that directory on the host it runs on, and changes nothing.
+/// A backup is stored on the host that took it, in the directory that the cluster file names under `backups`.
+/// These commands read that directory on the local host.
 #[derive(Debug, clap::Args)]
 pub struct Args {
     #[command(subcommand)]
@@ -20,13 +20,13 @@ pub struct Args {
 
 #[derive(Debug, clap::Subcommand)]
 enum What {
-    /// Every set whose manifest can be read: of which database, rollout and moment, and whether it was proven.
+    /// List backups with their database, rollout, time, and whether a test restore verified them.
     #[command(after_long_help = LIST_HELP)]
     List(Reading),
-    /// Read every byte of a set again and compare it with the manifest.
+    /// Read a whole backup and compare it with its manifest.
     #[command(after_long_help = VERIFY_HELP)]
     Verify {
-        /// The set's name.
+        /// The backup's name.
         #[arg(value_name = "SET")]
         set: String,
         #[command(flatten)]
@@ -36,7 +36,7 @@ enum What {
 
 #[derive(Debug, clap::Args)]
 struct Reading {
-    /// Where the sets are, instead of the directories in the cluster file in force.
+    /// The backup directory (default: those in the current cluster file).
     #[arg(long, value_name = "DIR")]
     directory: Vec<PathBuf>,
     /// Print JSON.
@@ -47,15 +47,16 @@ struct Reading {
 const LIST_HELP: &str = "\
 Changes: nothing.
 Ctrl-C: ends this command only.
-Exit codes: 0 listed; 1 a directory cannot be read, or nobody answered.
+Exit codes: 0 listed; 1 a directory cannot be read, or no agent answered.
 Example:
   lockkeeper backup list";
 
 const VERIFY_HELP: &str = "\
 Changes: nothing.
 Ctrl-C: ends this command only.
-Exit codes: 0 whole and proven; 1 error, or the set is damaged (LK5221, LK5235 cut short, LK5236 altered, LK5237 parts
-  of two sets); 2 whole but never proven by a restore; 3 there is no such set on this host.
+Exit codes: 0 intact and verified; 1 error, or damaged (LK5221, LK5235 truncated, LK5236 altered,
+  LK5237 parts of two backups); 2 intact but never verified by a restore; 3 no such backup on this
+  host.
 Example:
   lockkeeper backup verify lk-main-0123456789";
 
@@ -96,7 +97,7 @@ async fn list(scene: &Scene, reading: Reading) -> Result<Exit, CliError> {
     if reading.json {
         out::data(&json(&shown))?;
     } else if shown.is_empty() {
-        out::data("no backup set on this host\n")?;
+        out::data("no backup on this host\n")?;
     } else {
         out::data(&shown.iter().map(line).collect::<String>())?;
     }
@@ -109,18 +110,18 @@ async fn verify(scene: &Scene, name: &str, reading: Reading) -> Result<Exit, Cli
         let checked = set.clone();
         let bytes = tokio::task::spawn_blocking(move || checked.verify())
             .await
-            .map_err(|error| CliError::Start { action: "read the set", source: error.into() })?
+            .map_err(|error| CliError::Start { action: "read the backup", source: error.into() })?
             .map_err(refused)?;
         let shown = show(&set)?;
         if reading.json {
             out::data(&json(&shown))?;
         } else {
             out::data(&line(&shown))?;
-            out::data(&format!("{bytes} bytes read again, every file as its manifest says\n"))?;
+            out::data(&format!("{bytes} bytes read; every file matches the manifest\n"))?;
         }
         return Ok(if shown.proven_at.is_some() { Exit::Done } else { Exit::Changes });
     }
-    out::say(&format!("no set {name} on this host; sets lie where the executor that took them runs"));
+    out::say(&format!("no backup {name} on this host; a backup is stored on the host that took it"));
     Ok(Exit::Blocked)
 }
 
@@ -142,8 +143,8 @@ fn show(set: &BackupSet) -> Result<Shown, CliError> {
 
 fn line(set: &Shown) -> String {
     let proven = match (&set.proven_at, &set.proof) {
-        (Some(at), Some(proof)) => format!("proven {at}: {proof}"),
-        _ => "NOT PROVEN by a restore".to_owned(),
+        (Some(at), Some(proof)) => format!("verified {at}: {proof}"),
+        _ => "NOT VERIFIED by a restore".to_owned(),
     };
     format!(
         "{}  {} of rollout {}, taken {}, {} bytes\n    {}\n    {proven}\n",
@@ -175,5 +176,5 @@ fn json<T: Serialize>(value: &T) -> String {
 
 fn refused(refusal: lockkeeper_database::Refusal) -> CliError {
     let code = Some(refusal.code.as_str().to_owned());
-    CliError::Answered { what: "use the set", code, text: refusal.to_string() }
+    CliError::Answered { what: "use the backup", code, text: refusal.to_string() }
 }

@@ -25,7 +25,7 @@ use std::path::{Path, PathBuf};
 /// Where settings are looked for.
 const CONFIG: &str = lockkeeper_agent::settings::FILE;
 
-/// What is left when there is no quorum: act by hand.
+/// Emergency tools for when the cluster has no quorum.
 #[derive(Debug, clap::Args)]
 pub struct Args {
     #[command(subcommand)]
@@ -34,35 +34,35 @@ pub struct Args {
 
 #[derive(Debug, Subcommand)]
 enum Command {
-    /// Show how things stand, what is owed, and the vendors' commands that give it back, from one data directory.
+    /// Print the commands to finish or roll back an upgrade by hand.
     ///
-    /// Needs no agent, no network and no quorum; the agent may run. Shows the rollout, the holder of the upgrade and
-    /// how to keep it out, everything owed with its value before, the backup set with how to restore it, and both ways
-    /// on: back and forward, in order, as lines for a shell.
+    /// Reads one data directory, and needs no agent, network or quorum; the agent may be running. Shows the
+    /// rollout, how to lock out the migrating node, every temporary change with its original value, how to
+    /// restore the backup, and the remaining steps in both directions as shell commands.
     #[command(after_long_help = SHOW_HELP)]
     Show {
         #[command(flatten)]
         data: Data,
-        /// Print it as JSON, with documented and stable keys (`docs/reference/cli.md`).
+        /// Print it as JSON, with documented and stable keys (`docs/reference/scripting.md`).
         #[arg(long)]
         json: bool,
     },
-    /// Let the application start on this host although the boot guard refuses.
+    /// Override the boot guard, so that the application can start on this host.
     ///
-    /// For the next start, or for a stated time; then the guard is shut again by itself. What was done, by whom and why
-    /// stays in `evidence/guard.jsonl` of the data directory; the agent tells the group, whose audit keeps it. It does
-    /// not help a machine whose identity is not in order.
+    /// The override covers the next start, or a given time. It is recorded in `evidence/guard.jsonl` in the
+    /// data directory and in the audit log. It does not apply to a machine that fails its identity check.
     #[command(after_long_help = OPEN_HELP)]
     GuardOpen {
         #[command(flatten)]
         data: Data,
-        /// Why; kept with it.
+        /// The reason, for the audit log.
         #[arg(long, value_name = "TEXT", value_parser = clap::builder::NonEmptyStringValueParser::new())]
         reason: String,
-        /// Every start for this long, such as 30min or 2h, at most 24h. Default: the next start, within an hour.
+        /// Allow every start for this long, such as 30min or 2h, at most 24h. Default: the next start, within
+        /// an hour.
         #[arg(long = "for", value_name = "DURATION", value_parser = within_a_day)]
         time: Option<Millis>,
-        /// Who decided so; kept beside the user id. Default: who called sudo.
+        /// Who decided this (default: the user who ran sudo).
         #[arg(long, value_name = "NAME", env = "SUDO_USER", hide_env_values = true)]
         by: Option<String>,
     },
@@ -72,7 +72,7 @@ enum Command {
 fn within_a_day(text: &str) -> Result<Millis, String> {
     let time = Millis::parse(text).map_err(|e| e.to_string())?;
     if time.0 == 0 || time > OPEN_MAX {
-        Err("more than nothing and at most 24h".to_owned())
+        Err("must be more than 0 and at most 24h".to_owned())
     } else {
         Ok(time)
     }
@@ -81,10 +81,10 @@ fn within_a_day(text: &str) -> Result<Millis, String> {
 /// Which data directory.
 #[derive(Debug, Clone, clap::Args)]
 pub struct Data {
-    /// The agent's data directory, or a copy of it. Default: as the settings say.
+    /// The agent's data directory, or a copy of it. Default: from agent.toml.
     #[arg(long, value_name = "DIR")]
     data: Option<PathBuf>,
-    /// This node's settings.
+    /// This node's agent.toml.
     #[arg(long, value_name = "FILE", default_value = CONFIG)]
     config: PathBuf,
 }

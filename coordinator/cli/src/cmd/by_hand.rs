@@ -11,12 +11,12 @@ use clap::{Subcommand, builder::NonEmptyStringValueParser};
 use lockkeeper_platform::process::user_name;
 use std::path::PathBuf;
 
-/// Do what only a person can do on this host, such as a vendor's dialog.
+/// Complete a manual step, such as a vendor's dialog.
 ///
-/// `lockkeeper status --why` says on which member something is wanted. Run these commands there, as an administrator.
+/// `lockkeeper status --why` names the member that is waiting. Run these commands there, as an administrator.
 #[derive(Debug, clap::Args)]
 pub struct Args {
-    /// This node's settings.
+    /// This node's agent.toml.
     #[arg(long, global = true, value_name = "FILE", default_value = lockkeeper_agent::settings::FILE)]
     config: PathBuf,
     #[command(subcommand)]
@@ -28,18 +28,18 @@ enum Command {
     /// Show what a step waits for, with the login for it.
     #[command(after_long_help = help("nothing.", "0 shown, or nothing waits", "show"))]
     Show,
-    /// Say that it is done.
-    #[command(after_long_help = help("the step goes on, and the login that was shown ends.", ANSWERED, "done"))]
+    /// Report that the manual step is done.
+    #[command(after_long_help = help("the step continues, and the login that was shown ends.", ANSWERED, "done"))]
     Done,
-    /// Say that it has failed.
+    /// Report that the manual step failed.
     #[command(after_long_help = help("the step fails, and the login that was shown ends.", ANSWERED, "failed --reason 'error 1603'"))]
     Failed {
         /// What went wrong, for the history.
         #[arg(long, value_parser = NonEmptyStringValueParser::new())]
         reason: String,
     },
-    /// Confirm something that no command can see. It counts for an hour, on this host.
-    #[command(after_long_help = help("a step that asks for one of these words goes on.", "0 noted", "confirm support account"))]
+    /// Confirm a condition that cannot be checked automatically. Valid for an hour, on this host.
+    #[command(after_long_help = help("a step that asks for one of these words continues.", "0 noted", "confirm support account"))]
     Confirm {
         /// As the step names it.
         #[arg(value_name = "WORD", required = true, value_parser = word)]
@@ -48,7 +48,7 @@ enum Command {
     /// For profiles: ask whether somebody has confirmed a word.
     #[command(after_long_help = help("nothing.", "0 it is confirmed; 3 it is not", "confirmed support"))]
     Confirmed {
-        /// Small letters, digits, dots and hyphens.
+        /// Lowercase letters, digits, dots and hyphens.
         #[arg(value_parser = word)]
         word: String,
     },
@@ -57,7 +57,7 @@ enum Command {
     Wait,
 }
 
-const ANSWERED: &str = "0 the step is told; 1 none waits (LK7451)";
+const ANSWERED: &str = "0 reported; 1 no step is waiting (LK7451)";
 const WAITED: &str = "0 it is done; 1 it has failed (LK7452), or the step has no by_hand (LK7451)";
 
 fn help(changes: &str, codes: &str, example: &str) -> String {
@@ -83,13 +83,11 @@ pub async fn run(scene: &Scene, args: Args) -> Result<Exit, CliError> {
             Some(question) => out::data(&format!(
                 "{question}then:        lockkeeper by-hand done\nif it fails: lockkeeper by-hand failed --reason TEXT"
             ))?,
-            None => out::say(
-                "no step waits for a dialog on this host; lockkeeper status --why says what is wanted",
-            ),
+            None => out::say("no manual step is waiting on this host; see lockkeeper status --why"),
         },
         Command::Done => {
             dialog.answer(None)?;
-            out::say("the step goes on");
+            out::say("the step continues");
         }
         Command::Failed { reason } => {
             dialog.answer(Some(&reason))?;
@@ -101,7 +99,7 @@ pub async fn run(scene: &Scene, args: Args) -> Result<Exit, CliError> {
         }
         Command::Confirmed { word } => {
             let Some(by) = dialog.confirmed(&word)? else {
-                out::say(&format!("when it is so, say on this host: lockkeeper by-hand confirm {word}"));
+                out::say(&format!("to confirm it, run on this host: lockkeeper by-hand confirm {word}"));
                 return Ok(Exit::Blocked);
             };
             out::data(&format!("{by} has confirmed {word}"))?;

@@ -15,7 +15,7 @@ use lockkeeper_proto::client::operator::{OperatorClient, TrustChange, ViewKind};
 use serde::Deserialize;
 use std::path::{Path, PathBuf};
 
-/// Replace the authority that signs the group's certificates.
+/// Show or rotate the cluster's certificate authority.
 #[derive(Debug, clap::Args)]
 pub struct Args {
     #[command(subcommand)]
@@ -24,37 +24,39 @@ pub struct Args {
 
 #[derive(Debug, Subcommand)]
 enum Command {
-    /// Introduce a new authority and let every agent move to it, without restart and without a gap.
+    /// Move every agent to a new certificate authority, without restarts.
     ///
-    /// The new root is made here; its key never leaves this machine, and no agent keeps it. Stages, each when every
-    /// agent is through the one before: trust (all trust both roots), reissue (all renew under the new one), overlap
-    /// (the old root is trusted for operators' sake, for 31 days or until lockkeeper ca finish).
+    /// The new root is created here; its key never leaves this machine. Each stage starts when all agents
+    /// have finished the previous one: trust (both roots are trusted), reissue (agents get new certificates),
+    /// overlap (the old root stays trusted for operators, for 31 days or until `lockkeeper ca finish`).
     #[command(after_long_help = ROTATE_HELP)]
     Rotate {
-        /// Where to put the new root certificate with its key. Take it off this machine.
+        /// Where to put the new root certificate with its key. Move it off this machine.
         #[arg(long, value_name = "FILE")]
         ca_out: PathBuf,
-        /// The old root with its key, as init or the last rotate wrote it. With it, contexts that know the old root
-        /// only go on to work until the roll-over is finished.
+        /// The old root with its key, as init or the last rotate wrote it. With it, contexts that know the
+        /// old root only continue to work until the rotation is finished.
         #[arg(long, value_name = "FILE")]
         old_root: Option<PathBuf>,
     },
-    /// Show authorities, and how far a roll-over has come.
+    /// Show the trusted roots and the progress of a rotation.
     #[command(after_long_help = SHOW_HELP)]
     Show {
         #[command(flatten)]
         reading: Reading,
     },
-    /// End the overlap now: the old root is dropped, and operators' certificates under it no longer count.
+    /// End the overlap now: the old root is dropped, and operators' certificates under it become invalid.
     #[command(after_long_help = FINISH_HELP)]
     Finish,
 }
 
 const ROTATE_HELP: &str = "\
-Changes: one file at --ca-out (not replaced if it is there); the roots in this context; then, agent by agent, roots,
-  issuing key and certificate. Needs the role admin, and every agent on a build that knows it (LK3062).
-Ctrl-C: it may or may not have been committed; look with `lockkeeper ca show`. Once it is, it goes on without this command.
-Exit codes: 0 introduced; 1 error; 4 rejected (LK3063: a roll-over is under way).
+Changes: one file at --ca-out (not replaced if it is there); the roots in this context; then, agent
+  by agent, roots, issuing key and certificate. Needs the role admin, and every agent on a build
+  that knows it (LK3062).
+Ctrl-C: it may or may not have been committed; check with `lockkeeper ca show`. Once it is, it
+  continues without this command.
+Exit codes: 0 introduced; 1 error; 4 rejected (LK3063: a rotation is in progress).
 Example:
   lockkeeper ca rotate --ca-out root-2.pem --old-root root.pem
   lockkeeper ca show";
@@ -62,15 +64,16 @@ Example:
 const SHOW_HELP: &str = "\
 Changes: nothing.
 Ctrl-C: ends this command only.
-Exit codes: 0 answered; 1 nobody answered.
+Exit codes: 0 answered; 1 no agent answered.
 Example:
   lockkeeper ca show --json | jq -r '.roll_over.waits_for[]'";
 
 const FINISH_HELP: &str = "\
-Changes: every agent drops the old root. Operators need a certificate of the new authority first (lockkeeper operator
-  list shows who has one), also the one who runs this. Needs the role admin.
-Ctrl-C: it may or may not have been committed; look with `lockkeeper ca show`.
-Exit codes: 0 dropped; 1 error; 4 rejected (LK3063: an agent still shows a certificate of the old authority).
+Changes: every agent drops the old root. Operators need a certificate of the new authority first
+  (lockkeeper operator list shows who has one), also the one who runs this. Needs the role admin.
+Ctrl-C: it may or may not have been committed; check with `lockkeeper ca show`.
+Exit codes: 0 dropped; 1 error; 4 rejected (LK3063: an agent still shows a certificate of the old
+  authority).
 Example:
   lockkeeper operator create ada --role admin && lockkeeper ca finish";
 
@@ -88,9 +91,9 @@ pub async fn run(scene: &Scene, args: Args) -> Result<Exit, CliError> {
             show("the authority", &json, reading.json, trust::authority)
         }
         Command::Finish => {
-            let done = member::change(scene, "end the roll-over", TrustChange::CaFinish, "", "").await?;
+            let done = member::change(scene, "end the rotation", TrustChange::CaFinish, "", "").await?;
             if done == Exit::Done {
-                out::say("the old root is dropped; certificates of the old authority no longer count");
+                out::say("the old root is dropped; certificates of the old authority are now invalid");
             }
             Ok(done)
         }
@@ -127,13 +130,13 @@ async fn rotate(scene: &Scene, ca_out: &Path, old_root: Option<&Path>) -> Result
     }
     scene.place.trust(root.certificate())?;
     out::data(&root.digest().to_string())?;
-    out::say(&format!("new root key {}: keep it away from this machine", ca_out.display()));
+    out::say(&format!("new root key {}: move it off this machine", ca_out.display()));
     if old_root.is_none() {
         out::say(
             "without --old-root, contexts that know the old root only stop working once agents are reissued; make new ones \
              with: lockkeeper operator create",
         );
     }
-    out::say("every agent moves by itself; follow with: lockkeeper ca show");
+    out::say("the agents switch automatically; follow with: lockkeeper ca show");
     Ok(Exit::Done)
 }

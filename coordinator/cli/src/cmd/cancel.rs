@@ -4,24 +4,26 @@ use super::{Scene, reply};
 use crate::{error::CliError, exit::Exit, out};
 use lockkeeper_proto::client::operator::OperatorClient;
 
-/// End a step that is under way, such as a migration that hangs.
+/// Stop a running step, such as a migration that hangs.
 ///
-/// Its agent stops the step's command, the step fails, and the rollout halts. A migration may be left half done.
+/// Its agent stops the step's command, the step fails, and the rollout halts. A migration may be left half
+/// done.
 #[derive(Debug, clap::Args)]
 #[command(after_long_help = HELP)]
 pub struct Args {
     /// The step's number, as in `lockkeeper status --why`.
     #[arg(value_name = "STEP")]
     step: u32,
-    /// Why; kept in the history.
+    /// The reason; recorded in the history.
     #[arg(long, default_value = "", hide_default_value = true)]
     reason: String,
 }
 
 const HELP: &str = "\
-Changes: the step's processes get SIGTERM, then SIGKILL. A step that ends by itself first keeps its result.
-Ctrl-C: it may or may not have been committed; look with `lockkeeper status`.
-Exit codes: 0 the step is being ended; 1 error; 4 rejected (LK3043: it is not under way).
+Changes: the step's processes get SIGTERM, then SIGKILL. A step that ends by itself first keeps its
+  result.
+Ctrl-C: it may or may not have been committed; check with `lockkeeper status`.
+Exit codes: 0 the step is being stopped; 1 error; 4 rejected (LK3043: it is not in progress).
 Example:
   lockkeeper cancel 16 --reason 'no progress for an hour'";
 
@@ -33,6 +35,6 @@ pub async fn run(scene: &Scene, args: Args) -> Result<Exit, CliError> {
     {
         return Ok(exit);
     }
-    out::say(&format!("step {} is being ended; for what to do next: lockkeeper status --why", args.step));
+    out::say(&format!("step {} is being stopped; for what to do next: lockkeeper status --why", args.step));
     Ok(Exit::Done)
 }

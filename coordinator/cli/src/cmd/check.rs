@@ -1,11 +1,11 @@
 //! `lockkeeper check`.
 
 use super::Scene;
-use crate::{error::CliError, exit::Exit, out, render};
+use crate::{connect::Session, error::CliError, exit::Exit, out, render};
 use lockkeeper_core::preflight::{self, Finding};
-use lockkeeper_proto::client::operator::OperatorClient;
+use lockkeeper_proto::client::operator::{self, OperatorClient};
 
-/// Preflight: look at every member, database and balancer, and say what would stand in a rollout's way.
+/// Run the preflight checks on members, databases and load balancers.
 #[derive(Debug, clap::Args)]
 #[command(after_long_help = HELP)]
 pub struct Args {
@@ -21,30 +21,30 @@ pub struct Args {
 }
 
 const HELP: &str = "\
-Tries by harmless real acts what a rollout will need, on every agent that could be told to do it:
-makes a login in a transaction that is taken back, ends a session of its own, asks each balancer
-whether its servers may be set, looks for room for two copies, and asks whether replication could
-be off and whether running applications answer as ready. One agent restores each database's
-structure, without rows, into a database of its own. Sessions of nobody's are named.
-Beside a running rollout it only looks. What is slow is named, with a warning, and all else is
-told. Where agent.toml has [isolation], nft -c checks the rules by which a copy would cut its
-network. Who lacks that section is named, which does not change the exit code.
+Tests what a rollout needs, from every agent that might run the step: creates a login in a
+transaction that is rolled back, terminates one of its own sessions, and checks load balancer
+permissions, disk space for two copies, whether replication can be paused, and application health.
+One agent restores each database's schema, without rows, into a scratch database. Unknown database
+clients are listed. During a rollout only read-only checks run. A check that times out gives a
+warning. If agent.toml has [isolation], its rules are checked with nft -c; hosts without it are
+listed, which does not change the exit code.
 
-Changes: nothing that outlives the check.
+Changes: nothing permanent.
 Ctrl-C: ends this command only.
-Exit codes: 0 all in order; 1 error; 2 warnings only; 3 something would block a rollout.
+Exit codes: 0 all checks passed; 1 error; 2 warnings only; 3 something would block a rollout.
 Example:
-  lockkeeper check --to 26.5.0 && lockkeeper plan --to 26.5.0 -o night.plan";
+  lockkeeper check --to 26.5.0 && lockkeeper plan --to 26.5.0 -o upgrade.plan";
 
+/// The JSON of a check.
 #[derive(serde::Deserialize)]
-struct Checked {
-    findings: Vec<Finding>,
+pub struct Checked {
+    /// Every result, passed checks included.
+    pub findings: Vec<Finding>,
     to: Option<String>,
 }
 
 pub async fn run(scene: &Scene, args: Args) -> Result<Exit, CliError> {
-    let look = async |client: OperatorClient| client.check(args.to.clone().unwrap_or_default()).await;
-    let checked = scene.session()?.look("check the cluster", look).await?;
+    let checked = ask(&scene.session()?, args.to.clone()).await?;
     if args.to.is_some() && super::parse::<Checked>("the check", &checked.json)?.to.is_none() {
         out::say("this agent is older than 0.3.0 and does not know --to; update it, or leave --to out");
         return Ok(Exit::Error);
@@ -63,4 +63,10 @@ pub async fn run(scene: &Scene, args: Args) -> Result<Exit, CliError> {
         (0, _) => Exit::Changes,
         (_, _) => Exit::Blocked,
     })
+}
+
+/// Runs the checks of the upgrade to a version, or of any next one.
+pub async fn ask(session: &Session, to: Option<String>) -> Result<operator::Checked, CliError> {
+    let look = async |client: OperatorClient| client.check(to.clone().unwrap_or_default()).await;
+    session.look("check the cluster", look).await
 }

@@ -1,4 +1,4 @@
-//! `lockkeeper cluster check`, `apply` and `show`.
+//! `lockkeeper cluster check`, `apply`, `show` and `schema`.
 
 use super::{Scene, parse, reply};
 use crate::{
@@ -20,7 +20,7 @@ use lockkeeper_proto::client::operator::{OperatorClient, ViewKind};
 use serde::Deserialize;
 use std::path::PathBuf;
 
-/// Check the cluster file, put it into force, or show the one in force.
+/// Validate, apply or show the cluster file.
 #[derive(Debug, clap::Args)]
 pub struct Args {
     #[command(subcommand)]
@@ -29,31 +29,37 @@ pub struct Args {
 
 #[derive(Debug, Subcommand)]
 enum Command {
-    /// Find everything that is wrong with a cluster file, at once.
+    /// Validate a cluster file and list all its errors.
     ///
-    /// Needs no cluster and no network. Every fault has a line, a column, what was found, what is allowed, and a code.
+    /// Needs no cluster or network. Each error has a line, a column, the allowed values and a code.
     #[command(after_long_help = CHECK_HELP)]
     Check {
         #[command(flatten)]
         file: ClusterFile,
-        /// Print the faults as JSON.
+        /// Print the errors as JSON.
         #[arg(long)]
         json: bool,
     },
-    /// Put a cluster file into force.
+    /// Apply a cluster file.
     ///
-    /// It is checked here and again by the group. Not possible while a rollout is active.
+    /// It is validated here and again by the agents. While a rollout is active, members, databases and load
+    /// balancers cannot be added or removed.
     #[command(after_long_help = APPLY_HELP)]
     Apply {
         #[command(flatten)]
         file: ClusterFile,
     },
-    /// Show the cluster file in force.
+    /// Show the current cluster file.
     #[command(after_long_help = SHOW_HELP)]
     Show {
         #[command(flatten)]
         reading: Reading,
     },
+    /// Print a JSON Schema of the cluster file, for editors.
+    ///
+    /// Needs no cluster or network. It covers keys, types and the parameters of the built-in profiles.
+    #[command(after_long_help = SCHEMA_HELP)]
+    Schema,
 }
 
 #[derive(Debug, clap::Args)]
@@ -69,25 +75,36 @@ struct ClusterFile {
 const CHECK_HELP: &str = "\
 Changes: nothing.
 Ctrl-C: ends this command only.
-Exit codes: 0 nothing to complain about; 1 errors; 2 warnings only.
+Exit codes: 0 valid; 1 errors; 2 warnings only.
 Example:
   lockkeeper cluster check cluster.toml
   lockkeeper cluster check cluster.toml --json | jq -r '.faults[] | \"\\(.at.line):\\(.at.column) \\(.code)\"'";
 
 const APPLY_HELP: &str = "\
-Changes: the cluster file in the replicated log; its version goes up by one, and plans made before become stale.
-  No host is touched. Your context (not with --socket) learns the agents' addresses. Needs the role admin.
-Ctrl-C: it may or may not be in force; look with `lockkeeper cluster show`.
-Exit codes: 0 in force; 1 errors in the file; 4 rejected (LK3028: a rollout is active, or your role may not).
+Changes: the cluster file in the replicated log; its version goes up by one, and plans made before
+  become stale. No host is touched. Your context (not with --socket) learns the agents' addresses.
+  Needs the role admin.
+Ctrl-C: it may or may not have been applied; check with `lockkeeper cluster show`.
+Exit codes: 0 applied; 1 errors in the file; 4 rejected (LK3028: a rollout is active, or your role
+  does not allow it).
 Example:
   lockkeeper cluster apply /etc/lockkeeper/cluster.toml";
 
 const SHOW_HELP: &str = "\
 Changes: nothing.
 Ctrl-C: ends this command only.
-Exit codes: 0 shown; 1 nobody answered, or no cluster file is in force.
+Exit codes: 0 shown; 1 no agent answered, or no cluster file has been applied.
 Example:
   lockkeeper cluster show > cluster.toml";
+
+const SCHEMA_HELP: &str = "\
+Changes: nothing.
+Ctrl-C: ends this command only.
+Exit codes: 0 printed.
+Example:
+  lockkeeper cluster schema > cluster.schema.json";
+
+const SCHEMA: &str = include_str!("../../../../deploy/cluster.schema.json");
 
 /// `cluster show --json`.
 #[derive(Debug, Deserialize)]
@@ -112,6 +129,10 @@ pub async fn run(scene: &Scene, args: Args) -> Result<Exit, CliError> {
         Command::Check { file, json } => check(scene, &file, json),
         Command::Apply { file } => apply(scene, &file).await,
         Command::Show { reading } => show(scene, reading).await,
+        Command::Schema => {
+            out::data(SCHEMA)?;
+            Ok(Exit::Done)
+        }
     }
 }
 
@@ -169,10 +190,10 @@ async fn apply(scene: &Scene, file: &ClusterFile) -> Result<Exit, CliError> {
     match reply::applied(scene, answer, Exit::Error) {
         Ok(applied) => {
             let agents = spec.members.len() + spec.witnesses.len();
-            out::say(&format!("{} is in force for {agents} agents, log {}", checked.name, applied.index));
+            out::say(&format!("{} applied for {agents} agents, log {}", checked.name, applied.index));
             let addresses = spec.members.values().chain(spec.witnesses.values()).map(|m| m.address.clone());
             match scene.place.remember(addresses) {
-                Ok(true) => out::say("your context knows their addresses now"),
+                Ok(true) => out::say("their addresses were added to your context"),
                 Ok(false) => {}
                 // The cluster file is in force all the same.
                 Err(error) => out::say(&format!("note: your context was not updated: {error}")),
@@ -192,7 +213,7 @@ async fn show(scene: &Scene, reading: Reading) -> Result<Exit, CliError> {
     let shown: ClusterShown = parse("cluster show", &view)?;
     out::say(&source::line(&shown.stamp, &Moment::system()));
     if shown.version == 0 {
-        out::say("no cluster file is in force; see lockkeeper cluster apply --help");
+        out::say("no cluster file has been applied; see lockkeeper cluster apply --help");
         return Ok(Exit::Error);
     }
     out::say(&format!("version {}, digest {}", shown.version, shown.digest));

@@ -8,84 +8,86 @@ use lockkeeper_core::{
 };
 use lockkeeper_proto::client::operator::{Answer, Control, OperatorClient};
 
-/// Pause the rollout at the next step boundary.
+/// Pause the rollout after the running steps.
 ///
-/// Steps that agents already have run to their end; no further one is handed out until `lockkeeper resume`.
+/// Running steps finish. No new step starts until `lockkeeper resume`.
 #[derive(Debug, clap::Args)]
 #[command(after_long_help = PAUSE_HELP)]
 pub struct PauseArgs {
-    /// Why; everybody who looks at the status sees it.
+    /// The reason; shown in the status.
     #[arg(long)]
     reason: String,
 }
 
-/// Let a paused rollout go on, or a halted one whose cause is gone.
+/// Resume a paused rollout, or a halted one after fixing the cause.
 #[derive(Debug, clap::Args)]
 #[command(after_long_help = RESUME_HELP)]
 pub struct ResumeArgs {}
 
-/// Turn back: undo everything that is owed.
+/// Cancel the upgrade before the migration, and revert its changes.
 ///
-/// Possible only before the point of no return; after it, `resume`, `retry` and `restore` are left. Running
-/// steps end first. Nothing but undoing follows, and it cannot be called back.
+/// Running steps finish first. An abort cannot be cancelled. Once the migration has started (the point of no
+/// return), use `lockkeeper rollback`, which works at any stage.
 #[derive(Debug, clap::Args)]
 #[command(after_long_help = ABORT_HELP)]
 pub struct AbortArgs {
-    /// Why; kept in the history.
+    /// The reason; recorded in the history.
     #[arg(long, default_value = "")]
     reason: String,
 }
 
-/// Let what failed be tried again, once its cause is gone.
+/// Run failed steps again after fixing the cause.
 #[derive(Debug, clap::Args)]
-#[command(after_long_help = RETRY_HELP)]
+#[command(after_long_help = RETRY_HELP, override_usage = "lockkeeper retry [OPTIONS] [STEP]")]
 pub struct RetryArgs {
-    /// The step's number, as in `lockkeeper status --why`; without it all that failed are tried again.
+    /// The step's number, as in `lockkeeper status --why`; without it all failed steps are retried.
     #[arg(value_name = "STEP", required = true)]
     step: Option<u32>,
 }
 
 const PAUSE_HELP: &str = "\
-Changes: the rollout's state, in the replicated log. Nothing on any host: drained stays drained, shut stays shut.
-Ctrl-C: the pause may or may not have been committed; look with `lockkeeper status`.
+Changes: the rollout's state, in the replicated log. Nothing on any host: drained members stay
+  drained, and a locked database stays locked.
+Ctrl-C: the pause may or may not have been committed; check with `lockkeeper status`.
 Exit codes: 0 paused; 1 error; 4 rejected (no rollout is active, or its state does not allow it).
 Example:
   lockkeeper pause --reason 'storage team asks for ten minutes'";
 
 const RESUME_HELP: &str = "\
-Changes: the rollout's state; agents go on with the next steps at once.
-Ctrl-C: it may or may not have been committed; look with `lockkeeper status`.
-Exit codes: 0 it goes on; 1 error; 4 rejected (for example LK3023: a step failed, use retry).
+Changes: the rollout's state; agents continue with the next steps at once.
+Ctrl-C: it may or may not have been committed; check with `lockkeeper status`.
+Exit codes: 0 it continues; 1 error; 4 rejected (for example LK3023: a step failed, use retry).
 Example:
   lockkeeper resume && lockkeeper status --watch";
 
 const ABORT_HELP: &str = "\
-Changes: every setting the rollout changed is given its old value back, in a fixed order.
-Ctrl-C: the abort may or may not have been committed; once it is, it goes on without this command.
-Exit codes: 0 it turns back; 1 error; 4 rejected (LK3010: past the point of no return).
+Changes: reverts every temporary change of the rollout, in a fixed order.
+Ctrl-C: the abort may or may not have been committed; once it is, it continues without this command.
+Exit codes: 0 the abort has started; 1 error; 4 rejected (LK3010: past the point of no return).
 Example:
   lockkeeper abort --reason 'load test still running' && lockkeeper status --watch";
 
 const RETRY_HELP: &str = "\
-Changes: the step becomes ready again; for a database upgrade this is a new grant with a new token.
-Ctrl-C: it may or may not have been committed; look with `lockkeeper status`.
-Exit codes: 0 it will be tried again; 1 error; 4 rejected (LK3012: it has not failed; LK3019: restore first).
+Changes: the step runs again; a migration gets a new temporary login.
+Ctrl-C: it may or may not have been committed; check with `lockkeeper status`.
+Exit codes: 0 it will be tried again; 1 error; 4 rejected (LK3012: it has not failed; LK3019:
+  restore first).
 Example:
   lockkeeper retry && lockkeeper status --watch
   lockkeeper retry 8";
 
 pub async fn pause(scene: &Scene, args: PauseArgs) -> Result<Exit, CliError> {
-    let said = "no further step is handed out; running steps end. Go on with: lockkeeper resume";
+    let said = "paused; running steps will finish. Continue with: lockkeeper resume";
     control(scene, Control::Pause, "pause the rollout", args.reason, said).await
 }
 
 pub async fn resume(scene: &Scene, _: ResumeArgs) -> Result<Exit, CliError> {
-    let said = "it goes on; follow with: lockkeeper status --watch";
+    let said = "resumed; follow with: lockkeeper status --watch";
     control(scene, Control::Resume, "resume the rollout", String::new(), said).await
 }
 
 pub async fn abort(scene: &Scene, args: AbortArgs) -> Result<Exit, CliError> {
-    let said = "it turns back; follow with: lockkeeper status --watch";
+    let said = "reverting its changes; follow with: lockkeeper status --watch";
     control(scene, Control::Abort, "abort the rollout", args.reason, said).await
 }
 
@@ -96,7 +98,7 @@ pub async fn retry(scene: &Scene, args: RetryArgs) -> Result<Exit, CliError> {
         None => failed(&status::freshest(&session).await?),
     };
     if steps.is_empty() {
-        out::say("no step has failed: there is nothing to try again; see lockkeeper status --why");
+        out::say("no step has failed: there is nothing to retry; see lockkeeper status --why");
         return Ok(Exit::Rejected);
     }
     let (mut again, mut refused) = (Vec::new(), None);
@@ -122,7 +124,7 @@ pub async fn retry(scene: &Scene, args: RetryArgs) -> Result<Exit, CliError> {
         let left = status::freshest(&session).await.map(|view| failed(&view)).unwrap_or_default();
         if !left.is_empty() && refused.is_none() {
             out::say(&format!(
-                "{} failed as well and still holds the rollout up: lockkeeper retry",
+                "{} failed as well and still blocks the rollout: lockkeeper retry",
                 named(&left)
             ));
         }

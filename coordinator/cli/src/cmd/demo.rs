@@ -19,19 +19,18 @@ use lockkeeper_proto::client::operator::{OperatorClient, ViewKind};
 use std::path::{Path, PathBuf};
 use teller::Teller;
 
-/// See an upgrade on this machine, with nothing installed and no root needed.
+/// Watch a sample upgrade on this machine; needs no setup or root.
 ///
-/// Three agents, as processes of their own with real certificates and a replicated log, upgrade three members of a small
-/// application with a shared database behind a small balancer, while a client sends requests all the time. Every command
-/// an operator would type is shown. At the end: who upgraded, what each member did when, how long users met no service,
-/// and whether everything held that must always hold. Takes some 15 seconds.
+/// Three agent processes upgrade three members of a small application with a shared database and a load
+/// balancer, while a client sends requests. Every operator command is shown. The summary gives the migrating
+/// node, a timeline, the downtime and the result of the safety checks. Takes about 15 seconds.
 #[derive(Debug, clap::Args)]
 #[command(after_long_help = HELP)]
 pub struct Args {
     /// How many members.
     #[arg(long, value_name = "N", default_value_t = 3, value_parser = clap::value_parser!(u16).range(3..=7))]
     members: u16,
-    /// What to do to the leading agent, or to the member that upgrades, while the database upgrade runs.
+    /// A fault to inject into the leader or the migrating node during the migration.
     #[arg(long, value_name = "FAULT", value_enum, default_value_t = FaultKind::None)]
     fault: FaultKind,
     /// Leave database, logs and the agents' stores in this directory, which must be new or empty.
@@ -45,8 +44,9 @@ pub struct Args {
 const HELP: &str = "\
 Changes: nothing outside a temporary directory or --keep DIR; every process it starts is ended.
 Ctrl-C: ends everything it started (exit 130).
-Exit codes: 0 completed, one database upgrade, no request failed outside the outage, nothing owed, nothing violated;
-  1 anything else, also a fault that did not land while the upgrade ran (fault-missed); 130 Ctrl-C.
+Exit codes: 0 completed with one migration, no failed request outside the outage, all temporary
+  changes reverted and all safety checks passed; 1 anything else, including a fault that missed the
+  migration (fault-missed); 130 Ctrl-C.
 Example:
   lockkeeper demo
   lockkeeper demo --fault kill-leader --keep /tmp/demo && python3 tests/oracle/demo.py --keep /tmp/demo";

@@ -17,15 +17,15 @@ use lockkeeper_core::{
 use lockkeeper_proto::client::operator::ViewKind;
 use std::{collections::BTreeMap, path::Path};
 
-/// Say what is wrong and what to do about it, also when only one agent answers, or none.
+/// Diagnose problems and suggest fixes, even if agents are down.
 ///
-/// Looks at the group (quorum, silent voters, certificates), at every machine (identity, clock, room), at every database
-/// (whether it can be reached, other tools' locks, sessions nobody knows), at every balancer (members left out while
-/// nothing is going on), and at what a halted rollout needs and still owes. What could not be looked at is listed.
+/// Checks the agents (quorum, unreachable voters, certificates), machines (identity, clock, disk space),
+/// databases (connectivity, other tools' locks, unknown clients), load balancers (members left out) and any
+/// halted rollout. It lists what it could not check.
 #[derive(Debug, clap::Args)]
 #[command(after_long_help = HELP)]
 pub struct Args {
-    /// Print the diagnosis as JSON, with documented and stable keys (`docs/reference/cli.md`).
+    /// Print the diagnosis as JSON, with documented and stable keys (`docs/reference/scripting.md`).
     #[arg(long)]
     json: bool,
     #[command(flatten)]
@@ -33,12 +33,13 @@ pub struct Args {
 }
 
 const HELP: &str = "\
-Without any agent's answer it reads this machine's data directory (--data), as breakglass show does.
-Remedies are commands for a person; none is run. SQL is for the database that is named.
+If no agent answers, it reads this machine's data directory (--data). Suggested commands and SQL are
+printed, never run.
 
 Changes: nothing.
 Ctrl-C: ends this command only.
-Exit codes: 0 nothing is wrong; 1 error; 2 warnings only; 3 something stands in the way, or no agent answered.
+Exit codes: 0 nothing is wrong; 1 error; 2 warnings only; 3 a blocking problem, or no agent
+  answered.
 Example:
   lockkeeper doctor
   lockkeeper doctor --json | jq '.findings[] | select(.verdict == \"blocked\")'";
@@ -99,7 +100,7 @@ async fn alone(data: &Path, error: &CliError) -> DoctorView {
         Err(why) => {
             let unseen = vec![
                 format!("the group's state: {}: {why}", why.code()),
-                "members, databases and balancers: nothing says which there are".to_owned(),
+                "members, databases and balancers: no cluster file is available".to_owned(),
             ];
             DoctorView { stamp: Stamp { as_of: now.0, ..nobody(LogIndex(0)) }, findings: Vec::new(), unseen }
         }

@@ -8,55 +8,61 @@ use lockkeeper_core::{
 };
 use lockkeeper_proto::client::operator::OperatorClient;
 
-/// Go on without a member that cannot come back, or let a stranger's database sessions be ended.
+/// Continue without a lost member or load balancer.
 ///
-/// For a member whose host is lost or whose step fails for ever. Its own steps are not taken any more and nothing lets it
-/// in; it is still taken out of its balancers, and what it is owed stands under your name. Its application must not run:
-/// the boot guard refuses its start until `lockkeeper include`, but nobody can stop what cannot be reached. So switch the
-/// host off and say so with --powered-off: an upgraded database stays shut until then, or until its agent has stopped the
-/// application. With --address, sessions from there are ended instead of blocking the rollout (PostgreSQL). With --balancer,
-/// the active rollout goes on without a balancer that is gone for good; one that answers is refused.
+/// An excluded member's steps are skipped. It is still removed from its load balancers, and its unreverted
+/// changes are recorded under your name. Its application must not run: the boot guard blocks it until
+/// `lockkeeper include`. A migrated database stays locked until the member's agent has stopped the
+/// application, or you power the host off and pass --powered-off.
+///
+/// With --address, an unknown client's database sessions are terminated instead of blocking this rollout
+/// (PostgreSQL, MariaDB, SQL Server). With --balancer, the rollout continues without a load balancer that is
+/// permanently gone; this is refused if it still answers.
 #[derive(Debug, clap::Args)]
 #[command(after_long_help = EXCLUDE_HELP)]
 pub struct ExcludeArgs {
     /// The member, as in the cluster file.
     #[arg(value_name = "MEMBER", required_unless_present_any = ["address", "balancer"])]
     member: Option<MemberName>,
-    /// Where a stranger's database sessions come from, as `status --why` names it: an IP address, or `local`.
+    /// Where an unknown client's database sessions come from, as `status --why` names it: an IP address, or
+    /// `local`.
     #[arg(long, value_name = "ADDRESS", conflicts_with = "member")]
     address: Option<ClientAddress>,
-    /// A balancer that is gone for good, as in the cluster file.
+    /// A balancer that is permanently gone, as in the cluster file.
     #[arg(long, value_name = "BALANCER", conflicts_with_all = ["member", "address"])]
     balancer: Option<BalancerName>,
-    /// Its host is off, or you have stopped its application there: nothing runs. May be said later, of a member that is
-    /// excluded already.
+    /// Confirm that its host is off or its application is stopped. Also works for a member that is already
+    /// excluded.
     #[arg(long, conflicts_with_all = ["address", "balancer"])]
     powered_off: bool,
-    /// Why; kept in the history and the audit.
+    /// The reason; recorded in the history and the audit.
     #[arg(long)]
     reason: String,
 }
 
-/// End the exclusion of a member, so that it can be upgraded and come back.
+/// Take an excluded member back.
 ///
-/// Possible when no rollout is active. It changes nothing on the member: `lockkeeper plan --adopt` then brings it to the
-/// version of the others and lets it in.
+/// Only when no rollout is active. The member itself is not changed: `lockkeeper plan --adopt` then upgrades
+/// it and returns it to the load balancer.
 #[derive(Debug, clap::Args)]
 #[command(after_long_help = INCLUDE_HELP)]
 pub struct IncludeArgs {
     /// The member.
     #[arg(value_name = "MEMBER")]
     member: MemberName,
-    /// Why; kept in the audit.
+    /// The reason; recorded in the audit.
     #[arg(long)]
     reason: String,
 }
 
 const EXCLUDE_HELP: &str = "\
-Changes: the group's state. A rollout that waits or has halted for this member goes on; it and later plans leave it out.
-Ctrl-C: it may or may not have been committed; look with `lockkeeper members`. Running it twice does no harm.
-Exit codes: 0 excluded, or permitted; 1 error; 4 rejected (LK3035: it holds a grant, works on a step, is the last one, or
-too few would be left; LK3037: this database tells no addresses).
+Changes: the group's state. A rollout that waits or has halted for this member continues; it and
+  later plans leave it out.
+Ctrl-C: it may or may not have been committed; check with `lockkeeper members`. Running it twice
+  does no harm.
+Exit codes: 0 excluded, or permitted; 1 error; 4 rejected (LK3035: it is migrating, is running a
+  step, is the last one, or too few would be left; LK3037: this database does not report client
+  addresses).
 Example:
   lockkeeper exclude n3 --powered-off --reason 'its disk died, INC-7' && lockkeeper status --watch
   lockkeeper exclude --address 10.0.0.9 --reason 'forgotten report job'
@@ -64,8 +70,9 @@ Example:
 
 const INCLUDE_HELP: &str = "\
 Changes: the group's state. Nothing on any host.
-Ctrl-C: it may or may not have been committed; look with `lockkeeper members`.
-Exit codes: 0 included; 1 error; 4 rejected (LK3028: a rollout is active; LK3036: it was not excluded).
+Ctrl-C: it may or may not have been committed; check with `lockkeeper members`.
+Exit codes: 0 included; 1 error; 4 rejected (LK3028: a rollout is active; LK3036: it was not
+  excluded).
 Example:
   lockkeeper include n3 --reason 'new disk' && lockkeeper plan --to 26.5.0 --adopt -o n3.plan";
 
@@ -83,17 +90,17 @@ pub async fn exclude(scene: &Scene, args: ExcludeArgs) -> Result<Exit, CliError>
     let answer = scene.session()?.change("exclude it", call).await?;
     Ok(match reply::applied(scene, answer, Exit::Error) {
         Ok(_) if member.is_empty() => {
-            out::say(&format!("sessions from {address} are ended when the database is made quiet"));
+            out::say(&format!("sessions from {address} will be terminated during the database lockout"));
             Exit::Done
         }
         Ok(_) => {
             let runs = if args.powered_off {
-                format!("{member} is excluded, and its host is off: keep it so.")
+                format!("{member} is excluded, and its host is off: keep it off.")
             } else {
                 format!(
-                    "{member} is excluded; its application must not run, and an upgraded database stays shut until that is sure.\n\
-                     If its agent lives, it stops the application as soon as it hears of this; `lockkeeper members` says when.\n\
-                     Else switch its host off, then: lockkeeper exclude {member} --powered-off --reason R"
+                    "{member} is excluded; its application must not run, and a migrated database stays locked until that \
+             is verified.\nIf its agent is running, it stops the application; `lockkeeper members` says \
+             when.\nOtherwise power its host off, then: lockkeeper exclude {member} --powered-off --reason R"
                 )
             };
             out::say(&format!("{runs}\nTo bring it back afterwards: lockkeeper include {member} --reason R"));
@@ -116,8 +123,8 @@ async fn without_balancer(
     Ok(match reply::applied(scene, answer, Exit::Error) {
         Ok(_) => {
             out::say(&format!(
-                "the rollout goes on without {balancer}. Take it out of the cluster file before the next plan; should it come back, \
-                 see first whom it lets in: lockkeeper doctor"
+                "the rollout continues without {balancer}. Remove it from the cluster file before the next plan; if \
+             it returns, check which members it sends traffic to: lockkeeper doctor"
             ));
             Exit::Done
         }

@@ -11,21 +11,21 @@ use lockkeeper_proto::client::operator::ViewKind;
 use serde::Serialize;
 use std::path::PathBuf;
 
-/// Explain a code, or a step of the rollout.
+/// Explain an error code or a step of the rollout.
 ///
-/// A code (LK4012, or a word of `status --why`) needs no cluster: the pages are in this binary. A number is a step of
-/// the shown rollout: its action, state, evidence, why it waits; with the plan file also who may do it, undo,
-/// deadlines and the product facts behind it.
+/// A code (LK4012, or a word from `status --why`) needs no cluster. A number is a step of the current
+/// rollout: its action, state, result and why it is waiting. With --plan it also shows who runs it, how it is
+/// undone, its timeouts and the product facts behind it.
 #[derive(Debug, clap::Args)]
 #[command(after_long_help = HELP)]
 pub struct Args {
     /// A code with a page, or a step's number.
     #[arg(value_name = "STEP|CODE", required_unless_present = "list")]
     what: Option<String>,
-    /// The plan file, for what only the plan knows of a step.
+    /// The plan file, for more details of a step.
     #[arg(long, value_name = "FILE")]
     plan: Option<PathBuf>,
-    /// Print it as JSON, with documented and stable keys (`docs/reference/cli.md`).
+    /// Print it as JSON, with documented and stable keys (`docs/reference/scripting.md`).
     #[arg(long)]
     json: bool,
     /// List every code with its title.
@@ -36,10 +36,10 @@ pub struct Args {
 const HELP: &str = "\
 Changes: nothing.
 Ctrl-C: ends this command only.
-Exit codes: 0 explained; 1 nothing is known of it, or nobody answered.
+Exit codes: 0 explained; 1 unknown code or step, or no agent answered.
 Example:
   lockkeeper explain LK4012
-  lockkeeper explain 8 --plan night.plan";
+  lockkeeper explain 8 --plan upgrade.plan";
 
 /// `explain CODE --json`.
 #[derive(Debug, Serialize)]
@@ -122,7 +122,7 @@ async fn explain_step(
     let rollout = view.as_ref().and_then(|view| Some((view, view.rollout.as_ref()?)));
     let ours = |rollout: &RolloutView| plan.as_ref().is_none_or(|plan| plan.hash.0 == rollout.plan);
     match (rollout.filter(|(_, rollout)| ours(rollout)), &plan) {
-        (Some((view, rollout)), plan) => explain_done(view, rollout, number, plan.as_ref(), as_json),
+        (Some((view, rollout)), plan) => explain_done(scene, view, rollout, number, plan.as_ref(), as_json),
         (None, Some(plan)) => explain_planned(plan, number, as_json),
         (None, None) => Err(CliError::NoRollout),
     }
@@ -148,6 +148,7 @@ fn explain_planned(plan: &Plan, number: u32, as_json: bool) -> Result<Exit, CliE
 }
 
 fn explain_done(
+    scene: &Scene,
     view: &StatusView,
     rollout: &RolloutView,
     number: u32,
@@ -168,7 +169,7 @@ fn explain_done(
         })?;
     } else {
         let moment = render::moment::Moment::system();
-        out::data(&render::step::text(view, rollout, found, plan, &moment))?;
+        out::data(&render::step::text(view, rollout, found, plan, &moment, scene.verbose))?;
     }
     Ok(Exit::Done)
 }

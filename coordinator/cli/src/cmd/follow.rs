@@ -22,6 +22,10 @@ use tokio::time::Instant;
 /// How often the clocks on a live screen move.
 const TICK: Duration = Duration::from_millis(250);
 
+/// After a failed migration the agents still determine what it did to the database. That is worth this wait, since
+/// the operator's choices depend on it.
+const SETTLE_MS: u64 = 30_000;
+
 /// The form of what is shown.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Format {
@@ -51,7 +55,7 @@ pub async fn active(scene: &Scene, session: &Session, format: Format) -> Result<
             if format == Format::Json {
                 out::data(&json)?;
             } else {
-                out::view(&status::text(&first, &Moment::system(), scene.paint()))?;
+                out::view(&status::text(&first, &Moment::system(), scene.paint(), scene.verbose))?;
             }
             Ok(Exit::Done)
         }
@@ -66,6 +70,17 @@ pub async fn follow(
     from: LogIndex,
     format: Format,
 ) -> Result<Exit, CliError> {
+    Ok(outcome(scene, session, rollout, from, format).await?.0)
+}
+
+/// Like [`follow`], and also returns the rollout as it was last seen, unless Ctrl-C ended the watching.
+pub async fn outcome(
+    scene: &Scene,
+    session: &Session,
+    rollout: RolloutId,
+    from: LogIndex,
+    format: Format,
+) -> Result<(Exit, Option<RolloutView>), CliError> {
     let mut watch = Watch::start(session, from);
     let mut shown = Shown { format, live: (format == Format::Live).then(Live::start), last: None };
     let mut tick = tokio::time::interval(TICK);
@@ -78,8 +93,8 @@ pub async fn follow(
             _ = &mut interrupt => {
                 shown.clear();
                 let again = scene.place.command("status --watch");
-                out::say(&format!("rollout {rollout} goes on; attach again with: {again}"));
-                return Ok(Exit::Interrupted);
+                out::say(&format!("rollout {rollout} continues; attach again with: {again}"));
+                return Ok((Exit::Interrupted, None));
             }
             update = watch.next() => match update {
                 Update::Note(text) => shown.note(&text),
@@ -89,7 +104,7 @@ pub async fn follow(
                 }
                 Update::View(view, json) => {
                     if let Some(exit) = shown.view(scene, rollout, *view, &json)? {
-                        return Ok(exit);
+                        return Ok((exit, shown.last.and_then(|(view, _)| view.rollout)));
                     }
                 }
             },
@@ -116,7 +131,7 @@ impl Shown {
     ) -> Result<Option<Exit>, CliError> {
         // The agent may not know of the rollout yet, or know a later one already: then ours is over.
         let end = match &view.rollout {
-            Some(rollout) if rollout.id == wanted.0 => ended(rollout),
+            Some(rollout) if rollout.id == wanted.0 => ended(rollout, view.stamp.as_of),
             Some(rollout) if rollout.id > wanted.0 => Some(Exit::Done),
             Some(_) | None => return Ok(None),
         };
@@ -125,7 +140,7 @@ impl Shown {
             Format::Json => out::data(json)?,
             Format::Lines => {
                 let stamp = moment.stamp(view.stamp.as_of);
-                for line in changes::lines(self.last.as_ref().map(|(view, _)| view), &view) {
+                for line in changes::lines(self.last.as_ref().map(|(view, _)| view), &view, scene.verbose) {
                     out::data(&format!("{stamp}  {line}"))?;
                 }
             }
@@ -145,7 +160,7 @@ impl Shown {
             // Ages count by the clock of the agent that answered, so that a wrong clock here shows none wrong.
             let on = u64::try_from(came.elapsed().as_millis()).unwrap_or(u64::MAX);
             let moment = Moment::system().at(view.stamp.as_of.saturating_add(on));
-            live.show(&status::screen(view, &moment, scene.paint()));
+            live.show(&status::screen(view, &moment, scene.paint(), scene.verbose));
         }
     }
 
@@ -165,19 +180,27 @@ impl Shown {
     fn finish(&mut self, scene: &Scene) -> Result<(), CliError> {
         self.clear();
         match (&self.last, self.format) {
-            (Some((view, _)), Format::Live | Format::Lines) => {
-                out::data(&status::ending(view, &Moment::system().at(view.stamp.as_of), scene.paint()))
-            }
+            (Some((view, _)), Format::Live | Format::Lines) => out::view(&status::ending(
+                view,
+                &Moment::system().at(view.stamp.as_of),
+                scene.paint(),
+                scene.verbose,
+            )),
             (Some(_), Format::Json) | (None, _) => Ok(()),
         }
     }
 }
 
 /// How following ends with this state, if it ends.
-fn ended(rollout: &RolloutView) -> Option<Exit> {
+fn ended(rollout: &RolloutView, now: u64) -> Option<Exit> {
+    // Reasons that need an operator come first.
+    let settling = rollout
+        .why
+        .first()
+        .is_some_and(|why| !picture::is_persons(why) && now.abs_diff(why.since.0) < SETTLE_MS);
     match rollout.state.as_str() {
         "completed" | "aborted" | "restored" => Some(Exit::Done),
-        "halted" => Some(Exit::Halted),
+        "halted" if !settling => Some(Exit::Halted),
         _ => None,
     }
 }

@@ -20,10 +20,10 @@ use std::{
     path::{Path, PathBuf},
 };
 
-/// Let the boot guard decide whether an application may start.
+/// Manage the boot guard, which blocks unsafe application starts.
 ///
-/// A host that was off while the others were upgraded starts its application by itself when it is booted. The guard
-/// (`lockkeeper agent guard`) stands before that start and refuses what would damage data.
+/// A host that was off during an upgrade would start the old application at boot. The guard (`lockkeeper
+/// agent guard`) runs before each start and refuses one that would damage data.
 #[derive(Debug, clap::Args)]
 pub struct Args {
     #[command(subcommand)]
@@ -32,20 +32,21 @@ pub struct Args {
 
 #[derive(Debug, Subcommand)]
 enum Command {
-    /// Put the boot guard before every start of a unit.
+    /// Run the boot guard before every start of a unit.
     ///
-    /// Writes a drop-in beside the unit, which itself stays as it is. Again, it changes nothing, or the path of a program that
-    /// was moved. Once the program is gone the drop-in does nothing. On Windows the service is made to depend on the guard's.
+    /// Writes a systemd drop-in; the unit file is not changed. Running it again updates the program's path.
+    /// If the program is removed, the drop-in has no effect. On Windows the service gets a dependency on the
+    /// guard's service.
     #[command(after_long_help = ENABLE_HELP)]
     Enable {
         /// The systemd unit that starts the application; on Windows its service.
         #[arg(value_name = "UNIT", value_parser = unit_name)]
         unit: String,
-        /// This node's settings, which the guard will read.
+        /// This node's agent.toml, which the guard will read.
         #[arg(long, value_name = "FILE", default_value = lockkeeper_agent::settings::FILE)]
         config: PathBuf,
     },
-    /// Take the boot guard away from a unit.
+    /// Remove the boot guard from a unit.
     #[command(after_long_help = DISABLE_HELP)]
     Disable {
         /// The systemd unit that starts the application; on Windows its service.
@@ -55,7 +56,7 @@ enum Command {
     /// Show which units of this host have the boot guard, and whether its program is there.
     #[command(after_long_help = SHOW_HELP)]
     Show {
-        /// Print it as JSON, with documented and stable keys (`docs/reference/cli.md`).
+        /// Print it as JSON, with documented and stable keys (`docs/reference/scripting.md`).
         #[arg(long)]
         json: bool,
     },
@@ -67,18 +68,20 @@ fn unit_name(text: &str) -> Result<String, String> {
 }
 
 const ENABLE_HELP: &str = "\
-Changes: /etc/systemd/system/UNIT.d/lockkeeper.conf, and systemd reads its units anew. Nothing is started or stopped.
-Ctrl-C: the drop-in may be there and not be read yet; say it again.
-Exit codes: 0 it stands before the unit; 1 error (LK7441: no systemd; LK7442: no such unit; LK7443: somebody else's
-  file is in the way); 64 wrong usage.
+Changes: /etc/systemd/system/UNIT.d/lockkeeper.conf, and systemd is reloaded. Nothing is started or
+  stopped.
+Ctrl-C: systemd may not have reloaded yet; run it again.
+Exit codes: 0 enabled; 1 error (LK7441: no systemd; LK7442: no such unit; LK7443: a file that
+  Lockkeeper did not write is in the way); 64 wrong usage.
 Example:
   lockkeeper guard enable app
   lockkeeper agent guard";
 
 const DISABLE_HELP: &str = "\
-Changes: takes away what `guard enable` wrote, and systemd reads its units anew. Nothing is started or stopped.
-Ctrl-C: the drop-in may be gone and systemd still know it; say it again.
-Exit codes: 0 no guard stands before the unit; 1 error (LK7443: it stands in a file of somebody else); 64 wrong usage.
+Changes: removes what `guard enable` wrote, and systemd is reloaded. Nothing is started or stopped.
+Ctrl-C: systemd may not have reloaded yet; run it again.
+Exit codes: 0 disabled; 1 error (LK7443: the guard is in a file that Lockkeeper did not write); 64
+  wrong usage.
 Example:
   lockkeeper guard disable app";
 
@@ -105,7 +108,7 @@ fn by_systemd(args: Args) -> Result<Exit, CliError> {
             out::say(&enable(&systemd, &unit, &guard)?);
             if !config.exists() {
                 out::say(&format!(
-                    "note: {} is not there yet, and without it everything may start",
+                    "note: {} does not exist yet; until it does, every start is allowed",
                     config.display()
                 ));
             }
@@ -174,7 +177,7 @@ fn enable(systemd: &Systemd, unit: &str, guard: &Guard) -> Result<String, CliErr
     if let Some(path) = emptied_by(systemd, &found.name, &path)? {
         return Err(UnitError::Emptied { path, unit: found.name }.into());
     }
-    let stands = if changed { "stands" } else { "stands already" };
+    let stands = if changed { "runs" } else { "already runs" };
     let late = if Guard::comes_late(&found, version) {
         format!(
             "\nnote: systemd {version} runs the unit's own ExecStartPre= before it; let none of them touch the database"
@@ -202,7 +205,7 @@ fn disable(systemd: &Systemd, unit: &str) -> Result<String, CliError> {
     let found = systemd.unit(unit)?;
     let path = place(systemd, &found.name);
     let there = text_of(&path)?.filter(|text| guard_of(text).is_some());
-    let mut said = format!("no boot guard stands before {}", found.name);
+    let mut said = format!("no boot guard runs before {}", found.name);
     if let Some(text) = &there {
         let fail = |source| CliError::Write { path: path.clone(), source };
         match others(text) {
@@ -261,9 +264,7 @@ fn show(all: &[Standing], json: bool) -> Result<Exit, CliError> {
     if json {
         out::data(&serde_json::json!({ "units": all }).to_string())?;
     } else if all.is_empty() {
-        out::data(
-            "no unit of this host has the boot guard; put it there with: lockkeeper guard enable UNIT",
-        )?;
+        out::data("no unit of this host has the boot guard; enable it with: lockkeeper guard enable UNIT")?;
     } else {
         let mut table = Table::new(["UNIT", "GUARD", "FILE"]);
         for one in all {

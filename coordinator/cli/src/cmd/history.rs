@@ -19,23 +19,23 @@ use lockkeeper_core::{
 use lockkeeper_proto::client::operator::ViewKind;
 use std::path::{Path, PathBuf};
 
-/// List the rollouts: when, from which version to which, how they ended, outage, who started them.
+/// List past rollouts, or write a report of one.
 #[derive(Debug, clap::Args)]
 #[command(after_long_help = HELP)]
 pub struct Args {
     #[command(flatten)]
     reading: Reading,
-    /// Also tell what each rollout changed: + done, - given back, * still changed, ! failed; and its events.
+    /// Also show each rollout's events and changes: + done, - reverted, * still changed, ! failed.
     #[arg(long)]
     diff: bool,
-    /// Write a report of this rollout, for people who were not there: one HTML file with plan, approvals, times, outage,
-    /// evidence, and what was lost or is owed. It needs nothing else, and can be printed.
+    /// Write a self-contained, printable HTML report of this rollout: plan, approvals, times, outage,
+    /// results, data loss and unreverted changes.
     #[arg(long, value_name = "ROLLOUT", conflicts_with_all = ["diff", "json"])]
     report: Option<u64>,
     /// Where to write it; - writes it to stdout. Otherwise to rollout-ROLLOUT.html here.
     #[arg(short, long, value_name = "FILE", requires = "report")]
     output: Option<PathBuf>,
-    /// Replace the file if it holds something else.
+    /// Replace the file if it exists with different content.
     #[arg(long, requires = "report")]
     force: bool,
 }
@@ -43,10 +43,10 @@ pub struct Args {
 const HELP: &str = "\
 Changes: nothing; with --report one file here.
 Ctrl-C: ends this command only.
-Exit codes: 0 answered; 1 nobody answered, or no such rollout is known.
+Exit codes: 0 answered; 1 no agent answered, or no such rollout is known.
 Example:
   lockkeeper history --diff
-  lockkeeper history --report 4650 -o night.html";
+  lockkeeper history --report 4650 -o upgrade.html";
 
 pub async fn run(scene: &Scene, args: Args) -> Result<Exit, CliError> {
     let session = scene.session()?;
@@ -58,7 +58,7 @@ pub async fn run(scene: &Scene, args: Args) -> Result<Exit, CliError> {
     }
     let detail = if args.diff { Detail::Diff } else { Detail::Line };
     show("history", &json, args.reading.json, |view: &HistoryView, moment| {
-        history::text(view, detail, moment)
+        history::text(view, detail, moment, scene.verbose)
     })
 }
 

@@ -94,7 +94,7 @@ pub fn approver(scene: &Scene, settings: &Settings) -> Result<String, CliError> 
         PeerIdentity::Operator { cluster: of, name, role } => {
             Err(missing(format!("{name} is {role} of {of}")))
         }
-        other => Err(missing(format!("it is that of {other}"))),
+        other => Err(missing(format!("it belongs to {other}"))),
     }
 }
 

@@ -19,11 +19,11 @@ use lockkeeper_core::{
 use lockkeeper_proto::transport::Credentials;
 use std::path::PathBuf;
 
-/// Make a new cluster of this one node.
+/// Create a cluster with this node as its first member.
 ///
-/// Makes the cluster's id, its root certificate authority (whose key is handed to you and not kept by any agent), this
-/// node's identity and certificate, the first admin's certificate and a context for it. Start the agent afterwards;
-/// further nodes join with a token.
+/// Creates the cluster's id, its root certificate authority (you get the key; no agent keeps it), this node's
+/// identity and certificate, and the first admin's certificate and context. Start the agent afterwards. Other
+/// nodes join with a token.
 #[derive(Debug, clap::Args)]
 #[command(after_long_help = HELP)]
 pub struct Args {
@@ -33,24 +33,25 @@ pub struct Args {
     /// This node's name in the cluster file; must be the one in agent.toml.
     #[arg(long, value_name = "MEMBER")]
     name: MemberName,
-    /// This node's settings.
+    /// This node's agent.toml.
     #[arg(long, value_name = "FILE", default_value = lockkeeper_agent::settings::FILE)]
     config: PathBuf,
-    /// Where to put the root certificate with its key (default: CLUSTER-root.pem, here). Take it off this machine.
+    /// Where to put the root certificate with its key (default: CLUSTER-root.pem, here). Move it off this
+    /// machine.
     #[arg(long, value_name = "FILE")]
     ca_out: Option<PathBuf>,
-    /// The first admin's name; it stands in the audit.
+    /// The first admin's name; recorded in the audit log.
     #[arg(long, value_name = "NAME", default_value = "admin")]
     admin: ActorName,
 }
 
 const HELP: &str = "\
-Changes: files in this node's data directory, one file at --ca-out, three files in the directory of contexts
-  (~/.config/lockkeeper). Nothing is replaced: a node that has an identity, or a file that is there already, is
-  refused before anything is made.
-Ctrl-C: files may have been made, but without an identity they are nobody's. Move the file at --ca-out and the context
-  away, then run it again.
-Exit codes: 0 made; 1 error (LK6205: this node has an identity; LK7009: a file is there already); 64 wrong usage.
+Changes: files in this node's data directory, one file at --ca-out, three files in the directory of
+  contexts (~/.config/lockkeeper). Nothing is replaced: a node that has an identity, or a file that
+  already exists, is refused before anything is made.
+Ctrl-C: unused files may be left. Move the file at --ca-out and the context away, then run it again.
+Exit codes: 0 created; 1 error (LK6205: this node has an identity; LK7009: a file already exists);
+  64 wrong usage.
 Example:
   lockkeeper init --cluster library --name n1 --ca-out /media/safe/library-root.pem
   systemctl enable --now lockkeeper
@@ -122,7 +123,7 @@ pub fn run(scene: &Scene, args: Args) -> Result<Exit, CliError> {
     enrolled(&data, &cluster, &args.name, NodeId(1), incarnation, Generation(1), fingerprint)?;
 
     out::data(&format!("cluster {} ({cluster}) with the node {}", args.cluster, args.name))?;
-    out::say(&format!("root key    {}: keep it away from this machine", root_path.display()));
+    out::say(&format!("root key    {}: move it off this machine", root_path.display()));
     out::say(&format!("context     {}: {} is admin, for 30 days", context_path.display(), args.admin));
     out::say(&format!("next        {}", home::start_command(&args.config)));
     Ok(Exit::Done)

@@ -9,29 +9,29 @@ use lockkeeper_agent::{data::ISOLATION, isolation::Note, settings::Settings};
 use lockkeeper_core::ids::MemberName;
 use std::path::PathBuf;
 
-/// Cut this machine off from everything but its allow list.
+/// Cut a cloned machine off the network, except for its allow list.
 ///
-/// Default-deny in both directions by nftables, in one transaction, with the exceptions of `[isolation]` in agent.toml;
-/// established connections are cut, the rules are read back. It holds until `isolation lift`; a booted agent puts it in
-/// force again before anything else.
+/// Installs default-deny nftables rules for both directions in one transaction, with the exceptions of
+/// `[isolation]` in agent.toml, and verifies them. Established connections are cut. The rules stay until
+/// `isolation lift`; the agent reapplies them first after a reboot.
 #[derive(Debug, clap::Args)]
 #[command(after_long_help = HELP)]
 pub struct IsolateArgs {
     /// This machine's name in the cluster file, so that nobody cuts off the wrong one.
     #[arg(value_name = "MEMBER")]
     member: MemberName,
-    /// Why; kept with the isolation.
+    /// The reason; recorded with the isolation.
     #[arg(long, default_value = "")]
     reason: String,
-    /// Also when nobody is on the allow list, not even whoever types this from elsewhere.
+    /// Isolate even if the allow list is empty, which also ends your own remote session.
     #[arg(long)]
     yes: bool,
-    /// This node's settings.
+    /// This node's agent.toml.
     #[arg(long, value_name = "FILE", default_value = lockkeeper_agent::settings::FILE)]
     config: PathBuf,
 }
 
-/// Prove or lift the isolation of this machine.
+/// Verify or lift this machine's network isolation.
 #[derive(Debug, clap::Args)]
 pub struct Args {
     #[command(subcommand)]
@@ -40,13 +40,15 @@ pub struct Args {
 
 #[derive(Debug, Subcommand)]
 enum Command {
-    /// Try everything forbidden and everything allowed.
+    /// Verify the isolation by connecting to forbidden and allowed addresses.
     ///
-    /// Forbidden are the addresses of `forbidden` in `[isolation]` and those of the other nodes; each must give no answer,
-    /// and the rules must have counted the refused packets. Allowed addresses with a port must answer.
+    /// Forbidden are the addresses of `forbidden` in `[isolation]` and those of the other nodes; each must
+    /// give no answer, and the rules must have counted the refused packets. Allowed addresses with a port
+    /// must answer.
     #[command(after_long_help = PROVE_HELP)]
+    #[command(visible_alias = "verify")]
     Prove(ProveArgs),
-    /// Let this machine onto the network again; needs an approver's certificate.
+    /// Reconnect this machine to the network; needs an approver's certificate.
     #[command(after_long_help = LIFT_HELP)]
     Lift(LiftArgs),
 }
@@ -56,10 +58,10 @@ struct ProveArgs {
     /// This machine's name in the cluster file.
     #[arg(value_name = "MEMBER")]
     member: MemberName,
-    /// Print the proof as JSON.
+    /// Print the result as JSON.
     #[arg(long)]
     json: bool,
-    /// This node's settings.
+    /// This node's agent.toml.
     #[arg(long, value_name = "FILE", default_value = lockkeeper_agent::settings::FILE)]
     config: PathBuf,
 }
@@ -69,33 +71,37 @@ struct LiftArgs {
     /// This machine's name in the cluster file.
     #[arg(value_name = "MEMBER")]
     member: MemberName,
-    /// Under which reference it was approved.
+    /// The ticket or reference of the approval.
     #[arg(long)]
     reference: String,
-    /// This node's settings.
+    /// This node's agent.toml.
     #[arg(long, value_name = "FILE", default_value = lockkeeper_agent::settings::FILE)]
     config: PathBuf,
 }
 
 const HELP: &str = "\
-Changes: the nftables table lockkeeper_isolation on this machine, and a note in the data directory. Needs root.
-Ctrl-C: the transaction is whole or not there; run it again.
-Exit codes: 0 isolated, also if it was before; 1 error (LK7021: another machine's name; LK56xx); 64 nobody is allowed and
-  --yes is missing.
+Changes: the nftables table lockkeeper_isolation on this machine, and a note in the data directory.
+  Needs root.
+Ctrl-C: either all rules are installed or none; run it again.
+Exit codes: 0 isolated, also if it was before; 1 error (LK7021: another machine's name; LK56xx); 64
+  the allow list is empty and --yes is missing.
 Example:
   lockkeeper isolate n2 --reason 'drill' && lockkeeper isolation prove n2";
 
 const PROVE_HELP: &str = "\
-Changes: nothing but the time of the proof in the note.
-Ctrl-C: nothing was proven.
-Exit codes: 0 proven; 1 not (LK5602 rules differ, LK5603 something forbidden answers, LK5604 it cannot be seen).
+Changes: records the time of the verification.
+Ctrl-C: nothing was verified.
+Exit codes: 0 verified; 1 failed (LK5602 rules differ, LK5603 something forbidden answers, LK5604
+  inconclusive).
 Example:
-  lockkeeper isolation prove n2";
+  lockkeeper isolation verify n2";
 
 const LIFT_HELP: &str = "\
-Changes: takes the table away and removes the note. Refused while this node stands in quarantine as a copy (LK6215).
-Ctrl-C: lifted or not; look with `nft list tables`.
-Exit codes: 0 lifted, or nothing to lift; 1 error; 3 no approver's context (LK7022) or a copy (LK6215).
+Changes: removes the nftables table and the isolation record. Refused while this node is in
+  quarantine as a copy (LK6215).
+Ctrl-C: lifted or not; check with `nft list tables`.
+Exit codes: 0 lifted, or nothing to lift; 1 error; 3 no approver's context (LK7022) or a copy
+  (LK6215).
 Example:
   lockkeeper --context bea/library.toml isolation lift n2 --reference CHG-7";
 
@@ -107,9 +113,7 @@ pub async fn isolate(scene: &Scene, args: IsolateArgs) -> Result<Exit, CliError>
     let guarded = guarded(&settings);
     let isolation = &guarded.isolation;
     if isolation.allow.is_empty() && !args.yes {
-        out::say(
-            "nobody is on the allow list of [isolation] in agent.toml: a session from elsewhere would end now",
-        );
+        out::say("the allow list of [isolation] in agent.toml is empty: remote sessions would be cut off");
         return Err(CliError::NeedsYes);
     }
     let path = settings.data.join(ISOLATION);
@@ -126,7 +130,7 @@ pub async fn isolate(scene: &Scene, args: IsolateArgs) -> Result<Exit, CliError>
     if again {
         out::say("an agent that runs keeps the [isolation] it started with: restart it after a change");
     }
-    out::say(&format!("next: lockkeeper isolation prove {}", args.member));
+    out::say(&format!("next: lockkeeper isolation verify {}", args.member));
     Ok(Exit::Done)
 }
 
@@ -163,7 +167,7 @@ async fn proven(scene: &Scene, args: ProveArgs) -> Result<Exit, CliError> {
     for (word, attempt) in lines {
         out::data(&format!("{word}  {}  {}", attempt.target, attempt.saw))?;
     }
-    out::data(&format!("proven: {} packets were refused by the rules", proof.packets_refused))?;
+    out::data(&format!("verified: {} packets were refused by the rules", proof.packets_refused))?;
     if proof.reached.is_empty() {
         out::say(
             "warning: no allowed address with a port was tried, so this machine may merely have no network",

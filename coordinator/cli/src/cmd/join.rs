@@ -18,10 +18,10 @@ use lockkeeper_core::time::LogTime;
 use lockkeeper_proto::transport::install_crypto;
 use std::path::PathBuf;
 
-/// Make this machine a node of a cluster, with a token.
+/// Join this machine to a cluster, using a token.
 ///
-/// The secret of the token is sent only to a server that proves itself by the authority the token names. The key of
-/// this node is made here and never leaves it.
+/// The token's secret is sent only to a server with a certificate from the authority that the token names.
+/// This node's key is created here and never leaves it.
 #[derive(Debug, clap::Args)]
 #[command(after_long_help = HELP)]
 #[command(group = clap::ArgGroup::new("secret").required(true).args(["token", "token_file"]))]
@@ -32,17 +32,18 @@ pub struct Args {
     /// A file with the token; - for stdin.
     #[arg(long, value_name = "FILE")]
     token_file: Option<PathBuf>,
-    /// This node's settings; the name in it must be the one the token was made for.
+    /// This node's agent.toml; the name in it must be the one the token was made for.
     #[arg(long, value_name = "FILE", default_value = lockkeeper_agent::settings::FILE)]
     config: PathBuf,
 }
 
 const HELP: &str = "\
-Changes: files in this node's data directory; one member in the replicated log. A node that has an identity is refused
-  before the token is used.
-Ctrl-C: the token may be used up. Within a minute the same command, with the same token, still succeeds.
-Exit codes: 0 joined; 1 error (LK6205: this node has an identity; LK4309: no address answered);
-  4 the group refused the token (LK4301 to LK4305); 64 wrong usage.
+Changes: files in this node's data directory; one member in the replicated log. A node that has an
+  identity is refused before the token is used.
+Ctrl-C: the token may be used up. Within a minute the same command, with the same token, still
+  succeeds.
+Exit codes: 0 joined; 1 error (LK6205: this node has an identity; LK4309: no address answered); 4
+  the group refused the token (LK4301 to LK4305); 64 wrong usage.
 Example:
   lockkeeper join --token-file n2.token
   systemctl enable --now lockkeeper";

@@ -4,15 +4,15 @@ use super::{Scene, show};
 use crate::{args::Reading, error::CliError, exit::Exit, render::locks};
 use lockkeeper_proto::client::operator::ViewKind;
 
-/// Show who holds what: the rollout, the upgrade grant of each database, the executor of each shared target, and what
-/// other migration tools hold in the databases.
+/// Show the locks of Lockkeeper and of other migration tools.
 ///
-/// A grant is the right of one member to make one attempt at upgrading one database. It never times out into a
-/// second holder. `alive` says whether the holder's agent was heard of lately; only the leader knows.
+/// Lists the rollout, each database's migration attempt, and the agent that operates each
+/// database or load balancer (kind `executor`). A migration lock never passes to another node by timeout.
+/// ALIVE says whether that agent answered recently; only the leader knows.
 ///
-/// Other tools' locks (Alfresco, Liquibase, Flyway, golang-migrate, Prisma, Rails, advisory locks) are looked for in every
-/// database, read-only: who holds them, whether the holder is alive, dead or unknown, and the safe next step with the
-/// SQL that a person may run. Lockkeeper never runs it.
+/// Every database is also searched, read-only, for locks of Alfresco, Liquibase, Flyway, golang-migrate,
+/// Prisma and Rails, and for advisory locks. Each is shown with its owner, whether that is alive, and the
+/// safe next step. Lockkeeper never runs the suggested SQL.
 #[derive(Debug, clap::Args)]
 #[command(after_long_help = HELP)]
 pub struct Args {
@@ -23,11 +23,11 @@ pub struct Args {
 const HELP: &str = "\
 Changes: nothing.
 Ctrl-C: ends this command only.
-Exit codes: 0 answered; 1 nobody answered.
+Exit codes: 0 answered; 1 no agent answered.
 Example:
   lockkeeper locks";
 
 pub async fn run(scene: &Scene, args: Args) -> Result<Exit, CliError> {
     let json = scene.session()?.view(ViewKind::Locks, args.reading.linearizable).await?;
-    show("locks", &json, args.reading.json, locks::text)
+    show("locks", &json, args.reading.json, |view, moment| locks::text(view, moment, scene.verbose))
 }

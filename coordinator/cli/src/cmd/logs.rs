@@ -10,9 +10,10 @@ use lockkeeper_core::{
 use lockkeeper_proto::client::operator::OperatorClient;
 use std::time::Duration;
 
-/// Show what a step's command has printed, from whichever host ran it.
+/// Show a step's output, from whichever host ran it.
 ///
-/// Secrets are masked. The output goes to standard output; the attempt's name and result go to standard error.
+/// Secrets are masked. The output goes to standard output; the attempt's name and result go to standard
+/// error.
 #[derive(Debug, clap::Args)]
 #[command(after_long_help = HELP)]
 pub struct Args {
@@ -36,7 +37,8 @@ pub struct Args {
 const HELP: &str = "\
 Changes: nothing.
 Ctrl-C: ends only the printing.
-Exit codes: 0 shown, whatever became of the step; 1 error; 4 no such attempt, or its host does not answer (LK3044).
+Exit codes: 0 shown, even if the step failed; 1 error; 4 no such attempt, or its host does not
+  answer (LK3044).
 Example:
   lockkeeper logs 16 --follow
   lockkeeper logs 16 --attempt 1";

@@ -15,7 +15,7 @@ use std::path::{Path, PathBuf};
 #[derive(Debug, clap::Args)]
 #[command(after_long_help = HELP)]
 pub struct Args {
-    /// Of which command, such as `plan` or `owed accept`; none: of lockkeeper itself.
+    /// The command, such as `plan` or `cluster apply` (default: lockkeeper itself).
     #[arg(value_name = "COMMAND")]
     command: Vec<String>,
     /// Write the pages of all commands into this directory instead.

@@ -7,7 +7,7 @@ use lockkeeper_core::ids::MemberName;
 use lockkeeper_proto::client::operator::{OperatorClient, TrustChange, ViewKind};
 use std::time::{Duration, Instant};
 
-/// Change who votes, and who belongs to the group.
+/// Add a voter, or remove a node from the cluster.
 #[derive(Debug, clap::Args)]
 pub struct Args {
     #[command(subcommand)]
@@ -16,41 +16,44 @@ pub struct Args {
 
 #[derive(Debug, Subcommand)]
 enum Command {
-    /// Let an enrolled member vote, beside those the cluster file chooses.
+    /// Create a member a voter, in addition to those from the cluster file.
     ///
-    /// Also during a rollout. The vote counts once the member holds the whole log; lockkeeper members shows it. A
-    /// cluster file with a list of voters takes added votes away again.
+    /// Works during a rollout too. The vote counts once the member has the whole log; see `lockkeeper
+    /// members`. Applying a cluster file that lists its voters removes added votes.
     #[command(after_long_help = ADD_HELP)]
     AddVoter {
         /// The member or witness.
         name: MemberName,
     },
-    /// Take a member out of the group: its vote, its log, and its identity.
+    /// Remove a node from the cluster and revoke its identity.
     ///
-    /// Also during a rollout, unless the rollout still needs it: the holder of a grant, an agent with an open
-    /// assignment and a member with steps of its own are refused. Its application is not touched.
+    /// Refused if an active rollout still needs it: it is migrating, is running a step, or has steps of its
+    /// own. Its application is not changed.
     #[command(after_long_help = REMOVE_HELP)]
     Remove {
         /// The member or witness.
         name: MemberName,
-        /// Why; it stands in the audit.
+        /// The reason; recorded in the audit log.
         #[arg(long)]
         reason: String,
     },
 }
 
 const ADD_HELP: &str = "\
-Changes: who votes. An even number of voters survives no more losses than one less. Needs the role admin.
-Ctrl-C: it may or may not have been committed; look with `lockkeeper members`.
+Changes: who votes. An even number of voters survives no more losses than one less. Needs the role
+  admin.
+Ctrl-C: it may or may not have been committed; check with `lockkeeper members`.
 Exit codes: 0 it will vote; 1 error; 4 rejected (LK3024: not enrolled; LK3029: five vote already).
 Example:
   lockkeeper member add-voter n4 && lockkeeper members";
 
 const REMOVE_HELP: &str = "\
-Changes: the member loses its vote, then the log, then every certificate of its identity is revoked: all agents refuse
-  it, also on open connections. It may come back with a new token, as a new identity. Needs the role admin.
-Ctrl-C: the removal goes on once it is committed; look with `lockkeeper members`.
-Exit codes: 0 it is out; 1 error; 3 committed, but it is not out yet; 4 rejected (LK3061: it is needed).
+Changes: the member loses its vote, then the log, then every certificate of its identity is revoked:
+  all agents refuse it, also on open connections. It may come back with a new token, as a new
+  identity. Needs the role admin.
+Ctrl-C: the removal continues once it is committed; check with `lockkeeper members`.
+Exit codes: 0 removed; 1 error; 3 committed, but not finished yet; 4 rejected (LK3061: it is
+  needed).
 Example:
   lockkeeper member remove n3 --reason 'replaced by n7'";
 
@@ -65,7 +68,7 @@ pub async fn run(scene: &Scene, args: Args) -> Result<Exit, CliError> {
             let done = change(scene, "add a voter", TrustChange::AddVoter, name.as_str(), "").await?;
             if done == Exit::Done {
                 out::say(&format!(
-                    "{name} votes as soon as it holds the whole log; look with: lockkeeper members"
+                    "{name} votes as soon as it holds the whole log; check with: lockkeeper members"
                 ));
             }
             Ok(done)
@@ -103,7 +106,7 @@ async fn until_out(scene: &Scene, name: &MemberName) -> Result<Exit, CliError> {
         if let Ok(json) = scene.session()?.view(ViewKind::Members, false).await {
             let view: MembersView = parse("members", &json)?;
             if !view.members.iter().any(|m| m.name == name.as_str() && (m.enrolled || m.leaving)) {
-                out::say(&format!("{name} is out of the group and its certificates are revoked"));
+                out::say(&format!("{name} is removed and its certificates are revoked"));
                 out::say(
                     "its machine still holds the issuing key: unless it was wiped, lockkeeper ca rotate",
                 );
@@ -112,6 +115,6 @@ async fn until_out(scene: &Scene, name: &MemberName) -> Result<Exit, CliError> {
         }
         tokio::time::sleep(LOOK_EVERY).await;
     }
-    out::say(&format!("{name} is leaving, but not out yet; look with: lockkeeper members"));
+    out::say(&format!("{name} is still being removed; check with: lockkeeper members"));
     Ok(Exit::Blocked)
 }

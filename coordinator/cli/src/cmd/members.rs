@@ -4,9 +4,9 @@ use super::{Scene, show};
 use crate::{args::Reading, error::CliError, exit::Exit, render::members};
 use lockkeeper_proto::client::operator::ViewKind;
 
-/// List members and witnesses: who votes, who joined, which builds run, when each agent was heard of.
+/// List members and witnesses with their votes, versions and last contact.
 ///
-/// Only the leader hears every agent; add --linearizable to ask through it, or look at `source` in the answer.
+/// Only the leader has contact with every agent; add --linearizable to ask it.
 #[derive(Debug, clap::Args)]
 #[command(after_long_help = HELP)]
 pub struct Args {
@@ -17,7 +17,7 @@ pub struct Args {
 const HELP: &str = "\
 Changes: nothing.
 Ctrl-C: ends this command only.
-Exit codes: 0 answered; 1 nobody answered.
+Exit codes: 0 answered; 1 no agent answered.
 Example:
   lockkeeper members
   lockkeeper members --json | jq -r '.members[] | select(.enrolled | not) | .name'";

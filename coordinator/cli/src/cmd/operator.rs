@@ -26,7 +26,7 @@ use lockkeeper_proto::{
 };
 use std::path::{Path, PathBuf};
 
-/// Make certificates for people and scripts.
+/// Manage certificates for people and scripts.
 #[derive(Debug, clap::Args)]
 pub struct Args {
     #[command(subcommand)]
@@ -35,15 +35,15 @@ pub struct Args {
 
 #[derive(Debug, Subcommand)]
 enum Command {
-    /// Make an operator's certificate and context.
+    /// Create an operator's certificate and context.
     ///
-    /// Three files are written: the context CLUSTER.toml, the roots CLUSTER.ca.pem, and the certificate CLUSTER.pem (mode
-    /// 0600), which also holds a new private key unless --request is given. Give them to the person, who puts them into
-    /// ~/.config/lockkeeper. The person has this role from now on, also with earlier certificates; those stay valid until they
-    /// expire or are revoked.
+    /// Three files are written: the context CLUSTER.toml, the roots CLUSTER.ca.pem, and the certificate
+    /// CLUSTER.pem (mode 0600), which also holds a new private key unless --request is given. Give them to
+    /// the person, who puts them into ~/.config/lockkeeper. The person has this role from now on, also with
+    /// earlier certificates; those stay valid until they expire or are revoked.
     #[command(after_long_help = HELP)]
     Create {
-        /// The person's or script's name; it stands in the audit.
+        /// The person's or script's name; recorded in the audit log.
         name: ActorName,
         /// What the certificate allows: viewer reads; operator applies, pauses, resumes, aborts, retries; approver
         /// approves; admin does everything, also cluster file, tokens and certificates.
@@ -65,10 +65,10 @@ enum Command {
         #[command(flatten)]
         reading: Reading,
     },
-    /// Make a private key that stays with you, and print a request for its certificate.
+    /// Create a private key that stays with you, and print a request for its certificate.
     ///
-    /// Send the request to an admin, who runs `operator create --request`. Put the files that come back beside the key. Neither
-    /// the request nor those files are secret.
+    /// Send the request to an admin, who runs `operator create --request`. Put the files that come back
+    /// beside the key. Neither the request nor those files are secret.
     #[command(after_long_help = REQUEST_HELP)]
     Request,
     Renew(renew::Args),
@@ -83,12 +83,14 @@ Example:
   lockkeeper operator request > alice.csr";
 
 const HELP: &str = "\
-Changes: writes three files here. The log records the certificate and the person's role. Needs the role admin.
-Ctrl-C: a certificate may have been signed; without its key, which stays here, it is of no use to anybody.
-Exit codes: 0 made; 1 error (LK7009: the directory holds somebody else's context); 4 your role may not.
+Changes: writes three files here. The log records the certificate and the person's role. Needs the
+  role admin.
+Ctrl-C: a certificate may have been signed; without its key, which stays here, it cannot be used.
+Exit codes: 0 created; 1 error (LK7009: the directory holds somebody else's context); 4 your role
+  does not allow it.
 Example:
   lockkeeper operator create alice --role approver
-  lockkeeper --context alice/library.toml approve night.plan --as approver";
+  lockkeeper --context alice/library.toml approve upgrade.plan --as approver";
 
 pub async fn run(scene: &Scene, args: Args) -> Result<Exit, CliError> {
     let (name, role, output, request, days) = match args.command {
@@ -167,8 +169,9 @@ pub fn cluster_of(path: &Path, person: &ActorName) -> Option<ClusterId> {
 }
 
 const LIST_HELP: &str = "\
-Changes: nothing. Single certificates of 0.2.0 or older are not listed, nor is the first admin of a cluster of that time.
+Changes: nothing. Single certificates of 0.2.0 or older are not listed, nor is the first admin of a
+  cluster of that time.
 Ctrl-C: ends this command only.
-Exit codes: 0 answered; 1 nobody answered.
+Exit codes: 0 answered; 1 no agent answered.
 Example:
   lockkeeper operator list --json | jq -r '.operators[] | select(.revoked) | .name'";

@@ -5,9 +5,9 @@ use crate::{args::Reading, error::CliError, exit::Exit, out, render::owed};
 use clap::Subcommand;
 use lockkeeper_proto::client::operator::{OperatorClient, ViewKind};
 
-/// Show every setting the rollout changed, with the value it had, and what is still owed.
+/// List temporary changes and their original values.
 ///
-/// A rollout cannot complete or abort while something is owed, unless a named person answers for it.
+/// A rollout cannot end until each change is reverted, or somebody accepts it.
 #[derive(Debug, clap::Args)]
 #[command(after_long_help = HELP, args_conflicts_with_subcommands = true)]
 pub struct Args {
@@ -19,31 +19,31 @@ pub struct Args {
 
 #[derive(Debug, Subcommand)]
 enum Command {
-    /// Answer for a setting that stays as it is: it is no longer owed, and your name stands beside it.
+    /// Keep a temporary change instead of reverting it; your name is recorded.
     #[command(after_long_help = ACCEPT_HELP)]
     Accept {
-        /// Which one, as `lockkeeper owed` names it.
+        /// The change's key, from `lockkeeper changes`.
         key: String,
-        /// Why; kept in the audit.
+        /// The reason; recorded in the audit.
         #[arg(long)]
         reason: String,
     },
 }
 
 const HELP: &str = "\
-Changes: nothing; `owed accept` does.
+Changes: nothing.
 Ctrl-C: ends this command only.
-Exit codes: 0 answered; 1 nobody answered.
+Exit codes: 0 answered; 1 no agent answered.
 Example:
-  lockkeeper owed
-  lockkeeper owed accept front/n2 --reason 'n2 is being replaced, CHG-4712'";
+  lockkeeper changes
+  lockkeeper changes accept front/n2 --reason 'n2 is being replaced, CHG-4712'";
 
 const ACCEPT_HELP: &str = "\
-Changes: one entry of the ledger, in the replicated log. The setting itself is not touched.
-Ctrl-C: the entry may or may not have been made; look with `lockkeeper owed`.
-Exit codes: 0 accepted; 1 error; 4 rejected (not owed, or your role may not).
+Changes: one entry in the replicated log. The setting itself stays as it is.
+Ctrl-C: the entry may or may not have been made; check with `lockkeeper changes`.
+Exit codes: 0 accepted; 1 error; 4 rejected (nothing to revert, or your role does not allow it).
 Example:
-  lockkeeper owed accept front/n2 --reason 'n2 is being replaced, CHG-4712'";
+  lockkeeper changes accept front/n2 --reason 'n2 is being replaced, CHG-4712'";
 
 pub async fn run(scene: &Scene, args: Args) -> Result<Exit, CliError> {
     let session = scene.session()?;
@@ -54,7 +54,7 @@ pub async fn run(scene: &Scene, args: Args) -> Result<Exit, CliError> {
     let id = reply::request_id();
     let accept =
         async |client: OperatorClient| client.accept_owed(id.clone(), key.clone(), reason.clone()).await;
-    match reply::applied(scene, session.change("accept what is owed", accept).await?, Exit::Error) {
+    match reply::applied(scene, session.change("accept the temporary change", accept).await?, Exit::Error) {
         Ok(_) => {
             out::say(&format!("{key} is accepted as it is: {reason}"));
             Ok(Exit::Done)

@@ -1,6 +1,6 @@
 //! `lockkeeper plan`, `plan show` and `plan diff`.
 
-use super::Scene;
+use super::{Scene, pending};
 use crate::{
     error::CliError,
     exit::Exit,
@@ -16,33 +16,34 @@ use lockkeeper_core::{
 use lockkeeper_proto::client::operator::OperatorClient;
 use std::path::{Path, PathBuf};
 
-/// Make a plan from what the agents observe now, or look at plan files.
+/// Create a plan file, or inspect one.
 ///
-/// A plan is a numbered list of steps from the versions that run to the one you name: who does what in which order,
-/// what cannot be undone, how long users are without service, what will be owed. It is a file; approving and applying
-/// take that file, to the byte.
+/// A plan lists the steps from the running version to the target: who does what in which order, the point of
+/// no return, the expected downtime and the temporary changes. `approve` and `apply` take that exact file.
+/// `lockkeeper upgrade` does all of this in one command.
 #[derive(Debug, clap::Args)]
 #[command(after_long_help = HELP, args_conflicts_with_subcommands = true, subcommand_negates_reqs = true)]
 pub struct Args {
     #[command(subcommand)]
     command: Option<Command>,
-    /// The version every member shall have.
+    /// The target version.
     #[arg(long, value_name = "VERSION", required_unless_present_any = ["amend", "clean_up"])]
     to: Option<Version>,
-    /// How members pass: offline (all out, the first upgrades the database, the rest follow one by one), or rolling (one
-    /// at a time, users notice nothing; refused if the schema changes; at the same version a restart).
+    /// offline stops all members, migrates the database once and starts them again. rolling upgrades one
+    /// member at a time without downtime; it is refused if the schema changes, and is a restart at the same
+    /// version.
     #[arg(long, value_name = "STRATEGY", default_value = "offline", value_parser = ["offline", "rolling"])]
     strategy: String,
-    /// Start from a cluster that somebody began to upgrade by hand: members that have VERSION are proven and admitted, a
-    /// database whose upgrade is finished is not upgraded again, all other members are brought after them.
+    /// Finish an upgrade that was started by hand. Members already at VERSION are health-checked and put into
+    /// service, a migrated database is not migrated again, and the other members are upgraded.
     #[arg(long)]
     adopt: bool,
-    /// Amend the plan of the rollout that is halted or paused, by the cluster file in force now: the same steps, with other
-    /// commands, URLs and limits. What is done stays done, what failed is tried again as the new plan says.
+    /// Correct the plan of a halted or paused rollout from the current cluster file: the same steps, with new
+    /// commands, URLs and limits. Finished steps are kept; failed steps are retried.
     #[arg(long, conflicts_with_all = ["to", "strategy", "adopt"])]
     amend: bool,
-    /// Remove what earlier rollouts left and nobody needs: old releases, copied files, backup sets. Only after a completed
-    /// rollout, which whoever approves this plan accepts.
+    /// Remove old releases, file copies and backups that earlier rollouts left. Only after a completed
+    /// rollout, which can then no longer be rolled back.
     #[arg(long, conflicts_with_all = ["to", "strategy", "adopt", "amend", "timings"])]
     clean_up: bool,
     /// Take forecast and limits from what `lockkeeper rehearse` measured on clones. Refused if it was another profile, version
@@ -52,9 +53,12 @@ pub struct Args {
     /// Write the plan file here; - writes the plan itself to stdout.
     #[arg(short, long, value_name = "FILE")]
     output: Option<PathBuf>,
-    /// Replace the file if it holds something else.
+    /// Replace the file if it exists with different content.
     #[arg(long, requires = "output")]
     force: bool,
+    /// Submit the plan for approval: approvers then find it in the console and with `lockkeeper approve`.
+    #[arg(long)]
+    submit: bool,
     /// Print the report as JSON.
     #[arg(long)]
     json: bool,
@@ -62,9 +66,10 @@ pub struct Args {
 
 #[derive(Debug, Subcommand)]
 enum Command {
-    /// Show what a plan file says. Needs no cluster.
+    /// Show a plan file. Needs no cluster.
     ///
-    /// Refuses a file whose content does not have its hash. Whether the cluster file allows it is checked by approve and apply.
+    /// Refuses a file whose content does not match its hash. Whether the cluster file allows it is checked by
+    /// approve and apply.
     #[command(after_long_help = SHOW_HELP)]
     Show {
         /// The plan file.
@@ -77,17 +82,24 @@ enum Command {
         #[arg(long)]
         json: bool,
     },
-    /// Try a plan file on simulated nights with every kind of trouble. Needs no cluster.
+    /// Simulate a plan with injected faults. Needs no cluster.
     ///
-    /// The same code that would carry the plan out decides; agents, people and trouble are made up from numbers, so the
-    /// same plan and --seeds give the same answer. People do what status --why advises, up to six times. What no
-    /// simulation knows: whether your commands, checks and backups work. For that rehearse on clones.
+    /// Runs the real rollout logic against simulated agents and operators; the same plan and --seeds give the
+    /// same result. Operators follow the advice of `status --why`, up to six times. It does not test your
+    /// commands, health checks or backups: use `trial` or `rehearse` for that.
     #[command(after_long_help = super::simulate::HELP)]
     Simulate(super::simulate::Args),
+    /// Withdraw or reject the plan that is waiting for approval.
+    #[command(visible_alias = "reject", after_long_help = WITHDRAW_HELP)]
+    Withdraw {
+        /// The reason; shown to whoever waits for the plan.
+        #[arg(long, default_value = "", hide_default_value = true)]
+        reason: String,
+    },
     /// Show what differs between two plan files. Needs no cluster.
     ///
-    /// One line a difference: + only in the second, - only in the first, ~ changed. Steps are compared by what they do
-    /// and to what, not by their numbers.
+    /// One line per difference: + only in the second, - only in the first, ~ changed. Steps are compared by
+    /// what they do and to what, not by their numbers.
     #[command(after_long_help = DIFF_HELP)]
     Diff {
         /// The first plan file.
@@ -103,16 +115,17 @@ enum Command {
 }
 
 const HELP: &str = "\
-Changes: nothing on any host; with -o one file here.
+Changes: nothing on any host; with -o one file here. --submit replaces any plan that is waiting.
 Ctrl-C: ends this command only; no half-written file is left.
-Exit codes: 0 nothing to do; 1 no plan can be made (every fault is said), or error; 2 changes are planned.
+Exit codes: 0 nothing to do; 1 no plan can be made (all reasons are listed), or error; 2 changes are
+  planned.
 Example:
-  lockkeeper plan --to 26.5.0 -o night.plan
-  lockkeeper plan show night.plan
+  lockkeeper plan --to 26.5.0 -o upgrade.plan
+  lockkeeper plan show upgrade.plan
   lockkeeper plan --to 26.5.0 --strategy rolling -o restart.plan
   lockkeeper plan --to 26.5.0 --adopt -o rest.plan
-  lockkeeper plan --to 26.5.0 --timings night.timings -o night.plan
-  lockkeeper cluster apply cluster.toml && lockkeeper plan --amend -o night-2.plan
+  lockkeeper plan --to 26.5.0 --timings upgrade.timings -o upgrade.plan
+  lockkeeper cluster apply cluster.toml && lockkeeper plan --amend -o amended.plan
   lockkeeper plan --clean-up -o clean.plan";
 
 const SHOW_HELP: &str = "\
@@ -120,21 +133,29 @@ Changes: nothing.
 Ctrl-C: ends this command only.
 Exit codes: 0 shown; 1 not a plan, altered (LK2020), or of another format.
 Example:
-  lockkeeper plan show night.plan
-  lockkeeper plan show night.plan --commands";
+  lockkeeper plan show upgrade.plan
+  lockkeeper plan show upgrade.plan --commands";
+
+const WITHDRAW_HELP: &str = "\
+Changes: the submitted plan and its approvals are discarded. Nothing on any host.
+Ctrl-C: it may or may not have been withdrawn; repeating it is harmless.
+Exit codes: 0 withdrawn, or no plan is waiting; 1 error; 4 rejected.
+Example:
+  lockkeeper plan withdraw --reason 'postponed to Sunday'";
 
 const DIFF_HELP: &str = "\
 Changes: nothing.
 Ctrl-C: ends this command only.
 Exit codes: 0 the plans are the same; 1 error; 2 they differ.
 Example:
-  lockkeeper plan diff night.plan night-2.plan";
+  lockkeeper plan diff upgrade.plan amended.plan";
 
 pub async fn run(scene: &Scene, args: Args) -> Result<Exit, CliError> {
     match args.command {
         Some(Command::Show { file, commands, json }) => show(scene, &file, commands, json),
         Some(Command::Simulate(args)) => super::simulate::run(scene, &args),
         Some(Command::Diff { first, second, json }) => diff(scene, &first, &second, json),
+        Some(Command::Withdraw { reason }) => pending::withdraw(scene, &reason).await,
         None => make(scene, args).await,
     }
 }
@@ -169,6 +190,7 @@ async fn make(scene: &Scene, args: Args) -> Result<Exit, CliError> {
         return Ok(Exit::Done);
     }
     match &args.output {
+        None if args.submit => {}
         None => out::say("not saved: add -o FILE to approve and apply it"),
         // Without a line end: the file is the plan to the byte.
         Some(_) if to_stdout => out::exactly(&planned.plan)?,
@@ -181,6 +203,12 @@ async fn make(scene: &Scene, args: Args) -> Result<Exit, CliError> {
             let next = if free { format!("apply {file}") } else { format!("approve {file} --as approver") };
             out::say(&format!("written to {file}; next: lockkeeper {next}"));
         }
+    }
+    if args.submit {
+        if let Err(exit) = pending::submit(scene, &scene.session()?, &planned.plan).await? {
+            return Ok(exit);
+        }
+        out::say(&format!("Submitted. {}", pending::HOW_TO_APPROVE));
     }
     Ok(Exit::Changes)
 }
@@ -198,7 +226,7 @@ pub fn read(scene: &Scene, path: &Path) -> Result<Result<(Plan, String), Exit>, 
 }
 
 /// Box characters where a person looks, ASCII elsewhere.
-fn glyphs(scene: &Scene) -> Glyphs {
+pub fn glyphs(scene: &Scene) -> Glyphs {
     if scene.style.terminal { Glyphs::Unicode } else { Glyphs::Ascii }
 }
 
@@ -242,7 +270,7 @@ fn diff(scene: &Scene, first: &Path, second: &Path, as_json: bool) -> Result<Exi
         out::data(&lines.join("\n"))?;
     }
     if differences.is_empty() {
-        out::say("the plans do the same to the same");
+        out::say("the plans have the same steps and targets");
         return Ok(Exit::Done);
     }
     Ok(Exit::Changes)

@@ -16,7 +16,7 @@ use lockkeeper_core::{
 };
 use std::path::PathBuf;
 
-/// Product knowledge: list the built-in profiles, show one, or check your own.
+/// List, show or validate product profiles.
 #[derive(Debug, clap::Args)]
 pub struct Args {
     #[command(subcommand)]
@@ -32,19 +32,20 @@ enum Command {
         #[arg(long)]
         json: bool,
     },
-    /// Print a built-in profile: its parameters, stages, proofs and undo. A start for your own.
+    /// Print a built-in profile with its parameters, stages, health checks and rollback, for example as a
+    /// template.
     #[command(after_long_help = SHOW_HELP)]
     Show {
-        /// Its name, as `lockkeeper profile list` tells.
+        /// Its name, from `lockkeeper profile list`.
         name: ProfileName,
     },
-    /// Find everything that is wrong with a profile file, at once.
+    /// Validate a profile and list all its errors.
     #[command(after_long_help = CHECK_HELP)]
     Check {
         /// The profile (TOML); - for stdin.
         #[arg(value_name = "FILE")]
         file: PathBuf,
-        /// Print the faults as JSON.
+        /// Print the errors as JSON.
         #[arg(long)]
         json: bool,
     },
@@ -67,7 +68,7 @@ Example:
 const CHECK_HELP: &str = "\
 Changes: nothing; needs no cluster.
 Ctrl-C: ends this command only.
-Exit codes: 0 nothing to complain about; 1 errors.
+Exit codes: 0 valid; 1 errors.
 Example:
   lockkeeper profile check mine.toml
   lockkeeper cluster check cluster.toml --profile mine.toml";
@@ -120,7 +121,7 @@ fn check(scene: &Scene, file: &std::path::Path, as_json: bool) -> Result<Exit, C
         Ok(profile) => {
             let steps: usize = profile.stages.iter().map(|stage| stage.steps.len()).sum();
             let doubts = profile.doubts();
-            let verdict = if doubts.is_empty() { "is in order" } else { "upgrades no database as it is" };
+            let verdict = if doubts.is_empty() { "is valid" } else { "upgrades no database as it is" };
             out::say(&format!(
                 "profile {} {verdict}: {} stages, {steps} steps, digest {}",
                 profile.name,

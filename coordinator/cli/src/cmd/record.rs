@@ -18,7 +18,7 @@ use lockkeeper_core::record::{self, Script};
 use lockkeeper_proto::client::operator::OperatorClient;
 use std::path::{Path, PathBuf};
 
-/// The flight recorder: what the group was told and decided, as a file that can be replayed.
+/// Export the cluster's commands and decisions for debugging.
 #[derive(Debug, clap::Args)]
 pub struct Args {
     #[command(subcommand)]
@@ -27,11 +27,11 @@ pub struct Args {
 
 #[derive(Debug, Subcommand)]
 enum Command {
-    /// Write a record of what an agent's log holds.
+    /// Export an agent's log as a file for `lockkeeper replay`.
     ///
-    /// From the log's beginning, or from the newest snapshot (every 10,000 entries): the state there, every later command
-    /// in the bytes of the log, the digest of the state and the head of the audit after each; from the leader also
-    /// what it saw and decided lately. Secrets are references in all of it, so none is in the file.
+    /// Contains the state at the start of the log or at the newest snapshot (every 10,000 entries), and every
+    /// later command with the state digest and audit head after it. From the leader it also has recent
+    /// observations and decisions. It holds references to secrets, never their values.
     #[command(after_long_help = HELP)]
     Export {
         /// Write the record here.
@@ -40,7 +40,7 @@ enum Command {
         /// Read the data directory of an agent that does not run, such as /var/lib/lockkeeper, instead of asking one.
         #[arg(long, value_name = "DIR")]
         data: Option<PathBuf>,
-        /// Replace the file if it holds something else.
+        /// Replace the file if it exists with different content.
         #[arg(long)]
         force: bool,
         /// Ask the leader first, so that everything committed before this call is in the record.
@@ -52,10 +52,11 @@ enum Command {
 const HELP: &str = "\
 Changes: nothing on any host; one file here, mode 0600.
 Ctrl-C: ends this command only; no half-written file is left.
-Exit codes: 0 written; 1 error, or the log does not lead to the audit the node wrote (nothing is written then).
+Exit codes: 0 written; 1 error, or the log does not match the node's audit log (nothing is written
+  then).
 Example:
-  lockkeeper record export -o night.record
-  lockkeeper record export -o night.record --data /var/lib/lockkeeper";
+  lockkeeper record export -o upgrade.record
+  lockkeeper record export -o upgrade.record --data /var/lib/lockkeeper";
 
 pub async fn run(scene: &Scene, args: Args) -> Result<Exit, CliError> {
     let Command::Export { output, data, force, linearizable } = args.command;

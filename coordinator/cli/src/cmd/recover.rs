@@ -12,15 +12,15 @@ use lockkeeper_agent::data::DataDir;
 use lockkeeper_core::ids::MemberName;
 use std::path::PathBuf;
 
-/// Found a new generation of the group when its quorum is gone for good.
+/// Rebuild the cluster after a permanent loss of quorum.
 ///
-/// With --survivors: run it on the survivor with the longest log, agents of all survivors stopped. This node becomes
-/// the only voter of a new generation; the old one is refused on every call and in the databases' ledgers. An active
-/// rollout is HALTed, and what it had seen is looked at anew. All other nodes, surviving or not, join with a token and
-/// an empty data directory.
+/// With --survivors: stop all surviving agents, and run this on the one with the longest log. It becomes the
+/// only voter of a new generation; agents and the databases' fencing tables refuse the old one. An active
+/// rollout is halted, and its earlier checks are repeated. All other nodes then join with a token and an
+/// empty data directory.
 ///
-/// With --all-moved: every machine of the group was restored or moved elsewhere as a whole, logs included, and each
-/// refuses to start because it is another machine. Run it on each; it seals this node's identity anew.
+/// With --all-moved: all machines were restored or moved together, logs included, and their agents refuse to
+/// start on different hardware. Run it on each to bind the node's identity to the new machine.
 #[derive(Debug, clap::Args)]
 #[command(after_long_help = HELP, group = ArgGroup::new("what").required(true))]
 pub struct Args {
@@ -30,16 +30,16 @@ pub struct Args {
     /// All machines of the group moved together.
     #[arg(long, group = "what")]
     all_moved: bool,
-    /// You answer for it that every other node (with --all-moved: every original machine) is powered off and stays so.
+    /// Confirm that every other node (with --all-moved: every original machine) is powered off and stays off.
     #[arg(long, required = true)]
     lost_are_powered_off: bool,
     /// Where the log of another survivor ends, as `breakglass show` on it says (TERM.INDEX); one for each.
     #[arg(long, value_name = "MEMBER=TERM.INDEX", value_parser = log_of)]
     log_of: Vec<(MemberName, (u64, u64))>,
-    /// Why; kept in the audit.
+    /// The reason; recorded in the audit.
     #[arg(long)]
     reason: String,
-    /// This node's settings.
+    /// This node's agent.toml.
     #[arg(long, value_name = "FILE", default_value = lockkeeper_agent::settings::FILE)]
     config: PathBuf,
     /// Do not ask.
@@ -48,11 +48,13 @@ pub struct Args {
 }
 
 const HELP: &str = "\
-Changes: this node's log store and identity; the old store is kept beside as raft.redb.generation-N. Nothing outside
-  this directory: drains, doors and services stay as they are.
-Ctrl-C: before the question is answered nothing has changed; afterwards run it again, it goes on where it was.
-Exit codes: 0 done; 1 error (LK7403 not a survivor or not known, LK7404 another log is longer, LK7405 the survivors are
-  a quorum: nothing has to be recovered); 64 wrong usage or nobody to ask.
+Changes: this node's log store and identity; the old store is kept as raft.redb.generation-N.
+  Nothing outside this directory: drains, database lockouts and services stay as they are.
+Ctrl-C: before the question is answered nothing has changed; afterwards run it again, and it
+  continues.
+Exit codes: 0 done; 1 error (LK7403 not a survivor or not known, LK7404 another log is longer,
+  LK7405 the survivors are a quorum: nothing has to be recovered); 64 wrong usage, or no terminal
+  and no --yes.
 Example:
   lockkeeper recover --survivors n1 --lost-are-powered-off --reason 'fire in room 2'
   lockkeeper recover --survivors n1,n3 --log-of n3=4.711 --lost-are-powered-off --reason 'fire in room 2'
@@ -76,11 +78,11 @@ pub fn run(scene: &Scene, args: Args) -> Result<Exit, CliError> {
     if args.all_moved {
         if !args.yes {
             out::confirm(
-                "seal this node's identity to this machine: are all original machines powered off?",
+                "bind this node's identity to this machine: are all original machines powered off?",
             )?;
         }
         let sealed = reseal(&data, &settings)?;
-        out::data(&format!("{} of cluster {} is sealed to this machine", sealed.name, sealed.cluster))?;
+        out::data(&format!("{} of cluster {} is bound to this machine", sealed.name, sealed.cluster))?;
         out::say(&format!(
             "next: the same on every other machine, then {}\n      lockkeeper isolation lift, on each that isolates itself",
             home::start_command(&args.config)
@@ -95,11 +97,11 @@ pub fn run(scene: &Scene, args: Args) -> Result<Exit, CliError> {
     };
     let ready = recover(&data, &settings, wish)?;
     if !args.yes {
-        out::confirm(&format!("{}\nare the lost nodes powered off, and shall they stay so?", ready.text()))?;
+        out::confirm(&format!("{}\nare the lost nodes powered off, and will they stay off?", ready.text()))?;
     }
     let text = ready.text();
     let done = ready.carry_out()?;
-    out::data(&format!("{text}\ngeneration {} is founded on {}", done.0, settings.name))?;
+    out::data(&format!("{text}\ngeneration {} was created on {}", done.0, settings.name))?;
     out::say(&format!(
         "next: {}\n      lockkeeper status --why\n      lockkeeper token create MEMBER, for every other node: move its old data directory away, then lockkeeper join",
         home::start_command(&args.config)

@@ -19,11 +19,11 @@ use lockkeeper_proto::client::operator::{OperatorClient, ViewKind};
 use serde::Deserialize;
 use std::path::PathBuf;
 
-/// Go a plan's way on isolated clones first, and measure it.
+/// Run a plan on isolated clones first, and measure it.
 ///
-/// Clones are a group of their own, with production's profile and a database restored from the backup set. They make and
-/// carry out their own plan of the same way. What its steps took is written to a file for `lockkeeper plan --timings`. Run
-/// again, this attaches to a rehearsal that is under way, or tells of the one that is done.
+/// The clones form a separate cluster with production's profile and a database restored from backup. They
+/// plan and run the same upgrade. Step durations are written to a file for `lockkeeper plan --timings`.
+/// Running it again attaches to a running rehearsal, or reports the finished one.
 #[derive(Debug, clap::Args)]
 #[command(after_long_help = HELP)]
 pub struct Args {
@@ -36,23 +36,23 @@ pub struct Args {
     /// Write the timings file here.
     #[arg(short, long, value_name = "FILE")]
     output: PathBuf,
-    /// Replace the file if it holds something else.
+    /// Replace the file if it exists with different content.
     #[arg(long)]
     force: bool,
-    /// Do not ask. Needed where nobody can be asked.
+    /// Do not ask for confirmation; required without a terminal.
     #[arg(long)]
     yes: bool,
 }
 
 const HELP: &str = "\
-Changes: the clones are upgraded; here one file is written. Nothing of production.
-Ctrl-C: ends the watching only (exit 130); the rehearsal goes on. The same command attaches again.
-Exit codes: 0 measured; 1 error; 3 not on these clones (LK7023: not proven isolated, production's
-  own group, another way); 4 rejected; 5 the rehearsal halted and needs a person; 64 nobody can be
-  asked and --yes is missing.
+Changes: the clones are upgraded; here one file is written. Production is not changed.
+Ctrl-C: stops watching (exit 130); the rehearsal continues. The same command attaches again.
+Exit codes: 0 measured; 1 error; 3 unsuitable clones (LK7023: isolation not verified, the production
+  cluster, or a different upgrade); 4 rejected; 5 the rehearsal halted and needs an operator; 64 no
+  terminal and no --yes.
 Example:
-  lockkeeper rehearse night.plan --clones clones/library.toml -o night.timings
-  lockkeeper plan --to 26.5.0 --timings night.timings -o night-2.plan";
+  lockkeeper rehearse upgrade.plan --clones clones/library.toml -o upgrade.timings
+  lockkeeper plan --to 26.5.0 --timings upgrade.timings -o amended.plan";
 
 /// What the view of operators and authorities says of the group.
 #[derive(Deserialize)]
@@ -73,7 +73,7 @@ pub async fn run(scene: &Scene, args: Args) -> Result<Exit, CliError> {
     };
     let place = Where { context: Some(args.clones), socket: None, contexts: scene.place.contexts.clone() };
     // What is said on the way names the clones, not production.
-    let scene = &Scene { place, style: scene.style };
+    let scene = &Scene { place, style: scene.style, verbose: scene.verbose };
     let session = scene.session()?;
     let group: Group = parse("the clones' group", &session.view(ViewKind::Trust, true).await?)?;
     if group.cluster_id == wanted.bound.cluster_id {
@@ -91,12 +91,12 @@ pub async fn run(scene: &Scene, args: Args) -> Result<Exit, CliError> {
         None => {
             let exit = carry_out(scene, &session, &status, &wanted, args.yes).await?;
             if exit == Exit::Interrupted {
-                out::say("to have it measured, say the same `lockkeeper rehearse` again");
+                out::say("to get the timings, run the same `lockkeeper rehearse` again");
             }
             if exit != Exit::Done {
                 return Ok(exit);
             }
-            let none = || CliError::Clones("their last rollout did not complete the way of the plan".into());
+            let none = || CliError::Clones("their last rollout did not complete the plan's upgrade".into());
             measured(&session, &wanted).await?.ok_or_else(none)?
         }
     };
@@ -119,7 +119,7 @@ fn all_isolated(status: &StatusView) -> Result<(), CliError> {
     if names.is_empty() && !status.members.is_empty() {
         return Ok(());
     }
-    Err(CliError::Clones(format!("not proven to be isolated: {}", names.join(", "))))
+    Err(CliError::Clones(format!("not verified to be isolated: {}", names.join(", "))))
 }
 
 /// What the clones' last rollout took, if it completed the way of the plan.
@@ -177,10 +177,12 @@ fn rehearses(own: &Plan, wanted: &Plan) -> Result<(), CliError> {
             let digest = plan.bound.profile_digest.get(..8).unwrap_or_default().to_owned();
             format!("{} -> {} by profile {} ({digest})", plan.from, plan.to, plan.bound.profile)
         };
-        return Err(CliError::Clones(format!("they would go {}, the plan {}", way(own), way(wanted))));
+        return Err(CliError::Clones(format!("they would upgrade {}, the plan {}", way(own), way(wanted))));
     }
     match own.policy.approvals {
         0 => Ok(()),
-        n => Err(CliError::Clones(format!("their plan needs {n} approvals; nobody approves a rehearsal"))),
+        n => Err(CliError::Clones(format!(
+            "their plan needs {n} approvals; set approvals = 0 in the clones' cluster file"
+        ))),
     }
 }

@@ -8,21 +8,21 @@ use std::path::PathBuf;
 /// Whose settings.
 #[derive(Debug, clap::Args)]
 pub struct Args {
-    /// This node's settings.
+    /// This node's agent.toml.
     #[arg(long, value_name = "FILE", default_value = lockkeeper_agent::settings::FILE)]
     config: PathBuf,
 }
 
 pub const HELP: &str = "\
-Changes: nothing. The package asks it before it is removed, and stays where something speaks against that.
+Changes: nothing. The package runs this check, and refuses to be removed if it fails.
 Ctrl-C: ends this command only.
-Exit codes: 0 nothing speaks against it; 1 the settings have faults; 3 something does (LK7448).
+Exit codes: 0 it can be removed; 1 agent.toml has errors; 3 it is still needed (LK7448).
 Example:
   lockkeeper agent removable";
 
 pub async fn run(scene: &Scene, args: Args) -> Result<Exit, CliError> {
     if !args.config.exists() {
-        out::say(&format!("no agent belongs to this host: {} does not exist", args.config.display()));
+        out::say(&format!("this host has no agent: {} does not exist", args.config.display()));
         return Ok(Exit::Done);
     }
     let settings = match home::settings(scene, &args.config)? {
@@ -40,7 +40,7 @@ pub async fn run(scene: &Scene, args: Args) -> Result<Exit, CliError> {
         against.extend(seen.details.iter().map(|detail| format!("  {detail}")));
     }
     if against.is_empty() {
-        out::say("nothing speaks against removing Lockkeeper from this host");
+        out::say("Lockkeeper can be removed from this host");
         return Ok(Exit::Done);
     }
     out::say(&format!(
@@ -57,10 +57,10 @@ async fn group(scene: &Scene) -> Vec<String> {
     let mut against = Vec::new();
     if rollout.ended.is_none() {
         let (id, from, to, state) = (rollout.id, &rollout.from, &rollout.to, &rollout.state);
-        against.push(format!("rollout {id} ({from} -> {to}) is {state}, and this agent has a part in it"));
+        against.push(format!("rollout {id} ({from} -> {to}) is {state}, and this agent takes part in it"));
     }
     let owed = rollout.owed.iter().filter(|owed| owed.state == "owed");
-    against.extend(owed.map(|owed| format!("{} is still owed, and nobody would give it back", owed.key)));
+    against.extend(owed.map(|owed| format!("the temporary change {} would never be reverted", owed.key)));
     against
 }
 
@@ -68,12 +68,12 @@ async fn group(scene: &Scene) -> Vec<String> {
 fn of_guard(verdict: Verdict, guarded: bool) -> Option<&'static str> {
     match verdict {
         Verdict::Refuse(Reason::Unknown) if !guarded => None,
-        Verdict::Refuse(_) => Some(
-            "the application must not start here now, and without Lockkeeper nothing would keep it from that",
-        ),
-        Verdict::Warn(Reason::Isolated) => {
-            Some("this machine is cut off from the network, and after a reboot nothing would keep it so")
+        Verdict::Refuse(_) => {
+            Some("the application must not start here now, and without Lockkeeper nothing would prevent it")
         }
+        Verdict::Warn(Reason::Isolated) => Some(
+            "this machine is cut off from the network, and after a reboot nothing would keep it isolated",
+        ),
         Verdict::Allow(_) | Verdict::Warn(_) => None,
     }
 }

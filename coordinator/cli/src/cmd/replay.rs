@@ -8,11 +8,11 @@ use std::path::PathBuf;
 /// hexadecimal, beside a few plans and the state.
 const RECORD_BYTES_MAX: u64 = 256 << 20;
 
-/// Play a record: apply every command and make every decision of the leader anew, and compare. Needs no cluster.
+/// Replay an exported record and compare the results.
 ///
-/// Bit-exact: the state's digest after every command, the audit's head as the node wrote it, and every decision must be
-/// what the record says; the first difference is named. A difference with the build that wrote the record means that a
-/// node's memory or disk failed; with another build, that it decides otherwise.
+/// Needs no cluster. Every state digest, audit head and leader decision must match the record; the first
+/// difference is reported. With the build that wrote the record, a difference points to faulty memory or
+/// disk. With another build it means that the logic differs.
 #[derive(Debug, clap::Args)]
 #[command(after_long_help = HELP)]
 pub struct Args {
@@ -29,7 +29,7 @@ Changes: nothing.
 Ctrl-C: ends this command only.
 Exit codes: 0 everything is as recorded; 1 not a record, or the first difference is named.
 Example:
-  lockkeeper replay night.record";
+  lockkeeper replay upgrade.record";
 
 pub fn run(args: &Args) -> Result<Exit, CliError> {
     let text = read_text_upto(&args.file, RECORD_BYTES_MAX)?;
@@ -51,8 +51,8 @@ pub fn run(args: &Args) -> Result<Exit, CliError> {
     }
     let live = if head.live.is_some() { "and that of the node at the end " } else { "" };
     out::data(&format!(
-        "identical: {} commands from entry {} to {}, the state's digest after each {live}compared, {} with the audit of \
-         the time, {} decisions made anew\nrecorded by {} {}\n",
+        "identical: {} commands from entry {} to {}, the state's digest after each {live}compared, {} with \
+             the audit of the time, {} decisions replayed\nrecorded by {} {}\n",
         played.entries, head.from, head.to, played.audited, played.decisions, head.source, head.build,
     ))?;
     Ok(Exit::Done)

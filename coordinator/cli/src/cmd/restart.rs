@@ -23,7 +23,7 @@ const BACK_WITHIN: Duration = Duration::from_secs(60);
 /// What to restart, and how long to wait for the turn.
 #[derive(Debug, clap::Args)]
 pub struct Args {
-    /// For how long to ask for a turn before the old agent is left running, such as 30s or 10min.
+    /// How long to wait for a safe moment before giving up, such as 30s or 10min.
     #[arg(long, value_name = "DURATION", default_value = "2min", value_parser = Millis::parse)]
     wait: Millis,
     /// The agent's own unit.
@@ -32,10 +32,12 @@ pub struct Args {
 }
 
 pub const HELP: &str = "\
-Changes: this host's agent ends and starts with the program that is installed now. Not while a rollout moves, one voter at a
-  time, and only while the others are a quorum. To restart it whatever happens: systemctl restart lockkeeper.
-Ctrl-C: the agent is the old one, or already the new one; look with `lockkeeper members`.
-Exit codes: 0 it runs anew and hears the group, or it did not run at all; 1 error; 3 not now: the old one goes on (LK7447).
+Changes: restarts this host's agent with the installed program: never while a rollout is running,
+  one voter at a time, and only while the others form a quorum. To force it: systemctl restart
+  lockkeeper.
+Ctrl-C: the agent is the old one, or already the new one; check with `lockkeeper members`.
+Exit codes: 0 restarted and connected, or it was not running; 1 error; 3 not safe now, the old agent
+  keeps running (LK7447).
 Example:
   lockkeeper agent restart
   lockkeeper agent restart --wait 10min";
@@ -52,8 +54,8 @@ pub async fn run(scene: &Scene, args: Args) -> Result<Exit, CliError> {
     while let Some(why) = waits(scene).await {
         if Instant::now() >= until {
             out::say(&format!(
-                "blocked[LK7447] the agent is not restarted, and the old one goes on: {why}\n\
-                 what to do: lockkeeper agent restart, when that is over"
+                "blocked[LK7447] the agent is not restarted, and the old one keeps running: {why}\nwhat to do: \
+             lockkeeper agent restart, when that is over"
             ));
             return Ok(Exit::Blocked);
         }
@@ -76,7 +78,7 @@ async fn waits(scene: &Scene) -> Option<String> {
             Err(status) if status.code() == Code::Unimplemented => Ok(None),
             answer => answer.map(Some),
         };
-        match session.change("ask for a turn", leave).await? {
+        match session.change("ask for permission to restart", leave).await? {
             Some(why) => Ok(why),
             None => seen(scene).await,
         }
@@ -99,7 +101,7 @@ pub async fn own_view(scene: &Scene) -> Result<StatusView, CliError> {
 async fn seen(scene: &Scene) -> Result<String, CliError> {
     let view = own_view(scene).await?;
     if view.stamp.stale {
-        return Ok("this agent hears no quorum".to_owned());
+        return Ok("this agent has no quorum".to_owned());
     }
     let name = |text: &str| MemberName::new(text).ok();
     let Some(who) = name(&view.stamp.source) else { return Ok(String::new()) };
@@ -118,12 +120,15 @@ async fn back(scene: &Scene, unit: &str) -> Result<Exit, CliError> {
     loop {
         let why = match own_view(scene).await {
             Ok(view) if !view.stamp.stale => {
-                out::say(&format!("the agent of {} runs anew and hears the group", view.stamp.source));
+                out::say(&format!(
+                    "the agent of {} restarted and is connected to the cluster",
+                    view.stamp.source
+                ));
                 return Ok(Exit::Done);
             }
-            Ok(_) => "it hears no quorum yet".to_owned(),
+            Ok(_) => "it has no quorum yet".to_owned(),
             Err(CliError::Answered { code: Some(code), text, .. }) if code.starts_with("LK62") => {
-                out::say(&format!("the agent runs anew, in quarantine: {text}"));
+                out::say(&format!("the agent restarted, in quarantine: {text}"));
                 return Ok(Exit::Done);
             }
             Err(error) => error.to_string(),

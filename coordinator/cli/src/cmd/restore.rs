@@ -5,33 +5,34 @@ use crate::{error::CliError, exit::Exit, out};
 use lockkeeper_core::rollout::loss::UNCOUNTED;
 use lockkeeper_proto::client::operator::OperatorClient;
 
-/// Go back after the point of no return: restore the whole set.
+/// Restore the database and files from the backup; see also rollback.
 ///
-/// In this fixed order: every member is taken out and stopped, nobody is proven to write, the door is shut; the proven
-/// backup set is restored beside and compared, and takes the database's name; the failed database is kept, closed, as
-/// NAME_failed_SET. Then the old release is switched to, the door opens, members start one after another, are proven
-/// and admitted. Possible while the rollout is halted or paused and every holder of a grant is proven out.
+/// For a halted or paused rollout past the point of no return, once the migrating node is locked out. All
+/// members are drained and stopped, and the database is locked. The backup is restored into a new database,
+/// verified and renamed; the failed database is kept, locked, as NAME_failed_SET. Then members switch to the
+/// old release, the database is unlocked, and members start one at a time.
 ///
-/// If a member at the new version served users, the restore waits before it gives anything up and `status --why` says
-/// how many rows were written since: say this again with `--accept-loss` and that very count.
+/// If the new version has served users, the restore waits before discarding data, and `status --why` shows
+/// how many rows were written. Run it again with `--accept-loss` and that number.
 #[derive(Debug, clap::Args)]
 #[command(after_long_help = HELP)]
 pub struct Args {
-    /// Why; kept in the history.
+    /// The reason; recorded in the history.
     #[arg(long)]
     reason: String,
-    /// Give up so many rows that the new version wrote: the count of `status --why`, or `all` where it says that they
-    /// cannot be counted.
+    /// Accept losing this many rows that the new version wrote: the count of `status --why`, or `all` where
+    /// it says that they cannot be counted.
     #[arg(long, value_name = "N|all", value_parser = rows)]
     accept_loss: Option<u64>,
 }
 
 const HELP: &str = "\
-Changes: every member and database of the plan goes back to the old version; it cannot be called back. Said again, it
-  tries a failed step of the restore again, and accepts a loss.
-Ctrl-C: the restore may or may not have been committed; once it is, it goes on without this command.
-Exit codes: 0 it restores; 1 error; 4 rejected (LK3033: the point of no return is not passed, use abort; LK3016: a
-  holder is not proven out yet; LK3009: pause it first).
+Changes: every member and database of the plan goes back to the old version; it cannot be undone.
+  Run it again to retry a failed restore step or to accept a loss.
+Ctrl-C: the restore may or may not have been committed; once it is, it continues without this
+  command.
+Exit codes: 0 the restore has started; 1 error; 4 rejected (LK3033: the point of no return is not
+  passed, use abort; LK3016: the migrating node is not locked out yet; LK3009: pause it first).
 Example:
   lockkeeper restore --reason 'migration broke half-way' && lockkeeper status --watch";
 
@@ -50,12 +51,12 @@ pub async fn run(scene: &Scene, args: Args) -> Result<Exit, CliError> {
     let call = async |client: OperatorClient| {
         client.restore(id.clone(), args.reason.clone(), args.accept_loss).await
     };
-    let answer = scene.session()?.change("restore the set", call).await?;
+    let answer = scene.session()?.change("restore the backup", call).await?;
     match reply::applied(scene, answer, Exit::Error) {
         Ok(applied) => {
             let rollout = applied.rollout.map(|r| format!("rollout {r}: ")).unwrap_or_default();
             out::say(&format!(
-                "{rollout}it goes back to the old version; follow with: lockkeeper status --watch"
+                "{rollout}rolling back to the old version; follow with: lockkeeper status --watch"
             ));
             Ok(Exit::Done)
         }

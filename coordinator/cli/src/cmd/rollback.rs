@@ -23,13 +23,14 @@ use std::time::Duration;
 #[derive(Debug, clap::Args)]
 #[command(after_long_help = HELP)]
 pub struct Args {
-    /// Why, or a ticket; kept in the history.
+    /// The reason or a ticket; kept in the history.
     #[arg(long, default_value = "", hide_default_value = true)]
     reason: String,
-    /// Only if this is the version that returns. Also needed to go back past a rollout that was itself taken back.
+    /// Refuse unless the rollback returns to this version. Also needed to go back past a rollout that was
+    /// itself rolled back.
     #[arg(long, value_name = "VERSION")]
     to: Option<Version>,
-    /// Only say what it would do and lose.
+    /// Only show what it would do, and what data would be lost.
     #[arg(long, conflicts_with_all = ["approve", "follow"])]
     dry_run: bool,
     /// Approve it, and do not start it.
@@ -44,16 +45,18 @@ pub struct Args {
     /// Show its progress until it ends or halts.
     #[arg(long)]
     follow: bool,
-    /// Print the announcement as JSON. Without --dry-run the rollback still starts.
+    /// Print the preview as JSON. Without --dry-run the rollback still starts.
     #[arg(long, conflicts_with = "follow")]
     json: bool,
 }
 
 const HELP: &str = "\
-Changes: members and databases return to the old version; that cannot be called back. Repeated, it tries failed steps again.
-Ctrl-C: once it has begun it goes on without this command. While it waits for a migration, the rollout stays paused.
-Exit codes: 0 begun, approved or shown; 1 error; 3 a problem was found; 4 rejected (LK3005: not approved; LK3042: nothing to
-  roll back); with --follow 5 if it halts.
+Changes: members and databases return to the old version; that cannot be undone. Repeated, it tries
+  failed steps again.
+Ctrl-C: once it has begun it continues without this command. While it waits for a migration, the
+  rollout stays paused.
+Exit codes: 0 begun, approved or shown; 1 error; 3 a problem was found; 4 rejected (LK3005: not
+  approved; LK3042: nothing to roll back); with --follow 5 if it halts.
 Example:
   lockkeeper rollback --dry-run
   lockkeeper rollback --approve --reason INC-4712
@@ -77,7 +80,7 @@ pub async fn run(scene: &Scene, args: Args) -> Result<Exit, CliError> {
         return approve(scene, &session, &view, &args.reason).await;
     }
     if !view.problems.is_empty() && !args.anyway {
-        out::say("nothing was changed; fix the problems, or start all the same with --anyway");
+        out::say("nothing was changed; fix the problems, or start anyway with --anyway");
         return Ok(Exit::Blocked);
     }
     if args.dry_run {
@@ -115,7 +118,7 @@ pub async fn run(scene: &Scene, args: Args) -> Result<Exit, CliError> {
             .await;
         }
         out::say(&format!(
-            "rollout {} goes back to {}; follow with: lockkeeper status --watch",
+            "rollout {} is rolling back to {}; follow with: lockkeeper status --watch",
             view.rollout, view.to
         ));
         return Ok(Exit::Done);

@@ -14,7 +14,7 @@ pub struct Args {
     /// The plan file.
     #[arg(value_name = "FILE")]
     file: PathBuf,
-    /// Nights of each kind of trouble.
+    /// Simulated runs per kind of fault.
     #[arg(long, value_name = "N", default_value_t = 20, value_parser = clap::value_parser!(u64).range(1..=10_000))]
     seeds: u64,
     /// Print the table as JSON.
@@ -25,10 +25,10 @@ pub struct Args {
 pub const HELP: &str = "\
 Changes: nothing.
 Ctrl-C: ends this command only.
-Exit codes: 0 no night stopped for a person; 2 some did, and what they were advised let them end; 5 in some nights the
-advice was not enough (mostly: the database was touched and its backup must be restored); 1 not a plan, or error.
+Exit codes: 0 no run halted; 2 some halted, and following the advice ended them; 5 in some runs the
+  advice was not enough (usually a modified database must be restored); 1 not a plan, or error.
 Example:
-  lockkeeper plan simulate night.plan --seeds 100";
+  lockkeeper plan simulate upgrade.plan --seeds 100";
 
 pub fn run(scene: &Scene, args: &Args) -> Result<Exit, CliError> {
     let (plan, _) = match super::plan::read(scene, &args.file)? {
@@ -36,7 +36,7 @@ pub fn run(scene: &Scene, args: &Args) -> Result<Exit, CliError> {
         Err(exit) => return Ok(exit),
     };
     if plan.is_clean_up() {
-        out::say("this plan removes directories and does nothing else: there is no night to simulate");
+        out::say("this plan only removes directories: there is nothing to simulate");
         return Ok(Exit::Done);
     }
     let table = simulate(&plan, args.seeds);

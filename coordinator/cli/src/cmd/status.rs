@@ -6,30 +6,30 @@ use lockkeeper_core::{ids::LogIndex, view::StatusView};
 use lockkeeper_proto::client::operator::ViewKind;
 use std::time::Duration;
 
-/// Show the cluster, its members and the rollout.
+/// Show the state of the cluster and of the current upgrade.
 ///
-/// The active rollout, else the last one: what each member does or waits for, progress, how long users have been
-/// without service, the point of no return, who holds which grant, and what is owed. Any agent answers, also without
-/// a quorum; then the view is marked STALE.
+/// Shows the active rollout, or else the last one: each member's activity, progress, downtime, temporary
+/// changes, and what to do if it has halted. Any agent can answer; without a quorum the answer is marked
+/// STALE.
 #[derive(Debug, clap::Args)]
 #[command(after_long_help = HELP)]
 pub struct Args {
     #[command(flatten)]
     reading: Reading,
-    /// Show what waits instead: which step, since when, who can end the wait, and how.
+    /// Explain what has failed or is waiting, and what you can do about it.
     #[arg(long, conflicts_with = "watch")]
     why: bool,
-    /// Follow the active rollout to its end: a live screen on a terminal, a line per change elsewhere, a JSON object
-    /// per line with --json. Goes on with another agent when the one it asks dies.
+    /// Show progress until the rollout ends or halts: a live screen on a terminal, otherwise one line (or
+    /// JSON object) per change. Switches to another agent if one fails.
     #[arg(long)]
     watch: bool,
 }
 
 const HELP: &str = "\
 Changes: nothing.
-Ctrl-C: ends the watching only (exit 130); the rollout goes on. The same command attaches again.
-Exit codes: 0 answered (with --watch: completed, aborted, or no rollout is active); 1 nobody answered;
-  5 (with --watch only) the rollout halted and needs a person.
+Ctrl-C: stops watching (exit 130); the rollout continues. The same command attaches again.
+Exit codes: 0 answered (with --watch: completed, aborted, or no rollout is active); 1 no agent
+  answered; 5 (with --watch only) the rollout halted and needs an operator.
 Example:
   lockkeeper status --why
   lockkeeper status --json | jq -r .rollout.state";
@@ -49,7 +49,7 @@ pub async fn run(scene: &Scene, args: Args) -> Result<Exit, CliError> {
         if args.why {
             render::why::text(view, moment, paint)
         } else {
-            render::status::text(view, moment, paint)
+            render::status::text(view, moment, paint, scene.verbose)
         }
     })
 }

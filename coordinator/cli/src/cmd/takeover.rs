@@ -5,44 +5,47 @@ use crate::{error::CliError, exit::Exit, out};
 use lockkeeper_core::ids::{DatabaseName, MemberName};
 use lockkeeper_proto::client::operator::OperatorClient;
 
-/// Let another attempt follow a lost or failed upgrade of a database.
+/// Run a failed or interrupted migration again, on any member.
 ///
-/// Accepted only when the upgrader is proven out of the database and the database was judged: `untouched` is granted
-/// anew, with a higher token; `finished` is recorded as done; `touched` is granted anew only if the upgrade tool
-/// resumes, else only with `--restore-first`. Run again before the next attempt begins, it names another member.
+/// Accepted once the migrating node is locked out and the database's state is determined. An unmodified
+/// database is migrated again. One that has the new schema version is recorded as done. A partly modified one
+/// needs `--restore-first`, unless the migration tool can resume. Run it again before the attempt starts to
+/// choose another member.
 #[derive(Debug, clap::Args)]
 #[command(after_long_help = HELP)]
 pub struct Args {
     /// The database, as in the cluster file.
     #[arg(value_name = "DATABASE")]
     database: DatabaseName,
-    /// Who makes the next attempt; it must be an upgrader of the plan, and the rollout waits until it is there.
-    /// Without it the election chooses among those that are heard of, the lost one last.
+    /// The member for the next attempt. The plan must allow it to migrate, and the rollout waits until it is
+    /// reachable. Default: any reachable one, the lost one last.
     #[arg(long, value_name = "MEMBER")]
     to: Option<MemberName>,
-    /// Put the proven backup set back before the next attempt. Members stay out and stopped, so nothing that users wrote
-    /// is lost; the database that was touched is kept beside, closed.
+    /// Restore the backup before the next attempt. Members stay stopped, so no user data is lost. The
+    /// modified database is kept, locked.
     #[arg(long)]
     restore_first: bool,
-    /// Why; kept in the history.
+    /// The reason; recorded in the history.
     #[arg(long)]
     reason: String,
 }
 
 const HELP: &str = "\
-Changes: the rollout's state. A halted rollout goes on, with a new grant that carries a higher token; what the earlier
-upgrader still writes is refused by the database, or diverted.
-Ctrl-C: it may or may not have been committed; look with `lockkeeper status`. Running it twice does no harm.
-Exit codes: 0 taken over, or recorded as done; 1 error; 4 rejected (LK3031: not proven out yet, or nothing to take over;
-LK3019: it was touched, so --restore-first or `lockkeeper rollback`).
+Changes: a halted rollout continues with a new migration attempt. Late writes of the earlier attempt
+  are refused by the database, or diverted.
+Ctrl-C: it may or may not have been committed; check with `lockkeeper status`. Running it twice does
+  no harm.
+Exit codes: 0 taken over, or recorded as done; 1 error; 4 rejected (LK3031: not locked out yet, or
+  nothing to take over; LK3019: the database was modified, use --restore-first or `lockkeeper
+  rollback`).
 Example:
   lockkeeper takeover main --reason 'n2 lost its power supply' && lockkeeper status --watch
   lockkeeper takeover main --to n3 --reason 'n2 lost its power supply'
   lockkeeper takeover main --restore-first --reason 'n2 lost its power supply'";
 
 /// A tool that ended well and was judged `touched` would be judged so again.
-const SAME_JUDGE: &str = "the next attempt is judged by the same plan. If schema.query or schema.after is wrong: lockkeeper pause now, \
-                          correct the cluster file, then lockkeeper plan --amend";
+const SAME_JUDGE: &str = "the next attempt is checked against the same plan. If schema.query or schema.after is wrong: \
+             lockkeeper pause now, correct the cluster file, then lockkeeper plan --amend";
 
 pub async fn run(scene: &Scene, args: Args) -> Result<Exit, CliError> {
     let id = reply::request_id();

@@ -13,7 +13,7 @@ use lockkeeper_core::{ids::MemberName, time::Millis};
 use lockkeeper_proto::client::operator::OperatorClient;
 use std::path::PathBuf;
 
-/// Make join tokens: what a new machine needs to become a member.
+/// Create tokens with which new machines join the cluster.
 #[derive(Debug, clap::Args)]
 pub struct Args {
     #[command(subcommand)]
@@ -22,7 +22,7 @@ pub struct Args {
 
 #[derive(Debug, Subcommand)]
 enum Command {
-    /// Make a token that lets one machine join once, under this name.
+    /// Create a token that lets one machine join once, under this name.
     ///
     /// The token is a secret and is shown once; the group keeps only its hash.
     #[command(after_long_help = HELP)]
@@ -41,7 +41,8 @@ enum Command {
 const HELP: &str = "\
 Changes: the group remembers the token's hash until it expires. Needs the role admin.
 Ctrl-C: a token may have been made; nobody knows it, and it expires by itself.
-Exit codes: 0 made; 1 error (LK7009: the file is there already); 4 rejected (not initialised, or your role may not).
+Exit codes: 0 created; 1 error (LK7009: the file already exists); 4 rejected (not initialised, or
+  your role does not allow it).
 Example:
   lockkeeper token create n2 -o n2.token
   scp n2.token n2: && ssh n2 lockkeeper join --token-file n2.token --config /etc/lockkeeper/agent.toml";

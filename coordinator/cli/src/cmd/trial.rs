@@ -1,58 +1,97 @@
 //! `lockkeeper trial`.
 
 use super::{Scene, parse_visible};
-use crate::{connect::Session, error::CliError, exit::Exit, out, render};
+use crate::{
+    connect::Session,
+    error::CliError,
+    exit::Exit,
+    out,
+    progress::{self, Progress},
+    render,
+};
 use lockkeeper_core::plan::trial::{TrialVerdict, Tried};
 use lockkeeper_proto::{client::operator::OperatorClient, pb::OperatorTrialRequest};
 use std::time::Duration;
 
-/// Try an upgrade by day, on copies of the live databases.
+/// Test an upgrade on a copy of the live database.
 ///
-/// Without --to it shows the last trials.
+/// Without --to it shows the latest trials.
 #[derive(Debug, clap::Args)]
 #[command(after_long_help = HELP)]
 pub struct Args {
-    /// The version to try.
+    /// The version to test.
     #[arg(long, value_name = "VERSION", value_parser = clap::builder::NonEmptyStringValueParser::new())]
     to: Option<String>,
-    /// The member whose host tries it (default: one that may upgrade).
-    #[arg(long, value_name = "MEMBER")]
-    on: Option<String>,
-    /// Break the trial off when more sessions than this are at work on the database's server.
-    #[arg(long, value_name = "SESSIONS", requires = "to", value_parser = clap::value_parser!(u32).range(1..))]
-    stop_if_load: Option<u32>,
-    /// Let the server read and write no more than this many megabytes a second for the copy.
-    /// With a trial_server it holds only the reading.
-    #[arg(long, value_name = "MB", requires = "to", value_parser = clap::value_parser!(u32).range(1..))]
-    rate: Option<u32>,
-    /// Room that is free on the server of the copy, its standbys and its archive, such as 80GB
-    /// (default: 2GB). Disks of the host that tries are watched by themselves.
-    #[arg(long, value_name = "SIZE", requires = "to", value_parser = room)]
-    room: Option<u64>,
-    /// Print all that the migration and the new release printed in the last trial.
+    #[command(flatten)]
+    options: Options,
+    /// Print the full output of the migration and the new release in the last trial.
     #[arg(long, conflicts_with_all = ["to", "json"])]
     output: bool,
-    /// Print what came of it as JSON.
+    /// Print the result as JSON.
     #[arg(long)]
     json: bool,
 }
 
-const HELP: &str = "\
-Does by day what the night will do to each database, while users work: backs it up, restores that as
-a database of its own, compares both, makes a login, and lets the vendor's tool upgrade the copy. Then it
-starts the new release on the copy and runs its health check. Both reach nothing but the copy, and what
-they write to files is thrown away. Then the copy is
-dropped. What `lockkeeper check` finds in the way is named too. The next plan takes its forecast
-from the trial.
+/// Where and how gently a trial runs; shared with `upgrade`.
+#[derive(Debug, clap::Args)]
+pub struct Options {
+    /// The member that runs the trial (default: one that may migrate).
+    #[arg(long, value_name = "MEMBER")]
+    on: Option<String>,
+    /// Cancel the trial when the database server has more active sessions than this.
+    #[arg(long, value_name = "SESSIONS", requires = "to", value_parser = clap::value_parser!(u32).range(1..))]
+    stop_if_load: Option<u32>,
+    /// Limit the trial's copying to this many megabytes per second. With a trial_server only reading is
+    /// limited.
+    #[arg(long, value_name = "MB", requires = "to", value_parser = clap::value_parser!(u32).range(1..))]
+    rate: Option<u32>,
+    /// Free disk space for the trial's copy on the database server, its standbys and its archive, such as
+    /// 80GB (default: 2GB). Disks of the member that runs the trial are monitored automatically.
+    #[arg(long, visible_alias = "disk-space", value_name = "SIZE", requires = "to", value_parser = room)]
+    room: Option<u64>,
+}
 
-Changes: only the log, which keeps the result. The server reads the whole database twice and
-  holds a copy, unless the cluster file names a trial_server and a standby for that. The trial is
-  broken off before it fills a disk of its host, and once it has taken nine tenths of --room.
-Ctrl-C: breaks the trial off and removes the copy.
-Exit codes: 0 passed, and nothing is in the way; 1 error; 2 inconclusive: it was broken off, or its sandbox may be the
-  cause of a failure; 3 the rollout would fail or be stopped.
+impl Options {
+    /// The request for a trial of a version; with an empty one, for the last trials.
+    pub fn request(&self, to: String) -> OperatorTrialRequest {
+        OperatorTrialRequest {
+            to,
+            member: self.on.clone().unwrap_or_default(),
+            end: false,
+            output: None,
+            most_active: self.stop_if_load.unwrap_or_default(),
+            rate: self.rate.unwrap_or_default(),
+            room: self.room.unwrap_or_default(),
+        }
+    }
+
+    /// As they are typed, each with a leading space.
+    pub fn words(&self) -> String {
+        let words = [
+            self.on.as_ref().map(|member| format!(" --on {member}")),
+            self.stop_if_load.map(|sessions| format!(" --stop-if-load {sessions}")),
+            self.rate.map(|rate| format!(" --rate {rate}")),
+            self.room.map(|bytes| format!(" --disk-space {}MB", bytes / 1_000_000)),
+        ];
+        words.into_iter().flatten().collect()
+    }
+}
+
+const HELP: &str = "\
+While the application stays in service, it backs up each database, restores and verifies a copy, and
+migrates that copy. Then it starts the new release on the copy and runs its health check. Both run
+in a sandbox that reaches only the copy and discards file changes. The copy is dropped afterwards.
+Blocking preflight findings are listed too. The next plan takes its downtime forecast from the
+trial.
+
+Changes: only the log, which keeps the result. The server reads the whole database twice and holds a
+  copy, unless the cluster file names a trial_server and a standby for that. The trial is cancelled
+  before it fills a disk of its host, and once it has used 90% of --disk-space.
+Ctrl-C: cancels the trial and removes the copy.
+Exit codes: 0 passed, and nothing blocks the upgrade; 1 error; 2 inconclusive: it was cancelled, or
+  its sandbox may be the cause of a failure; 3 the rollout would fail or be stopped.
 Example:
-  lockkeeper trial --to 26.5.0 && lockkeeper plan --to 26.5.0 -o night.plan";
+  lockkeeper trial --to 26.5.0 && lockkeeper plan --to 26.5.0 -o upgrade.plan";
 
 /// Between two looks at a trial.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
@@ -62,24 +101,16 @@ const SILENT_MAX: u32 = 60;
 /// Less than a megabyte is a number whose unit was forgotten.
 fn room(text: &str) -> Result<u64, &'static str> {
     let bytes = parse_size::parse_size(text).ok().filter(|bytes| *bytes >= 1_000_000);
-    bytes.ok_or("allowed is a size with its unit, such as 500MB, 80GB or 1.5TB")
+    bytes.ok_or("expected a size with its unit, such as 500MB, 80GB or 1.5TB")
 }
 
 pub async fn run(scene: &Scene, args: Args) -> Result<Exit, CliError> {
     let session = scene.session()?;
-    let wish = OperatorTrialRequest {
-        to: args.to.clone().unwrap_or_default(),
-        member: args.on.unwrap_or_default(),
-        end: false,
-        output: None,
-        most_active: args.stop_if_load.unwrap_or_default(),
-        rate: args.rate.unwrap_or_default(),
-        room: args.room.unwrap_or_default(),
-    };
+    let wish = args.options.request(args.to.clone().unwrap_or_default());
     if args.to.is_some() && !args.json {
-        out::say("looking at everything that the upgrade needs");
+        out::say("running the preflight checks");
     }
-    let begun = match ask(&session, wish).await? {
+    let begun = match begin(&session, wish).await? {
         Ok(json) => json,
         Err(faults) => {
             out::say(&faults);
@@ -98,21 +129,33 @@ pub async fn run(scene: &Scene, args: Args) -> Result<Exit, CliError> {
     shown(scene, &ended, args.json, exit)
 }
 
+/// Sends the first request, which may include the preflight checks. Returns JSON, or why it was refused.
+pub async fn begin(
+    session: &Session,
+    wish: OperatorTrialRequest,
+) -> Result<Result<String, String>, CliError> {
+    progress::during("waiting for the agents", ask(session, wish)).await
+}
+
 async fn ask(session: &Session, wish: OperatorTrialRequest) -> Result<Result<String, String>, CliError> {
     let ask = async |client: OperatorClient| client.trial(wish.clone()).await;
     session.change_seen_by("lockkeeper trial", "ask for a trial", ask).await
 }
 
 /// Waits for the end, and tells each part. Ctrl-C breaks the trial off.
-async fn followed(session: &Session, mut tried: Tried, quiet: bool) -> Result<(Tried, bool), CliError> {
+pub async fn followed(session: &Session, mut tried: Tried, quiet: bool) -> Result<(Tried, bool), CliError> {
     let member = tried.member.clone().map(|member| member.to_string()).unwrap_or_default();
     let (mut told, mut silent, mut broken_off) = (Vec::new(), 0, false);
     let interrupt = tokio::signal::ctrl_c();
     tokio::pin!(interrupt);
+    let mut progress = Progress::start("the trial is running");
     while tried.trials.values().any(|trial| trial.end.is_none()) {
         let now: Vec<String> = render::trial::under_way(&tried);
         for line in now.iter().filter(|line| !quiet && !told.contains(*line)) {
-            out::say(line);
+            progress.say(line);
+        }
+        if !quiet {
+            progress.tick();
         }
         told.extend(now);
         let interrupted = tokio::select! {
@@ -120,7 +163,7 @@ async fn followed(session: &Session, mut tried: Tried, quiet: bool) -> Result<(T
             () = tokio::time::sleep(LOOK_EVERY) => false,
         };
         if interrupted {
-            out::say("breaking the trial off and removing its copy");
+            progress.say("cancelling the trial and removing its copy");
             broken_off = true;
         }
         // With every look: the host that is to be relieved is the likeliest to miss one.
@@ -134,11 +177,11 @@ async fn followed(session: &Session, mut tried: Tried, quiet: bool) -> Result<(T
             }
             Ok(Err(_)) | Err(_) if silent < SILENT_MAX => silent += 1,
             Ok(Err(why)) => {
-                out::say(&format!("{why}; the trial goes on by itself: lockkeeper trial"));
+                progress.say(&format!("{why}; the trial continues in the background: lockkeeper trial"));
                 return Ok((tried, broken_off));
             }
             Err(error) => {
-                out::say("the trial goes on by itself; look later with: lockkeeper trial");
+                progress.say("the trial continues in the background; check later with: lockkeeper trial");
                 return Err(error);
             }
         }
@@ -146,7 +189,8 @@ async fn followed(session: &Session, mut tried: Tried, quiet: bool) -> Result<(T
     Ok((tried, broken_off))
 }
 
-fn exit(tried: &Tried) -> Exit {
+/// The exit code for a trial that has ended.
+pub fn exit(tried: &Tried) -> Exit {
     let came = |verdict| tried.trials.values().flat_map(|trial| &trial.end).any(|end| end.verdict == verdict);
     let untold = tried.trials.is_empty() || tried.trials.values().any(|trial| trial.end.is_none());
     if came(TrialVerdict::Failed) || !tried.in_the_way.is_empty() {
@@ -170,7 +214,7 @@ fn shown(scene: &Scene, tried: &Tried, as_json: bool, exit: Exit) -> Result<Exit
 
 async fn output(session: &Session, known: &Tried) -> Result<Exit, CliError> {
     let Some(last) = known.trials.values().max_by_key(|trial| trial.began) else {
-        out::say("no upgrade was tried yet: lockkeeper trial --to VERSION");
+        out::say("no trial has run yet: lockkeeper trial --to VERSION");
         return Ok(Exit::Error);
     };
     let mut offset = 0;
@@ -181,9 +225,12 @@ async fn output(session: &Session, known: &Tried) -> Result<Exit, CliError> {
             ..OperatorTrialRequest::default()
         };
         let part = match ask(session, wish).await? {
-            Ok(json) => super::parse::<Tried>("the trial", &json)?
-                .output
-                .ok_or_else(|| format!("{} has no output of its last trial; that of a command is kept once it has ended or was broken off", last.on)),
+            Ok(json) => super::parse::<Tried>("the trial", &json)?.output.ok_or_else(|| {
+                format!(
+                    "{} has no output of its last trial; output is saved when a command ends or is cancelled",
+                    last.on
+                )
+            }),
             Err(why) => Err(why),
         };
         match part {

@@ -65,9 +65,11 @@ struct Beheld {
 /// Why it is left alone; none: it is stopped.
 const fn spared(seen: Beheld) -> Option<&'static str> {
     match seen {
-        Beheld { undecided: true, .. } => Some("not touched while a peer may still lift the suspicion"),
-        Beheld { cut: true, .. } => Some("not touched, because this host's network is cut"),
-        Beheld { rightful: true, .. } => Some("not touched, because it was started before this quarantine"),
+        Beheld { undecided: true, .. } => {
+            Some("left as it is until a peer confirms whether this machine is a copy")
+        }
+        Beheld { cut: true, .. } => Some("left as it is, because this host's network is cut"),
+        Beheld { rightful: true, .. } => Some("left as it is, because it was started before this quarantine"),
         Beheld { .. } => None,
     }
 }
@@ -114,21 +116,21 @@ async fn known(settings: &Settings) -> Result<Beside, String> {
 async fn ended(settings: &Settings, beside: &Beside, state: &ServiceState) -> String {
     let why = "it was started although this machine may be a copy";
     if !settings.allowed.contains(&ActionKind::StopService) {
-        error!(code = "LK6112", %state, "{why}, and agent.toml does not allow to stop it: see to it on this host");
+        error!(code = "LK6112", %state, "{why}, and agent.toml does not allow stopping it: stop it on this host");
         return format!("{state}; {why}, and agent.toml does not allow stop-service: stop it");
     }
     match beside.stop().await {
         Ok(()) => {
             let now = beside.state().await;
             if runs(&now) {
-                error!(code = "LK6112", state = %now, "{why}, and still runs after its stop: see to it on this host");
+                error!(code = "LK6112", state = %now, "{why}, and still runs after its stop: stop it on this host");
             } else {
                 warn!(%state, "{why}: it is stopped");
             }
             format!("{now}; {why}, and was told to stop")
         }
         Err(failure) => {
-            error!(code = "LK6112", %failure, %state, "{why}, and could not be stopped: see to it on this host");
+            error!(code = "LK6112", %failure, %state, "{why}, and could not be stopped: stop it on this host");
             format!("{state}; {why}, and could not be stopped: {failure}")
         }
     }

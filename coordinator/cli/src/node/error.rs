@@ -70,7 +70,7 @@ pub enum NodeError {
         source: JournalError,
     },
     /// The Raft node does not start.
-    #[error("LK7106: the Raft node does not start")]
+    #[error("LK7106: the Raft node failed to start")]
     Raft(#[from] StartError),
     /// A socket.
     #[error("LK7107: cannot listen on {address}")]
@@ -82,7 +82,7 @@ pub enum NodeError {
         source: io::Error,
     },
     /// The directory of the local socket.
-    #[error("LK7115: {} cannot be made", path.display())]
+    #[error("LK7115: {} cannot be created", path.display())]
     SocketDirectory {
         /// The directory.
         path: PathBuf,
@@ -100,19 +100,19 @@ pub enum NodeError {
     #[error("LK7108: the path of this program is not known")]
     Program(#[source] io::Error),
     /// The store failed while running: what is not on the disk must not be voted on.
-    #[error("LK7109: this node can take no part any more")]
+    #[error("LK7109: this node can no longer take part in the cluster")]
     Fatal(#[source] Fatal),
     /// The executor failed: an agent may not act without its memory.
-    #[error("LK7110: the agent cannot go on")]
+    #[error("LK7110: the agent cannot continue")]
     Task(#[source] TaskError),
     /// A server ended.
-    #[error("LK7111: a server ended")]
+    #[error("LK7111: a listener stopped unexpectedly")]
     Serve(#[source] ServeError),
     /// Peers hear another agent under this name.
-    #[error("LK7116: peers will not hear this agent: {0}")]
+    #[error("LK7116: peers refuse this agent: {0}")]
     Rival(String),
     /// The note of isolation.
-    #[error("LK7118: the note of isolation {} cannot be used", path.display())]
+    #[error("LK7118: the isolation record {} cannot be used", path.display())]
     Isolation {
         /// The file.
         path: PathBuf,
@@ -124,6 +124,6 @@ pub enum NodeError {
     #[error("{}: {}", .0.code, .0.text)]
     Host(Failure),
     /// Signals.
-    #[error("LK7112: signals cannot be waited for")]
+    #[error("LK7112: cannot install signal handlers")]
     Signals(#[source] io::Error),
 }

@@ -67,15 +67,17 @@ impl Look {
         if let (guard::Reason::Opened, Some((path, opening))) = (verdict.reason(), &self.opening) {
             let used = opening.clone().used(SystemClock.wall_ms());
             if let Err(error) = write_opening(path, &used, "used") {
-                troubles.push(format!("that the opening was used is not written: {error}"));
+                troubles.push(format!("cannot record the use of the override: {error}"));
             }
         }
         let confirmed = matches!(verdict.reason(), guard::Reason::Committed | guard::Reason::Unlike);
         if let Some((data, taught)) = self.learn.as_ref().filter(|_| confirmed) {
             let memory = Memory { started: Some(taught.clone()), ..Memory::read(data) };
             if let Err(error) = memory.write(data) {
-                troubles
-                    .push(format!("on which schema {} is started is not written: {error}", taught.version));
+                troubles.push(format!(
+                    "cannot record the schema version on which {} starts: {error}",
+                    taught.version
+                ));
             }
         }
         troubles
@@ -228,7 +230,7 @@ fn identity(settings: &Settings, details: &mut Vec<String>) -> Identity {
             suspicious = true;
         }
         Err(error) => {
-            details.push(format!("the note of a quarantine cannot be read: {error}"));
+            details.push(format!("the quarantine record cannot be read: {error}"));
             suspicious = true;
         }
     }
@@ -237,7 +239,7 @@ fn identity(settings: &Settings, details: &mut Vec<String>) -> Identity {
         Ok(None) => Identity::InOrder,
         Ok(Some(note)) => {
             let proven = note.is_proven(&SystemClock);
-            let how = if proven { "proven since this boot" } else { "not proven since this boot" };
+            let how = if proven { "verified since this boot" } else { "not verified since this boot" };
             details.push(format!("isolated ({}), {how}", note.why));
             if note.by_itself {
                 details.push(format!(
@@ -248,7 +250,7 @@ fn identity(settings: &Settings, details: &mut Vec<String>) -> Identity {
             if proven && !note.by_itself { Identity::Isolated } else { Identity::Suspicious }
         }
         Err(error) => {
-            details.push(format!("the note of an isolation cannot be read: {error}"));
+            details.push(format!("the isolation record cannot be read: {error}"));
             Identity::Suspicious
         }
     }
@@ -258,7 +260,7 @@ fn identity(settings: &Settings, details: &mut Vec<String>) -> Identity {
 fn knowledge(settings: &Settings, state: &State, details: &mut Vec<String>) -> Knowledge {
     let moment = Moment::system();
     let word = state.time.0.max(Memory::read(&settings.data).heard);
-    details.push(format!("the last word of the group is of {}", moment.since(word)));
+    details.push(format!("last contact with the cluster: {}", moment.since(word)));
     guard::age(moment.now, word)
 }
 

@@ -49,11 +49,13 @@ pub(super) async fn answer(config: &Path) -> Exit {
             Verdict::Refuse(_) => {
                 error!("{code}: the application is not started: {text} ({details})");
                 if let Err(error) = fs::write(settings.data.join(REFUSED), code) {
-                    warn!(%error, "nobody will try this start again");
+                    warn!(%error, "this start will not be retried");
                 }
                 return Exit::Blocked;
             }
-            Verdict::Warn(_) => warn!("{code}: the application may start, but look: {text} ({details})"),
+            Verdict::Warn(_) => {
+                warn!("{code}: the application may start, but check this: {text} ({details})")
+            }
             Verdict::Allow(_) => {}
         }
         look.keep(verdict).iter().for_each(|trouble| warn!("{trouble}"));

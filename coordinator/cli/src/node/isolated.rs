@@ -100,11 +100,14 @@ async fn kept(settings: &Settings) -> Result<tokio::task::JoinSet<()>, NodeError
                             info!(
                                 refused = proof.refused.len(),
                                 reached = proof.reached.len(),
-                                "isolation is proven"
+                                "isolation is verified"
                             )
                         }
                         Err(failure) => {
-                            error!(code = failure.code.as_str(), "isolation is not proven: {}", failure.text)
+                            error!(
+                                code = failure.code.as_str(),
+                                "isolation is not verified: {}", failure.text
+                            )
                         }
                     }
                     let noted = Note::load(&path).and_then(|note| match note {
@@ -115,7 +118,7 @@ async fn kept(settings: &Settings) -> Result<tokio::task::JoinSet<()>, NodeError
                         None => Ok(()),
                     });
                     if let Err(error) = noted {
-                        warn!(code = "LK7118", %error, "the proof was not noted");
+                        warn!(code = "LK7118", %error, "cannot record the verification");
                     }
                 },
             )

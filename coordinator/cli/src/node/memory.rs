@@ -101,7 +101,7 @@ pub async fn keep(
                 let home = home.unwrap_or_else(|| memory.home.clone());
                 let memory = Memory { heard: clock.wall_ms(), home, ..memory };
                 if let Err(error) = memory.write(&settings.data) {
-                    warn!(code = "LK7423", %error, "when the group was heard is not written");
+                    warn!(code = "LK7423", %error, "cannot record the last contact with the cluster");
                 }
             }
             let version = sights.borrow().as_ref().and_then(|sight| sight.facts.version.clone()?.ok());
@@ -160,7 +160,7 @@ impl Running {
         let mut memory = Memory { started: None, ..Memory::read(&settings.data) };
         memory.learnt.insert(version.to_owned(), schemas);
         if let Err(error) = memory.write(&settings.data) {
-            warn!(code = "LK7423", %error, "which schema goes with this version is not written");
+            warn!(code = "LK7423", %error, "cannot record the schema version of this release");
         }
     }
 
@@ -197,10 +197,10 @@ async fn tell(settings: &Settings, group: &Arc<dyn Group>, state: &State, clock:
     match group.propose(proposal).await {
         Ok(Reply::Applied { .. }) => {}
         Ok(Reply::Rejected(why)) => {
-            warn!(code = "LK7424", %why, "the group does not take the opened boot guard")
+            warn!(code = "LK7424", %why, "the cluster rejected the boot guard override")
         }
         // Told again with the next look.
-        Err(error) => warn!(code = "LK7424", %error, "the group was not told of the opened boot guard"),
+        Err(error) => warn!(code = "LK7424", %error, "cannot report the boot guard override to the cluster"),
     }
 }
 

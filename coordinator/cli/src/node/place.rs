@@ -39,7 +39,7 @@ pub async fn taken(settings: &Settings) -> Option<String> {
 /// For people.
 pub fn told_taken(settings: &Settings) -> String {
     format!(
-        "another machine answers at {}, where this node was when its group was last heard, and this host is not there",
+        "another machine answers at {}, this node's last known address, which this host does not have",
         settings.advertise
     )
 }

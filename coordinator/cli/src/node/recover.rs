@@ -57,7 +57,7 @@ pub fn recover<'a>(data: &'a DataDir, settings: &Settings, wish: Recovery) -> Re
     let signals = lockkeeper_agent::platform::signals(&machine.root, &machine.sources);
     let identity = identity.check(&settings.name, &signals, &machine.sources)?.identity;
     if let Some(begun) = begun(data, &identity)? {
-        let text = format!("an earlier run made generation {}; it is brought to its end", begun.generation);
+        let text = format!("an earlier run created generation {}; completing it", begun.generation);
         return Ok(Ready { data, identity, new: begun, founding: None, text });
     }
     let path = data.store();
@@ -86,7 +86,7 @@ pub fn recover<'a>(data: &'a DataDir, settings: &Settings, wish: Recovery) -> Re
     };
     let (reply, entry) = apply_audited(&mut state, index, &envelope);
     if let Reply::Rejected(rejection) = reply {
-        return Err(CliError::CannotRecover(rejection.to_string()));
+        return Err(CliError::CannotRecover(lockkeeper_core::wording::rejection(&rejection)));
     }
     // The audit goes on unbroken over the new generation.
     let mut trail = (*machine.trail().read()).clone();
@@ -108,7 +108,7 @@ pub fn recover<'a>(data: &'a DataDir, settings: &Settings, wish: Recovery) -> Re
         || "no rollout is active".to_owned(),
         |r| {
             format!(
-                "rollout {} ({} -> {}) is HALTed, {} owed",
+                "rollout {} ({} -> {}) is halted, {} temporary changes to revert",
                 r.id,
                 r.plan.from,
                 r.plan.to,
@@ -205,7 +205,7 @@ fn begun(data: &DataDir, identity: &Identity) -> Result<Option<Marker>, CliError
     let ours = offline.marker.cluster == identity.cluster && offline.marker.node == identity.node;
     if !ours || offline.marker.generation <= identity.generation {
         return Err(CliError::CannotRecover(format!(
-            "{} is kept from an earlier recovery, but {} does not go on from it",
+            "{} is kept from an earlier recovery, but {} does not continue from it",
             old.display(),
             made.display()
         )));
@@ -226,13 +226,13 @@ fn lost(
         )));
     }
     if let Some(unknown) = wish.survivors.iter().find(|name| !state.nodes.contains_key(*name)) {
-        return Err(CliError::NotASurvivor(format!("{unknown} is no node of this group")));
+        return Err(CliError::NotASurvivor(format!("{unknown} is not a node of this group")));
     }
     for other in wish.survivors.iter().filter(|name| *name != me) {
         match wish.logs.get(other) {
             None => {
                 return Err(CliError::LongerLog(format!(
-                    "where the log of {other} ends is not known; say --log-of {other}=TERM.INDEX as its `breakglass show` prints it"
+                    "where the log of {other} ends is not known; pass --log-of {other}=TERM.INDEX as its `breakglass show` prints it"
                 )));
             }
             Some((term, index)) if (*term, *index) > (last.term.0, last.index.0) => {

@@ -181,7 +181,7 @@ fn tell(state: ServiceState, failed: u32) {
         process_id: None,
     });
     if let Err(error) = told {
-        warn!(%error, "the service manager was not told that this agent is {state:?}");
+        warn!(%error, "cannot notify the service manager that this agent is {state:?}");
     }
 }
 

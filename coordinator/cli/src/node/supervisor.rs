@@ -30,7 +30,7 @@ fn tell(word: &str) {
     if let Some(socket) = std::env::var_os("NOTIFY_SOCKET")
         && let Err(error) = send(&socket, word)
     {
-        debug!(%error, "systemd was not told {word}");
+        debug!(%error, "cannot notify systemd of {word}");
     }
 }
 
@@ -73,7 +73,7 @@ pub async fn keep_telling<S: Future<Output = Option<&'static str>>>(stuck: impl 
         match stuck().await {
             None => tell("WATCHDOG=1"),
             Some(what) => {
-                error!(code = "LK7129", "{what}: unless that changes, systemd starts this agent anew")
+                error!(code = "LK7129", "{what}: unless that changes, systemd restarts this agent")
             }
         }
         tokio::time::sleep(patience / 4).await;
@@ -105,11 +105,11 @@ impl Loops {
             return Some(late);
         }
         if !matches!(tokio::time::timeout(TURN_MAX, self.raft.takes_turns()).await, Ok(true)) {
-            return Some("the Raft core takes up nothing");
+            return Some("the Raft core is not responding");
         }
         match tokio::time::timeout(TURN_MAX, self.journal.taken()).await {
             Ok(()) => None,
-            Err(_) => Some("the journal is held by a write that does not end"),
+            Err(_) => Some("a journal write is stuck"),
         }
     }
 }
@@ -123,9 +123,9 @@ fn late(
 ) -> Option<&'static str> {
     let age = |last: Option<BootTime>| now.since(last.unwrap_or(since).max(since));
     if age(beat) > BEAT_MAX {
-        Some("this agent gives no sign of life")
+        Some("this agent sends no heartbeats")
     } else if age(look) > LOOK_MAX {
-        Some("this agent does not look at its host")
+        Some("this agent has stopped checking its host")
     } else {
         None
     }
@@ -173,10 +173,10 @@ mod tests {
         let ago = |seconds: u64| Some(BootTime(now.0 - seconds * second));
         let old = BootTime(0);
         assert_eq!(late(now, old, ago(1), ago(40)), None);
-        assert_eq!(late(now, old, ago(16), ago(40)), Some("this agent gives no sign of life"));
-        assert_eq!(late(now, old, ago(1), ago(91)), Some("this agent does not look at its host"));
+        assert_eq!(late(now, old, ago(16), ago(40)), Some("this agent sends no heartbeats"));
+        assert_eq!(late(now, old, ago(1), ago(91)), Some("this agent has stopped checking its host"));
         let begun = BootTime(now.0 - 10 * second);
         assert_eq!(late(now, begun, None, None), None, "it has only begun");
-        assert_eq!(late(now, old, None, None), Some("this agent gives no sign of life"));
+        assert_eq!(late(now, old, None, None), Some("this agent sends no heartbeats"));
     }
 }

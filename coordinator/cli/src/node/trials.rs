@@ -42,8 +42,10 @@ pub async fn tell(
                 Ok(Reply::Applied { index, .. }) => {
                     drop(follow.wait_for(|view| view.state.applied >= index).await)
                 }
-                Ok(Reply::Rejected(why)) => warn!(code = "LK7426", %why, "the group does not take a trial"),
-                Err(error) => warn!(code = "LK7426", %error, "the group was not told of a trial"),
+                Ok(Reply::Rejected(why)) => {
+                    warn!(code = "LK7426", %why, "the cluster rejected a trial's result")
+                }
+                Err(error) => warn!(code = "LK7426", %error, "cannot report a trial's result to the cluster"),
             }
         }
         clock.sleep(AGAIN_AFTER).await;

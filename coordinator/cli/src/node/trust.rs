@@ -99,7 +99,7 @@ pub async fn trusted(settings: &Settings, data: &DataDir) -> Result<Option<Trust
         Ended::Released => {
             warn!(
                 code = "LK6212",
-                "a running peer confirms that the original is not alive: this machine is sealed anew"
+                "a running peer confirms that the original is not alive: the identity is now bound to this machine"
             );
             Ok(Some(Trusted { identity: sealed_anew(settings, data, sealed)?, instance }))
         }
@@ -126,7 +126,7 @@ pub async fn tell_copy(settings: &Settings, why: &str) {
             telling.peers.push((telling.me.clone(), settings.advertise.clone()));
             telling.tell_copy(why).await;
         }
-        Err(error) => warn!(%error, "the group is not told of this copy"),
+        Err(error) => warn!(%error, "cannot report this copy to the cluster"),
     }
 }
 
@@ -157,7 +157,7 @@ pub async fn remember_peers(mut views: watch::Receiver<Arc<View>>, me: MemberNam
             match written {
                 Ok(()) => known = Some(peers),
                 Err(error) => {
-                    warn!(code = "LK7117", %error, "the peers to ask at the next start were not noted")
+                    warn!(code = "LK7117", %error, "cannot save the list of peers for the next start")
                 }
             }
         }
@@ -194,7 +194,7 @@ async fn confirmed(settings: &Settings, asking: &Claim, data: &DataDir, replaced
                 let reason = Reason::Rival(why);
                 error!(code = reason.code(), "{}", reason.text());
                 if let Err(error) = keep(data, &reason) {
-                    error!(%error, "the rival was not noted: a restart will ask again");
+                    error!(%error, "cannot record the duplicate agent: a restart will check again");
                 }
                 return telling(settings, &reason).await;
             }

@@ -82,7 +82,7 @@ pub async fn word(settings: &Settings, state: Option<&State>) -> Word {
                     Own::Quarantine(why) => Word::Quarantine(why),
                     Own::Silent(_) => Word::Another(match told {
                         Heard::Ago(Millis(ms)) if place != lockkeeper_core::guard::Place::Taken => format!(
-                            "another agent has the name {} and was heard {ms} ms ago, while none of this host spoke",
+                            "another agent has the name {} and was seen {ms} ms ago, while this host's agent was silent",
                             settings.name
                         ),
                         Heard::Ago(_) | Heard::Never | Heard::Unknown => told_taken(settings),
@@ -91,8 +91,8 @@ pub async fn word(settings: &Settings, state: Option<&State>) -> Word {
             }
             (Whose::Astray, _) => {
                 whys.push(format!(
-                    "this node was at {0} when its group was last heard, and this host is not there; if the host has \
-                     another address now, write it into agent.toml (advertise)",
+                    "this node's last known address is {0}, which this host does not have; if the host has another \
+             address now, write it into agent.toml (advertise)",
                     settings.advertise
                 ));
                 return Word::Astray(whys);
@@ -124,7 +124,7 @@ async fn own(settings: &Settings) -> Own {
 
 fn fresh(json: &str) -> Result<StatusView, String> {
     let view: StatusView = serde_json::from_slice(json.as_bytes()).map_err(|e| e.to_string())?;
-    if view.stamp.stale { Err("it hears no quorum".to_owned()) } else { Ok(view) }
+    if view.stamp.stale { Err("it has no quorum".to_owned()) } else { Ok(view) }
 }
 
 /// What the peers that hear a quorum say.
@@ -167,7 +167,7 @@ async fn by_peers(settings: &Settings, state: Option<&State>) -> Result<Told, St
     let heard = heard(&views, &settings.name);
     match views.into_iter().next() {
         Some(_) if heard == Heard::Unknown => {
-            Err(format!("the leader did not say when it heard {}", settings.name))
+            Err(format!("the leader did not report its last contact with {}", settings.name))
         }
         Some(view) => Ok(Told { view: Box::new(view), heard }),
         None if whys.is_empty() => Err("there is no peer to ask".to_owned()),

@@ -1,7 +1,7 @@
 //! `audit show` as text: one line an entry.
 
 use super::{moment::Moment, source, table::Table};
-use lockkeeper_core::view::AuditView;
+use lockkeeper_core::{view::AuditView, wording::stored_rejection};
 
 /// The entries of the view; `dropped` is the number of entries the source does not keep.
 pub fn text(view: &AuditView, dropped: u64, moment: &Moment) -> String {
@@ -22,7 +22,11 @@ pub fn text(view: &AuditView, dropped: u64, moment: &Moment) -> String {
                 who.unwrap_or_default(),
                 e.who.as_ref().map(|a| a.via.clone()).unwrap_or_default(),
                 e.what.clone(),
-                if e.text.is_empty() { e.answer.clone() } else { format!("{}: {}", e.answer, e.text) },
+                if e.text.is_empty() {
+                    e.answer.clone()
+                } else {
+                    format!("{}: {}", e.answer, stored_rejection(&e.text))
+                },
                 e.about.clone(),
                 e.why.clone(),
             ]);

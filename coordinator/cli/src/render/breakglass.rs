@@ -29,12 +29,12 @@ pub fn text(source: &Source, sheet: &Sheet, opening: Option<&Opening>, moment: &
     if sheet.held > sheet.applied {
         let _ = writeln!(
             text,
-            "entries {} to {} are held and not known to be committed: what rests on them is marked `perhaps`",
+            "entries {} to {} may not be committed: what depends on them is marked `perhaps`",
             sheet.applied.0 + 1,
             sheet.held.0
         );
     }
-    text.push_str("The group may have gone on without this node. Ask another node too, if one is there: the higher index knows more.\n");
+    text.push_str("The cluster may have continued without this node. Check another node too: the higher log index is more recent.\n");
     if let Some(opening) = opening {
         let _ = writeln!(text, "{}", opened("this host", opening, moment));
     }
@@ -48,9 +48,7 @@ pub fn text(source: &Source, sheet: &Sheet, opening: Option<&Opening>, moment: &
         );
     }
     match &sheet.rollout {
-        None => {
-            text.push_str("\nno rollout is active here: nothing is owed, nothing is to be done by hand\n")
-        }
+        None => text.push_str("\nno rollout is active here: nothing to revert or to do by hand\n"),
         Some(rollout) => whole(&mut text, rollout, moment),
     }
     text
@@ -61,7 +59,7 @@ pub fn opened(whose: &str, opening: &Opening, moment: &Moment) -> String {
     let state = if opening.counts(moment.now.max(opening.opened)) { "is OPEN" } else { "was open" };
     let what = if opening.once { "the next start" } else { "every start" };
     let used =
-        opening.last_use.map(|at| format!("; let {} through, last {}", opening.uses, moment.since(at)));
+        opening.last_use.map(|at| format!("; allowed {} starts, last {}", opening.uses, moment.since(at)));
     format!(
         "boot guard of {whose} {state} for {what} until {}, by {}: {}{}",
         moment.stamp(opening.until),
@@ -74,7 +72,7 @@ pub fn opened(whose: &str, opening: &Opening, moment: &Moment) -> String {
 fn whole(text: &mut String, rollout: &RolloutSheet, moment: &Moment) {
     let _ = writeln!(
         text,
-        "\nROLLOUT {}  {} -> {}  {}  {} of {} steps settled  plan {}",
+        "\nROLLOUT {}  {} -> {}  {}  {} of {} steps done  plan {}",
         rollout.id, rollout.from, rollout.to, rollout.state, rollout.done, rollout.total, rollout.plan
     );
     match rollout.point_of_no_return {
@@ -87,22 +85,22 @@ fn whole(text: &mut String, rollout: &RolloutSheet, moment: &Moment) {
             );
         }
     }
-    head(text, 1, "Stop Lockkeeper, so that nothing acts beside you");
+    head(text, 1, "Stop Lockkeeper, so that it does not interfere");
     text.push_str("   systemctl stop lockkeeper   # on every host that can be reached\n");
     for step in &rollout.current {
         let _ = writeln!(
             text,
-            "   # {} {} was under way on {} since {}: its process may still run there; look before you go on",
-            step.action,
+            "   # {} {} was in progress on {} since {}: its process may still run there; check before you continue",
+            super::step::name(&step.action),
             step.target,
             step.member,
             moment.since(step.since)
         );
     }
     let open: Vec<_> = rollout.grants.iter().filter(|g| !g.hold_out.is_empty()).collect();
-    head(text, 2, "Put the holder of the upgrade out");
+    head(text, 2, "Lock out the migrating node");
     if open.is_empty() {
-        text.push_str("   nothing to do: no grant is open\n");
+        text.push_str("   nothing to do: no migration is running\n");
     }
     for grant in open {
         let _ = writeln!(
@@ -112,7 +110,7 @@ fn whole(text: &mut String, rollout: &RolloutSheet, moment: &Moment) {
         );
         lines(text, &grant.hold_out);
     }
-    head(text, 3, "Owed: changed by the rollout, with the value before");
+    head(text, 3, "Temporary changes to revert, with their original values");
     if rollout.owed.is_empty() {
         text.push_str("   nothing\n");
     } else {
@@ -120,7 +118,7 @@ fn whole(text: &mut String, rollout: &RolloutSheet, moment: &Moment) {
         for owed in &rollout.owed {
             table.row([
                 owed.key.clone(),
-                owed.state.clone(),
+                super::owed::state(&owed.state).to_owned(),
                 owed.step.to_string(),
                 moment.since(owed.since),
                 owed.captured.clone(),
@@ -130,10 +128,10 @@ fn whole(text: &mut String, rollout: &RolloutSheet, moment: &Moment) {
     }
     head(text, 4, "Backup");
     if rollout.backups.is_empty() {
-        text.push_str("   no set was taken\n");
+        text.push_str("   no backup was taken\n");
     }
     for backup in &rollout.backups {
-        let proof = if backup.proof.is_empty() { "NOT PROVEN" } else { &backup.proof };
+        let proof = if backup.proof.is_empty() { "NOT VERIFIED" } else { &backup.proof };
         let _ = writeln!(
             text,
             "   # {}: {} on {}, manifest {}",
@@ -143,11 +141,11 @@ fn whole(text: &mut String, rollout: &RolloutSheet, moment: &Moment) {
         lines(text, &backup.lines);
     }
     head(text, 5, "Back, in this order (past the point of no return: after the restore)");
-    steps(text, &rollout.back, "nothing is owed");
+    steps(text, &rollout.back, "nothing to revert");
     head(text, 6, "Forward, in this order");
-    steps(text, &rollout.forward, "every step is settled");
+    steps(text, &rollout.forward, "every step is done");
     text.push_str(
-        "\nWhen a quorum is back, Lockkeeper looks at everything anew: what you gave back is found so.\n",
+        "\nWhen the quorum is back, Lockkeeper checks everything again and detects what you have reverted.\n",
     );
 }
 
@@ -160,7 +158,7 @@ fn steps(text: &mut String, steps: &[HandStep], none: &str) {
         let _ = writeln!(text, "   {none}");
     }
     for step in steps {
-        let gives = step.settles.as_ref().map(|key| format!(", gives back {key}")).unwrap_or_default();
+        let gives = step.settles.as_ref().map(|key| format!(", reverts {key}")).unwrap_or_default();
         let _ = writeln!(text, "   # {} {} on {}{gives}", step.step, step.what, step.on);
         lines(text, &step.lines);
     }

@@ -1,10 +1,14 @@
 //! What changed between two status views, one line each: the form of `--follow` where there is no terminal.
 
-use super::{moment::span, picture};
+use super::{
+    moment::{reminders, span},
+    picture,
+    step::name,
+};
 use lockkeeper_core::view::{RolloutView, StatusView, StepView};
 
 /// Lines for everything that is new in `now`; `before` is what was shown last.
-pub fn lines(before: Option<&StatusView>, now: &StatusView) -> Vec<String> {
+pub fn lines(before: Option<&StatusView>, now: &StatusView, verbose: bool) -> Vec<String> {
     let old = before.and_then(|view| view.rollout.as_ref());
     let Some(new) = &now.rollout else { return Vec::new() };
     let old = old.filter(|old| old.id == new.id);
@@ -20,65 +24,98 @@ pub fn lines(before: Option<&StatusView>, now: &StatusView) -> Vec<String> {
         new.steps.iter().filter(|step| old.is_some() || !new.goes_back || step.undo || step.state != "done")
     {
         let was = old.and_then(|old| old.steps.iter().find(|s| s.id == step.id));
-        lines.extend(step_line(was, step));
+        lines.extend(step_line(was, step, verbose).or_else(|| still_running(step, before, now)));
     }
     if new.point_of_no_return.is_some() && old.and_then(|o| o.point_of_no_return).is_none() {
-        lines.push("point of no return passed: from here only forward, or a whole restore".to_owned());
+        lines.push("point of no return passed: from here a rollback restores the backup".to_owned());
     }
     lines.extend(outage(old, new));
-    for (database, grant) in &new.grant {
+    for (database, grant) in new.grant.iter().filter(|_| verbose) {
         let was = old.and_then(|o| o.grant.get(database));
         if was.is_none_or(|was| (&was.state, &was.token) != (&grant.state, &grant.token)) {
             lines.push(format!(
-                "{database}: grant {} for {}, token {}",
+                "{database}: migration attempt {} on {}, token {}",
                 grant.state, grant.member, grant.token
             ));
         }
     }
-    for owed in &new.owed {
+    for owed in new.owed.iter().filter(|_| verbose) {
         let was = old.and_then(|o| o.owed.iter().find(|w| w.key == owed.key));
         if was.is_none_or(|was| was.state != owed.state) {
-            lines.push(format!("{} {} (was {})", owed.key, owed.state, owed.captured));
+            lines.push(format!("{} {} (was {})", owed.key, super::owed::state(&owed.state), owed.captured));
         }
     }
     if old.is_none_or(|old| old.state != new.state) && !(old.is_none() && new.state == "running") {
         lines.push(format!("rollout {}", new.state));
     }
+    // A halt ends the watching with the failure screen; other waits would go unnoticed.
+    for why in new.why.iter().filter(|why| new.state != "halted" && picture::is_persons(why)) {
+        if !old.is_some_and(|old| {
+            old.why.iter().any(|was| (&was.subject, &was.code) == (&why.subject, &why.code))
+        }) {
+            lines.push(format!("waiting for an operator ({}): {}; next: {}", why.code, why.text, why.remedy));
+        }
+    }
     if let Some(before) = before {
-        if before.stamp.leader != now.stamp.leader {
-            let who = now.stamp.leader.as_deref().unwrap_or("nobody known here");
+        if verbose && before.stamp.leader != now.stamp.leader {
+            let who = now.stamp.leader.as_deref().unwrap_or("unknown");
             lines.push(format!("leader: {who}, term {}", now.stamp.term));
         }
         if !before.stamp.stale && now.stamp.stale {
-            lines.push(format!("STALE: {} hears no quorum", now.stamp.source));
+            lines.push(format!("STALE: {} has no quorum", now.stamp.source));
         }
     }
     lines
 }
 
-fn step_line(was: Option<&StepView>, step: &StepView) -> Option<String> {
+/// An occasional line about a step that takes long.
+fn still_running(step: &StepView, before: Option<&StatusView>, now: &StatusView) -> Option<String> {
+    let (began, member) = step.began.zip(step.member.as_ref()).filter(|_| step.state == "assigned")?;
+    let elapsed = |view: &StatusView| view.stamp.as_of.saturating_sub(began);
+    let state = if step.text.is_empty() { "running" } else { "blocked" };
+    (reminders(elapsed(now)) > reminders(before.map_or(0, elapsed))).then(|| {
+        format!(
+            "step {} {} {} still {state} on {member}, {} so far",
+            step.id,
+            name(&step.action),
+            step.target,
+            span(elapsed(now))
+        )
+    })
+}
+
+fn step_line(was: Option<&StepView>, step: &StepView, verbose: bool) -> Option<String> {
     let same = was.is_some_and(|w| {
         (&w.state, w.attempts, &w.text, &w.not_yet) == (&step.state, step.attempts, &step.text, &step.not_yet)
     });
     if same || step.state == "pending" || step.state == "not-needed" {
         return None;
     }
-    let what = format!("step {} {} {}", step.id, step.action, step.target);
+    let what = format!("step {} {} {}", step.id, name(&step.action), step.target);
     let by = step.member.as_deref().unwrap_or("nobody");
     let text = if step.text.is_empty() { String::new() } else { format!(": {}", step.text) };
+    // The start and the result of these matter to an operator.
+    let major =
+        ["backup", "prove-backup", "upgrade-database", "restore-database"].contains(&step.action.as_str());
     Some(match step.state.as_str() {
-        "assigned" if !step.not_yet.is_empty() => format!("{what} not proven yet by {by}: {}", step.not_yet),
+        "assigned" if !step.not_yet.is_empty() => {
+            format!("{what} has not passed yet on {by}: {}", step.not_yet)
+        }
+        "assigned" if step.text.is_empty() && !verbose => {
+            return major.then(|| format!("{what} started on {by}"));
+        }
         "assigned" if step.text.is_empty() => {
             let token = step.token.as_deref().map(|t| format!(", token {t}")).unwrap_or_default();
             let tries = if step.attempts > 1 { format!(", try {}", step.attempts) } else { String::new() };
-            format!("{what} given to {by}{token}{tries}")
+            format!("{what} assigned to {by}{token}{tries}")
         }
-        "assigned" => format!("{what} BLOCKED at {by}{text}"),
+        "assigned" => format!("{what} BLOCKED on {by}{text}"),
         "done" => {
+            let text = if verbose || major { text.as_str() } else { "" };
             let took = step.began.zip(step.ended).map(|(b, e)| format!(" in {}", span(e.saturating_sub(b))));
             format!("{what} done by {by}{}{text}", took.unwrap_or_default())
         }
-        other => format!("{what} {} at {by}{text}", other.to_uppercase()),
+        other => format!("{what} {} on {by}{text}", other.to_uppercase()),
     })
 }
 

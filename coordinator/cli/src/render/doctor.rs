@@ -10,10 +10,10 @@ use lockkeeper_core::{
 pub fn text(view: &DoctorView, moment: &Moment) -> String {
     let mut text = findings(&view.findings);
     if view.findings.is_empty() {
-        text.push_str("nothing is wrong with what was looked at\n");
+        text.push_str("no problems found\n");
     }
     if !view.unseen.is_empty() {
-        text.push_str("\nnot looked at:\n");
+        text.push_str("\nnot checked:\n");
         for what in &view.unseen {
             text.push_str(&format!("  {what}\n"));
         }
@@ -32,7 +32,7 @@ pub fn text(view: &DoctorView, moment: &Moment) -> String {
         text.push('\n');
     }
     if view.stamp.source.is_empty() {
-        return text + "source: nobody; no agent answered, and there is no data directory to read\n";
+        return text + "source: none; no agent answered, and there is no data directory to read\n";
     }
     text + &source::line(&view.stamp, moment) + "\n"
 }

@@ -5,7 +5,10 @@ use super::{
     picture, source,
     table::Table,
 };
-use lockkeeper_core::view::{HistoryRollout, HistoryView};
+use lockkeeper_core::{
+    view::{HistoryRollout, HistoryView},
+    wording,
+};
 
 /// How much of each rollout is told.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -17,13 +20,22 @@ pub enum Detail {
 }
 
 /// The rollouts, oldest first.
-pub fn text(view: &HistoryView, detail: Detail, moment: &Moment) -> String {
+pub fn text(view: &HistoryView, detail: Detail, moment: &Moment, verbose: bool) -> String {
     let mut text = String::new();
     if view.rollouts.is_empty() {
         text.push_str("no rollout yet\n");
     } else {
         let mut table = Table::new([
-            "ROLLOUT", "STARTED", "TOOK", "FROM", "TO", "STATE", "OUTAGE", "UPGRADER", "BY", "PLAN",
+            "ROLLOUT",
+            "STARTED",
+            "TOOK",
+            "FROM",
+            "TO",
+            "STATE",
+            "OUTAGE",
+            "MIGRATED ON",
+            "BY",
+            "PLAN",
         ]);
         for entry in &view.rollouts {
             let r = &entry.rollout;
@@ -44,7 +56,7 @@ pub fn text(view: &HistoryView, detail: Detail, moment: &Moment) -> String {
         }
         text.push_str(&table.text());
         if detail == Detail::Diff {
-            view.rollouts.iter().for_each(|r| text.push_str(&diff(r, moment)));
+            view.rollouts.iter().for_each(|r| text.push_str(&diff(r, moment, verbose)));
         }
         text.push('\n');
     }
@@ -52,7 +64,7 @@ pub fn text(view: &HistoryView, detail: Detail, moment: &Moment) -> String {
 }
 
 /// `+` was done, `-` was given back, `*` is or stays changed, `!` failed.
-fn diff(entry: &HistoryRollout, moment: &Moment) -> String {
+fn diff(entry: &HistoryRollout, moment: &Moment, verbose: bool) -> String {
     let r = &entry.rollout;
     let mut text = format!("\nrollout {} ({} -> {}), plan {}\n", r.id, r.from, r.to, r.plan);
     let forecast = entry.forecast_outage;
@@ -76,6 +88,18 @@ fn diff(entry: &HistoryRollout, moment: &Moment) -> String {
             moment.stamp(approval.at)
         ));
     }
+    for halt in &entry.halts {
+        let lasted = halt
+            .ended
+            .map(|ended| format!(" for {}", span(ended.saturating_sub(halt.since))))
+            .unwrap_or_default();
+        text.push_str(&format!(
+            "  ! halted at {}{lasted} ({}): {}\n",
+            moment.stamp(halt.since),
+            halt.code,
+            halt.cause
+        ));
+    }
     for step in r.steps.iter().filter(|s| matches!(s.state.as_str(), "done" | "failed" | "assigned")) {
         let mark = match (step.state.as_str(), step.undo) {
             ("failed", _) => '!',
@@ -85,13 +109,23 @@ fn diff(entry: &HistoryRollout, moment: &Moment) -> String {
         };
         let by = step.member.as_deref().map(|m| format!(" by {m}")).unwrap_or_default();
         let said = if step.text.is_empty() { String::new() } else { format!(": {}", step.text) };
-        text.push_str(&format!("  {mark} step {} {} {}{by}{said}\n", step.id, step.action, step.target));
+        text.push_str(&format!(
+            "  {mark} step {} {} {}{by}{said}\n",
+            step.id,
+            super::step::name(&step.action),
+            step.target
+        ));
     }
     for owed in &r.owed {
         let mark = if matches!(owed.state.as_str(), "restored" | "kept") { '-' } else { '*' };
-        text.push_str(&format!("  {mark} {} was {}: {}\n", owed.key, owed.captured, owed.state));
+        text.push_str(&format!(
+            "  {mark} {} was {}: {}\n",
+            owed.key,
+            owed.captured,
+            super::owed::state(&owed.state)
+        ));
     }
-    for event in &entry.events {
+    for event in entry.events.iter().filter(|event| verbose || !wording::is_detail(&event.text)) {
         text.push_str(&format!("    {} log {} {}\n", moment.stamp(event.time.0), event.index, event.text));
     }
     text

@@ -4,12 +4,12 @@ use super::{moment::Moment, source, table::Table};
 use lockkeeper_core::view::{ForeignLockView, LocksView};
 
 /// Rollout, grants and executors, then other tools' locks.
-pub fn text(view: &LocksView, moment: &Moment) -> String {
+pub fn text(view: &LocksView, moment: &Moment, verbose: bool) -> String {
     let mut text = String::new();
     if view.locks.is_empty() {
-        text.push_str("nothing is held: no rollout is active\n");
+        text.push_str("no locks: no rollout is active\n");
     } else {
-        let mut table = Table::new(["KIND", "ON", "HOLDER", "STATE", "TOKEN", "ALIVE", "SINCE"]);
+        let mut table = Table::new(["KIND", "ON", "OWNER", "STATE", "TOKEN", "ALIVE", "SINCE"]);
         for lock in &view.locks {
             let alive = match lock.alive {
                 Some(true) => "yes",
@@ -17,7 +17,7 @@ pub fn text(view: &LocksView, moment: &Moment) -> String {
                 None => "unknown here",
             };
             table.row([
-                lock.kind.clone(),
+                if lock.kind == "grant" { "migration".to_owned() } else { lock.kind.clone() },
                 lock.target.clone(),
                 lock.holder.clone(),
                 lock.state.clone(),
@@ -26,13 +26,16 @@ pub fn text(view: &LocksView, moment: &Moment) -> String {
                 moment.since(lock.since),
             ]);
         }
+        if !verbose {
+            table.hide("TOKEN");
+        }
         text.push_str(&(table.text() + "\n"));
     }
     for foreign in &view.foreign {
         text.push_str(&(other(foreign) + "\n"));
     }
     for why in &view.unread {
-        text.push_str(&format!("not looked at: {why}\n"));
+        text.push_str(&format!("not checked: {why}\n"));
     }
     text + &source::line(&view.stamp, moment) + "\n"
 }
@@ -42,12 +45,12 @@ fn other(view: &ForeignLockView) -> String {
     let lock = &view.lock;
     let mut text = format!("{} is locked by {}: {}\n", view.database, lock.tool.word(), lock.lock);
     if !lock.holder.is_empty() || !lock.since.is_empty() {
-        let holder = if lock.holder.is_empty() { "nobody named" } else { &lock.holder };
+        let holder = if lock.holder.is_empty() { "unknown" } else { &lock.holder };
         let since = if lock.since.is_empty() { String::new() } else { format!(" since {}", lock.since) };
         text += &format!("  held by  {holder}{since}\n");
     }
     text += &format!(
-        "  holder   {}: {}\n  then     {}\n",
+        "  owner    {}: {}\n  then     {}\n",
         lock.life.word().to_uppercase(),
         lock.proof,
         lock.next

@@ -61,7 +61,7 @@ pub fn copies(members: &[MemberView], moment: &Moment) -> String {
         let place = if copy.address.is_empty() { "an unknown address" } else { &copy.address };
         let (since, last) = (moment.clock(copy.since), moment.since(copy.last));
         format!(
-            "a COPY of {name} runs at {place} since {since} (heard last {last}): lockkeeper explain LK6215\n"
+            "a COPY of {name} runs at {place} since {since} (last seen {last}): lockkeeper explain LK6215\n"
         )
     };
     all.map(line).collect()
@@ -73,7 +73,9 @@ pub fn excluded(members: &[MemberView], moment: &Moment) -> String {
     let line = |(name, by): (&String, &Exclusion)| {
         let at = by.version.as_ref().map(|version| format!(" at {version}")).unwrap_or_default();
         let stopped = match (by.stopped, &by.off) {
-            (Some(since), _) => format!("its application is proven stopped since {}", moment.since(since.0)),
+            (Some(since), _) => {
+                format!("its application is verified stopped since {}", moment.since(since.0))
+            }
             (None, Some(why)) => why.clone(),
             (None, None) => "its application may still run".to_owned(),
         };

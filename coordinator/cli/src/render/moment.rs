@@ -60,6 +60,13 @@ impl Moment {
     }
 }
 
+/// How many progress lines a wait has earned: at 10 s, 30 s, 1 min, 2 min, every 5 min, and after an hour hourly.
+pub fn reminders(elapsed_ms: u64) -> u64 {
+    let seconds = elapsed_ms / 1_000;
+    let early: u64 = [10, 30, 60, 120].into_iter().map(|mark| u64::from(seconds >= mark)).sum();
+    early + (seconds / 300).min(11) + seconds / 3_600
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -22,23 +22,32 @@ pub fn text(list: &OwedList, moment: &Moment) -> String {
     let open = list.owed.iter().filter(|o| o.state == "owed").count();
     let mut text = String::new();
     if list.owed.is_empty() {
-        text.push_str("nothing was changed, nothing is owed\n");
+        text.push_str("no temporary changes\n");
     } else {
         let mut table = Table::new(["KEY", "STATE", "STEP", "SINCE", "VALUE BEFORE"]);
         let (first, then): (Vec<_>, Vec<_>) = list.owed.iter().partition(|o| o.state == "owed");
         for owed in first.into_iter().chain(then) {
             table.row([
                 owed.key.clone(),
-                owed.state.clone(),
+                state(&owed.state).to_owned(),
                 owed.step.to_string(),
                 moment.since(owed.since),
                 cut(&owed.captured),
             ]);
         }
         text.push_str(&table.text());
-        text.push_str(&format!("\n{open} owed, {} settled\n", list.owed.len() - open));
+        text.push_str(&format!("\n{open} to revert, {} resolved\n", list.owed.len() - open));
     }
     text + &source::line(&list.stamp, moment) + "\n"
+}
+
+/// A temporary change's state in plain words.
+pub fn state(word: &str) -> &str {
+    match word {
+        "owed" => "to revert",
+        "restored" => "reverted",
+        other => other,
+    }
 }
 
 fn cut(value: &str) -> String {

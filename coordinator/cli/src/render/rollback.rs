@@ -18,7 +18,7 @@ pub fn text(view: &RollbackView, moment: &Moment) -> String {
         Method::Abort => "This rollout has migrated no database. Its temporary changes are reverted; no data is lost.",
         Method::SwitchBack => "One member after another returns to the old release. The database stays as it is; no data is lost.",
         Method::Restore if view.begun && view.backups.is_empty() => "The backup is restored already. Failed steps are tried again; nothing more is lost.",
-        Method::Restore => "All members are stopped, and users are out until the backup is restored.",
+        Method::Restore => "All members will be stopped; the application is down until the backup is restored.",
     }));
     for (database, backup) in &view.backups {
         lines.push(format!(
@@ -31,7 +31,7 @@ pub fn text(view: &RollbackView, moment: &Moment) -> String {
         lines.push(match backup.lost.rows {
             Some(0) if !view.loses_data => "  It has been locked since; no data is lost.".to_owned(),
             Some(rows) => format!(
-                "  LOST: about {rows} row changes so far, and all that users write until they are out."
+                "  LOST: about {rows} row changes so far, and all that users write until the members are stopped."
             ),
             None if backup.lost.tables.is_empty() => {
                 "  LOST: everything written since; how much is unknown.".to_owned()

@@ -11,14 +11,14 @@ use lockkeeper_core::{
 pub fn text(plan: &Plan, simulated: &Simulated, forecast: Millis) -> String {
     let mut table = Table::new([
         "TROUBLE",
-        "NIGHTS",
+        "RUNS",
         "COMPLETED",
         "ABORTED",
         "STOPPED",
         "NOT ENDED",
         "OUTAGE",
         "WORST AT",
-        "OWED",
+        "UNREVERTED",
     ]);
     for row in &simulated.rows {
         let count = |ending| row.endings.get(&ending).copied().unwrap_or(0);
@@ -31,12 +31,16 @@ pub fn text(plan: &Plan, simulated: &Simulated, forecast: Millis) -> String {
             row.halted.to_string(),
             (count(Ending::NeedsPerson) + count(Ending::Stuck)).to_string(),
             format!("<= {}", span(row.outage.0)),
-            worst.map(|s| format!("step {} ({} {})", s.id, s.action.kind(), s.target)).unwrap_or_default(),
+            worst
+                .map(|s| {
+                    format!("step {} ({} {})", s.id, super::step::name(s.action.kind().as_str()), s.target)
+                })
+                .unwrap_or_default(),
             row.owed.to_string(),
         ]);
     }
     let mut text = format!(
-        "PLAN {}  {}  {} -> {}  {} nights of each kind; forecast without trouble: {} of outage\n\n{}",
+        "PLAN {}  {}  {} -> {}  {} runs of each kind; forecast without faults: {} of outage\n\n{}",
         plan.hash.0.chars().take(8).collect::<String>(),
         plan.cluster,
         plan.from,
@@ -51,7 +55,7 @@ pub fn text(plan: &Plan, simulated: &Simulated, forecast: Millis) -> String {
         for (halt, times) in &row.halts {
             told = true;
             text.push_str(&format!(
-                "  {:<14} {:<13} {times} x, owed meanwhile {}; then: {}\n",
+                "  {:<14} {:<13} {times} x, temporary changes {}; then: {}\n",
                 row.fault.as_str(),
                 halt.code,
                 halt.owed,
@@ -63,8 +67,8 @@ pub fn text(plan: &Plan, simulated: &Simulated, forecast: Millis) -> String {
         text.push_str("  it never did\n");
     }
     text.push_str(
-        "\nStopped nights go on as advised; each decision of a person takes a minute. \"Not ended\": the advice was not\n\
-         enough, mostly because a touched database must be restored.\n",
+        "\nHalted runs continue as advised; each decision of a person takes a minute. \"Not ended\": the \
+             advice was not\nenough, mostly because a modified database must be restored.\n",
     );
     text
 }

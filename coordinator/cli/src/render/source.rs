@@ -9,7 +9,7 @@ const CLOCKS_AGREE_MS: u64 = 30_000;
 /// The last line of every text view.
 pub fn line(stamp: &Stamp, moment: &Moment) -> String {
     let leader = match &stamp.leader {
-        Some(leader) if *leader == stamp.source => "it leads".to_owned(),
+        Some(leader) if *leader == stamp.source => "the leader".to_owned(),
         Some(leader) => format!("leader {leader}"),
         None => "no leader known".to_owned(),
     };
@@ -21,7 +21,9 @@ pub fn line(stamp: &Stamp, moment: &Moment) -> String {
         age(stamp, moment)
     );
     if stamp.stale {
-        text.push_str("\nSTALE: this agent hears no quorum; others may know more, and nothing can be changed through it");
+        text.push_str("\nSTALE: this agent has no quorum (it cannot reach a majority of the voting agents), so this may be \
+             out of date.\nIt accepts no changes until enough agents are running again. To see which are down: \
+             lockkeeper doctor");
     }
     text
 }

@@ -1,18 +1,14 @@
 //! `status` as text, and the screen that `--follow` and `--watch` redraw.
 
 use super::{
-    members,
+    halt, members,
     moment::{Moment, running, span},
     paint::Paint,
     picture::{self, MemberPicture},
     source,
     table::Table,
-    why,
 };
-use lockkeeper_core::{
-    rollout::Why,
-    view::{RolloutView, StatusView},
-};
+use lockkeeper_core::view::{RolloutView, StatusView};
 
 /// Width of the progress bar, in characters.
 const BAR: usize = 20;
@@ -21,7 +17,7 @@ const BAR: usize = 20;
 const SHOWN: usize = 3;
 
 /// The whole status.
-pub fn text(view: &StatusView, moment: &Moment, paint: Paint) -> String {
+pub fn text(view: &StatusView, moment: &Moment, paint: Paint, verbose: bool) -> String {
     let mut lines = vec![head(view, moment, paint)];
     if let Some(rollout) = &view.rollout {
         lines.extend(progress(rollout, moment));
@@ -31,14 +27,9 @@ pub fn text(view: &StatusView, moment: &Moment, paint: Paint) -> String {
     let opened = view.members.iter().filter_map(|m| Some((&m.name, m.guard_open.as_ref()?)));
     lines.extend(opened.map(|(name, opening)| super::breakglass::opened(name, opening, moment)));
     if let Some(rollout) = &view.rollout {
-        lines.extend(held(rollout, moment));
-        let people: Vec<&Why> = rollout.why.iter().filter(|w| picture::is_persons(w)).collect();
-        if !people.is_empty() {
-            lines.push(String::new());
-            lines.push(paint.bad("needs a person") + " (all that waits: lockkeeper status --why)");
-            lines.extend(people.iter().take(SHOWN).map(|w| why::one(w, moment)));
-        }
+        lines.extend(held(rollout, moment, verbose));
     }
+    lines.extend(failure(view, moment, paint));
     lines.push(String::new());
     lines.push(source::line(&view.stamp, moment));
     lines.join("\n") + "\n"
@@ -65,7 +56,7 @@ fn table(view: &StatusView, moment: &Moment) -> String {
 }
 
 /// The lines of the live screen, each meant to be cut at the terminal's width.
-pub fn screen(view: &StatusView, moment: &Moment, paint: Paint) -> Vec<String> {
+pub fn screen(view: &StatusView, moment: &Moment, paint: Paint, verbose: bool) -> Vec<String> {
     let mut lines = vec![head(view, moment, paint)];
     let Some(rollout) = &view.rollout else {
         lines.push(source::line(&view.stamp, moment).replace('\n', "  "));
@@ -73,9 +64,8 @@ pub fn screen(view: &StatusView, moment: &Moment, paint: Paint) -> Vec<String> {
     };
     lines.extend(progress(rollout, moment));
     lines.extend(member_lines(&picture::members(view, moment.now)));
-    lines.extend(held(rollout, moment));
-    let people = rollout.why.iter().filter(|w| picture::is_persons(w)).take(SHOWN);
-    lines.extend(people.map(|w| format!("needs a person: {}: {}  then: {}", w.subject, w.text, w.remedy)));
+    lines.extend(held(rollout, moment, verbose));
+    lines.extend(failure(view, moment, paint));
     lines.push(source::line(&view.stamp, moment).replace('\n', "  "));
     lines
 }
@@ -114,7 +104,7 @@ fn head(view: &StatusView, moment: &Moment, paint: Paint) -> String {
 fn progress(rollout: &RolloutView, moment: &Moment) -> Vec<String> {
     let back = rollout.goes_back
         || ["aborting", "aborted", "restoring", "restored"].contains(&rollout.state.as_str());
-    let way = if back { "way back " } else { "" };
+    let way = if back { "rollback " } else { "" };
     let mut parts = vec![format!(
         "{way}{} {} of {} steps",
         picture::bar(rollout.done, rollout.total, BAR),
@@ -128,36 +118,49 @@ fn progress(rollout: &RolloutView, moment: &Moment) -> Vec<String> {
     if matches!(rollout.state.as_str(), "running" | "aborting" | "restoring") && rollout.forecast > 0 {
         parts.push(format!("about {} left", span(rollout.forecast)));
     }
-    parts.push(match rollout.point_of_no_return {
-        Some(at) => format!("point of no return passed {}", moment.since(at)),
-        None if picture::is_over(rollout) => "point of no return never passed".to_owned(),
-        None => "point of no return not passed: abort undoes everything".to_owned(),
-    });
+    if !back && !picture::is_over(rollout) {
+        parts.push(match rollout.point_of_no_return {
+            Some(_) => "a rollback restores the backup".to_owned(),
+            None => "a rollback needs no restore".to_owned(),
+        });
+    }
     vec![parts.join("   ")]
 }
 
-/// Grants and what is owed.
-fn held(rollout: &RolloutView, moment: &Moment) -> Vec<String> {
+/// The failure screen after an empty line, if something is wrong.
+fn failure(view: &StatusView, moment: &Moment, paint: Paint) -> Vec<String> {
+    let lines = halt::lines(view, moment, paint, SHOWN);
+    (!lines.is_empty()).then(String::new).into_iter().chain(lines).collect()
+}
+
+/// Temporary changes, and with `verbose` the migration attempts.
+fn held(rollout: &RolloutView, moment: &Moment, verbose: bool) -> Vec<String> {
     let mut lines: Vec<String> = rollout
         .grant
         .iter()
+        .filter(|_| verbose)
         .map(|(database, g)| {
             let since = moment.since(g.since);
-            format!("{database}: grant {} held by {}, token {}, since {since}", g.state, g.member, g.token)
+            format!(
+                "{database}: migration attempt {} on {}, token {}, since {since}",
+                g.state, g.member, g.token
+            )
         })
         .collect();
+    let no_return = rollout.point_of_no_return.filter(|_| verbose);
+    lines.extend(no_return.map(|at| format!("point of no return passed {}", moment.since(at))));
     let (changed, open) = picture::owed(rollout);
-    if changed > 0 {
+    if open > 0 || (verbose && changed > 0) {
         let keys: Vec<&str> =
             rollout.owed.iter().filter(|o| o.state == "owed").map(|o| o.key.as_str()).collect();
-        let list = if keys.is_empty() { String::new() } else { format!(": {}", keys.join(", ")) };
-        lines.push(format!("owed {open} of {changed} changed settings{list}"));
+        let list = if keys.is_empty() || !verbose { String::new() } else { format!(": {}", keys.join(", ")) };
+        lines.push(format!("{open} of {changed} temporary changes left for Lockkeeper to revert{list}"));
     }
     lines
 }
 
 /// What a finished or halted rollout leaves to say, for the end of `--follow`.
-pub fn ending(view: &StatusView, moment: &Moment, paint: Paint) -> String {
+pub fn ending(view: &StatusView, moment: &Moment, paint: Paint, verbose: bool) -> String {
     let Some(rollout) = &view.rollout else { return String::new() };
     let mut text = head(view, moment, paint) + "\n" + &progress(rollout, moment).join("\n") + "\n";
     let mut table = Table::new(["MEMBER", "BALANCER", "SERVICE", "APP"]);
@@ -165,13 +168,9 @@ pub fn ending(view: &StatusView, moment: &Moment, paint: Paint) -> String {
         table.row([m.name, m.balancer.to_owned(), m.service.to_owned(), m.version]);
     }
     text.push_str(&table.text());
-    for line in held(rollout, moment) {
+    for line in held(rollout, moment, verbose) {
         text.push_str(&(line + "\n"));
     }
-    if !picture::is_over(rollout) {
-        for reason in rollout.why.iter().filter(|w| picture::is_persons(w)) {
-            text.push_str(&(why::one(reason, moment) + "\n"));
-        }
-    }
+    text.extend(failure(view, moment, paint).into_iter().map(|line| line + "\n"));
     text
 }

@@ -7,7 +7,11 @@ use super::{
 use lockkeeper_core::{
     plan::{Action, Plan, Step, Who},
     view::{RolloutView, StatusView, StepView},
+    wording::label,
 };
+
+/// The plain name of a kind of step.
+pub use lockkeeper_core::document::current_name as name;
 
 /// The step as the rollout records it, and, with the plan, what it would do.
 pub fn text(
@@ -16,16 +20,17 @@ pub fn text(
     step: &StepView,
     plan: Option<&Plan>,
     moment: &Moment,
+    verbose: bool,
 ) -> String {
-    let way = if step.undo { " (way back)" } else { "" };
+    let way = if step.undo { " (rollback)" } else { "" };
     let mut lines = vec![
-        format!("step {} of rollout {}{way}: {} {}", step.id, rollout.id, step.action, step.target),
+        format!("step {} of rollout {}{way}: {} {}", step.id, rollout.id, name(&step.action), step.target),
         format!("  does       {}", about(&step.action)),
-        format!("  stage      {}, {}", step.stage, phase(step)),
+        format!("  stage      {}, {}", label(&step.stage), phase(step)),
     ];
-    lines.push(format!("  state      {}", state(step, moment)));
+    lines.push(format!("  state      {}", state(step, moment, verbose)));
     if !step.text.is_empty() {
-        lines.push(format!("  says       {}", step.text));
+        lines.push(format!("  result     {}", step.text));
     }
     if let Some((began, ended)) = step.action_ms {
         lines.push(format!(
@@ -40,7 +45,7 @@ pub fn text(
     match plan.and_then(|p| p.every_step().find(|s| s.id.0 == step.id)) {
         Some(planned) => lines.extend(planned_lines(planned)),
         None => lines.push(
-            "  not known  who may do it, undo, deadlines and facts: they stand in the plan file (add --plan FILE)"
+            "  not known  who may do it, undo, deadlines and facts: they are in the plan file (add --plan FILE)"
                 .to_owned(),
         ),
     }
@@ -51,9 +56,15 @@ pub fn text(
 /// A step as its plan has it, without a rollout that would know what became of it.
 pub fn planned(plan: &Plan, step: &Step) -> String {
     let mut lines = vec![
-        format!("step {} of plan {}: {} {}", step.id, plan.hash.short(), step.action.kind(), step.target),
+        format!(
+            "step {} of plan {}: {} {}",
+            step.id,
+            plan.hash.short(),
+            name(step.action.kind().as_str()),
+            step.target
+        ),
         format!("  does       {}", about(&step.action.kind().to_string())),
-        format!("  stage      {}, {}", step.stage, when(step.phase)),
+        format!("  stage      {}, {}", label(&step.stage), when(step.phase)),
         "  state      planned: no rollout of this plan is shown by `lockkeeper status`".to_owned(),
     ];
     lines.extend(planned_lines(step));
@@ -73,19 +84,19 @@ fn when(phase: lockkeeper_core::plan::Phase) -> &'static str {
     }
 }
 
-fn state(step: &StepView, moment: &Moment) -> String {
+fn state(step: &StepView, moment: &Moment, verbose: bool) -> String {
     let mut text = step.state.clone();
     if let Some(member) = &step.member {
         text.push_str(&format!(", {member}"));
     }
-    if let Some(token) = &step.token {
+    if let Some(token) = step.token.as_ref().filter(|_| verbose) {
         text.push_str(&format!(", token {token}"));
     }
     if step.attempts > 1 {
         text.push_str(&format!(", try {}", step.attempts));
     }
     match (step.began, step.ended) {
-        (_, Some(ended)) => text.push_str(&format!(", settled {}", moment.since(ended))),
+        (_, Some(ended)) => text.push_str(&format!(", ended {}", moment.since(ended))),
         (Some(began), None) => text.push_str(&format!(", since {}", moment.since(began))),
         (None, None) => {}
     }
@@ -96,42 +107,69 @@ fn state(step: &StepView, moment: &Moment) -> String {
 fn planned_lines(step: &Step) -> Vec<String> {
     let who = match &step.who {
         Who::Member(m) => format!("the agent of {m}"),
-        Who::Executor => "the committed executor of the target".to_owned(),
-        Who::ExecutorNotHolder => "the committed executor of the target, never the grant's holder".to_owned(),
+        Who::Executor => "the agent assigned to the target".to_owned(),
+        Who::ExecutorNotHolder => "the agent assigned to the target, never the migrating node".to_owned(),
         Who::Holder(d) => format!("the member elected to upgrade {d}"),
     };
     let after = if step.after_text().is_empty() { "none".to_owned() } else { step.after_text() };
     let list = |items: Vec<String>| if items.is_empty() { "none".to_owned() } else { items.join(", ") };
     let mut lines = vec![
         format!("  who        {who}"),
-        format!("  undo       {}", if step.undo.is_empty() { "none" } else { &step.undo }),
+        format!("  undo       {}", label(if step.undo.is_empty() { "none" } else { &step.undo })),
         format!(
-            "  deadlines  told after {}, failed after {}; estimate {}",
+            "  deadlines  warning after {}, failed after {}; estimate {}",
             step.deadline.soft, step.deadline.hard, step.estimate
         ),
         format!("  after      {after}"),
         format!("  facts      {}", list(step.facts.clone())),
     ];
     if !step.about.is_empty() {
-        lines.push(format!("  about      {}", step.about));
+        lines.push(format!("  about      {}", label(&step.about)));
     }
     if let Some(serial) = &step.serial {
-        let who = if serial.together { "the upgrader, then all others," } else { "one member at a time" };
+        let who =
+            if serial.together { "the migrating node, then all others," } else { "one member at a time" };
         lines.push(format!("  serial     {who} through {:?}", serial.run));
     }
     if let Some(key) = &step.owes {
-        lines.push(format!("  owes       {key}"));
+        lines.push(format!("  changes    {key}"));
     }
     if let Some(key) = &step.settles {
-        lines.push(format!("  settles    {key}"));
+        lines.push(format!("  reverts    {key}"));
     }
     if step.irreversible {
-        lines.push("  no return  its assignment is the point of no return".to_owned());
+        lines.push("  no return  its start is the point of no return".to_owned());
     }
     if let Action::UpgradeDatabase(upgrade) = &step.action {
         lines.push(format!("  command    {}", upgrade.command.argv.join(" ")));
     }
     lines
+}
+
+/// A step as the subject of a sentence.
+pub fn title(step: &StepView) -> String {
+    let target = &step.target;
+    let (balancer, server) = target.split_once('/').unwrap_or(("", target));
+    match step.action.as_str() {
+        "upgrade-database" => format!("Migration of database \"{target}\""),
+        "backup" => format!("Backup of database \"{target}\""),
+        "prove-backup" => format!("Verifying the backup of \"{target}\""),
+        "restore-database" => format!("Restore of database \"{target}\""),
+        "prove-no-writers" => format!("Verifying that no client uses database \"{target}\""),
+        "shut-door" => format!("Locking clients out of database \"{target}\""),
+        "open-door" => format!("Unlocking database \"{target}\""),
+        "mint-credential" | "admit-holder" => format!("Creating the migration's login to \"{target}\""),
+        "close-grant" => format!("Removing the migration's login to \"{target}\""),
+        "stage-release" => format!("Copying the new release to {target}"),
+        "switch-release" => format!("Switching the release on {target}"),
+        "stop-service" => format!("Stopping the application on {target}"),
+        "start-service" => format!("Starting the application on {target}"),
+        "prove" => format!("Health check of {target}"),
+        "drain" => format!("Draining {server} in load balancer \"{balancer}\""),
+        "admit" => format!("Returning {server} to load balancer \"{balancer}\""),
+        "run" => format!("The command of stage \"{}\" for {target}", label(&step.stage)),
+        other => format!("Step \"{} {target}\"", name(other)),
+    }
 }
 
 /// What an action does, in a sentence; the words are those of plans and profiles.
@@ -143,34 +181,28 @@ pub fn about(action: &str) -> &'static str {
         "admit" => "puts the member back: wait until its checks pass, then ready",
         "stop-service" => "stops the application",
         "start-service" => "starts the application",
-        "prove-no-writers" => "proves by the session list that nobody can write to the database",
-        "backup" => "takes a backup set",
-        "prove-backup" => "tests the set: a dump is restored beside the database and compared",
-        "shut-door" => "keeps every principal out of the database",
-        "mint-credential" => "lets the elected member make its own secret and answer only a verifier",
-        "admit-holder" => "lets the grant's holder, and nobody else, into the database",
-        "upgrade-database" => "runs the one upgrade attempt this grant allows",
-        "close-grant" => "takes the holder's way into the database away and proves it",
-        "open-door" => "gives back the ways into the database that were taken",
-        "restore-database" => {
-            "puts the proven backup set in the database's place; the failed one is kept beside it"
-        }
-        "judge-schema" => {
-            "proves that the schema reads what the new version brings, so that nobody upgrades it again"
-        }
-        "maintenance-on" => {
-            "lets the balancer's maintenance server answer users, before anybody is taken out"
-        }
-        "maintenance-off" => "puts the maintenance server back to what it was, once one member is in again",
-        "change-setting" => "changes something around the application for as long as the rollout lasts",
-        "restore-setting" => "puts a setting back to what it was",
+        "prove-no-writers" => "verifies that no clients are connected to the database",
+        "backup" => "takes a backup",
+        "prove-backup" => "verifies the backup: a dump is restored into a scratch database and compared",
+        "shut-door" => "locks all clients out of the database",
+        "mint-credential" => "creates the password of a temporary login; it never leaves the migrating node",
+        "admit-holder" => "lets only the migrating node into the database",
+        "upgrade-database" => "runs the database migration once",
+        "close-grant" => "removes the temporary login and verifies that the migrating node is locked out",
+        "open-door" => "unlocks the database",
+        "restore-database" => "replaces the database with the verified backup; the failed database is kept",
+        "judge-schema" => "verifies that the schema has the new version, so that it is not migrated again",
+        "maintenance-on" => "sends users to the load balancer's maintenance page before members are drained",
+        "maintenance-off" => "turns the maintenance page off once a member is back in service",
+        "change-setting" => "changes a setting for the duration of the rollout",
+        "restore-setting" => "reverts a temporary change",
         "keep-setting" => "lets a changed setting stay as it is: it belonged to the old release",
         "clean-up" => {
-            "removes a directory that an earlier rollout made and nobody needs; what is no longer that stays"
+            "removes a directory left by an earlier rollout; one that now holds something else is kept"
         }
         "copy-files" => "copies the files that all members share into a new directory, once",
-        "prove" => "proves the member by probes that must hold for a while",
+        "prove" => "runs the member's health checks, which must keep passing for a while",
         "run" => "runs a command of the profile",
-        _ => "an action this build of the command line has no words for",
+        _ => "an action unknown to this version",
     }
 }

@@ -25,6 +25,15 @@ impl Table {
         self.rows.push(cells.into_iter().map(shown).collect());
     }
 
+    /// Removes a column.
+    pub fn hide(&mut self, heading: &str) {
+        let Some(at) = self.heading.iter().position(|name| *name == heading) else { return };
+        self.heading.remove(at);
+        for row in self.rows.iter_mut().filter(|row| at < row.len()) {
+            row.remove(at);
+        }
+    }
+
     /// The text, one line a row; the last column is not padded.
     pub fn text(&self) -> String {
         let heading: Vec<String> = self.heading.iter().map(|h| (*h).to_owned()).collect();

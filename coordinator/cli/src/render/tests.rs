@@ -1,8 +1,8 @@
 //! Golden texts of every view, made from fixed JSON at a fixed moment.
 
 use super::{
-    changes, doctor, failure, faults, history, locks, members, moment::Moment, owed, paint::Paint, status,
-    step, why,
+    changes, doctor, failure, faults, halt, history, impact, locks, members, moment::Moment, owed,
+    paint::Paint, status, step, why,
 };
 use crate::{error::CliError, out::Style};
 use jiff::tz::TimeZone;
@@ -30,37 +30,37 @@ macro_rules! shown {
 
 #[test]
 fn status_while_the_database_is_upgraded() {
-    insta::assert_snapshot!(status::text(&shown!("running"), &moment(), PLAIN));
+    insta::assert_snapshot!(status::text(&shown!("running"), &moment(), PLAIN, false));
 }
 
 #[test]
 fn status_halted_and_stale() {
-    insta::assert_snapshot!(status::text(&shown!("halted"), &moment(), PLAIN));
+    insta::assert_snapshot!(status::text(&shown!("halted"), &moment(), PLAIN, false));
 }
 
 #[test]
 fn status_before_anything() {
-    insta::assert_snapshot!(status::text(&shown!("idle"), &moment(), PLAIN));
+    insta::assert_snapshot!(status::text(&shown!("idle"), &moment(), PLAIN, false));
 }
 
 #[test]
 fn screen_while_the_database_is_upgraded() {
-    insta::assert_snapshot!(status::screen(&shown!("running"), &moment(), PLAIN).join("\n"));
+    insta::assert_snapshot!(status::screen(&shown!("running"), &moment(), PLAIN, false).join("\n"));
 }
 
 #[test]
 fn screen_halted() {
-    insta::assert_snapshot!(status::screen(&shown!("halted"), &moment(), PLAIN).join("\n"));
+    insta::assert_snapshot!(status::screen(&shown!("halted"), &moment(), PLAIN, false).join("\n"));
 }
 
 #[test]
 fn ending_completed() {
-    insta::assert_snapshot!(status::ending(&shown!("completed"), &moment(), PLAIN));
+    insta::assert_snapshot!(status::ending(&shown!("completed"), &moment(), PLAIN, false));
 }
 
 #[test]
 fn ending_halted() {
-    insta::assert_snapshot!(status::ending(&shown!("halted"), &moment(), PLAIN));
+    insta::assert_snapshot!(status::ending(&shown!("halted"), &moment(), PLAIN, false));
 }
 
 #[test]
@@ -95,22 +95,22 @@ fn owed_nothing() {
 
 #[test]
 fn locks_of_a_rollout() {
-    insta::assert_snapshot!(locks::text(&shown!("locks"), &moment()));
+    insta::assert_snapshot!(locks::text(&shown!("locks"), &moment(), false));
 }
 
 #[test]
 fn locks_none() {
-    insta::assert_snapshot!(locks::text(&shown!("no_locks"), &moment()));
+    insta::assert_snapshot!(locks::text(&shown!("no_locks"), &moment(), false));
 }
 
 #[test]
 fn history_in_lines() {
-    insta::assert_snapshot!(history::text(&shown!("history"), history::Detail::Line, &moment()));
+    insta::assert_snapshot!(history::text(&shown!("history"), history::Detail::Line, &moment(), false));
 }
 
 #[test]
 fn history_with_what_changed() {
-    insta::assert_snapshot!(history::text(&shown!("history"), history::Detail::Diff, &moment()));
+    insta::assert_snapshot!(history::text(&shown!("history"), history::Detail::Diff, &moment(), false));
 }
 
 #[test]
@@ -119,7 +119,7 @@ fn steps_explained() {
     let text = |view: &StatusView, number: u32| {
         let rollout = view.rollout.as_ref().unwrap();
         let found = rollout.steps.iter().find(|s| s.id == number).unwrap();
-        step::text(view, rollout, found, None, &moment())
+        step::text(view, rollout, found, None, &moment(), false)
     };
     insta::assert_snapshot!([text(&running, 4), text(&running, 17), text(&halted, 12)].join("\n"));
 }
@@ -131,7 +131,7 @@ fn changes_from_the_start_to_the_end() {
     let mut text = String::new();
     let mut last = None;
     for view in &views {
-        text.push_str(&changes::lines(last, view).join("\n"));
+        text.push_str(&changes::lines(last, view, false).join("\n"));
         text.push_str("\n--\n");
         last = Some(view);
     }
@@ -141,13 +141,13 @@ fn changes_from_the_start_to_the_end() {
 #[test]
 fn the_same_view_again_changes_nothing() {
     let view: StatusView = shown!("running");
-    assert_eq!(changes::lines(Some(&view), &view), Vec::<String>::new());
+    assert_eq!(changes::lines(Some(&view), &view, false), Vec::<String>::new());
 }
 
 #[test]
 fn every_action_has_words() {
     for kind in lockkeeper_core::plan::ActionKind::ALL {
-        assert!(!step::about(kind.as_str()).contains("no words"), "{kind} has no words");
+        assert!(!step::about(kind.as_str()).contains("unknown to this version"), "{kind} has no words");
     }
 }
 
@@ -180,7 +180,7 @@ fn errors_and_rejections() {
             code: Some("LK3027".into()),
             text: "bob has the role viewer; this call needs approver or admin".into(),
         },
-        CliError::Read { path: "night.plan".into(), source: std::io::ErrorKind::NotFound.into() },
+        CliError::Read { path: "upgrade.plan".into(), source: std::io::ErrorKind::NotFound.into() },
         CliError::NeedsYes,
     ];
     let mut texts: Vec<String> = errors.iter().map(|e| failure::error(e, PLAIN)).collect();
@@ -200,15 +200,15 @@ fn faults_are_drawn_on_a_terminal_and_plain_elsewhere() {
 
 #[test]
 fn colours_only_underline_the_words() {
-    let coloured = status::text(&shown!("halted"), &moment(), Paint(true));
+    let coloured = status::text(&shown!("halted"), &moment(), Paint(true), false);
     let stripped = coloured.replace("\u{1b}[1;31m", "").replace("\u{1b}[0m", "");
     assert_ne!(coloured, stripped);
-    assert_eq!(stripped, status::text(&shown!("halted"), &moment(), PLAIN));
+    assert_eq!(stripped, status::text(&shown!("halted"), &moment(), PLAIN, false));
 }
 
 #[test]
 fn locks_of_other_tools() {
-    insta::assert_snapshot!(locks::text(&shown!("foreign_locks"), &moment()));
+    insta::assert_snapshot!(locks::text(&shown!("foreign_locks"), &moment(), false));
 }
 
 #[test]
@@ -219,4 +219,51 @@ fn doctor_with_findings() {
 #[test]
 fn doctor_with_nothing_wrong() {
     insta::assert_snapshot!(doctor::text(&shown!("doctor_well"), &moment()));
+}
+
+#[test]
+fn tokens_and_assignments_need_verbose() {
+    let (before, running): (StatusView, StatusView) = (shown!("before"), shown!("running"));
+    for verbose in [false, true] {
+        for text in [
+            status::text(&running, &moment(), PLAIN, verbose),
+            changes::lines(Some(&before), &running, verbose).join("\n"),
+            locks::text(&shown!("locks"), &moment(), verbose),
+        ] {
+            assert_eq!(text.contains("(1, 4711)"), verbose, "{text}");
+        }
+    }
+}
+
+#[test]
+fn a_long_step_gets_a_few_progress_lines() {
+    let mut view: StatusView = shown!("running");
+    let mut lines = Vec::new();
+    for _ in 0..1_200 {
+        let before = view.clone();
+        view.stamp.as_of += 1_000;
+        lines.extend(changes::lines(Some(&before), &view, false));
+    }
+    assert_eq!(lines.len(), 8, "{lines:#?}");
+    assert!(lines.iter().all(|line| line.starts_with("step 12 ")), "{lines:#?}");
+}
+
+#[test]
+fn a_database_is_called_unmodified_only_when_that_was_determined() {
+    use lockkeeper_core::rollout::command::Verdict;
+    let mut view: StatusView = shown!("halted");
+    for verdict in [None, Some(Verdict::Untouched), Some(Verdict::Touched), Some(Verdict::Finished)] {
+        view.rollout.as_mut().unwrap().grant.get_mut("main").unwrap().verdict = verdict;
+        let text = halt::lines(&view, &moment(), PLAIN, 3).join("\n");
+        assert_eq!(text.contains("was not modified"), verdict == Some(Verdict::Untouched), "{text}");
+    }
+}
+
+#[test]
+fn silent_members_do_not_count_as_serving() {
+    let mut view: StatusView = shown!("completed");
+    let users = |view: &StatusView| impact::users(view, view.rollout.as_ref().unwrap(), &moment());
+    assert!(users(&view).contains("is up"), "{}", users(&view));
+    view.members.iter_mut().for_each(|member| member.last_seen = Some(60_000));
+    assert!(users(&view).contains("may be down"), "{}", users(&view));
 }

@@ -23,7 +23,7 @@ pub fn text(tried: &Tried, paint: Paint) -> String {
         text.extend(tried.earlier.iter().map(|(database, trial)| one(database, trial, paint)));
     }
     if tried.trials.is_empty() {
-        text.push_str("no upgrade was tried yet: lockkeeper trial --to VERSION\n");
+        text.push_str("no trial has run yet: lockkeeper trial --to VERSION\n");
     }
     if !tried.in_the_way.is_empty() {
         text.push_str("\nwhat would stop the rollout now:\n");

@@ -57,7 +57,7 @@ fn credentials(view: &TrustView, moment: &Moment) -> String {
 pub fn authority(view: &TrustView, moment: &Moment) -> String {
     let mut text = String::new();
     if view.authorities.is_empty() {
-        text.push_str("authority: the one of init; it was never rolled over\n");
+        text.push_str("authority: the original one; it was never rotated\n");
     }
     for authority in &view.authorities {
         text.push_str(&format!(
@@ -67,15 +67,15 @@ pub fn authority(view: &TrustView, moment: &Moment) -> String {
         ));
     }
     match &view.roll_over {
-        None => text.push_str("roll-over: none\n"),
+        None => text.push_str("rotation: none\n"),
         Some(roll) => {
-            text.push_str(&format!("roll-over to {}, begun by {}\n", roll.root, roll.by));
+            text.push_str(&format!("rotation to {}, begun by {}\n", roll.root, roll.by));
             let waits = match (roll.waits_for.is_empty(), roll.stage.as_str()) {
                 (false, _) => format!("waits for {}", roll.waits_for.join(", ")),
                 (true, "overlap") => {
                     "every agent has moved; lockkeeper ca finish drops the old root".to_owned()
                 }
-                (true, _) => "every agent is through".to_owned(),
+                (true, _) => "every agent has finished".to_owned(),
             };
             text.push_str(&format!("stage {}, since {}: {waits}\n", roll.stage, moment.since(roll.since)));
         }

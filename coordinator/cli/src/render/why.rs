@@ -1,6 +1,6 @@
 //! `status --why`: what waits, since when, who can end it, and how.
 
-use super::{moment::Moment, paint::Paint, picture, source};
+use super::{halt, moment::Moment, paint::Paint, picture, source};
 use lockkeeper_core::{
     rollout::{Why, advice::Advice, why::Owner},
     view::StatusView,
@@ -10,9 +10,9 @@ use lockkeeper_core::{
 pub fn text(view: &StatusView, moment: &Moment, paint: Paint) -> String {
     let mut lines = Vec::new();
     match &view.rollout {
-        None => lines.push("nothing waits: there is no rollout".to_owned()),
+        None => lines.push("nothing is waiting: there is no rollout".to_owned()),
         Some(rollout) if picture::is_over(rollout) => {
-            lines.push(format!("nothing waits: rollout {} is {}", rollout.id, rollout.state));
+            lines.push(format!("nothing is waiting: rollout {} is {}", rollout.id, rollout.state));
         }
         Some(rollout) => {
             let word = paint.state(&rollout.state, &rollout.state.to_uppercase());
@@ -20,16 +20,25 @@ pub fn text(view: &StatusView, moment: &Moment, paint: Paint) -> String {
             let steps = format!("{} of {} steps{of} done", rollout.done, rollout.total);
             lines
                 .push(format!("{word}: rollout {}, {} -> {}, {steps}", rollout.id, rollout.from, rollout.to));
-            let (turns, told): (Vec<&Why>, Vec<&Why>) =
-                rollout.why.iter().partition(|why| picture::waits_its_turn(why));
+            lines.extend(halt::lines(view, moment, paint, usize::MAX));
+            let (turns, told): (Vec<&Why>, Vec<&Why>) = rollout
+                .why
+                .iter()
+                .filter(|why| !halt::covers(rollout, why))
+                .partition(|why| picture::waits_its_turn(why));
+            if !told.is_empty() || !turns.is_empty() {
+                lines.push("\nIn progress or queued:".to_owned());
+            }
             lines.extend(told.into_iter().map(|why| one(why, moment)));
             lines.extend(in_line(&turns));
             if rollout.why.is_empty() {
-                lines.push("  nothing waits".to_owned());
+                lines.push("  nothing is waiting".to_owned());
             }
             let (_, open) = picture::owed(rollout);
             if open > 0 {
-                lines.push(format!("  owed: {open}, see lockkeeper owed"));
+                lines.push(format!(
+                    "{open} temporary changes left for Lockkeeper to revert; see lockkeeper changes"
+                ));
             }
         }
     }
@@ -51,9 +60,9 @@ fn in_line(turns: &[&Why]) -> Option<String> {
 }
 
 /// One reason.
-pub fn one(why: &Why, moment: &Moment) -> String {
+fn one(why: &Why, moment: &Moment) -> String {
     let who = match &why.owner {
-        Owner::Person => "a person".to_owned(),
+        Owner::Person => "an operator".to_owned(),
         Owner::Agent(name) => format!("the agent of {name}"),
         Owner::Rollout => "the rollout itself".to_owned(),
     };
@@ -73,7 +82,7 @@ pub fn one(why: &Why, moment: &Moment) -> String {
         .filter(|first| first.command == best)
         .map(|first| format!("   ({})", first.effect));
     format!(
-        "  {}\n     {}: {}\n     since {}   who: {who}   then: {best}{}{}",
+        "  {}\n     {}: {}\n     since {}   waiting for: {who}   then: {best}{}{}",
         why.subject,
         why.code,
         why.text,
@@ -89,7 +98,7 @@ fn failing(view: &StatusView) -> Vec<String> {
     let mut lines: Vec<String> = members
         .filter_map(|member| {
             let health = member.health.as_ref().filter(|health| health.state.is_failure())?;
-            Some(format!("  {} did not serve {} ago: {}", member.name, health.age, health.text))
+            Some(format!("  {} failed its health check {} ago: {}", member.name, health.age, health.text))
         })
         .collect();
     if !lines.is_empty() {

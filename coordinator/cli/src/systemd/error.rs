@@ -6,7 +6,7 @@ use std::path::PathBuf;
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum UnitError {
     /// Another program starts the services of this machine.
-    #[error("systemd does not run this machine")]
+    #[error("this machine does not run systemd")]
     NoSystemd,
     /// There is no such unit, or none that can start.
     #[error("systemd has no unit {unit} that could start: it is {load}")]
@@ -17,7 +17,7 @@ pub enum UnitError {
         load: String,
     },
     /// A file that is not ours.
-    #[error("{} holds settings for {unit} that are not of `lockkeeper guard enable`, and stays as it is", path.display())]
+    #[error("{} holds settings for {unit} that `lockkeeper guard enable` did not write; it was not changed", path.display())]
     Foreign {
         /// The file.
         path: PathBuf,
@@ -25,7 +25,7 @@ pub enum UnitError {
         unit: String,
     },
     /// A file that is read after ours takes the guard away.
-    #[error("the boot guard is written, but does not stand before {unit}: {} has an empty ExecStartPre= or ExecCondition=", path.display())]
+    #[error("the boot guard is written, but does not run before {unit}: {} has an empty ExecStartPre= or ExecCondition=", path.display())]
     Emptied {
         /// The file.
         path: PathBuf,
@@ -41,7 +41,7 @@ pub enum UnitError {
         text: String,
     },
     /// One that cannot run the guard with full rights.
-    #[error("this is systemd {version}; from {needed} on it can run the guard with the rights it needs")]
+    #[error("this is systemd {version}; the boot guard needs {needed} or newer")]
     Old {
         /// Its version.
         version: u32,
@@ -49,7 +49,7 @@ pub enum UnitError {
         needed: u32,
     },
     /// A path that would need quotes.
-    #[error("{path:?} cannot stand in a unit as it is")]
+    #[error("{path:?} cannot be used in a unit file")]
     OddPath {
         /// Which.
         path: String,

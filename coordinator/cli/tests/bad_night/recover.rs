@@ -141,8 +141,8 @@ fn two_of_three_are_destroyed_in_the_migration_and_recover_finishes_it() {
     killed_on_its_way(&demo, &survivor, &[&base[..], &["--survivors", &survivor]].concat());
     let done = with(&["--survivors", &survivor]);
     assert!(done.status.success(), "{}", text(&done));
-    assert!(text(&done).contains("an earlier run made generation 2"), "{}", text(&done));
-    assert!(text(&done).contains("generation 2 is founded"), "{}", text(&done));
+    assert!(text(&done).contains("an earlier run created generation 2"), "{}", text(&done));
+    assert!(text(&done).contains("generation 2 was created"), "{}", text(&done));
     let sheet: Value = serde_json::from_slice(&show(&demo.data(&survivor), &["--json"]).stdout).unwrap();
     assert_eq!(sheet["source"]["generation"], 2, "{sheet:#}");
     assert!(!sheet["rollout"]["owed"].as_array().unwrap().is_empty(), "owed stays owed: {sheet:#}");

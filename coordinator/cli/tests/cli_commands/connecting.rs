@@ -123,11 +123,11 @@ async fn applying_a_cluster_file_teaches_the_context_its_addresses() {
     let context = path.to_str().unwrap();
     bed.write("cluster.toml", SAMPLE);
     let ran = bed.run_plain(&["cluster", "apply", "cluster.toml", "--context", context]).await.ends(0);
-    assert!(ran.err.contains("your context knows"), "{}", ran.err);
+    assert!(ran.err.contains("added to your context"), "{}", ran.err);
     let known = lockkeeper_coordinator::pki::OperatorContext::read(&path).unwrap().addresses;
     assert_eq!(known[0], address, "the one that works stays first");
     assert_eq!(known.len(), 5);
     // Nothing new the second time, and it still works.
     let again = bed.run_plain(&["cluster", "apply", "cluster.toml", "--context", context]).await.ends(0);
-    assert!(!again.err.contains("your context knows"), "{}", again.err);
+    assert!(!again.err.contains("added to your context"), "{}", again.err);
 }

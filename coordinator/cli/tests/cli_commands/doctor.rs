@@ -106,12 +106,12 @@ async fn a_foreign_lock_is_shown_explained_and_blocks_until_it_is_gone() {
     assert_eq!(found[0], ("agent".into(), "LK7004".into()), "{found:?}");
     assert_eq!(alone["source"], "n1");
     let unseen = alone["unseen"].to_string();
-    for what in ["whether a quorum is there", "n1: its agent was not asked", "database main"] {
+    for what in ["whether there is a quorum", "n1: its agent was not asked", "database main"] {
         assert!(unseen.contains(what), "{what}: {unseen}");
     }
     let text = bed.run_plain(&["doctor", "--data", "n1"]).await.ends(3).out;
     assert!(
-        text.contains("not looked at:")
+        text.contains("not checked:")
             && text.contains("-> systemctl status lockkeeper")
             && text.contains("STALE"),
         "{text}"
@@ -130,7 +130,7 @@ async fn the_worst_finding_decides_the_exit_code() {
         view["unseen"] = json!([]);
         agent.set(|s| drop(s.views.insert("doctor", view.to_string())));
         assert_eq!(bed.run(&["doctor", "--json"]).await.ends(code).json(), view);
-        assert!(bed.run(&["doctor"]).await.ends(code).out.contains("source: n1, it leads"));
+        assert!(bed.run(&["doctor"]).await.ends(code).out.contains("source: n1, the leader"));
     }
 }
 

@@ -17,9 +17,9 @@ async fn a_rollout_is_followed_in_lines_to_its_end() {
     let first = until(&mut out, "outage begins").await;
     assert!(first.contains("2026-11-21T14:14:08+00:00  rollout 4650 20.6.1 -> 26.5.0"), "{first}");
     agent.status.send_replace(RUNNING.to_owned());
-    until(&mut out, "step 12 upgrade-database main given to n2, token (1, 4711)").await;
+    until(&mut out, "step 12 upgrade-database main started on n2").await;
     agent.status.send_replace(COMPLETED.to_owned());
-    let last = until(&mut out, "n3      in        proven").await;
+    let last = until(&mut out, "n3      in        healthy").await;
     assert!(last.contains("rollout completed") && last.contains("outage ends after 31 s"), "{last}");
     ended(child).await.ends(0);
 }
@@ -32,8 +32,8 @@ async fn a_halt_ends_with_5_and_says_why_and_what_to_do() {
     let mut out = child.stdout.take().unwrap();
     until(&mut out, "rollout 4650").await;
     agent.status.send_replace(HALTED.to_owned());
-    let said = until(&mut out, "then: lockkeeper retry 12").await;
-    assert!(said.contains("FAILED at n2: LK5402") && said.contains("rollout halted"), "{said}");
+    let said = until(&mut out, "  lockkeeper retry 12").await;
+    assert!(said.contains("FAILED on n2: LK5402") && said.contains("rollout halted"), "{said}");
     ended(child).await.ends(5);
 }
 
@@ -63,7 +63,7 @@ async fn ctrl_c_ends_the_watching_only() {
     let ran = ended(child).await.ends(130);
     assert!(
         ran.err.contains(
-            "rollout 4650 goes on; attach again with: lockkeeper --socket agent.sock status --watch"
+            "rollout 4650 continues; attach again with: lockkeeper --socket agent.sock status --watch"
         ),
         "{}",
         ran.err
@@ -115,13 +115,13 @@ async fn when_its_agent_dies_another_one_is_asked_and_it_is_said() {
     let mut child = bed.command(&words).spawn().unwrap();
     let (mut out, mut err) = (child.stdout.take().unwrap(), child.stderr.take().unwrap());
     // The last line of the first view.
-    until(&mut out, "main/login report restored").await;
+    until(&mut out, "outage begins").await;
     drop(first);
     let note = until(&mut err, "asking another").await;
     assert!(note.contains(&address), "{note}");
     second.status.send_replace(view(COMPLETED));
     let said = until(&mut out, "COMPLETED").await;
-    assert!(!said.contains("given to n2"), "what was shown is shown again: {said}");
+    assert!(!said.contains("started on n2"), "what was shown is shown again: {said}");
     ended(child).await.ends(0);
 }
 
@@ -136,7 +136,7 @@ async fn an_agent_that_hears_no_quorum_is_left_for_one_that_does() {
     let words = ["--context", context.to_str().unwrap(), "status", "--watch"];
     let mut child = bed.command(&words).spawn().unwrap();
     let (mut out, mut err) = (child.stdout.take().unwrap(), child.stderr.take().unwrap());
-    until(&mut err, "n1 hears no quorum; asking another").await;
+    until(&mut err, "n1 has no quorum; asking another").await;
     second.status.send_replace(nowhere(COMPLETED));
     until(&mut out, "COMPLETED").await;
     ended(child).await.ends(0);

@@ -73,7 +73,7 @@ async fn the_profile_of_the_guide_is_in_order() {
     let bed = Bed::new();
     bed.write("mine.toml", PROFILE);
     let ran = bed.run_plain(&["profile", "check", "mine.toml"]).await.ends(0);
-    assert!(ran.err.starts_with("profile kinto-first-start is in order"), "{}", ran.err);
+    assert!(ran.err.starts_with("profile kinto-first-start is valid"), "{}", ran.err);
     let (cluster, _) = SAMPLE.split_once("[parameters]").unwrap();
     let cluster = cluster.replace("\"generic\"", "\"kinto-first-start\"");
     bed.write("cluster.toml", &format!("{cluster}[parameters]\nroot = \"/srv/kinto\"\n"));
@@ -128,7 +128,7 @@ async fn codes_are_explained_from_the_binary() {
 async fn a_code_is_explained_as_json_by_its_own_name() {
     let bed = Bed::new();
     let json = bed.run_plain(&["explain", "Forgotten-Node", "--json"]).await.ends(0);
-    let title = "forgotten-node: somebody still uses the database";
+    let title = "forgotten-node: an unknown client is connected to the database";
     let begin =
         format!("{{\n  \"code\": \"LK5202\",\n  \"title\": \"{title}\",\n  \"text\": \"**Meaning.** ");
     assert!(json.out.starts_with(&begin), "{}", json.out);

@@ -24,7 +24,7 @@ async fn every_view_is_json_as_it_came_or_text_with_its_source() {
         assert_eq!(json.json(), serde_json::from_str::<Value>(view).unwrap(), "{command}");
         assert_eq!(json.err, "", "{command}");
         let text = bed.run(&[command]).await.ends(0);
-        assert!(text.out.contains("source: n1, it leads, term 3"), "{command}: {}", text.out);
+        assert!(text.out.contains("source: n1, the leader, term 3"), "{command}: {}", text.out);
         assert_eq!(text.err, "", "{command}");
         assert!(!text.out.contains('\u{1b}'), "{command} colours a pipe");
     }
@@ -37,7 +37,7 @@ async fn status_tells_what_waits_and_marks_what_is_stale() {
     let status = bed.run(&["status"]).await.ends(0);
     assert!(status.out.contains("HALTED") && status.out.contains("STALE"), "{}", status.out);
     let why = bed.run(&["status", "--why"]).await.ends(0);
-    assert!(why.out.contains("then: lockkeeper retry 12"), "{}", why.out);
+    assert!(why.out.contains("  lockkeeper retry 12"), "{}", why.out);
 }
 
 #[tokio::test]

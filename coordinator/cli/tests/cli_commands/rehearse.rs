@@ -24,7 +24,7 @@ async fn only_isolated_clones_of_a_group_of_their_own_are_measured() {
     assert!(refused.err.contains("error[LK7023]") && refused.err.contains("production's"), "{}", refused.err);
     belongs_to("clones");
     let refused = bed.run_plain(&rehearse).await.ends(3);
-    assert!(refused.err.contains("not proven to be isolated: "), "{}", refused.err);
+    assert!(refused.err.contains("not verified to be isolated: "), "{}", refused.err);
 
     let proven = "\"isolated\": true, \"isolation_proven\": true";
     agent.status.send_replace(COMPLETED.replace("\"isolated\": false", proven));
@@ -36,7 +36,7 @@ async fn only_isolated_clones_of_a_group_of_their_own_are_measured() {
     // Proven when it began, and open when it was measured.
     agent.set(|s| s.later = Some(COMPLETED.to_owned()));
     let refused = bed.run_plain(&rehearse).await.ends(3);
-    assert!(refused.err.contains("not proven to be isolated: "), "{}", refused.err);
+    assert!(refused.err.contains("not verified to be isolated: "), "{}", refused.err);
     assert!(agent.asked().iter().any(|call| call == "history"), "it had begun");
     assert!(!bed.path("night.timings").exists(), "no forecast comes of it");
     agent.set(|s| s.later = None);

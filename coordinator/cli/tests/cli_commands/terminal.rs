@@ -32,7 +32,7 @@ fn on_terminal(bed: &Bed, words: &str, no_color: bool) -> Child {
 }
 
 /// Answers a question once it was asked.
-async fn answered(bed: &Bed, words: &str, question: &str, answer: &str) -> Ran {
+pub async fn answered(bed: &Bed, words: &str, question: &str, answer: &str) -> Ran {
     let mut child = on_terminal(bed, words, true);
     let mut out = child.stdout.take().unwrap();
     let asked = until(&mut out, question).await;
@@ -66,10 +66,10 @@ async fn watching_redraws_and_leaves_the_end_behind() {
     let agent = bed.agent(RUNNING);
     let mut child = on_terminal(&bed, "status --watch", true);
     let mut out = child.stdout.take().unwrap();
-    let drawn = until(&mut out, "upgrade-database main").await;
+    let drawn = until(&mut out, "(main)").await;
     assert!(drawn.contains("[##########----------] 11 of 22 steps"), "{drawn}");
     agent.status.send_replace(COMPLETED.to_owned());
-    let last = until(&mut out, "owed 0 of 5 changed settings\r\n").await;
+    let last = until(&mut out, "MEMBER  BALANCER").await;
     // The cursor went up to draw over what was there.
     assert!((drawn + &last).contains("A\r\u{1b}[2K"), "{last}");
     ended(child).await.ends(0);

@@ -4,7 +4,7 @@ use crate::bed::{Bed, IDLE};
 use lockkeeper_proto::pb::OperatorTrialReply;
 
 /// What an agent knows of a trial, with how it ended.
-fn known(part: &str, end: Option<&str>, in_the_way: &str) -> OperatorTrialReply {
+pub fn known(part: &str, end: Option<&str>, in_the_way: &str) -> OperatorTrialReply {
     let end = end.map_or(String::new(), |verdict| {
         format!(r#", "end": {{"at": 1795212372000, "verdict": "{verdict}", "told": "schema 23 -> 26"}}"#)
     });

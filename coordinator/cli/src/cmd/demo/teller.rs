@@ -63,13 +63,13 @@ impl Say for Teller {
 
     fn rollout(&self, before: Option<&StatusView>, now: &StatusView) {
         if self.wants_lines() {
-            for line in changes::lines(before, now).iter().filter(|line| !line.contains(" given to ")) {
+            for line in changes::lines(before, now, false) {
                 // Evidence may have several lines; the first says what was done.
                 self.line(&format!("  {}", line.lines().next().unwrap_or_default()));
             }
         } else {
             let moment = Moment::system();
-            self.live(&status::screen(now, &moment.at(now.stamp.as_of), Paint(false)));
+            self.live(&status::screen(now, &moment.at(now.stamp.as_of), Paint(false), false));
         }
     }
 

@@ -58,13 +58,13 @@ fn a_guard_is_put_there_once_and_taken_away() {
     let host = host(UNIT);
     host.install("/usr/bin/lockkeeper");
     let said = enable(&host.systemd, "app.service", &by("/usr/bin/lockkeeper")).unwrap();
-    assert!(said.contains("stands before each start of app.service"), "{said}");
+    assert!(said.contains("runs before each start of app.service"), "{said}");
     let text = fs::read_to_string(host.file()).unwrap();
     assert!(text.contains("[ ! -x /usr/bin/lockkeeper ] || exec /usr/bin/lockkeeper agent guard"), "{text}");
     assert_eq!(fs::metadata(host.file()).unwrap().permissions().mode() & 0o777, 0o644);
     assert_eq!(host.asked(), "daemon-reload\n");
     let again = enable(&host.systemd, "app.service", &by("/usr/bin/lockkeeper")).unwrap();
-    assert!(again.contains("stands already"), "{again}");
+    assert!(again.contains("already runs"), "{again}");
     assert_eq!(host.asked(), "daemon-reload\n", "nothing had changed");
     let there = standing(&host.systemd);
     assert_eq!((there.len(), there[0].unit.as_str(), there[0].works), (1, "app.service", true));
@@ -73,7 +73,7 @@ fn a_guard_is_put_there_once_and_taken_away() {
     assert_eq!(host.asked(), "daemon-reload\ndaemon-reload\n");
     assert!(standing(&host.systemd).is_empty());
     let said = disable(&host.systemd, "app.service").unwrap();
-    assert_eq!(said, "no boot guard stands before app.service");
+    assert_eq!(said, "no boot guard runs before app.service");
 }
 
 #[test]

@@ -29,7 +29,7 @@ pub(super) async fn run(command: Command) -> Result<Exit, CliError> {
             let key = key(&unit).await?;
             guard_service::install(&config).map_err(managed)?;
             services::set_depends_on(&key, NAME, true)?;
-            out::say(&format!("the boot guard stands before each start of {key}"));
+            out::say(&format!("the boot guard runs before each start of {key}"));
         }
         Command::Disable { unit } => {
             let key = key(&unit).await?;
@@ -37,7 +37,7 @@ pub(super) async fn run(command: Command) -> Result<Exit, CliError> {
             if standing().is_empty() && services::key(NAME).await?.is_some() {
                 service::remove(NAME).map_err(managed)?;
             }
-            out::say(&format!("no boot guard stands before {key}"));
+            out::say(&format!("no boot guard runs before {key}"));
         }
         Command::Show { json } => return show(&standing(), json),
     }

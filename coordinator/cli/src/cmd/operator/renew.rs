@@ -10,10 +10,10 @@ use crate::{
 use lockkeeper_core::{ids::ActorName, view::TrustView};
 use lockkeeper_proto::client::operator::{OperatorClient, ViewKind};
 
-/// Let people whose certificates have expired in again.
+/// Allow people to renew expired certificates.
 ///
-/// Each person's next command then fetches a new certificate for the key that they have, so no files are handed over. If all
-/// admins are locked out, run this as root on any node.
+/// Each person's next command then fetches a new certificate for the key that they have, so no files are
+/// handed over. If all admins are locked out, run this as root on any node.
 #[derive(Debug, clap::Args)]
 #[command(after_long_help = HELP)]
 pub struct Args {
@@ -26,8 +26,8 @@ pub struct Args {
 }
 
 const HELP: &str = "\
-Changes: a permission in the log to renew each person's newest certificate once. It lasts 14 days, counted from the
-  certificate's end if that is later. Needs the role admin.
+Changes: a permission in the log to renew each person's newest certificate once. It lasts 14 days,
+  counted from the certificate's end if that is later. Needs the role admin.
 Ctrl-C: it may or may not have been committed; repeating it is harmless.
 Exit codes: 0 permitted; 1 error; 4 rejected.
 Example:

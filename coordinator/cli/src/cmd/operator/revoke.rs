@@ -13,17 +13,18 @@ use lockkeeper_core::{
 };
 use lockkeeper_proto::client::operator::{OperatorClient, TrustChange, ViewKind};
 
-/// Revoke a person for ever, or a single certificate or console link.
+/// Revoke a person permanently, or a single certificate or console link.
 ///
-/// All agents refuse it at once, also on open connections, and approvals given with it no longer count. A revoked name is not
-/// given out again: a name in the audit is one person.
+/// All agents refuse it at once, also on open connections, and approvals given with it no longer count. A
+/// revoked name cannot be reused: a name in the audit is one person.
 #[derive(Debug, clap::Args)]
 #[command(after_long_help = HELP)]
 pub struct Args {
     /// The person's name; or uid:N, for the links that this user made on a node.
     #[arg(value_parser = holder)]
     name: String,
-    /// Only this certificate or link, from `operator list`. With a certificate end the links that were made with it.
+    /// Only this certificate or link, from `operator list`. Revoking a certificate also revokes the links
+    /// made with it.
     #[arg(long, value_parser = credential_id)]
     id: Option<String>,
     /// Only the person's console links.
@@ -32,15 +33,15 @@ pub struct Args {
     /// The id is not listed, such as the serial number of a certificate that 0.2.0 issued.
     #[arg(long, requires = "id")]
     unlisted: bool,
-    /// Why; it stands in the audit.
+    /// The reason; recorded in the audit log.
     #[arg(long)]
     reason: String,
 }
 
 const HELP: &str = "\
-Changes: the revocation list in the replicated log. Needs the role admin, except for your own certificates and links.
-  Revoking twice is the same as once.
-Ctrl-C: it may or may not have been committed; look with `lockkeeper operator list`.
+Changes: the revocation list in the replicated log. Needs the role admin, except for your own
+  certificates and links. Revoking twice is the same as once.
+Ctrl-C: it may or may not have been committed; check with `lockkeeper operator list`.
 Exit codes: 0 revoked; 1 error (LK7025: no such certificate or link); 4 rejected.
 Example:
   lockkeeper operator revoke eve --reason 'left the company'

@@ -134,7 +134,7 @@ pub async fn tokens(
 /// Waits until the group hears all of its agents, and asks what is wrong.
 pub async fn check(home: &Host, agents: usize) -> Result<DoctorView, SetupError> {
     let mut calls = Calls::default();
-    calls.add(&format!("gathered {agents}"), "hear every agent");
+    calls.add(&format!("gathered {agents}"), "reach every agent");
     calls.add("diagnosis", "ask for a diagnosis");
     look::view(home, &calls.run(home).await?, "doctor")
 }

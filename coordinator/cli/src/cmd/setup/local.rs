@@ -137,11 +137,11 @@ impl Local {
             return None;
         }
         match &self.release {
-            Release::Package(kind, _) if !found.takes.iter().any(|takes| takes == kind) => Some(format!(
-                "it does not take packages of the kind .{kind}: give --package one that it takes"
-            )),
+            Release::Package(kind, _) if !found.takes.iter().any(|takes| takes == kind) => {
+                Some(format!("it cannot install .{kind} packages: pass a suitable one with --package"))
+            }
             Release::Program(_) if found.machine != std::env::consts::ARCH => Some(format!(
-                "it is {}, and this program is for {}: give --package one for it",
+                "it is {}, and this program is for {}: pass a suitable package with --package",
                 found.machine,
                 std::env::consts::ARCH
             )),
@@ -165,7 +165,7 @@ impl Local {
         for (_, content) in files.iter().filter(|(name, _)| *name == root) {
             put(host, &self.root, content, Existing::Keep)?;
         }
-        out::say(&format!("root key    {}: keep it away from this machine", self.root.display()));
+        out::say(&format!("root key    {}: move it off this machine", self.root.display()));
         Ok(())
     }
 
@@ -173,7 +173,7 @@ impl Local {
     pub fn free_for(&self, host: &Host, person: &ActorName) -> Result<(), SetupError> {
         let path = OperatorContext::path(Path::new(person.as_str()), &self.wanted.hosts.cluster);
         if path.exists() && cluster_of(&path, person).is_none() {
-            let said = format!("{} is there already and holds something else", path.display());
+            let said = format!("{} already exists with different content", path.display());
             return Err(
                 SetupError::new(host, &format!("fetch the certificate of {person}"), &said).code("LK7009")
             );
@@ -229,7 +229,7 @@ fn read_package(path: &Path) -> Result<Release, CliError> {
         Some("deb") => "deb",
         Some("rpm") => "rpm",
         _ => {
-            let text = format!("{}: a package is called .deb or .rpm", path.display());
+            let text = format!("{}: the package must be a .deb or .rpm file", path.display());
             return Err(CliError::Setup { code: "LK7305", text });
         }
     };

@@ -29,7 +29,7 @@ pub struct Found {
 pub async fn host(host: &Host) -> Result<Found, SetupError> {
     let mut calls = Calls::default();
     let unit = host.unit.as_ref().map(|unit| format!(" '{unit}'")).unwrap_or_default();
-    calls.add(&format!("look{unit}"), "look at it");
+    calls.add(&format!("look{unit}"), "inspect it");
     Ok(found(&calls.run(host).await?))
 }
 
@@ -101,7 +101,6 @@ pub async fn group(home: &Host) -> Result<Group, SetupError> {
 /// One of the views that were asked for.
 pub fn view<T: DeserializeOwned>(home: &Host, answer: &Answer, word: &str) -> Result<T, SetupError> {
     let text = answer.decoded(word).unwrap_or_default();
-    serde_json::from_str(&text).map_err(|error| {
-        SetupError::new(home, &format!("understand its answer to {word}"), &error.to_string())
-    })
+    serde_json::from_str(&text)
+        .map_err(|error| SetupError::new(home, &format!("parse its answer to {word}"), &error.to_string()))
 }

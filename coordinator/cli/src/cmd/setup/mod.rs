@@ -15,25 +15,26 @@ use look::Found;
 use std::{collections::BTreeMap, path::PathBuf};
 use told::Told;
 
-/// Make a cluster of bare hosts, over ssh.
+/// Install Lockkeeper on all hosts over ssh and form a cluster.
 ///
-/// hosts.toml names the hosts, how ssh reaches them, and the people. On every host Lockkeeper is installed, with its
-/// agent.toml, secrets and boot guard; the first member founds the cluster, the others join it, the cluster file is put
-/// into force, people get their certificates, and everything is checked. What is so already stays as it is, so the same
-/// command also goes on after a run that broke off, and adds a host that is new in the file.
+/// hosts.toml lists the hosts, their ssh addresses and the operators. Each host gets the program, agent.toml,
+/// secrets and the boot guard. The first member creates the cluster and the others join. Then the cluster
+/// file is applied, operators get certificates, and everything is checked. It is idempotent: run it again to
+/// continue after an interruption or to add a host.
 #[derive(Debug, clap::Args)]
 #[command(after_long_help = HELP)]
 pub struct Args {
     /// The hosts (deploy/sample/hosts.toml is one to start from).
     #[arg(value_name = "HOSTS.TOML")]
     file: PathBuf,
-    /// Install this package; without it this very program is copied, and a unit for it written.
+    /// Install this package (default: copy this program and write a systemd unit).
     #[arg(long, value_name = "FILE.deb|.rpm")]
     package: Option<PathBuf>,
-    /// Where to put the root certificate with its key (default: CLUSTER-root.pem, here). Take it off this machine.
+    /// Where to put the root certificate with its key (default: CLUSTER-root.pem, here). Move it off this
+    /// machine.
     #[arg(long, value_name = "FILE")]
     ca_out: Option<PathBuf>,
-    /// Look at the hosts and say what would be done.
+    /// Only show what would be done.
     #[arg(long)]
     dry_run: bool,
     /// Print one JSON object at the end instead of lines.
@@ -43,13 +44,12 @@ pub struct Args {
 
 const HELP: &str = "\
 Changes: on each host what is listed above; here the root certificate at --ca-out, the first admin's
-  context in the directory of contexts, and a directory for each person. An agent that is installed is
-  never replaced by another build.
-Needs: ssh to every host without a question (keys, known hosts), as root or as somebody whom sudo
-  asks nothing.
-Ctrl-C: what was begun on a host is ended there. Run the same command again, and it goes on.
-Exit codes: 0 done, or nothing to change; 1 error; 2 with --dry-run: something would be changed;
-  3 done, but `doctor` finds something in the way; 130 Ctrl-C.
+  context in the directory of contexts, and a directory for each person. An agent that is installed
+  is never replaced by another build. Needs: ssh to every host without a prompt (keys, known hosts),
+  as root or with passwordless sudo.
+Ctrl-C: an action already started on a host finishes there. Run the same command again to continue.
+Exit codes: 0 done, or nothing to change; 1 error; 2 with --dry-run: something would be changed; 3
+  done, but `doctor` finds a blocking problem; 130 Ctrl-C.
 Example:
   lockkeeper setup hosts.toml --dry-run
   lockkeeper setup hosts.toml --package lockkeeper.deb
@@ -65,7 +65,7 @@ pub struct SetupError {
 impl SetupError {
     fn new(host: &Host, doing: &str, said: &str) -> Self {
         let said = match said.trim() {
-            "" => "it said nothing",
+            "" => "no output",
             said => said,
         };
         // What programs say has lines; below each other they stay readable.
@@ -120,7 +120,7 @@ pub async fn run(scene: &Scene, args: Args) -> Result<Exit, CliError> {
     tokio::select! {
         biased;
         _ = tokio::signal::ctrl_c() => {
-            out::say("interrupted: what was begun on a host is ended there; run the same command again, and it goes on");
+            out::say("interrupted: an action already started on a host finishes there; run the same command again to continue");
             Ok(Exit::Interrupted)
         }
         done = work => done,
@@ -168,7 +168,7 @@ async fn set_up(local: &Local, told: &mut Told<'_>) -> Result<Exit, CliError> {
         world = look(local).await?;
         let left = next(&local.wanted, &world.seen);
         if let Some(Act { on, deed }) = left.first() {
-            let text = format!("{on}: this was done, and is not seen to be done: {deed}");
+            let text = format!("{on}: this action reported success but had no effect: {deed}");
             return Err(CliError::Setup { code: "LK7306", text });
         }
     }

@@ -4,13 +4,13 @@ use clap::{Subcommand, ValueEnum};
 use lockkeeper_core::version::Version;
 use std::path::PathBuf;
 
-/// Work the sites, pools, services and installed programs of this server.
+/// Control IIS sites, services and installers on this Windows server.
 ///
-/// These are the steps that profiles of products on Windows are made of; `report` is for people. Every name may be several, for
+/// Profiles use these commands as steps; `report` is for administrators. A name may list alternatives, for
 /// parts that a vendor renames: 'Old Name|New Name'.
 #[derive(Debug, clap::Args)]
 pub struct Args {
-    /// This node's settings.
+    /// This node's agent.toml.
     #[arg(long, global = true, value_name = "FILE", default_value = lockkeeper_agent::settings::FILE)]
     pub(super) config: PathBuf,
     #[command(subcommand)]
@@ -26,7 +26,7 @@ pub(super) struct Named {
     /// Applications in a site that serves others too: their pools, and those of applications below them.
     #[arg(long, num_args = 0.., value_name = "SITE/PATH")]
     pub applications: Vec<String>,
-    /// Services, by the key name or the one that is shown.
+    /// Services, by service name or display name.
     #[arg(long, num_args = 0.., value_name = "SERVICE")]
     pub services: Vec<String>,
     /// Leave out what this server does not have.
@@ -40,7 +40,7 @@ pub(super) struct Programs {
     /// As "Programs and Features" names them, each with the file of its package if it is to be installed.
     #[arg(long, num_args = 1.., required = true, value_name = "NAME[=PACKAGE]")]
     pub products: Vec<String>,
-    /// The releases that there are: with 8.6 among them, version 8.6.620 counts as 8.6.
+    /// The known releases: with 8.6 among them, version 8.6.620 counts as 8.6.
     #[arg(long, num_args = 0.., value_name = "RELEASE")]
     pub known: Vec<String>,
 }
@@ -55,19 +55,19 @@ pub(super) enum Wanted {
 
 #[derive(Debug, Subcommand)]
 pub(super) enum Command {
-    /// Try on this server all that is harmless, and write down what it answers.
+    /// Run harmless compatibility checks on this server and print a report.
     #[command(after_long_help = help(REPORTS, "0 all of it works; 2 something does not", "report -o report.txt"))]
     Report {
         /// Write it to this file, too.
         #[arg(short, long, value_name = "FILE")]
         output: Option<PathBuf>,
     },
-    /// Say whether any of the parts runs.
+    /// Check whether any of the sites, applications or services is running.
     #[command(after_long_help = help(LOOKS, "0 one runs, or it is as --is says; 3 not so", "status --sites Shop --services ShopJobs"))]
     Status {
         #[command(flatten)]
         named: Named,
-        /// Ask this instead, of all of them.
+        /// Check instead that all of them are in this state.
         #[arg(long, value_enum)]
         is: Option<Wanted>,
     },
@@ -95,9 +95,9 @@ pub(super) enum Command {
         #[arg(long)]
         by_hand: bool,
     },
-    /// Print or change whether the parts start by themselves: auto, delayed-auto, demand, disabled.
+    /// Print or change whether the parts start automatically: auto, delayed-auto, demand, disabled.
     ///
-    /// Where they differ it prints a word for each, and takes that text back.
+    /// Where they differ it prints a word for each, and accepts that text as a value.
     #[command(after_long_help = help(SETS, DONE, "start-type --services ShopJobs -- disabled"))]
     StartType {
         #[command(flatten)]
@@ -105,16 +105,16 @@ pub(super) enum Command {
         /// Stop what is disabled, and print `running` while it is not stopped.
         #[arg(long)]
         stops: bool,
-        /// What it shall be.
+        /// The new value.
         #[arg(last = true)]
         value: Option<String>,
     },
-    /// The same for sites and pools, in the words of IIS: true, false.
+    /// Print or change whether IIS sites and pools start automatically: true, false.
     #[command(after_long_help = help(SETS, DONE, "auto-start --sites Shop -- false"))]
     AutoStart {
         #[command(flatten)]
         named: Named,
-        /// What it shall be.
+        /// The new value.
         #[arg(last = true)]
         value: Option<String>,
     },
@@ -124,25 +124,25 @@ pub(super) enum Command {
         /// Its name.
         #[arg(long)]
         site: String,
-        /// Only its bindings on these ports are meant.
+        /// Only its bindings on these ports.
         #[arg(long, num_args = 0.., value_name = "PORT")]
         among: Vec<u16>,
-        /// What it shall be.
+        /// The new value.
         #[arg(last = true, value_parser = clap::value_parser!(u16).range(1..))]
         port: Option<u16>,
     },
-    /// Ask whether no site claims a port, started or stopped, and no program listens there.
+    /// Check that no site, started or stopped, is bound to a port, and no program listens on it.
     #[command(after_long_help = help(LOOKS, "0 it is free", "port-free --but Shop -- 4435"))]
     PortFree {
-        /// These sites may have it.
+        /// Ignore these sites.
         #[arg(long, num_args = 0.., value_name = "SITE")]
         but: Vec<String>,
-        /// Which.
+        /// The port.
         #[arg(last = true, required = true)]
         port: u16,
     },
-    /// Ask whether the root of each site is the product's own, or holds no application.
-    #[command(after_long_help = help(LOOKS, "0 it is so", r"root --sites Shop --within 'C:\Program Files\Shop'"))]
+    /// Check that the root of each site is the product's own, or holds no application.
+    #[command(after_long_help = help(LOOKS, "0 the check passed", r"root --sites Shop --within 'C:\Program Files\Shop'"))]
     Root {
         /// Their names.
         #[arg(long, num_args = 1.., required = true, value_name = "SITE")]
@@ -152,7 +152,7 @@ pub(super) enum Command {
         within: Vec<String>,
     },
     /// Print or change whether an ASP.NET application shows its offline page: on, off.
-    #[command(after_long_help = help("with a value, app_offline.htm; one of somebody else stays.", DONE, "offline-page Shop -- on"))]
+    #[command(after_long_help = help("with a value, app_offline.htm; a file that Lockkeeper did not write is kept.", DONE, "offline-page Shop -- on"))]
     OfflinePage {
         /// A site, or an application in one.
         #[arg(value_name = "SITE[/PATH]")]
@@ -160,14 +160,14 @@ pub(super) enum Command {
         /// A page of your own.
         #[arg(long, value_name = "FILE")]
         page: Option<PathBuf>,
-        /// What it shall be.
+        /// The new value.
         #[arg(last = true, value_parser = ["on", "off"])]
         value: Option<String>,
     },
     /// Print the release that is installed.
     #[command(after_long_help = help(LOOKS, "0 printed", "installed --products 'Shop Server' --known 8.6 10.1"))]
     Installed(Programs),
-    /// Install a release by its packages, upwards or back, and leave the parts stopped.
+    /// Install a release from its packages, as an upgrade or downgrade, and leave the parts stopped.
     ///
     /// Only products that the server has are installed. Start types stay what they were. It may be repeated.
     #[command(after_long_help = help(INSTALLS, INSTALLED, r"install 10.1 --media 'D:\Media' --products 'Shop Server=shop.msi' --sites Shop"))]
@@ -176,17 +176,17 @@ pub(super) enum Command {
 
 #[derive(Debug, clap::Args)]
 pub(super) struct Install {
-    /// The release that the server shall have.
+    /// The release to install.
     #[arg(value_parser = release)]
     pub release: Version,
-    /// Has a directory of packages for each release.
+    /// A directory with one subdirectory of packages per release.
     #[arg(long, value_name = "DIRECTORY")]
     pub media: PathBuf,
     #[command(flatten)]
     pub programs: Programs,
     #[command(flatten)]
     pub named: Named,
-    /// Only look whether its packages and the parts are there.
+    /// Only check that the packages and parts exist.
     #[arg(long)]
     pub check: bool,
     /// Then wait as `lockkeeper by-hand wait` does.
@@ -209,7 +209,7 @@ const INSTALLED: &str =
 
 fn help(changes: &str, codes: &str, example: &str) -> String {
     format!(
-        "Changes: {changes}\nCtrl-C: what was begun may be half done; say it again.\n\
+        "Changes: {changes}\nCtrl-C: what was begun may be half done; run it again.\n\
          Exit codes: {codes};\n  1 error (LK5104: no such part; LK5105: the place is taken); 64 wrong usage.\n\
          Example:\n  lockkeeper windows {example}"
     )

@@ -118,7 +118,7 @@ async fn status(names: Names, wanted: Option<Wanted>) -> Result<Exit, CliError> 
         Some(Wanted::Stopped) => is_stopped(&parts).await?,
         None => is_stopped(&parts).await.map(|(stopped, seen)| (!stopped, seen))?,
     };
-    out::data(if seen.is_empty() { "none of it is there" } else { &seen })?;
+    out::data(if seen.is_empty() { "none of them exists" } else { &seen })?;
     Ok(if is_so { Exit::Done } else { Exit::Blocked })
 }
 
@@ -179,7 +179,7 @@ async fn install(args: Install, data: &Path) -> Result<(), CliError> {
         asked.and(hold().await.map_err(CliError::Host))?;
     }
     if outcome == Outcome::Restart {
-        out::say("it is installed, and the installer wants the server to be restarted");
+        out::say("installed; the installer requires a reboot");
         std::process::exit(RESTART);
     }
     Ok(())

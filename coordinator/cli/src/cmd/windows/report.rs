@@ -33,7 +33,7 @@ fn rights() -> Answer {
     if process::is_root() {
         Ok(vec![name])
     } else {
-        Err(format!("{name} is no administrator, or not elevated"))
+        Err(format!("{name} is not an administrator, or not elevated"))
     }
 }
 

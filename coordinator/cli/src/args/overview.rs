@@ -1,0 +1,42 @@
+//! The first page of `--help`: the everyday commands, then the others by task. clap has no groups of commands.
+
+use clap::Command;
+
+/// Every visible command under its heading.
+pub const GROUPS: [(&str, &[&str]); 7] = [
+    (
+        "Everyday",
+        &["upgrade", "status", "check", "trial", "approve", "logs", "retry", "rollback", "doctor", "console"],
+    ),
+    ("Upgrade step by step", &["plan", "apply", "pause", "resume", "cancel", "by-hand"]),
+    ("Inspect", &["explain", "history", "members", "owed", "locks", "backup", "audit"]),
+    (
+        "Recover from failures",
+        &["abort", "restore", "takeover", "exclude", "include", "breakglass", "recover"],
+    ),
+    (
+        "Install and configure",
+        &["demo", "setup", "cluster", "profile", "notify", "guard", "agent", "windows"],
+    ),
+    ("Nodes and access", &["init", "token", "join", "member", "operator", "ca"]),
+    ("Clones and tools", &["rehearse", "isolate", "isolation", "record", "replay", "completions", "man"]),
+];
+
+/// Replaces clap's flat list of commands by the groups.
+pub fn grouped(top: Command) -> Command {
+    let (header, literal) = (*top.get_styles().get_header(), *top.get_styles().get_literal());
+    let mut list = String::new();
+    for (heading, names) in GROUPS {
+        list += &format!("\n {literal}{heading}{literal:#}\n");
+        for command in names.iter().filter_map(|name| top.find_subcommand(name)) {
+            let about = command.get_about().map(ToString::to_string).unwrap_or_default();
+            let aliases: String =
+                command.get_visible_aliases().map(|alias| format!(" [alias: {alias}]")).collect();
+            list += &format!("  {literal}{:12}{literal:#} {about}{aliases}\n", command.get_name());
+        }
+    }
+    top.help_template(format!(
+        "{{about-with-newline}}\n{{usage-heading}} {{usage}}\n\n{header}Commands:{header:#}{list}\n\
+         {header}Options:{header:#}\n{{options}}{{after-help}}"
+    ))
+}

@@ -1,0 +1,251 @@
+//! `lockkeeper upgrade`: `check`, `trial`, `plan`, approval, `apply` and following in one command. It stores nothing
+//! itself: a second run finds the trial, the submitted plan or the rollout in the cluster.
+
+mod approval;
+mod prepare;
+
+use super::{Scene, apply, follow, pending, status, trial};
+use crate::{
+    connect::Session,
+    error::CliError,
+    exit::Exit,
+    out,
+    render::{self, moment::Moment, picture},
+};
+use lockkeeper_core::{
+    ids::{LogIndex, RolloutId},
+    plan::Plan,
+    version::Version,
+};
+
+/// Upgrade the cluster: check, trial, plan, confirm, apply and follow.
+///
+/// Runs the preflight checks, tests the migration on a copy of the database, shows the plan and asks for confirmation.
+/// If the cluster file requires approvals, the plan then waits for them in the console. The agents run the rollout while
+/// this command shows its progress.
+///
+/// It is safe to run again: it reuses a trial that passed and a plan that waits for approval, attaches to a running
+/// upgrade, and does nothing if the cluster already has this version. Where no trial is possible it says so and continues.
+#[derive(Debug, clap::Args)]
+#[command(after_long_help = HELP)]
+pub struct Args {
+    /// The target version.
+    #[arg(long, value_name = "VERSION")]
+    to: Version,
+    /// offline stops all members for the migration. rolling upgrades one member at a time without downtime, if the schema
+    /// does not change.
+    #[arg(long, value_name = "STRATEGY", default_value = "offline", value_parser = ["offline", "rolling"])]
+    strategy: String,
+    /// Do not ask for confirmation; required without a terminal. Approvals are still needed.
+    #[arg(short, long)]
+    yes: bool,
+    /// If approvals are missing, submit the plan and exit with 3. Run the command again to start.
+    #[arg(long)]
+    no_wait: bool,
+    /// Continue despite this finding of the preflight checks. Audited; may be repeated.
+    #[arg(long, value_name = "CODE[:SUBJECT]", value_parser = apply::finding)]
+    skip: Vec<String>,
+    /// Do not run a trial. One that failed earlier, or a policy that requires one, still blocks the upgrade.
+    #[arg(long, conflicts_with_all = ["on", "stop_if_load", "rate", "room"])]
+    no_trial: bool,
+    #[command(flatten)]
+    trial: trial::Options,
+}
+
+const HELP: &str = "\
+Changes: before you confirm, only the trial's temporary copy of the database, which adds load to its
+  server. Afterwards, everything in the plan; an offline upgrade causes downtime.
+Ctrl-C: cancels a trial, leaves a submitted plan waiting, and never stops a rollout.
+Exit codes: 0 the cluster has this version; 1 error, or not confirmed; 2 the trial was inconclusive;
+  3 a check or the trial failed, or approvals are missing with --no-wait; 4 rejected, withdrawn or
+  rolled back; 5 halted, needs an operator; 64 no terminal and no --yes; 130 Ctrl-C.
+Example:
+  lockkeeper upgrade --to 26.5.0
+  lockkeeper upgrade --to 26.5.0 --yes --disk-space 80GB
+  lockkeeper upgrade --to 26.5.1 --strategy rolling";
+
+const NOT_STARTED: &str = "The upgrade was not started; the application and its data are unchanged.";
+
+/// Why the command ends before a rollout.
+enum Stop {
+    /// The reason has been printed.
+    Exit(Exit),
+    Error(CliError),
+}
+
+impl From<Exit> for Stop {
+    fn from(exit: Exit) -> Self {
+        Self::Exit(exit)
+    }
+}
+
+impl From<CliError> for Stop {
+    fn from(error: CliError) -> Self {
+        Self::Error(error)
+    }
+}
+
+/// One run of the command.
+struct Upgrade<'a> {
+    scene: &'a Scene,
+    session: Session,
+    args: Args,
+}
+
+pub async fn run(scene: &Scene, args: Args) -> Result<Exit, CliError> {
+    let upgrade = Upgrade { scene, session: scene.session()?, args };
+    let (rollout, index) = match upgrade.start().await {
+        Ok(started) => started,
+        Err(Stop::Exit(exit)) => return Ok(exit),
+        Err(Stop::Error(error)) => return Err(error),
+    };
+    let format = follow::Format::for_reader(scene);
+    let (exit, last) = follow::outcome(scene, &upgrade.session, rollout, index, format).await?;
+    if exit != Exit::Done {
+        return Ok(exit);
+    }
+    let to = &upgrade.args.to;
+    let (exit, text) = match last.filter(|last| last.id == rollout.0) {
+        Some(last) if last.state == "completed" => (Exit::Done, format!("Upgraded to {to}.")),
+        Some(last) => (Exit::Rejected, format!("The upgrade to {to} was rolled back to {}.", last.from)),
+        None => (
+            Exit::Error,
+            format!("Rollout {rollout} has ended and another has started; see lockkeeper history."),
+        ),
+    };
+    out::say(&text);
+    Ok(exit)
+}
+
+impl Upgrade<'_> {
+    /// Starts the rollout, or finds it running.
+    async fn start(&self) -> Result<(RolloutId, LogIndex), Stop> {
+        if let Some(active) = self.active().await? {
+            return Ok(active);
+        }
+        let (plan, file, submitted) = match self.submitted().await? {
+            Some((plan, file)) => (plan, file, true),
+            None => self.prepare().await.map(|(plan, file)| (plan, file, false))?,
+        };
+        interruptible(NOT_STARTED, self.confirm(&plan)).await?;
+        if plan.policy.approvals > 0
+            && let Some(started) = self.approval(&plan, &file, submitted).await?
+        {
+            return Ok(started);
+        }
+        self.heading("Rollout");
+        let start = apply::start(self.scene, &self.session, &file, false, &self.args.skip);
+        let started =
+            interruptible("The rollout may have started; check with: lockkeeper status", start).await?;
+        started.map_err(|exit| {
+            let discard =
+                ("plan withdraw".to_owned(), "discard the submitted plan, so that a new one is made");
+            self.stop(exit, "", (submitted || plan.policy.approvals > 0).then_some(discard))
+        })
+    }
+
+    /// The active rollout, if it is this upgrade. Any other one ends the command.
+    async fn active(&self) -> Result<Option<(RolloutId, LogIndex)>, Stop> {
+        let view = status::freshest(&self.session).await?;
+        let Some(rollout) = view.rollout.as_ref().filter(|rollout| !picture::is_over(rollout)) else {
+            return Ok(None);
+        };
+        let same = Version::new(&rollout.to).is_ok_and(|to| to == self.args.to) && !rollout.goes_back;
+        if same && rollout.state != "halted" {
+            out::say(&format!(
+                "The upgrade to {} has already started; attaching to rollout {}.",
+                rollout.to, rollout.id
+            ));
+            return Ok(Some((RolloutId(rollout.id), status::floor(&view))));
+        }
+        out::view(&render::status::text(&view, &Moment::system(), self.scene.paint(), self.scene.verbose))?;
+        if same {
+            return Err(Exit::Halted.into());
+        }
+        out::say(&format!(
+            "rejected[LK3003] rollout {} ({} -> {}) is {}; it must end before an upgrade to {} can start",
+            rollout.id, rollout.from, rollout.to, rollout.state, self.args.to
+        ));
+        Err(Exit::Rejected.into())
+    }
+
+    /// The plan of an earlier run. A new one would have another hash and lose the approvals.
+    async fn submitted(&self) -> Result<Option<(Plan, String)>, Stop> {
+        let Some(waiting) = pending::open(&self.session).await? else { return Ok(None) };
+        let plan = pending::plan_of(&waiting.file)?;
+        let ordinary = plan.from != plan.to && plan.adopt.is_none();
+        if ordinary && plan.to == self.args.to && plan.strategy.as_str() == self.args.strategy {
+            self.heading("Plan (submitted earlier)");
+            pending::show(self.scene, &waiting, &plan)?;
+            return Ok(Some((plan, waiting.file)));
+        }
+        out::say(&format!(
+            "note: a different plan ({} -> {}, submitted by {}) is waiting; a new plan replaces it and its approvals",
+            plan.from,
+            plan.to,
+            render::visible::line(&waiting.by)
+        ));
+        Ok(None)
+    }
+
+    async fn confirm(&self, plan: &Plan) -> Result<(), CliError> {
+        if self.args.yes {
+            return Ok(());
+        }
+        let start = match (plan.policy.approvals, self.args.no_wait) {
+            (0, _) => "Start now?",
+            (_, false) => "Start as soon as it is approved?",
+            (_, true) => "Submit it, or start now if it is already approved?",
+        };
+        let question = format!("\n{}\n{start}", plan.question());
+        // On its own thread, so that Ctrl-C is noticed while it reads.
+        tokio::task::spawn_blocking(move || out::confirm(&question)).await.unwrap_or(Err(CliError::Declined))
+    }
+
+    fn heading(&self, text: &str) {
+        out::say(&format!("\n{}", self.scene.paint().strong(&format!("==> {text}"))));
+    }
+
+    /// The words that run this upgrade again.
+    fn again(&self) -> String {
+        let Args { to, strategy, skip, no_trial, .. } = &self.args;
+        let mut words = format!("upgrade --to {to}");
+        words.extend((strategy != "offline").then(|| format!(" --strategy {strategy}")));
+        words.extend(skip.iter().map(|finding| format!(" --skip '{finding}'")));
+        words.extend(no_trial.then_some(" --no-trial"));
+        words
+    }
+
+    /// Says why nothing was started, and what can be typed now.
+    fn stop(
+        &self,
+        exit: Exit,
+        cause: &str,
+        others: impl IntoIterator<Item = (String, &'static str)>,
+    ) -> Stop {
+        let again = (self.again() + &self.args.trial.words(), "fix the cause, then try again");
+        let commands: Vec<(String, String)> = [again]
+            .into_iter()
+            .chain(others)
+            .map(|(words, effect)| (self.scene.place.command(&words), effect.to_owned()))
+            .collect();
+        let state = format!("{cause} {NOT_STARTED}");
+        out::say(&format!("\n{}\n{}", state.trim_start(), render::halt::command_list(&commands).join("\n")));
+        exit.into()
+    }
+}
+
+/// Runs `work` until Ctrl-C, then says what `state` things are in. Once a process has listened for that signal it no
+/// longer dies of it, so every later wait goes through here.
+async fn interruptible<T, E: Into<Stop>>(
+    state: &str,
+    work: impl Future<Output = Result<T, E>>,
+) -> Result<T, Stop> {
+    tokio::select! {
+        biased;
+        Ok(()) = tokio::signal::ctrl_c() => {}
+        result = work => return result.map_err(Into::into),
+    }
+    out::say(&format!("\nInterrupted. {state}"));
+    Err(Exit::Interrupted.into())
+}

@@ -1,0 +1,144 @@
+//! What `upgrade` does before it asks: preflight checks, trial and plan.
+
+use super::{NOT_STARTED, Stop, Upgrade, interruptible};
+use crate::{
+    cmd::{check, parse_visible, pending, trial},
+    exit::Exit,
+    out,
+    render::{self, moment::Moment},
+};
+use lockkeeper_core::{
+    plan::{
+        Plan, Strategy,
+        trial::{Tried, against, order},
+    },
+    preflight::{Finding, FindingVerdict},
+    spec::trial::TrialSettings,
+    time::LogTime,
+};
+use lockkeeper_proto::{
+    client::operator::{OperatorClient, Planned},
+    pb::OperatorTrialRequest,
+};
+
+impl Upgrade<'_> {
+    /// Checks, tests and shows the upgrade. Returns the plan and its file.
+    pub(super) async fn prepare(&self) -> Result<(Plan, String), Stop> {
+        // A first plan tells whether there is anything to do, and whether it can be tested.
+        let (mut plan, mut planned) = interruptible(NOT_STARTED, self.plan()).await?;
+        if !self.args.yes {
+            out::require_terminal()?;
+        }
+        self.heading("Preflight checks");
+        interruptible(NOT_STARTED, self.check(&plan)).await?;
+        self.heading("Trial on a copy of the database");
+        if interruptible(NOT_STARTED, self.needs_trial(&plan)).await? {
+            self.trial().await?;
+            // Now with the trial's timings.
+            (plan, planned) = interruptible(NOT_STARTED, self.plan()).await?;
+        }
+        self.heading("Plan");
+        out::data(&planned.text)?;
+        Ok((plan, planned.plan))
+    }
+
+    async fn plan(&self) -> Result<(Plan, Planned), Stop> {
+        let (to, strategy) = (&self.args.to, &self.args.strategy);
+        let ask = async |client: OperatorClient| {
+            client.rehearsed_plan(to.to_string(), strategy.clone(), false, String::new()).await
+        };
+        let planned = self.session.look("make a plan", ask).await?;
+        if !planned.faults.is_empty() {
+            out::say(&planned.faults);
+            return Err(self.stop(Exit::Error, "No plan could be made.", []));
+        }
+        let plan = (!planned.plan.is_empty()).then(|| pending::plan_of(&planned.plan)).transpose()?;
+        // A rolling plan for the same version is a restart, which nobody asked for.
+        let Some(plan) = plan.filter(|plan| plan.from != plan.to) else {
+            out::say(&format!("The cluster is already at {to}; nothing to do."));
+            return Err(Exit::Done.into());
+        };
+        Ok((plan, planned))
+    }
+
+    async fn check(&self, plan: &Plan) -> Result<(), Stop> {
+        // `check --to` checks the offline plan. A rolling one needs less, so there `apply` decides what blocks it.
+        let offline = plan.strategy == Strategy::Offline;
+        let checked = check::ask(&self.session, offline.then(|| plan.to.to_string())).await?;
+        out::view(&checked.text)?;
+        let check::Checked { findings, .. } = parse_visible("the check", &checked.json)?;
+        let skipped = |finding: &Finding| {
+            let name = format!("{}:{}", finding.code, finding.subject);
+            self.args.skip.iter().any(|skip| *skip == finding.code || *skip == name)
+        };
+        match findings.iter().find(|finding| finding.verdict == FindingVerdict::Blocked && !skipped(finding))
+        {
+            Some(finding) if offline => {
+                let explain = (format!("explain {}", finding.code), "describe the problem and its fix");
+                return Err(self.stop(Exit::Blocked, "The preflight checks failed.", [explain]));
+            }
+            Some(_) => {
+                out::say("The rollout will not start if one of these problems affects the rolling plan.")
+            }
+            None => {}
+        }
+        Ok(())
+    }
+
+    /// Says why not, if not.
+    async fn needs_trial(&self, plan: &Plan) -> Result<bool, Stop> {
+        let member = plan.bound.members.keys().next();
+        if let Some(report) = member.and_then(|member| order(plan, member, &TrialSettings::default()).err()) {
+            let reasons: Vec<&str> = report.faults.iter().map(|fault| fault.found.as_str()).collect();
+            out::say(&format!("Skipped, because no trial is possible: {}.", reasons.join("; ")));
+            return Ok(false);
+        }
+        let known = self.ask_trial(OperatorTrialRequest::default()).await?;
+        let history = known.earlier.with([&known.trials]);
+        if against(plan, &history, LogTime(Moment::system().now), true).is_empty() {
+            out::say("Skipped: a recent trial of this upgrade passed; `lockkeeper trial` shows it.");
+            return Ok(false);
+        }
+        if self.args.no_trial {
+            out::say("Skipped (--no-trial).");
+        }
+        Ok(!self.args.no_trial)
+    }
+
+    async fn trial(&self) -> Result<(), Stop> {
+        out::say("The application stays in service. Ctrl-C cancels the trial.");
+        let request = self.args.trial.request(self.args.to.to_string());
+        let state = format!("{NOT_STARTED} A trial may be running; check with: lockkeeper trial");
+        let begun = interruptible(&state, self.ask_trial(request)).await?;
+        let (mut ended, cancelled) = trial::followed(&self.session, begun, false).await?;
+        // The checks have just passed or were skipped on purpose, and `apply` repeats them.
+        ended.in_the_way.clear();
+        out::view(&render::trial::text(&ended, self.scene.paint()))?;
+        if cancelled {
+            out::say(&format!("Interrupted. {NOT_STARTED}"));
+            return Err(Exit::Interrupted.into());
+        }
+        let output = ("trial --output".to_owned(), "show the trial's full output");
+        match trial::exit(&ended) {
+            Exit::Done => Ok(()),
+            Exit::Changes => {
+                Err(self.stop(Exit::Changes, "The trial was inconclusive.", [output, self.without_trial()]))
+            }
+            exit => Err(self.stop(exit, "The trial failed on a copy of the database.", [output])),
+        }
+    }
+
+    async fn ask_trial(&self, request: OperatorTrialRequest) -> Result<Tried, Stop> {
+        match trial::begin(&self.session, request).await? {
+            Ok(json) => Ok(parse_visible("the trial", &json)?),
+            Err(faults) => {
+                out::say(&faults);
+                Err(self.stop(Exit::Error, "The trial could not start.", [self.without_trial()]))
+            }
+        }
+    }
+
+    fn without_trial(&self) -> (String, &'static str) {
+        (format!("{} --no-trial", self.again()), "upgrade without a trial")
+    }
+}

@@ -1,0 +1,122 @@
+//! The failure screen: what failed and why, the state of data and users, and the commands that work now.
+
+use super::{impact, moment::Moment, paint::Paint, picture, step};
+use crate::pages;
+use lockkeeper_core::{
+    rollout::{
+        Why,
+        advice::{Advice, Choice},
+    },
+    view::{RolloutView, StatusView, StepView},
+};
+
+/// The code of a halt that only repeats what its failed step says.
+const STEP_FAILED: &str = "step-failed";
+
+/// Whether this screen covers a reason: it needs an operator, or it is why the rollout has halted.
+pub fn covers(rollout: &RolloutView, why: &Why) -> bool {
+    let is_halt = rollout.state == "halted" && why.subject == format!("rollout {}", rollout.id);
+    picture::is_persons(why) || is_halt || failed_step(rollout, why).is_some()
+}
+
+/// The screen, with at most `limit` causes; empty if nothing is wrong.
+pub fn lines(view: &StatusView, moment: &Moment, paint: Paint, limit: usize) -> Vec<String> {
+    let Some(rollout) = view.rollout.as_ref().filter(|rollout| !picture::is_over(rollout)) else {
+        return Vec::new();
+    };
+    let reasons: Vec<&Why> = rollout.why.iter().filter(|why| covers(rollout, why)).collect();
+    let has_step = reasons.iter().any(|why| failed_step(rollout, why).is_some());
+    let causes: Vec<&Why> =
+        reasons.iter().copied().filter(|why| !has_step || why.code != STEP_FAILED).collect();
+    let Some(first) = causes.first() else { return Vec::new() };
+    let mut lines: Vec<String> =
+        causes.iter().take(limit).flat_map(|why| cause(rollout, why, paint)).collect();
+    if causes.len() > limit {
+        lines.push(format!("And {} more; see lockkeeper status --why", causes.len() - limit));
+    }
+    lines.extend(impact::data(rollout));
+    lines.push(impact::users(view, rollout, moment));
+    let mut commands = commands(&reasons);
+    if reasons.iter().any(|why| picture::is_persons(why)) {
+        lines.push(format!("Waiting for an operator since {}. You can:", moment.since(first.since.0)));
+    } else {
+        lines.push("Lockkeeper is still handling this failure. You can:".to_owned());
+        commands.push(("lockkeeper status --watch".to_owned(), "wait for the result".to_owned()));
+    }
+    if pages::page(&first.code).is_some() {
+        commands.push((format!("lockkeeper explain {}", first.code), "read more about this".to_owned()));
+    }
+    lines.extend(command_list(&commands));
+    lines
+}
+
+fn failed_step<'a>(rollout: &'a RolloutView, why: &Why) -> Option<&'a StepView> {
+    let id = picture::step_of(why)?;
+    rollout.steps.iter().find(|step| step.id == id && step.state == "failed")
+}
+
+fn cause(rollout: &RolloutView, why: &Why, paint: Paint) -> Vec<String> {
+    let code = &why.code;
+    let step = picture::step_of(why).and_then(|id| rollout.steps.iter().find(|step| step.id == id));
+    let mut text = why.text.as_str();
+    let head = match step {
+        Some(step) if step.state == "failed" => {
+            // The reason goes on to the database's state, which has a line of its own here.
+            if step.action == "upgrade-database"
+                && rollout.grant.get(&step.target).is_some_and(|grant| grant.verdict.is_some())
+            {
+                text = step.text.strip_prefix(&format!("{code}: ")).unwrap_or(&step.text);
+            }
+            let host = step.member.as_ref().filter(|member| **member != step.target);
+            let host = host.map(|member| format!(" on {member}")).unwrap_or_default();
+            format!("{} failed{host} (step {}, {code})", step::title(step), step.id)
+        }
+        Some(step) => format!("{} is blocked (step {}, {code})", step::title(step), step.id),
+        None if why.subject.starts_with("rollout ") => {
+            let what = if rollout.goes_back { "rollback" } else { "upgrade" };
+            match rollout.state.as_str() {
+                "halted" => format!("The {what} has halted ({code})"),
+                _ => format!("The {what} is waiting ({code})"),
+            }
+        }
+        None => format!("{} ({code})", why.subject),
+    };
+    let mut text = text.lines();
+    let first = format!("{}: {}", paint.bad(&head), text.next().unwrap_or_default());
+    [first].into_iter().chain(text.map(|line| format!("  {line}"))).collect()
+}
+
+/// Each action once, reading before changing. What needs no command has an empty one.
+fn commands(reasons: &[&Why]) -> Vec<(String, String)> {
+    let mut actions: Vec<&Advice> = Vec::new();
+    for advice in reasons.iter().flat_map(|why| &why.actions) {
+        let same = |other: &&Advice| {
+            other.choice == advice.choice && (advice.choice != Choice::Manual || other.first == advice.first)
+        };
+        if !actions.iter().any(same) {
+            actions.push(advice);
+        }
+    }
+    actions.sort_by_key(|advice| !matches!(advice.choice, Choice::Logs { .. }));
+    let entry = |advice: &Advice| {
+        let then = if advice.first.is_empty() || advice.effect.is_empty() { "" } else { ", then " };
+        let rest = match (advice.command.is_empty(), advice.admin) {
+            (true, _) => " (the rollout then continues by itself)",
+            (false, true) => " (admins only)",
+            (false, false) => "",
+        };
+        (advice.command.clone(), format!("{}{then}{}{rest}", advice.first, advice.effect))
+    };
+    // Agents before 0.3.0 send only a sentence.
+    let sentences = reasons.iter().filter(|why| why.actions.is_empty() && picture::is_persons(why));
+    actions.into_iter().map(entry).chain(sentences.map(|why| (String::new(), why.remedy.clone()))).collect()
+}
+
+/// Commands and what they do, in two columns.
+pub fn command_list(commands: &[(String, String)]) -> Vec<String> {
+    let width = commands.iter().map(|(command, _)| command.chars().count()).max().unwrap_or(0);
+    let line = |(command, effect): &(String, String)| {
+        if command.is_empty() { format!("  {effect}") } else { format!("  {command:width$}   {effect}") }
+    };
+    commands.iter().map(line).collect()
+}
