@@ -40,6 +40,8 @@ pub struct Ask<'a> {
     pub ca: Option<&'a str>,
     /// The proxy to use. One in the environment is ignored: a health check must reach the member itself.
     pub proxy: Option<&'a Url>,
+    /// The body of the response is not read.
+    pub status_only: bool,
 }
 
 /// Asks for a page, or hands JSON over. No error holds the URL.
@@ -59,7 +61,9 @@ pub async fn exchange(url: &Url, ask: Ask<'_>) -> Result<Answer, String> {
     }
     let mut response = request.send().await.map_err(describe)?;
     let mut body = Vec::new();
-    while let Some(chunk) = response.chunk().await.map_err(describe)? {
+    while !ask.status_only
+        && let Some(chunk) = response.chunk().await.map_err(describe)?
+    {
         if body.len() + chunk.len() > BODY_MAX {
             return Err(format!("the response exceeds the length limit of {BODY_MAX} bytes"));
         }

@@ -53,10 +53,15 @@ async fn request(address: &str, more: &str, route: &NoticeRoute, ask: Ask<'_>) -
         Some(proxy) => Some(url(proxy, "").await.map_err(|why| format!("proxy: {why}"))?),
         None => None,
     };
-    let ask = Ask { ca: route.ca.as_deref(), proxy: proxy.as_ref(), ..ask };
+    // A 2xx whose body is cut off or too long must not cause a second notice.
+    let ask = Ask { status_only: true, ca: route.ca.as_deref(), proxy: proxy.as_ref(), ..ask };
     let why = match exchange(&url(address, more).await?, ask).await {
         Ok(answer) if answer.status.is_success() => return Ok(()),
         Ok(answer) => format!("the server answered {}", answer.status),
+        // The library does not pass on the status that the proxy answered.
+        Err(why) if why == "tunnel error: unsuccessful" => {
+            "it refused CONNECT; check its login and rules, and that it reaches the server".to_owned()
+        }
         Err(why) => why,
     };
     Err(if proxy.is_some() { format!("via the proxy: {why}") } else { why })

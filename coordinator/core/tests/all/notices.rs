@@ -1,7 +1,7 @@
 //! What people are told without asking: once for each thing, under an id that no leader changes, until it was taken.
 
 use crate::common::{
-    SAMPLE,
+    SAMPLE, cluster,
     drive::{Group, bad, person},
 };
 use lockkeeper_core::{
@@ -185,11 +185,18 @@ fn what_is_owed_for_long_and_the_end_are_told() {
 
 #[test]
 fn only_a_refused_recipient_is_sent_the_mail_again() {
-    let mut group =
-        group("[[notify]]\non = ['halt']\nmail = ['a@x', 'b@x']\nfrom = 'lk@x'\nserver = 'mail:25'\n");
+    let text = format!(
+        "{SAMPLE}\n[[notify]]\non = ['halt']\nmail = ['a@x', 'b@x']\nfrom = 'lk@x'\nserver = 'mail:25'\n"
+    );
+    let mut group = Group::new(SAMPLE);
+    let set = Command::SetCluster { spec: Box::new(cluster(&text)), text, profile: String::new() };
+    // The feature of 0.2.0: without the newer keys, mail needs no more.
+    group.learn(6);
+    assert_eq!(lockkeeper_core::stored::check_readable(&group.state, &set), Ok(()));
+    group.must(Some(&person("ada", Role::Admin)), set);
+    let plan = group.plan("26.5.0");
+    group.approve_and_start(&plan);
     work(&mut group, true);
-    let program = keys(&mut group).remove(0);
-    told(&mut group, &program, None);
     let (both, one) = (&["a@x", "b@x"][..], &["b@x"][..]);
     for (wanted, refused) in [(both, both), (both, one), (one, one), (one, &[])] {
         let [errand] = due(&mut group).try_into().unwrap();
