@@ -4,6 +4,7 @@ use super::word::Word;
 use crate::{
     ids::{DatabaseName, Generation, MemberName, StepId},
     plan::OwedKey,
+    wording,
 };
 use serde::{Deserialize, Serialize};
 use std::fmt;
@@ -79,6 +80,31 @@ impl HaltCause {
             HaltCause::MemberFailed { .. } => Word::MemberFailed,
         };
         word.as_str()
+    }
+
+    /// The cause as people are shown it. `Display` is what `apply` stores, and must not change.
+    pub fn describe(&self) -> String {
+        match self {
+            HaltCause::StepFailed { .. } | HaltCause::MemberFailed { .. } => self.to_string(),
+            HaltCause::MemberLost { member, step } => {
+                format!("{member} stopped responding during step {step}")
+            }
+            HaltCause::UpgraderLost { member, database } => {
+                format!("{member} stopped responding during the migration of database \"{database}\"")
+            }
+            HaltCause::NoAnswer { member, step } => {
+                format!("step {step} timed out, and {member} has reported no result")
+            }
+            HaltCause::OwedDiffers { key } => {
+                format!("{} was reverted, but does not have its original value", wording::change(&key.0))
+            }
+            HaltCause::Recovered { generation } => format!(
+                "the cluster was recovered from a loss of quorum (generation {generation}); earlier checks will be repeated"
+            ),
+            HaltCause::TwinGroup { step } => format!(
+                "step {step} was refused: another Lockkeeper cluster with the same identity uses this database; one of the two is a clone"
+            ),
+        }
     }
 }
 

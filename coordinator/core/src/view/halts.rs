@@ -61,7 +61,7 @@ fn from_record(halt: &HaltRecord) -> HaltView {
             Some((step, (member, text))) => {
                 format!("step {step} failed on {member}: {}", crate::wording::failure(text))
             }
-            None => crate::wording::halt(&halt.cause),
+            None => halt.cause.describe(),
         },
         ended_by: halt.end.as_ref().map(ended_by).unwrap_or_default(),
         recorded: true,

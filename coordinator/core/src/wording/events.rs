@@ -1,10 +1,10 @@
-//! Events and halts of a rollout.
+//! Events and step results of a rollout.
 
 use super::{
     pattern::{Table, capture, reword, verbatim},
     steps::{change, title_of},
 };
-use crate::rollout::command::HaltCause;
+use crate::step::ActionKind;
 
 /// What `apply` records in a rollout.
 pub(super) const EVENTS: Table = &[
@@ -133,7 +133,7 @@ pub fn event(stored: &str) -> String {
 
 /// Whether an event, stored or reworded, is only of interest with `--verbose`.
 pub fn is_detail(text: &str) -> bool {
-    let mut titles = crate::plan::ActionKind::ALL.into_iter().map(super::step_title);
+    let mut titles = ActionKind::ALL.into_iter().map(super::step_title);
     let matches = |text: &str| DETAILS.iter().any(|pattern| capture(pattern, text).is_some());
     matches(text) || titles.any(|title| text.strip_prefix(title).map(str::trim_start).is_some_and(matches))
 }
@@ -141,27 +141,4 @@ pub fn is_detail(text: &str) -> bool {
 /// The stored failure text or evidence of a step in plain words.
 pub fn failure(stored: &str) -> String {
     reword(FAILURES, stored, verbatim)
-}
-
-/// Why a rollout halted.
-pub fn halt(cause: &HaltCause) -> String {
-    match cause {
-        HaltCause::StepFailed { .. } | HaltCause::MemberFailed { .. } => cause.to_string(),
-        HaltCause::MemberLost { member, step } => format!("{member} stopped responding during step {step}"),
-        HaltCause::UpgraderLost { member, database } => {
-            format!("{member} stopped responding during the migration of database \"{database}\"")
-        }
-        HaltCause::NoAnswer { member, step } => {
-            format!("step {step} timed out, and {member} has reported no result")
-        }
-        HaltCause::OwedDiffers { key } => {
-            format!("{} was reverted, but does not have its original value", change(&key.0))
-        }
-        HaltCause::Recovered { generation } => format!(
-            "the cluster was recovered from a loss of quorum (generation {generation}); earlier checks will be repeated"
-        ),
-        HaltCause::TwinGroup { step } => format!(
-            "step {step} was refused: another Lockkeeper cluster with the same identity uses this database; one of the two is a clone"
-        ),
-    }
 }

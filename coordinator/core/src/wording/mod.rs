@@ -9,6 +9,6 @@ mod pattern;
 mod rejections;
 mod steps;
 
-pub use events::{event, failure, halt, is_detail};
+pub use events::{event, failure, is_detail};
 pub use rejections::{rejection, stored_rejection};
 pub use steps::{change, check, label, step_title, title_of};

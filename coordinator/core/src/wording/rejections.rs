@@ -4,7 +4,7 @@ use super::{
     pattern::{Table, reword, verbatim},
     steps::change,
 };
-use crate::rollout::Rejection;
+use std::error::Error;
 
 /// The audit keeps only the text of a rejection, so texts are matched here and not variants. `cause` is looked up in `CAUSES`.
 pub(super) const REJECTIONS: Table = &[
@@ -189,8 +189,8 @@ pub(super) const CAUSES: Table = &[
     ("the clean-up {id} has accepted the last upgrade", "clean-up {id} has made the last upgrade final"),
 ];
 
-/// A rejection in plain words. Its `Display` is what the audit chain stores.
-pub fn rejection(rejection: &Rejection) -> String {
+/// A `Rejection` in plain words. Its `Display` is what the audit chain stores.
+pub fn rejection(rejection: &impl Error) -> String {
     stored_rejection(&rejection.to_string())
 }
 

@@ -1,7 +1,7 @@
 //! Titles of steps, and the labels that plans take from the planner and the built-in profiles.
 
 use super::pattern::{Table, reword, verbatim};
-use crate::plan::ActionKind;
+use crate::step::ActionKind;
 
 /// Names of stages, descriptions and undo notes.
 pub(super) const LABELS: Table = &[
@@ -30,6 +30,7 @@ pub(super) const LABELS: Table = &[
     ("stop everybody", "stop all members"),
     ("change what is shared", "change shared settings"),
     ("what all members share can be changed", "shared settings can be changed"),
+    ("{advice..}, and plan anew{more..}", "{advice}, and plan again{more}"),
     ("put back", "roll back"),
     ("back in", "re-enable"),
     ("back to what it was", "revert"),
@@ -43,6 +44,9 @@ pub(super) const LABELS: Table = &[
 /// Names of preflight checks. They are fixed because the results of agents of different releases are grouped by them.
 pub(super) const CHECKS: Table = &[
     ("room for two copies", "disk space for two copies"),
+    ("room for a copy", "disk space for a copy"),
+    ("room on the server", "disk space on the server"),
+    ("read what the database is made of", "read the catalog"),
     ("keep everybody out", "lock out all clients"),
     ("make and drop a login", "create and drop a login"),
     ("let the declared holders in", "enable the migration accounts"),

@@ -19,7 +19,7 @@ fn an_untouched_database_is_taken_over_by_another_member() {
     let (_, old, _) = night.grant();
     let (owner, text, remedy) = night.advice();
     assert_eq!((owner, remedy.as_str()), (Owner::Person, "lockkeeper takeover main --reason R"), "{text}");
-    assert!(text.contains("judged untouched"), "{text}");
+    assert!(text.contains("was not modified"), "{text}");
     assert_eq!(night.takeover(None), "applied");
     night.until(ActionKind::UpgradeDatabase);
     let (holder, token, state) = night.grant();

@@ -61,7 +61,7 @@ fn nothing_begins_outside_and_it_goes_on_inside() {
     let told = waits(&mut group, Word::Window);
     assert_eq!(
         told.text,
-        "the maintenance window 22:00 to 05:00 Europe/Vienna is shut; it opens in 1 h 30 min"
+        "the maintenance window 22:00 to 05:00 Europe/Vienna is closed; it opens in 1 h 30 min"
     );
     assert_eq!(told.owner, Owner::Rollout);
     group.hours = open(420, 210);

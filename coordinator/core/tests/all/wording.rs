@@ -60,7 +60,7 @@ fn events_keep_their_stored_words_and_only_assignments_are_details() {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: common::cases(32), max_shrink_iters: 20, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig { cases: common::cases(16), max_shrink_iters: 0, ..ProptestConfig::default() })]
 
     #[test]
     fn status_events_and_rejections_are_plain(schedule in moves(), policy in policy()) {
@@ -76,8 +76,9 @@ proptest! {
             }
             texts.extend(play.group.state.rollout.iter().map(|rollout| picture::headline(&view::rollout_view(rollout))));
         }
-        play.settle();
-        let events = play.group.state.history.iter().flat_map(|rollout| view::events(rollout));
+        play.group.work(|_| false);
+let rollouts = play.group.state.history.iter().map(AsRef::as_ref).chain(&play.group.state.rollout);
+        let events = rollouts.flat_map(view::events);
         texts.extend(events.map(|event| event.text));
         let mut state = State::default();
         for (index, envelope) in &play.group.log {

@@ -78,7 +78,9 @@ fn does(plan: &Plan, step: &Step) -> String {
         },
         Action::Prove(prove) if prove.by_hand.is_empty() && prove.settle.0 == 0 => "health check".to_owned(),
         Action::Prove(prove) if prove.by_hand.is_empty() => format!("health check for {}", prove.settle),
-        Action::Prove(prove) => format!("by hand, then health check: {}", prove.by_hand.join("; ")),
+        Action::Prove(prove) => {
+            format!("by hand (verified afterwards): {}", wording::label(&prove.by_hand.join("; ")))
+        }
         Action::Run(run) => {
             let does = if run.only_looks() { "check with" } else { "run" };
             run.command.argv.first().map_or(does.to_owned(), |program| format!("{does} {program}"))

@@ -317,5 +317,5 @@ fn strangers_are_told_from_members_by_the_addresses_that_hosts_have() {
     assert_eq!(found("127.0.0.1", Some(&[])), "");
     // An agent of an older build does not tell, and the session may be its application's.
     let unknown = found("192.0.2.7", None);
-    assert!(unknown.starts_with(code::NO_ANSWER) && unknown.ends_with("theirs: n2"), "{unknown}");
+    assert!(unknown.starts_with(code::NO_ANSWER) && unknown.ends_with("addresses: n2"), "{unknown}");
 }

@@ -86,7 +86,11 @@ impl<'a> Refusal<'a> {
 
     /// What people read.
     pub fn wait(self, facts: &Facts) -> Wait {
-        (self.wait)(facts, crate::wording::rejection(&self.rejection))
+        // Nearly every step waits for an earlier one at every decision of the leader, and that text needs no rewording.
+        let in_order = matches!(self.rejection, Rejection::NotReady { .. });
+        let text =
+            if in_order { self.rejection.to_string() } else { crate::wording::rejection(&self.rejection) };
+        (self.wait)(facts, text)
     }
 }
 

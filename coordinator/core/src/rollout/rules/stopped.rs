@@ -75,7 +75,7 @@ fn describe(rollout: &Rollout, cause: &HaltCause) -> String {
         let title = wording::step_title(step.action.kind());
         return format!("step {id} failed on {member}: {title} ({}), {code}", step.target);
     }
-    wording::halt(cause)
+    cause.describe()
 }
 
 /// Whether its agent was heard. That it counts as alive is too little: a new leader lets everybody count so for a while.
