@@ -186,7 +186,7 @@ def see_failure(operator: Page, viewer: Page) -> None:
     expect(operator.locator("#why .person")).to_contain_text(CAUSE)
     expect(operator.locator("#why li")).to_have_count(1)
     offered = sorted(operator.locator("main button").all_inner_texts())
-    assert offered == ["Open a plan file …", "Retry …", "Roll back …", "Show log"], offered
+    assert offered == ["Retry …", "Roll back …", "Show log"], offered
     assert "[31m" not in operator.locator("main").inner_text()
     inspect(operator, "halted")
     read_log(operator)

@@ -175,7 +175,9 @@ impl Visitor<'_> {
             Some(active) => buttons.extend(self.rollout_buttons(active, on_cards)),
             None => buttons.extend(self.late_rollback_button()),
         }
-        let idle = self.state.rollout.as_ref().is_none_or(Rollout::stands_still);
+        // During a rollout only an amended plan can be used, and that is submitted unless agents are too old for it.
+        let older = self.state.floor() < ROLLBACK_FEATURE;
+        let idle = self.state.rollout.as_ref().is_none_or(|active| older && active.stands_still());
         if no_plan && idle && (self.may(Right::Operate) || self.may(Right::Approve)) {
             buttons.push(Open::File.button("Open a plan file …"));
         }

@@ -8,7 +8,7 @@ use super::{
 };
 use crate::{
     rollout::{
-        Owner, Rollout, Why,
+        Owner, Rollout, Why, Word,
         advice::{Advice, Choice},
         command::HaltCause,
     },
@@ -20,7 +20,11 @@ use crate::{
 
 /// The waits worth a card. `why` reports a halt twice, for the rollout and for its step; those two become one.
 pub(super) fn merged(rollout: &Rollout, waits: &[Why]) -> Vec<Why> {
-    let mut cards: Vec<Why> = waits.iter().filter(|why| !waits_its_turn(why)).cloned().collect();
+    let mut cards: Vec<Why> = waits
+        .iter()
+        .filter(|why| !waits_its_turn(why) && why.code != Word::Ready.as_str())
+        .cloned()
+        .collect();
     if let Some(cause) = rollout.halted()
         && let Some(at) = cards.iter().position(|why| step_of(why).is_none() && why.code == cause.code())
     {
@@ -78,7 +82,14 @@ pub(super) fn card(why: &Why, rollout: &RolloutView, visitor: &Visitor<'_>, cloc
         Owner::Agent(name) => ("agent", format!("Running on {name}")),
         Owner::Rollout => ("itself", "Continues automatically".to_owned()),
     };
-    let title = match rollout.steps.iter().find(|step| Some(step.id) == step_of(why)) {
+    let step = rollout.steps.iter().find(|step| Some(step.id) == step_of(why));
+    // The wait of a failed step is its error, then what is known of the database.
+    let error = step.filter(|step| step.state == "failed").and_then(|step| step.text.split_once(": "));
+    let text = match error.and_then(|(_, error)| Some((error, why.text.strip_prefix(error)?))) {
+        Some((error, rest)) => vec![parts::error(error), says("strong", rest.trim_start_matches("; "))],
+        None => vec![says("span", &*why.text).class("said")],
+    };
+    let title = match step {
         Some(step) => match step.member.as_ref().filter(|_| step.state == "failed") {
             Some(member) => format!("Step {} failed on {member}: {}", step.id, parts::step(step)),
             None => format!("Step {}: {}", step.id, parts::step(step)),
@@ -94,7 +105,7 @@ pub(super) fn card(why: &Why, rollout: &RolloutView, visitor: &Visitor<'_>, cloc
         .class(class)
         .put(says("b", title))
         .put(says("small", format!("{owner} · {} · since ", why.code)).put(moment(why.since.0, clock)))
-        .put(says("span", &*why.text).class("said"))
+        .all(text)
         .put(actions)
 }
 

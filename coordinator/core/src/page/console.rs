@@ -5,7 +5,7 @@ use super::{
     actions::Visitor,
     cards, halts, lanes,
     node::{Element, el, says},
-    parts::{events, folded, moment, owed, part},
+    parts::{events, folded, moment, owed, part, state_word},
     plan,
 };
 use crate::{
@@ -118,7 +118,9 @@ fn now_part(page: &Page, has_plan: bool, clock: Clock<'_>) -> Element {
             says("p", "No rollout yet. To begin one: ").put(says("code", "lockkeeper upgrade --to VERSION"));
         return top.all((!has_plan).then_some(hint));
     };
-    let state = says("strong", picture::headline(rollout)).class("state").with("data-state", &*rollout.state);
+    let state = says("strong", state_word(&picture::headline(rollout)))
+        .class("state")
+        .with("data-state", &*rollout.state);
     let who = match rollout.ended {
         Some(ended) => el("span").text("ended ").put(moment(ended, clock)),
         None => el("span")
@@ -174,16 +176,21 @@ fn clocks(page: &Page, rollout: &RolloutView, clock: Clock<'_>) -> Element {
 }
 
 fn members(status: &StatusView, now: u64) -> Element {
-    let all =
-        status.members.iter().zip(picture::members(status, now)).map(|(view, picture)| member(view, picture));
+    let over = status.rollout.as_ref().is_none_or(picture::is_over);
+    let all = status.members.iter().zip(picture::members(status, now)).map(|(view, mut picture)| {
+        // After a rollout only what agents observe is shown, not what its steps once did.
+        if over {
+            (picture.upgrader, picture.balancer) = (false, "");
+            picture.service = picture.checked.map_or("", |_| picture.service);
+        }
+        member(view, picture)
+    });
     part("Members").put(el("ul").class("rows members").all(all))
 }
 
 fn member(view: &MemberView, picture: MemberPicture) -> Element {
     let service = picture.service_text();
     let balancer = match picture.balancer {
-        // Outside a rollout nobody watches the balancers.
-        _ if view.in_balancer.is_none() => "",
         "in" => "in the balancer",
         "out" => "out of the balancer",
         other => other,
@@ -227,7 +234,7 @@ pub fn former(state: &State, clock: Clock<'_>) -> Element {
         el("li")
             .put(moment(rollout.started, clock))
             .put(says("span", format!("{} → {}", rollout.from, rollout.to)))
-            .put(says("b", rollout.state))
+            .put(says("b", state_word(&rollout.state)))
             .put(says("span", outage))
             .put(says("span", format!("by {}", rollout.by)).class("said"))
             .put(says("code", format!("lockkeeper history --report {}", rollout.id)))

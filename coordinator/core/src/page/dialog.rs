@@ -182,7 +182,7 @@ pub fn rollback(visitor: &Visitor<'_>, view: &RollbackView, clock: Clock<'_>) ->
             "One member after another returns to the old release. The database stays as it is; no data is lost."
         }
         Method::Restore => {
-            "All members are stopped, and the application is down until the backup is restored."
+            "This stops all members. The application will be down until the backup is restored."
         }
     };
     let body = el("div")
@@ -204,7 +204,7 @@ fn backup(database: &DatabaseName, backup: &BackupView, loses_data: bool, clock:
     let newer = if backup.keeps_newer { "kept" } else { "overwritten" };
     let taken = says("p", format!("The backup of \"{database}\" was taken on {} at ", backup.host))
         .put(moment(backup.taken.0, clock))
-        .text(format!(". The newer database is {newer}."));
+        .text(format!(". The newer database will be {newer}."));
     let loss = match backup.lost.rows {
         Some(0) if !loses_data => {
             says("b", "The database has been locked since; no data is lost.").class("good")
@@ -212,11 +212,11 @@ fn backup(database: &DatabaseName, backup: &BackupView, loses_data: bool, clock:
         Some(rows) => says(
             "b",
             format!(
-                "Lost: about {rows} row changes so far, and all that users write until the outage begins."
+                "You will lose about {rows} row changes so far, and all that users write until the outage begins."
             ),
         )
         .class("bad"),
-        None => says("b", "Lost: everything written since the backup. How much is unknown.").class("bad"),
+        None => says("b", "You will lose everything written since the backup. How much is unknown.").class("bad"),
     };
     let mut tables: Vec<_> = backup.lost.tables.iter().collect();
     tables.sort_by_key(|(_, rows)| Reverse(**rows));

@@ -3,7 +3,7 @@
 use super::{
     Clock,
     node::{Element, el, says},
-    parts::{capitalised, moment},
+    parts::{capitalised, error, moment},
 };
 use crate::{rollout::state::FailedAttempt, time::span, view::HaltView, wording};
 
@@ -27,10 +27,7 @@ pub(super) fn halt(halt: &HaltView, now: u64, clock: Clock<'_>) -> Element {
         .put(moment(halt.since, clock))
         .put(says("b", lasted))
         .put(says("code", &*halt.code))
-        .put(
-            says("span", if halt.step.is_some() { capitalised(&halt.cause) } else { halt.cause.clone() })
-                .class("said"),
-        )
+        .put(error(&if halt.step.is_some() { capitalised(&halt.cause) } else { halt.cause.clone() }))
         .all(halt.ended.map(|_| says("span", format!("Ended: {}", halt.ended_by))))
 }
 
@@ -40,5 +37,5 @@ pub(super) fn attempt(failed: &FailedAttempt, clock: Clock<'_>) -> Element {
         .put(moment(failed.ended.0, clock))
         .put(says("b", format!("Step {} failed on {} after {took}", failed.step, failed.member)))
         .put(says("code", &*failed.code))
-        .put(says("span", wording::failure(&failed.text)).class("said"))
+        .put(error(&wording::failure(&failed.text)))
 }

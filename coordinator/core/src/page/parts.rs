@@ -84,3 +84,25 @@ pub fn capitalised(text: &str) -> String {
     let mut rest = text.chars();
     rest.next().map(|first| first.to_uppercase().chain(rest).collect()).unwrap_or_default()
 }
+
+/// An agent's error text, with the program's output on a line of its own. Its remark that the database is still to be checked
+/// is dropped: the page has the result.
+pub fn error(text: &str) -> Element {
+    let text = text.rsplit_once("; whether the database was modified (").map_or(text, |(before, _)| before);
+    match text.split_once("; output: ") {
+        Some((what, output)) => {
+            says("span", format!("{}\n", what.trim_end_matches("; allowed: [0]"))).put(says("code", output))
+        }
+        None => says("span", text),
+    }
+    .class("said")
+}
+
+/// The state of a rollout in the words of the buttons.
+pub fn state_word(state: &str) -> &str {
+    match state {
+        "restoring" => "rolling back",
+        "restored" => "rolled back",
+        other => other,
+    }
+}

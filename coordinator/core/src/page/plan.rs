@@ -52,13 +52,13 @@ pub(super) fn review(state: &State, plan: &Plan, now: LogTime, clock: Clock<'_>)
         |name: &str, value: String| el("div").put(says("dt", name)).put(el("dd").put(says("b", value)));
     let outage = match report.forecast.outage.0 {
         0 => "none".to_owned(),
-        ms => format!("about {}", span(ms)),
+        ms => span(ms),
     };
     let members: Vec<&str> = plan.bound.members.keys().map(|member| member.as_str()).collect();
     let facts = el("dl")
         .class("facts")
         .put(fact("Expected outage", outage))
-        .put(fact("Total time", format!("about {}", span(report.forecast.total.0))))
+        .put(fact("Expected duration", span(report.forecast.total.0)))
         .put(fact("Members", members.join(", ")))
         .put(fact("Approvals", format!("{} of {}", given.len(), plan.policy.approvals)));
     let rollback = match report.point_of_no_return {
@@ -114,7 +114,7 @@ fn lines(all: &[Line]) -> Element {
             .put(says("small", format!("{}{}", line.about, if line.each { " each" } else { "" })));
         ruler.map(|text| says("li", text).class("ruler")).into_iter().chain([row])
     });
-    el("ol").class("rows").all(rows)
+    el("ol").class("rows steps").all(rows)
 }
 
 /// Quoted, so that no character of a command is hidden.

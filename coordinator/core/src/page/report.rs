@@ -73,7 +73,9 @@ fn summary(entry: &HistoryRollout, now: u64, clock: Clock<'_>) -> Element {
         .class("facts")
         .put(fact(
             "Result",
-            says("strong", &*rollout.state).class("state").with("data-state", &*rollout.state),
+            says("strong", parts::state_word(&rollout.state))
+                .class("state")
+                .with("data-state", &*rollout.state),
         ))
         .put(fact("Started", el("b").put(moment(rollout.started, clock)).text(format!(" by {}", rollout.by))))
         .put(fact("Ended", ended))
