@@ -51,7 +51,8 @@ fn it_waits_for_approval_and_upgrades_once() -> Result<()> {
     ends(group, "upgrade --to 2.0", 0)?;
     ends(group, "upgrade --to 2.0 --strategy rolling --yes", 0)?;
     ensure!(stands(&site, "completed")?["plan"] == plan.as_str());
-    site.judge()
+    ensure!(fs::read_link(site.path().join("home/n3/current"))?.ends_with("2.0"));
+    Ok(())
 }
 
 #[test]

@@ -223,7 +223,7 @@ fn fenced(page: &str) -> Vec<String> {
             let typed = prompts.into_iter().find_map(|prompt| line.strip_prefix(prompt));
             let line = typed.unwrap_or(line);
             // Advice that the program prints has its explanation in a second column.
-            let advice = line.split_once("   ").filter(|_| typed.is_none() && !line.contains(" --"));
+            let advice = line.split_once("   ").filter(|(_, rest)| typed.is_none() && !rest.contains(" --"));
             lines.push(advice.map_or(line, |(call, _)| call).to_owned());
         }
     }

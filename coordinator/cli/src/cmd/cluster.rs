@@ -82,7 +82,7 @@ Example:
 
 const APPLY_HELP: &str = "\
 Changes: the cluster file in the replicated log; its version goes up by one, and plans made before
-  become stale. No host is touched. Your context (not with --socket) learns the agents' addresses.
+  become stale. No host is changed. Your context (not with --socket) learns the agents' addresses.
   Needs the role admin.
 Ctrl-C: it may or may not have been applied; check with `lockkeeper cluster show`.
 Exit codes: 0 applied; 1 errors in the file; 4 rejected (LK3028: a rollout is active, or your role

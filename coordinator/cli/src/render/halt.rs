@@ -25,9 +25,14 @@ pub fn lines(view: &StatusView, moment: &Moment, paint: Paint, limit: usize) -> 
         return Vec::new();
     };
     let reasons: Vec<&Why> = rollout.why.iter().filter(|why| covers(rollout, why)).collect();
-    let has_step = reasons.iter().any(|why| failed_step(rollout, why).is_some());
+    let (failed, others): (Vec<&Why>, Vec<&Why>) =
+        reasons.iter().copied().partition(|why| failed_step(rollout, why).is_some());
+    let repeats = |why: &Why| {
+        picture::step_of(why).is_none()
+            && failed.iter().any(|step| why.code == STEP_FAILED || why.code == step.code)
+    };
     let causes: Vec<&Why> =
-        reasons.iter().copied().filter(|why| !has_step || why.code != STEP_FAILED).collect();
+        others.into_iter().filter(|why| !repeats(why)).chain(failed.iter().copied()).collect();
     let Some(first) = causes.first() else { return Vec::new() };
     let mut lines: Vec<String> =
         causes.iter().take(limit).flat_map(|why| cause(rollout, why, paint)).collect();
@@ -66,6 +71,8 @@ fn cause(rollout: &RolloutView, why: &Why, paint: Paint) -> Vec<String> {
                 && rollout.grant.get(&step.target).is_some_and(|grant| grant.verdict.is_some())
             {
                 text = step.text.strip_prefix(&format!("{code}: ")).unwrap_or(&step.text);
+                text =
+                    text.rsplit_once("; whether the database was modified").map_or(text, |(cause, _)| cause);
             }
             let host = step.member.as_ref().filter(|member| **member != step.target);
             let host = host.map(|member| format!(" on {member}")).unwrap_or_default();
@@ -81,6 +88,7 @@ fn cause(rollout: &RolloutView, why: &Why, paint: Paint) -> Vec<String> {
         }
         None => format!("{} ({code})", why.subject),
     };
+    let text = text.replacen("; output: ", "\noutput: ", 1);
     let mut text = text.lines();
     let first = format!("{}: {}", paint.bad(&head), text.next().unwrap_or_default());
     [first].into_iter().chain(text.map(|line| format!("  {line}"))).collect()
