@@ -17,7 +17,7 @@ fn audit_and_record_of_running_and_stopped_agents_agree() -> Result<()> {
     ensure!(refused.code == 4, "{}{}", refused.stdout, refused.stderr);
 
     let live = group.must(&["audit", "verify", "--linearizable"])?.stdout;
-    ensure!(live.contains("the chain is whole") && live.contains("from the first"), "{live}");
+    ensure!(live.contains("chain is intact") && live.contains("from the first"), "{live}");
     let shown = group.json(&["audit", "show", "--linearizable", "--json"])?;
     let entries = shown["entries"].as_array().context("entries")?;
     let lost = entries.iter().find(|e| e["what"] == "pause").context("the pause")?;
