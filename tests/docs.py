@@ -19,6 +19,8 @@ from pathlib import Path
 FENCE = re.compile(r"^ *```.*?^ *```$", re.DOTALL | re.MULTILINE)
 CODE = re.compile(r"``.+?``|`[^`]+`")
 LINK = re.compile(r"\]\(([^)\s]+)\)")
+# Released command names, in the headings and the index of the command reference.
+COMMAND = re.compile(r"^#+ lockkeeper .*|\[[\w-]+\]\(#lockkeeper-[\w-]+\)", re.MULTILINE)
 DOCS_PATH = re.compile(r"(?<![\w/.-])(?:\.\./)*(docs/[\w./-]*\w(?:#[\w-]+)?)")
 TEST = re.compile(r"#\[(?:\w+::)?test\b[^{]*?fn (\w+_\w+_\w+)")
 # A word joined by a hyphen is part of a released name, such as the code `owed-age`.
@@ -76,7 +78,7 @@ def problems(root: Path, path: Path, tests: set[str]) -> Iterator[tuple[str, re.
             target = path.name + link[1] if link[1].startswith("#") else link[1]
             if ":" not in target and not resolves(path.parent, target):
                 yield "broken-link", link
-        text = without(text, LINK)
+        text = without(text, COMMAND, LINK)
     yield from (("missing-path", named) for named in DOCS_PATH.finditer(text) if not resolves(root, named[1]))
     if is_user_page(path.relative_to(root).as_posix()):
         yield from (("jargon", word) for word in JARGON.finditer(without(text, FENCE, CODE)))
