@@ -27,5 +27,14 @@ install)
   done
   ;;
 session) sleep infinity | $wine cmd ;;
-run) cd $drive && exec $wine "$@" ;;
+run)
+  # Wine starts its desktop from whichever program first needs it. The desktop stays, and would keep a pipe open for ever.
+  output=$(mktemp -d) code=0
+  cd $drive
+  $wine "$@" >"$output/1" 2>"$output/2" || code=$?
+  cat "$output/1"
+  cat "$output/2" >&2
+  rm -r "$output"
+  exit $code
+  ;;
 esac
