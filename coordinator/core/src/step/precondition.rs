@@ -1,7 +1,8 @@
 //! What must hold for a step to work. [`Action::preconditions`](super::Action::preconditions) says which step needs what.
 
 use super::action::{
-    CommandSpec, CredentialDelivery, Probe, Prove, ServiceAction, ServiceSpec, Setting, UpgradeDatabase,
+    Action, CommandSpec, CredentialDelivery, Probe, Prove, ServiceAction, ServiceSpec, Setting,
+    UpgradeDatabase,
 };
 use crate::{
     ids::{BalancerName, DatabaseName, SettingName},
@@ -57,6 +58,27 @@ impl HostCondition {
             }
             Self::Link(_) | Self::OwnAddress(_) => None,
         }
+    }
+}
+
+impl Action {
+    /// The preconditions on its host without which the step cannot work, so that it does not begin. Those that only predict
+    /// trouble are left to the preflight checks, where a person can waive them.
+    ///
+    /// `reverts`: the step puts a recorded value back.
+    pub fn start_conditions(&self, reverts: bool) -> Vec<HostCondition> {
+        let conditions = self.preconditions().into_iter().filter_map(|need| match (self, need) {
+            // A health check waits for what is not there yet.
+            (Self::Prove(_), _) => None,
+            // The link gets its recorded target, whatever directory the plan names.
+            (Self::SwitchRelease(_), Precondition::Host(HostCondition::Directory(_))) if reverts => None,
+            // The server may ask for no password.
+            (_, Precondition::Host(HostCondition::LoginTemplate(path))) => Some(HostCondition::File(path)),
+            (_, Precondition::Host(condition)) => Some(condition),
+            // The adapter of a database, a balancer or a setting evaluates these in its own check before the step.
+            _ => None,
+        });
+        conditions.collect()
     }
 }
 

@@ -194,12 +194,13 @@ impl Host for SystemHost {
                 Err(failure) => Precheck::Unknown(failure.to_string()),
             },
         };
-        if matches!(seen, Precheck::Ready { .. })
-            && let Some(blocked) = self.look_held(work).await
-        {
+        if !matches!(seen, Precheck::Ready { .. }) {
+            return seen;
+        }
+        if let Some(blocked) = self.look_held(work).await {
             return blocked;
         }
-        seen
+        precondition::require(work).await.map_or_else(Precheck::Refused, |()| seen)
     }
 
     async fn perform(&self, work: &Work, started: &(dyn Fn(Unit) + Send + Sync)) -> Result<(), Failure> {

@@ -1,12 +1,12 @@
-//! Evaluates what steps need of this host: beforehand for the preflight checks, and at a step that has failed for its cause.
+//! Evaluates what steps need of this host: for the preflight checks, and again when the step begins.
 
 use super::{login_file, machine};
 use crate::{HostCode, exec, files::switch};
-use lockkeeper_agent::host::{Failure, Proof};
+use lockkeeper_agent::host::{Failure, Proof, Work};
 use lockkeeper_core::{
     observe::Requirement,
     preflight::code,
-    step::{Action, HostCondition, Precondition, endpoint},
+    step::{Action, HostCondition, action::ServiceSpec, endpoint},
 };
 use std::{net::ToSocketAddrs as _, path::Path};
 
@@ -57,20 +57,17 @@ pub(super) fn proof(need: Requirement) -> Proof {
     super::facts::proof(&need.subject, &format!("{what} of {}", need.step), evaluate(&need.condition))
 }
 
-/// Adds the unmet preconditions to the failure of a command that did not start, of which the system says only "not found".
-pub(super) fn explained(action: &Action, mut failure: Failure) -> Failure {
-    for need in action.preconditions().iter().filter(|_| {
-        [HostCode::CommandNotStarted, HostCode::ServiceNotStarted]
-            .iter()
-            .any(|code| failure.code == code.as_str())
-    }) {
-        if let Precondition::Host(condition) = need
-            && let Err(unmet) = evaluate(condition)
-        {
-            failure.text += &format!("; {}", unmet.text);
+/// Fails with the first precondition that keeps the step from beginning.
+pub(super) async fn require(work: &Work) -> Result<(), Failure> {
+    let conditions = work.action.start_conditions(work.captured.is_some());
+    let met = super::blocking(move || conditions.iter().try_for_each(|need| evaluate(need).map(drop))).await;
+    met.map_err(|unmet| match &work.action {
+        // Such a service has one code, whatever keeps it from starting.
+        Action::StartService(step) if matches!(step.service, ServiceSpec::Process { .. }) => {
+            HostCode::ServiceNotStarted.failure(unmet.text)
         }
-    }
-    failure
+        _ => unmet,
+    })
 }
 
 #[cfg(all(test, unix))]

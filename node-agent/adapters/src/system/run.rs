@@ -91,7 +91,7 @@ impl SystemHost {
         if told.as_ref().is_err_and(|failure| failure.code == BUSY) {
             self.units.forget(&self.attempt(work).name)?;
         }
-        told.map_err(|failure| super::precondition::explained(&work.action, failure))
+        told
     }
 
     pub(super) async fn prove_run(&self, work: &Work, step: &RunCommand) -> Result<Postcheck, Failure> {

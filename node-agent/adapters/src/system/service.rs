@@ -293,10 +293,7 @@ impl SystemHost {
                     version: &action.version,
                     attempt: &attempt.name,
                 };
-                self.process_service(action)
-                    .start(start)
-                    .await
-                    .map_err(|failure| super::precondition::explained(&work.action, failure))?;
+                self.process_service(action).start(start).await?;
             }
             ServiceSpec::Command { start, log, .. } => {
                 self.mark_log(log)?;

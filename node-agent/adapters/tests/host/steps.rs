@@ -193,7 +193,32 @@ async fn the_rules_of_an_isolation_are_tried_where_there_are_any() {
     assert_eq!(ask(false, Some(BTreeMap::new())).await, None);
     assert_eq!(ask(true, None).await, None, "a look on a timer proves nothing");
     match ask(true, Some(BTreeMap::new())).await.unwrap() {
-        Ok(seen) => assert_eq!(seen, "nft would take them"),
+        Ok(seen) => assert_eq!(seen, "nft would accept them"),
         Err(why) => assert!(why.starts_with("LK5601: "), "{why}"),
     }
+}
+
+#[tokio::test]
+async fn a_step_does_not_begin_until_its_preconditions_hold() {
+    use std::os::unix::fs::PermissionsExt as _;
+    let root = tempfile::tempdir().unwrap();
+    let (host, tool, dir) = (host(root.path()), root.path().join("tool"), root.path().join("dir"));
+    let mut command = super::support::command(&[tool.to_str().unwrap()]);
+    command.dir = dir.display().to_string();
+    let step = work(Action::Run(RunCommand { command, done: Vec::new(), until: None }));
+    let refusal = async || match host.precheck(&step).await {
+        Precheck::Refused(failure) => failure.code,
+        other => panic!("{other:?}"),
+    };
+    assert_eq!(refusal().await, "LK5004");
+    fs::write(&tool, "#!/bin/sh\ntouch made\n").unwrap();
+    assert_eq!(refusal().await, "LK5004");
+    fs::set_permissions(&tool, fs::Permissions::from_mode(0o755)).unwrap();
+    assert_eq!(refusal().await, "LK8010");
+    fs::create_dir(&dir).unwrap();
+    carry_out(&host, &step).await.unwrap();
+    assert!(dir.join("made").exists());
+    // An attempt that has begun is adopted, even if it removed its own program.
+    fs::remove_file(&tool).unwrap();
+    assert!(matches!(host.precheck(&step).await, Precheck::Running(_)));
 }
