@@ -121,11 +121,17 @@ impl BackupSet {
                 Some(there) => return Err(self.wrong(name, entry, there)),
             }
         }
-        if let Some(name) = found.keys().find(|name| !self.manifest.files.contains_key(*name)) {
+        if let Some((name, _)) = found.iter().find(|(name, file)| !self.owns(name, file)) {
             return Err(DatabaseCode::BackupMixed
                 .refuse(format!("{}: {name} does not belong to it", self.directory.display())));
         }
         Ok(self.manifest.files.values().map(|entry| entry.bytes).sum())
+    }
+
+    /// Whether a file is in the manifest, or is what a reader of SQLite leaves beside one that is: an index and an empty log.
+    fn owns(&self, name: &str, file: &FileEntry) -> bool {
+        let beside = name.strip_suffix("-shm").or(name.strip_suffix("-wal").filter(|_| file.bytes == 0));
+        [name].into_iter().chain(beside).any(|name| self.manifest.files.contains_key(name))
     }
 
     /// Refuses a manifest that was put into the directory of another set.

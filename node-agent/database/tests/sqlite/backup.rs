@@ -126,3 +126,14 @@ async fn room_is_looked_for_in_both_places() {
     let refused: Vec<&str> = acts.iter().filter(|(_, seen)| seen.is_err()).map(|(act, _)| *act).collect();
     assert_eq!(refused, ["room for two copies"], "{acts:?}");
 }
+
+#[tokio::test]
+async fn a_backup_that_somebody_has_read_is_still_good() {
+    let (bed, mut rollout, set) = with_set().await;
+    // What a read-only connection leaves beside a database in WAL mode.
+    std::fs::write(set.join("database.db-shm"), [1; 32768]).unwrap();
+    std::fs::write(set.join("database.db-wal"), "a write").unwrap();
+    assert_eq!(prove(&bed, &rollout).await, "LK5237");
+    std::fs::write(set.join("database.db-wal"), "").unwrap();
+    rollout.step(&bed.adapter(), "n1", Do::Prove, token(14)).await;
+}
