@@ -44,7 +44,7 @@ pub(super) const REJECTIONS: Table = &[
         "the database may be partly migrated and the migration tool cannot resume: restore the backup first",
     ),
     ("still owed: {key}", "{key} has not been reverted yet"),
-    ("{name} is not owed", "{name} is not a temporary change that waits to be reverted"),
+    ("{name..} is not owed", "{name} is not a temporary change that waits to be reverted"),
     ("step {step} is not settled", "step {step} has not finished"),
     ("step {step} failed: use retry", "step {step} failed: use lockkeeper retry {step}"),
     ("step {step} is not under way", "step {step} is not running"),
@@ -89,6 +89,10 @@ pub(super) const REJECTIONS: Table = &[
 
 /// The causes that rejections carry as text.
 pub(super) const CAUSES: Table = &[
+    (
+        "step {step} was {was..}, and is {now..} or waits for others",
+        "it changes the kind or order of step {step}: before ({was}), now ({now})",
+    ),
     ("it goes back", "a rollback is in progress"),
     ("the rollout goes back", "a rollback is in progress"),
     (
