@@ -81,7 +81,7 @@ impl Bench {
     /// Runs `notify test`. `errors` has a part of each result's error, or "" for a success.
     fn test(&self, flags: &[&str], errors: &[&str]) -> Result<Vec<Value>> {
         let ran = self.site.group.run(&[&["notify", "test", "--json"], flags].concat())?;
-        println!("{}{}", ran.stdout, ran.stderr);
+        eprintln!("{}{}", ran.stdout, ran.stderr);
         ensure!(!ran.stdout.contains(SECRET));
         let report: Value = serde_json::from_str(&ran.stdout)?;
         let results = report["results"].as_array().context("results")?;

@@ -12,7 +12,7 @@ use std::{fs, thread};
 
 fn ends(group: &Loopback, line: &str, code: i32) -> Result<Ran> {
     let ran = group.run(&line.split(' ').collect::<Vec<_>>())?;
-    println!("$ lockkeeper {line}\n{}{}", ran.stdout, ran.stderr);
+    eprintln!("$ lockkeeper {line}\n{}{}", ran.stdout, ran.stderr);
     ensure!(ran.code == code, "{line}: exit {}, expected {code}", ran.code);
     Ok(ran)
 }
@@ -99,5 +99,22 @@ fn it_starts_only_after_a_trial_has_passed() -> Result<()> {
     ends(&site.group, "upgrade --to 2.0 --yes", 0)?;
     ensure!(site.sql("select version from appdb.schema_version")? == "2");
     ensure!(passed.is_u64() && site.group.json(&["trial", "--json"])?["trials"]["main"]["began"] == passed);
+    Ok(())
+}
+
+#[test]
+fn an_inconclusive_trial_does_not_stop_it() -> Result<()> {
+    let site = MariaSite::start()?;
+    fs::create_dir(site.path().join("first"))?;
+    // Fails only where the network is not the host's.
+    let (script, network) = (site.path().join("migrate.sh"), fs::read_link("/proc/self/ns/net")?);
+    let needs_network = format!(
+        "\n[ \"$(readlink /proc/self/ns/net)\" = '{}' ] || {{ echo Network is unreachable; exit 1; }}\n",
+        network.display()
+    );
+    fs::write(&script, fs::read_to_string(&script)?.replacen('\n', &needs_network, 1))?;
+    ends(&site.group, "trial --to 2.0", 2)?;
+    ends(&site.group, "upgrade --to 2.0 --yes", 0)?;
+    ensure!(site.sql("select version from appdb.schema_version")? == "2");
     Ok(())
 }

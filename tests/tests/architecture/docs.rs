@@ -4,9 +4,9 @@ use super::root;
 use std::{fs, path::Path, process::Command};
 
 fn problems(repository: &Path) -> Vec<String> {
-    let out = Command::new(root().join("tests/docs.py")).arg(repository).output().unwrap();
+    let out = Command::new(root().join("tests/docs.py")).arg(repository).output().expect("it starts");
     assert_eq!(out.status.success(), out.stdout.is_empty(), "{}", String::from_utf8_lossy(&out.stderr));
-    String::from_utf8(out.stdout).unwrap().lines().map(str::to_owned).collect()
+    String::from_utf8(out.stdout).expect("text").lines().map(str::to_owned).collect()
 }
 
 #[test]

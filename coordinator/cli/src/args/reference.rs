@@ -10,6 +10,7 @@ const REGENERATE: &str = "INSTA_UPDATE=always tests/quick cli/lib reference";
 fn the_command_reference_is_current() {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/reference/cli.md");
     let page = page();
+    #[expect(clippy::disallowed_methods, reason = "the switch that rewrites all golden files")]
     if std::env::var("INSTA_UPDATE").is_ok_and(|value| value == "always") {
         std::fs::write(&path, &page).unwrap();
     }

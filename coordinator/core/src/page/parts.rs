@@ -90,9 +90,7 @@ pub fn capitalised(text: &str) -> String {
 pub fn error(text: &str) -> Element {
     let text = text.rsplit_once("; whether the database was modified (").map_or(text, |(before, _)| before);
     match text.split_once("; output: ") {
-        Some((what, output)) => {
-            says("span", format!("{}\n", what.trim_end_matches("; allowed: [0]"))).put(says("code", output))
-        }
+        Some((what, output)) => says("span", format!("{what}\n")).put(says("code", output)),
         None => says("span", text),
     }
     .class("said")

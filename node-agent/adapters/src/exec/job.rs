@@ -163,9 +163,11 @@ impl RunResult {
         match &self.end {
             End::Exited(0) if success.is_empty() => Ok(()),
             End::Exited(code) if success.contains(code) => Ok(()),
+            End::Exited(code) if matches!(success, [] | [0]) => {
+                fail(HostCode::CommandFailed, format!("exited with status {code}"))
+            }
             End::Exited(code) => {
-                let allowed = if success.is_empty() { &[0][..] } else { success };
-                fail(HostCode::CommandFailed, format!("exited with status {code}; allowed: {allowed:?}"))
+                fail(HostCode::CommandFailed, format!("exited with status {code}; allowed: {success:?}"))
             }
             End::Signalled(signal) => fail(HostCode::CommandFailed, format!("was killed by signal {signal}")),
             End::TimedOut => fail(

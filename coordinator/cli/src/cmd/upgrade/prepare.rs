@@ -122,7 +122,11 @@ impl Upgrade<'_> {
         match trial::exit(&ended) {
             Exit::Done => Ok(()),
             Exit::Changes => {
-                Err(self.stop(Exit::Changes, "The trial was inconclusive.", [output, self.without_trial()]))
+                out::say(
+                    "warning: the trial was inconclusive, so this upgrade is untested. It can start unless the cluster \
+                     file requires a passed trial.",
+                );
+                Ok(())
             }
             exit => Err(self.stop(exit, "The trial failed on a copy of the database.", [output])),
         }
