@@ -43,6 +43,7 @@ fn it_waits_for_approval_and_upgrades_once() -> Result<()> {
     ends(group, "upgrade --to 2.0 --yes --no-wait", 3)?;
     let (plan, upgrade) = (waiting_plan(group)?, in_background());
     ends(group, &format!("approve --plan {rejected}"), 4)?;
+    ensure!(ends(group, "status", 0)?.stdout.contains(&plan[..8]));
     ensure!(night::status(&site)?["rollout"].is_null());
     ends(group, &format!("approve --plan {plan}"), 0)?;
     let ran = upgrade.join().ok().context("the command's thread")??;

@@ -31,7 +31,8 @@ listed, which does not change the exit code.
 
 Changes: nothing permanent.
 Ctrl-C: ends this command only.
-Exit codes: 0 all checks passed; 1 error; 2 warnings only; 3 something would block a rollout.
+Exit codes: 0 passed; 1 error; 2 warnings only; 3 something would block a rollout.
+  Advice, such as on isolation or earlier trials, does not change the code.
 Example:
   lockkeeper check --to 26.5.0 && lockkeeper plan --to 26.5.0 -o upgrade.plan";
 

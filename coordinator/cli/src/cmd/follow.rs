@@ -9,7 +9,7 @@ use crate::{
     error::CliError,
     exit::Exit,
     out,
-    render::{changes, live::Live, moment::Moment, picture, status},
+    render::{changes, halt, live::Live, moment::Moment, picture, status},
     watch::{Update, Watch},
 };
 use lockkeeper_core::{
@@ -139,9 +139,15 @@ impl Shown {
         match self.format {
             Format::Json => out::data(json)?,
             Format::Lines => {
-                let stamp = moment.stamp(view.stamp.as_of);
-                for line in changes::lines(self.last.as_ref().map(|(view, _)| view), &view, scene.verbose) {
-                    out::data(&format!("{stamp}  {line}"))?;
+                let before = self.last.as_ref().map(|(view, _)| view);
+                let mut lines = changes::timed(before, &view, scene.verbose);
+                lines.extend(
+                    halt::news(before, &view, &Moment::system().at(view.stamp.as_of))
+                        .into_iter()
+                        .map(|line| (view.stamp.as_of, line)),
+                );
+                for (time, line) in lines {
+                    out::data(&format!("{}  {line}", moment.stamp(time)))?;
                 }
             }
             Format::Live => {}

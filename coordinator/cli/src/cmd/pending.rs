@@ -13,6 +13,9 @@ use lockkeeper_core::{
     view::pending::PendingView,
 };
 use lockkeeper_proto::client::operator::OperatorClient;
+use std::time::Duration;
+
+const SUMMARY_WITHIN: Duration = Duration::from_secs(2);
 
 /// The submitted plan, unless it was started, withdrawn or is outdated.
 pub async fn open(session: &Session) -> Result<Option<PendingView>, CliError> {
@@ -23,6 +26,27 @@ pub async fn open(session: &Session) -> Result<Option<PendingView>, CliError> {
     };
     let json = session.read("read the submitted plan", ask).await?;
     Ok(parse::<Option<PendingView>>("the submitted plan", &json)?.filter(|pending| pending.state.is_open()))
+}
+
+/// A paragraph about the submitted plan for `status`, which must answer quickly and without a quorum.
+pub async fn summary(session: &Session) -> Option<String> {
+    // `select_ok` needs at least one.
+    session.ways().first()?;
+    let asked = session.ways().iter().map(|way| Box::pin(async move { way.client.pending(false).await }));
+    let (json, _) =
+        tokio::time::timeout(SUMMARY_WITHIN, futures::future::select_ok(asked)).await.ok()?.ok()?;
+    let plan = parse::<Option<PendingView>>("the submitted plan", &json)
+        .ok()?
+        .filter(|plan| plan.state.is_open())?;
+    let line = format!(
+        "Plan {} ({} -> {}) by {} has {} and has not been started.",
+        plan.plan.short(),
+        plan.from,
+        plan.to,
+        plan.by,
+        approvals(&plan)
+    );
+    Some(format!("{}\n\n", visible::line(&line)))
 }
 
 /// Parses a plan that an agent sent.

@@ -1,6 +1,6 @@
 //! `lockkeeper status`.
 
-use super::{Scene, follow, show};
+use super::{Scene, follow, pending, show};
 use crate::{args::Reading, error::CliError, exit::Exit, render};
 use lockkeeper_core::{ids::LogIndex, view::StatusView};
 use lockkeeper_proto::client::operator::ViewKind;
@@ -45,12 +45,14 @@ pub async fn run(scene: &Scene, args: Args) -> Result<Exit, CliError> {
     }
     let json = session.view(ViewKind::Status, args.reading.linearizable).await?;
     let paint = scene.paint();
+    let waiting = if args.reading.json { None } else { pending::summary(&session).await };
     show("status", &json, args.reading.json, |view: &StatusView, moment| {
-        if args.why {
+        let text = if args.why {
             render::why::text(view, moment, paint)
         } else {
             render::status::text(view, moment, paint, scene.verbose)
-        }
+        };
+        waiting.unwrap_or_default() + &text
     })
 }
 

@@ -57,7 +57,10 @@ pub async fn run(scene: &Scene, args: Args) -> Result<Exit, CliError> {
     let answer = scene.session()?.change("take the upgrade over", call).await?;
     match reply::applied(scene, answer, Exit::Error) {
         Ok(_) => {
-            out::say(&format!("{} is taken over; follow with: lockkeeper status --watch", args.database));
+            out::say(&format!(
+                "the upgrade of {} continues; follow with: lockkeeper status --watch",
+                args.database
+            ));
             if args.restore_first {
                 out::say(SAME_JUDGE);
             }

@@ -175,6 +175,11 @@ impl Upgrade<'_> {
         let plan = pending::plan_of(&waiting.file)?;
         let ordinary = plan.from != plan.to && plan.adopt.is_none();
         if ordinary && plan.to == self.args.to && plan.strategy.as_str() == self.args.strategy {
+            // The site may have changed while the plan waited.
+            let tried = self.test(&plan).await?;
+            let again =
+                if tried { interruptible(NOT_STARTED, pending::open(&self.session)).await? } else { None };
+            let waiting = again.filter(|again| again.plan == waiting.plan).unwrap_or(waiting);
             self.heading("Plan (submitted earlier)");
             pending::show(self.scene, &waiting, &plan)?;
             return Ok(Some((plan, waiting.file)));

@@ -9,27 +9,40 @@ use lockkeeper_core::view::{RolloutView, StatusView, StepView};
 
 /// Lines for everything that is new in `now`; `before` is what was shown last.
 pub fn lines(before: Option<&StatusView>, now: &StatusView, verbose: bool) -> Vec<String> {
+    timed(before, now, verbose).into_iter().map(|(_, line)| line).collect()
+}
+
+/// The same, each with its time. What happened before the watching began keeps its own time and order.
+pub fn timed(before: Option<&StatusView>, now: &StatusView, verbose: bool) -> Vec<(u64, String)> {
     let old = before.and_then(|view| view.rollout.as_ref());
     let Some(new) = &now.rollout else { return Vec::new() };
     let old = old.filter(|old| old.id == new.id);
-    let mut lines = Vec::new();
+    let at = |time: Option<u64>| time.filter(|_| old.is_none()).unwrap_or(now.stamp.as_of);
+    let mut events = Vec::new();
     if old.is_none() {
-        lines.push(format!(
+        let line = format!(
             "rollout {} {} -> {} started by {}, {} steps",
             new.id, new.from, new.to, new.by, new.total
-        ));
+        );
+        events.push((new.started, line));
     }
     // Who begins to watch a rollback is not told the upgrade again.
     for step in
         new.steps.iter().filter(|step| old.is_some() || !new.goes_back || step.undo || step.state != "done")
     {
         let was = old.and_then(|old| old.steps.iter().find(|s| s.id == step.id));
-        lines.extend(step_line(was, step, verbose).or_else(|| still_running(step, before, now)));
+        let line = step_line(was, step, verbose).or_else(|| still_running(step, before, now));
+        events.extend(line.map(|line| (at(step.ended), line)));
     }
     if new.point_of_no_return.is_some() && old.and_then(|o| o.point_of_no_return).is_none() {
-        lines.push("point of no return passed: from here a rollback restores the backup".to_owned());
+        let line = "point of no return passed: from here a rollback restores the backup";
+        events.push((at(new.point_of_no_return), line.to_owned()));
     }
-    lines.extend(outage(old, new));
+    let turned =
+        new.second_outage_ended.or(new.second_outage_began).or(new.outage_ended).or(new.outage_began);
+    events.extend(outage(old, new).map(|line| (at(turned), line)));
+    events.sort_by_key(|(time, _)| *time);
+    let mut lines = Vec::new();
     for (database, grant) in new.grant.iter().filter(|_| verbose) {
         let was = old.and_then(|o| o.grant.get(database));
         if was.is_none_or(|was| (&was.state, &was.token) != (&grant.state, &grant.token)) {
@@ -48,14 +61,7 @@ pub fn lines(before: Option<&StatusView>, now: &StatusView, verbose: bool) -> Ve
     if old.is_none_or(|old| old.state != new.state) && !(old.is_none() && new.state == "running") {
         lines.push(format!("rollout {}", new.state));
     }
-    // A halt ends the watching with the failure screen; other waits would go unnoticed.
-    for why in new.why.iter().filter(|why| new.state != "halted" && picture::is_persons(why)) {
-        if !old.is_some_and(|old| {
-            old.why.iter().any(|was| (&was.subject, &was.code) == (&why.subject, &why.code))
-        }) {
-            lines.push(format!("waiting for an operator ({}): {}; next: {}", why.code, why.text, why.remedy));
-        }
-    }
+
     if let Some(before) = before {
         if verbose && before.stamp.leader != now.stamp.leader {
             let who = now.stamp.leader.as_deref().unwrap_or("unknown");
@@ -65,7 +71,8 @@ pub fn lines(before: Option<&StatusView>, now: &StatusView, verbose: bool) -> Ve
             lines.push(format!("STALE: {} has no quorum", now.stamp.source));
         }
     }
-    lines
+    events.extend(lines.into_iter().map(|line| (now.stamp.as_of, line)));
+    events
 }
 
 /// An occasional line about a step that takes long.

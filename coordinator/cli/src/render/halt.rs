@@ -4,7 +4,7 @@ use super::{impact, moment::Moment, paint::Paint, picture, step};
 use crate::pages;
 use lockkeeper_core::{
     rollout::{
-        Why,
+        Why, Word,
         advice::{Advice, Choice},
     },
     view::{RolloutView, StatusView, StepView},
@@ -13,10 +13,41 @@ use lockkeeper_core::{
 /// The code of a halt that only repeats what its failed step says.
 const STEP_FAILED: &str = "step-failed";
 
-/// Whether this screen covers a reason: it needs an operator, or it is why the rollout has halted.
-pub fn covers(rollout: &RolloutView, why: &Why) -> bool {
+/// How long a step may fail its own check before the operator is shown the choices.
+const PATIENCE_MS: u64 = 60_000;
+
+/// Whether a reason is a step that has not passed its check for long. It may yet, so the rollout keeps waiting.
+fn is_overdue(rollout: &RolloutView, why: &Why, now: u64) -> bool {
+    let step = picture::step_of(why).and_then(|id| rollout.steps.iter().find(|step| step.id == id));
+    let began =
+        step.filter(|step| step.state == "assigned" && !step.not_yet.is_empty()).and_then(|step| step.began);
+    began.is_some_and(|began| now.saturating_sub(began) >= PATIENCE_MS)
+}
+
+fn reasons(view: &StatusView) -> impl Iterator<Item = &Why> {
+    view.rollout
+        .iter()
+        .flat_map(|rollout| rollout.why.iter().filter(|why| covers(rollout, why, view.stamp.as_of)))
+}
+
+/// The screen, if it has a reason that it lacked `before`. A halt has none: it ends the watching, which prints the screen.
+pub fn news(before: Option<&StatusView>, now: &StatusView, moment: &Moment) -> Vec<String> {
+    let known = |why: &Why| {
+        before.into_iter().flat_map(reasons).any(|was| (&was.subject, &was.code) == (&why.subject, &why.code))
+    };
+    if now.rollout.as_ref().is_none_or(|rollout| rollout.state == "halted") || reasons(now).all(known) {
+        return Vec::new();
+    }
+    lines(now, moment, Paint(false), usize::MAX)
+}
+
+/// Whether this screen covers a reason: it needs an operator, is overdue, or is why the rollout has halted.
+pub fn covers(rollout: &RolloutView, why: &Why, now: u64) -> bool {
     let is_halt = rollout.state == "halted" && why.subject == format!("rollout {}", rollout.id);
-    picture::is_persons(why) || is_halt || failed_step(rollout, why).is_some()
+    picture::is_persons(why)
+        || is_halt
+        || failed_step(rollout, why).is_some()
+        || is_overdue(rollout, why, now)
 }
 
 /// The screen, with at most `limit` causes; empty if nothing is wrong.
@@ -24,7 +55,7 @@ pub fn lines(view: &StatusView, moment: &Moment, paint: Paint, limit: usize) -> 
     let Some(rollout) = view.rollout.as_ref().filter(|rollout| !picture::is_over(rollout)) else {
         return Vec::new();
     };
-    let reasons: Vec<&Why> = rollout.why.iter().filter(|why| covers(rollout, why)).collect();
+    let reasons: Vec<&Why> = reasons(view).collect();
     let (failed, others): (Vec<&Why>, Vec<&Why>) =
         reasons.iter().copied().partition(|why| failed_step(rollout, why).is_some());
     let repeats = |why: &Why| {
@@ -41,9 +72,16 @@ pub fn lines(view: &StatusView, moment: &Moment, paint: Paint, limit: usize) -> 
     }
     lines.extend(impact::data(rollout));
     lines.push(impact::users(view, rollout, moment));
+    let lost = failed.iter().filter(|why| why.code == Word::UpgraderLost.as_str());
+    lines.extend(lost.filter_map(|why| failed_step(rollout, why)?.member.as_ref()).filter(|name| view.members.iter().any(|member| member.name == **name && member.excluded.is_none())).map(|name| format!("Upgrade and rollback both need {name}: make sure its agent runs, or see lockkeeper exclude --help.")));
     let mut commands = commands(&reasons);
     if reasons.iter().any(|why| picture::is_persons(why)) {
         lines.push(format!("Waiting for an operator since {}. You can:", moment.since(first.since.0)));
+    } else if reasons.iter().all(|why| is_overdue(rollout, why, view.stamp.as_of)) {
+        lines.push(
+            "Lockkeeper waits until the step times out. To retry or roll back sooner, cancel it first:"
+                .to_owned(),
+        );
     } else {
         lines.push("Lockkeeper is still handling this failure. You can:".to_owned());
         commands.push(("lockkeeper status --watch".to_owned(), "wait for the result".to_owned()));
@@ -77,6 +115,9 @@ fn cause(rollout: &RolloutView, why: &Why, paint: Paint) -> Vec<String> {
             let host = step.member.as_ref().filter(|member| **member != step.target);
             let host = host.map(|member| format!(" on {member}")).unwrap_or_default();
             format!("{} failed{host} (step {}, {code})", step::title(step), step.id)
+        }
+        Some(step) if !step.not_yet.is_empty() => {
+            format!("{} has not succeeded yet (step {})", step::title(step), step.id)
         }
         Some(step) => format!("{} is blocked (step {}, {code})", step::title(step), step.id),
         None if why.subject.starts_with("rollout ") => {

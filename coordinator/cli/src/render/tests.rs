@@ -267,3 +267,29 @@ fn silent_members_do_not_count_as_serving() {
     view.members.iter_mut().for_each(|member| member.last_seen = Some(60_000));
     assert!(users(&view).contains("may be down"), "{}", users(&view));
 }
+
+#[test]
+fn attaching_shows_past_steps_at_their_own_time() {
+    let mut view: StatusView = shown!("running");
+    let ended = view.stamp.as_of - 1;
+    view.rollout.as_mut().unwrap().steps[0].ended = Some(ended);
+    let lines = changes::timed(None, &view, false);
+    assert!(lines.is_sorted_by_key(|(time, _)| *time), "{lines:#?}");
+    assert!(lines.iter().any(|(time, line)| *time == ended && line.starts_with("step 1 ")), "{lines:#?}");
+}
+
+#[test]
+fn a_step_that_keeps_failing_its_check_gets_the_screen_once() {
+    use lockkeeper_core::{ids::StepId, rollout::advice::Choice};
+    let mut early: StatusView = shown!("running");
+    let rollout = early.rollout.as_mut().unwrap();
+    let step = rollout.steps.iter_mut().find(|step| step.id == 12).unwrap();
+    (step.not_yet, step.began) = ("stopped".into(), Some(early.stamp.as_of));
+    let why = rollout.why.iter_mut().find(|why| super::picture::step_of(why) == Some(12)).unwrap();
+    why.actions = vec![Choice::Cancel { step: StepId(12) }.into()];
+    let mut late = early.clone();
+    late.stamp.as_of += 60_000;
+    assert!(halt::news(None, &early, &moment()).is_empty());
+    assert!(halt::news(Some(&early), &late, &moment()).concat().contains("lockkeeper cancel 12"));
+    assert!(halt::news(Some(&late), &late, &moment()).is_empty());
+}

@@ -24,7 +24,7 @@ pub fn text(view: &StatusView, moment: &Moment, paint: Paint) -> String {
             let (turns, told): (Vec<&Why>, Vec<&Why>) = rollout
                 .why
                 .iter()
-                .filter(|why| !halt::covers(rollout, why))
+                .filter(|why| !halt::covers(rollout, why, view.stamp.as_of))
                 .partition(|why| picture::waits_its_turn(why));
             if !told.is_empty() || !turns.is_empty() {
                 lines.push("\nIn progress or queued:".to_owned());

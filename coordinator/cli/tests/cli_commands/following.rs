@@ -15,7 +15,7 @@ async fn a_rollout_is_followed_in_lines_to_its_end() {
     let mut child = bed.command(&["--socket", "agent.sock", "status", "--watch"]).spawn().unwrap();
     let mut out = child.stdout.take().unwrap();
     let first = until(&mut out, "outage begins").await;
-    assert!(first.contains("2026-11-21T14:14:08+00:00  rollout 4650 20.6.1 -> 26.5.0"), "{first}");
+    assert!(first.contains("2026-11-21T14:12:08+00:00  rollout 4650 20.6.1 -> 26.5.0"), "{first}");
     agent.status.send_replace(RUNNING.to_owned());
     until(&mut out, "step 12 upgrade-database main started on n2").await;
     agent.status.send_replace(COMPLETED.to_owned());
@@ -115,7 +115,7 @@ async fn when_its_agent_dies_another_one_is_asked_and_it_is_said() {
     let mut child = bed.command(&words).spawn().unwrap();
     let (mut out, mut err) = (child.stdout.take().unwrap(), child.stderr.take().unwrap());
     // The last line of the first view.
-    until(&mut out, "outage begins").await;
+    until(&mut out, "started on n2").await;
     drop(first);
     let note = until(&mut err, "asking another").await;
     assert!(note.contains(&address), "{note}");

@@ -26,13 +26,14 @@ fn assert_not_asked(agent: &Agent, calls: &[&str]) {
 }
 
 #[tokio::test]
-async fn a_trial_that_does_not_pass_stops_it() {
-    for (verdict, code) in [("failed", 3), ("open", 2)] {
+async fn a_failed_trial_stops_it_and_an_inconclusive_one_does_not() {
+    for (verdict, continues) in [("failed", false), ("open", true)] {
         let bed = Bed::new();
         let agent = ready(&bed, Some(verdict));
-        let ran = bed.run_plain(&UPGRADE).await.ends(code);
-        assert_eq!(ran.err.contains("--no-trial"), verdict == "open", "{}", ran.err);
-        assert_not_asked(&agent, &["submit", "apply"]);
+        // The scripted agent refuses the submission.
+        bed.run_plain(&UPGRADE).await.ends(if continues { 1 } else { 3 });
+        assert_eq!(agent.asked().iter().any(|call| call == "submit"), continues);
+        assert_not_asked(&agent, &["apply"]);
     }
 }
 
@@ -45,7 +46,8 @@ async fn a_blocking_finding_stops_it_unless_it_is_skipped() {
     bed.run_plain(&UPGRADE).await.ends(3);
     bed.run_plain(&[&UPGRADE[..], &["--skip", "LK5202:other"]].concat()).await.ends(3);
     assert_not_asked(&agent, &["trial", "submit", "apply"]);
-    bed.run_plain(&[&UPGRADE[..], &["--skip", "LK5202:main"]].concat()).await.ends(2);
+    bed.run_plain(&[&UPGRADE[..], &["--skip", "LK5202:main"]].concat()).await.ends(1);
+    assert!(agent.asked().iter().any(|call| call == "submit"));
 }
 
 #[tokio::test]

@@ -65,7 +65,7 @@ pub fn summary(findings: &[Finding]) -> String {
     let subjects: Vec<String> =
         subjects.iter().map(|(subject, count)| format!("{subject} {count}")).collect();
     let rest =
-        format!("ok       {} checks passed: {}; --all lists them\n", passed.len(), subjects.join(", "));
+        format!("ok       {} checks passed: {}; check --all lists them\n", passed.len(), subjects.join(", "));
     text(&problems) + if passed.is_empty() { "" } else { &rest }
 }
 

@@ -90,7 +90,7 @@ pub fn stops(finding: &Finding, needs: &Needs) -> bool {
 pub fn would_stop(findings: &[Finding], needs: &Needs, skipped: &BTreeSet<String>) -> Result<(), Report> {
     let faults = findings.iter().filter(|finding| stops(finding, needs)).filter_map(|finding| {
         let name = format!("{}:{}", finding.code, finding.subject);
-        let remedy = format!("{}; to start despite this finding: apply --skip {name}", finding.remedy);
+        let remedy = format!("{}; to start despite this finding, add --skip {name}", finding.remedy);
         (!skipped.contains(&finding.code) && !skipped.contains(&name))
             .then(|| Fault::would_stop(&finding.subject, finding.coded(), remedy))
     });

@@ -170,6 +170,9 @@ impl SystemHost {
                     End::Through(proof) => {
                         format!("{} {REACHED_END}: {proof}", what(&step.command))
                     }
+                    End::Exited(code) if told.is_empty() => {
+                        format!("{} exited with status {code}", what(&step.command))
+                    }
                     end if told.is_empty() => format!("{} ended with {end:?}", what(&step.command)),
                     _ => told,
                 });

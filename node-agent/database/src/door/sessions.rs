@@ -203,7 +203,8 @@ pub async fn read(session: &impl Sessions, database: &str, judge: &Judge<'_>) ->
 /// The refusal that names strangers.
 pub fn forgotten(database: &str, strangers: &[DatabaseSession]) -> Refusal {
     let named: Vec<String> = strangers.iter().map(ToString::to_string).collect();
-    DatabaseCode::ForgottenNode.refuse(format!("{database} has {}; nothing was ended", named.join("; ")))
+    DatabaseCode::ForgottenNode
+        .refuse(format!("{database} has an unknown client: {}; nothing was ended", named.join("; ")))
 }
 
 /// The same finding has another name once the door is shut: it should have been impossible.

@@ -224,7 +224,7 @@ async fn a_standby_is_read_in_the_place_of_the_live_server_once_it_has_caught_up
     assert_eq!(bed.server.sql("appdb", scans), before, "the live table was read");
 
     bed.server.sql("appdb", "create unlogged table visits (n integer)");
-    refuses(&standby, "unlogged (public.visits)").await;
+    refuses(&standby, "unlogged tables (public.visits)").await;
 
     bed.server.sql("postgres", "alter role app set synchronous_commit = remote_apply");
     bed.server.sql("postgres", "alter system set synchronous_standby_names = '*'");

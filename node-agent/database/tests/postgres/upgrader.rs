@@ -117,5 +117,5 @@ async fn a_login_that_could_change_no_table_is_found_by_day() {
     entered("appowner").await.unwrap();
     bed.server.sql("appdb", "create table public.audit (id int)");
     let told = entered("appowner").await.unwrap();
-    assert!(told.contains("gets in, but cannot change what belongs to postgres"), "{told}");
+    assert!(told.contains("cannot change what belongs to postgres"), "{told}");
 }

@@ -12,7 +12,7 @@ use lockkeeper_core::{
         Plan, Strategy,
         trial::{Tried, against, order},
     },
-    preflight::{Finding, FindingVerdict},
+    preflight::{Finding, FindingVerdict, gate},
     spec::trial::TrialSettings,
     time::LogTime,
 };
@@ -26,20 +26,28 @@ impl Upgrade<'_> {
     pub(super) async fn prepare(&self) -> Result<(Plan, String), Stop> {
         // A first plan tells whether there is anything to do, and whether it can be tested.
         let (mut plan, mut planned) = interruptible(NOT_STARTED, self.plan()).await?;
-        if !self.args.yes {
-            out::require_terminal()?;
-        }
-        self.heading("Preflight checks");
-        interruptible(NOT_STARTED, self.check(&plan)).await?;
-        self.heading("Trial on a copy of the database");
-        if interruptible(NOT_STARTED, self.needs_trial(&plan)).await? {
-            self.trial().await?;
+        if self.test(&plan).await? {
             // Now with the trial's timings.
             (plan, planned) = interruptible(NOT_STARTED, self.plan()).await?;
         }
         self.heading("Plan");
         out::data(&planned.text)?;
         Ok((plan, planned.plan))
+    }
+
+    /// Runs the checks, and a trial if one is needed. Returns whether it was.
+    pub(super) async fn test(&self, plan: &Plan) -> Result<bool, Stop> {
+        if !self.args.yes {
+            out::require_terminal()?;
+        }
+        self.heading("Preflight checks");
+        interruptible(NOT_STARTED, self.check(plan)).await?;
+        self.heading("Trial on a copy of the database");
+        let needed = interruptible(NOT_STARTED, self.needs_trial(plan)).await?;
+        if needed {
+            self.trial().await?;
+        }
+        Ok(needed)
     }
 
     async fn plan(&self) -> Result<(Plan, Planned), Stop> {
@@ -67,11 +75,10 @@ impl Upgrade<'_> {
         let checked = check::ask(&self.session, offline.then(|| plan.to.to_string())).await?;
         out::view(&checked.text)?;
         let check::Checked { findings, .. } = parse_visible("the check", &checked.json)?;
-        let skipped = |finding: &Finding| {
-            let name = format!("{}:{}", finding.code, finding.subject);
-            self.args.skip.iter().any(|skip| *skip == finding.code || *skip == name)
-        };
-        match findings.iter().find(|finding| finding.verdict == FindingVerdict::Blocked && !skipped(finding))
+
+        match findings
+            .iter()
+            .find(|finding| finding.verdict == FindingVerdict::Blocked && !self.skips(finding))
         {
             Some(finding) if offline => {
                 let explain = (format!("explain {}", finding.code), "describe the problem and its fix");
@@ -85,6 +92,11 @@ impl Upgrade<'_> {
         Ok(())
     }
 
+    fn skips(&self, finding: &Finding) -> bool {
+        let name = format!("{}:{}", finding.code, finding.subject);
+        self.args.skip.iter().any(|skip| *skip == finding.code || *skip == name)
+    }
+
     /// Says why not, if not.
     async fn needs_trial(&self, plan: &Plan) -> Result<bool, Stop> {
         let member = plan.bound.members.keys().next();
@@ -95,12 +107,23 @@ impl Upgrade<'_> {
         }
         let known = self.ask_trial(OperatorTrialRequest::default()).await?;
         let history = known.earlier.with([&known.trials]);
-        if against(plan, &history, LogTime(Moment::system().now), true).is_empty() {
+        let now = LogTime(Moment::system().now);
+        if against(plan, &history, now, true).is_empty() {
             out::say("Skipped: a recent trial of this upgrade passed; `lockkeeper trial` shows it.");
             return Ok(false);
         }
         if self.args.no_trial {
             out::say("Skipped (--no-trial).");
+            // Nobody shall approve a plan that cannot start.
+            if let Some(found) =
+                gate::trials(plan, &history, now, false).iter().find(|found| !self.skips(found))
+            {
+                out::say(&format!(
+                    "rejected[{}] {}: {}\n{NOT_STARTED} Run it without --no-trial.",
+                    found.code, found.subject, found.text
+                ));
+                return Err(Exit::Rejected.into());
+            }
         }
         Ok(!self.args.no_trial)
     }
