@@ -24,6 +24,8 @@ struct Books {
     inside: BTreeMap<Principal, u32>,
     /// There was a moment without any.
     empty: bool,
+    /// The previous line began the first such moment.
+    just_emptied: bool,
     /// What each member was last proven to run; nothing once an effect has stopped it.
     proven: BTreeMap<MemberName, Option<String>>,
 }
@@ -43,17 +45,21 @@ impl Books {
         }
         let members = case.world.sites.iter().filter(|(_, site)| site.service != Service::None);
         let proven = members.map(|(member, site)| (member.clone(), Some(site.link.clone()))).collect();
-        Self { inside, empty: false, proven }
+        Self { inside, empty: false, just_emptied: false, proven }
     }
 
     fn read(&mut self, line: &crate::world::Line) -> Result<(), Broken> {
+        let just_emptied = std::mem::take(&mut self.just_emptied);
         match (&line.fact, &line.site) {
+            // The lockout ends every session, so a database that it emptied shows nothing.
+            (Fact::DoorShut, _) if just_emptied => self.empty = false,
             (Fact::Connected { who }, _) => *self.inside.entry(who.clone()).or_insert(0) += 1,
             (Fact::Disconnected { who }, _) => {
                 let left = self.inside.remove(who).unwrap_or_default().saturating_sub(1);
                 if left > 0 {
                     self.inside.insert(who.clone(), left);
                 }
+                self.just_emptied = !self.empty && self.inside.is_empty();
                 self.empty |= self.inside.is_empty();
             }
             (Fact::BackupTaken { set, .. }, _) if !self.empty => {

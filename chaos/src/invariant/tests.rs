@@ -408,6 +408,9 @@ fn a_forgotten_member_and_an_overlooked_stranger_are_seen() {
     let taken = line("db1", Fact::BackupTaken { set: "s".into(), rows: world().database.rows });
     let stranger = line("db1", Fact::Connected { who: Principal::Stranger });
     assert!(broken(&[out(&n1), out(&n2), taken.clone()]).is_empty());
+    let (ended, locked) = (out(&Principal::Stranger), line("db1", Fact::DoorShut));
+    let by_lockout = [stranger.clone(), out(&n1), out(&n2), ended, locked, taken.clone()];
+    assert!(broken(&by_lockout).contains(&Name::NobodyForgotten));
     assert_eq!(broken(&[stranger, out(&n1), out(&n2), taken]), [Name::NobodyForgotten]);
 
     let proved = |site: &str| line(site, Fact::Proved { version: NEW.0.into() });

@@ -107,6 +107,7 @@ impl InMachine {
                 let signed = (0..plan.policy.approvals).map(|number| {
                     let actor = lockkeeper_core::identity::Actor {
                         name: format!("nobody-{number}"),
+                        role: lockkeeper_core::identity::Role::Approver,
                         ..actor.clone()
                     };
                     Approval {
