@@ -166,6 +166,8 @@ pub enum Command {
     Members(cmd::members::Args),
     Isolate(cmd::isolation::IsolateArgs),
     Isolation(cmd::isolation::Args),
+    Nginx(cmd::nginx::Args),
+    Health(cmd::health::Args),
     Member(cmd::member::Args),
     Ca(cmd::ca::Args),
     #[command(visible_alias = "emergency")]

@@ -14,6 +14,7 @@ pub mod ids;
 pub mod inventory;
 pub mod leave;
 pub mod lint;
+pub mod nginx;
 pub mod observe;
 pub mod page;
 pub mod path;

@@ -53,6 +53,16 @@ pub enum HostCode {
     BalancerNoServer,
     /// What was set at the balancer did not read back.
     BalancerReadBack,
+    /// An upstream of nginx is not set up for Lockkeeper.
+    NginxSetup,
+    /// nginx rejects its configuration.
+    NginxTest,
+    /// A reload of nginx had no effect.
+    NginxReload,
+    /// A member's health URL does not answer.
+    HealthUrl,
+    /// No balancer checks a member's health URL.
+    HealthUnchecked,
     /// The host was paused for so long that acting on would be acting late.
     ActingLate,
     /// A captured value is not one this host writes.
@@ -128,6 +138,11 @@ impl HostCode {
         HostCode::BalancerAnswer,
         HostCode::BalancerNoServer,
         HostCode::BalancerReadBack,
+        HostCode::NginxSetup,
+        HostCode::NginxTest,
+        HostCode::NginxReload,
+        HostCode::HealthUrl,
+        HostCode::HealthUnchecked,
         HostCode::ActingLate,
         HostCode::CapturedValue,
         HostCode::Files,
@@ -179,6 +194,11 @@ impl HostCode {
             HostCode::BalancerAnswer => "LK5503",
             HostCode::BalancerNoServer => "LK5504",
             HostCode::BalancerReadBack => "LK5505",
+            HostCode::NginxSetup => "LK5510",
+            HostCode::NginxTest => "LK5511",
+            HostCode::NginxReload => "LK5512",
+            HostCode::HealthUrl => "LK5513",
+            HostCode::HealthUnchecked => "LK5514",
             HostCode::ActingLate => "LK5506",
             HostCode::CapturedValue => "LK5507",
             HostCode::Files => "LK5301",

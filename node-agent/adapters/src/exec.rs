@@ -1,10 +1,11 @@
 //! Running commands: the only room of the project that spawns processes.
 //!
-//! Four ways, chosen by what must outlive what:
+//! Five ways, chosen by what must outlive what:
 //! * [`direct`]: a short look (status, probe, version); ends with the call that asked.
 //! * [`unit`]: an effect that outlives the agent. It runs under the hidden `step-runner` mode of the binary, in a session
 //!   of its own, and leaves its result in a spool directory by rename.
 //! * [`apart`]: a command that is only tried. It reaches one database and changes no file, and ends with the call that asked.
+//! * [`background`]: a part of Lockkeeper that outlives the agent.
 //! * [`detach`]: an application. It is started through a double fork, records itself *before* it becomes the
 //!   application, and belongs to nobody afterwards.
 //!
@@ -17,6 +18,7 @@
 
 pub mod apart;
 pub(crate) mod arguments;
+pub mod background;
 pub mod detach;
 pub mod direct;
 pub mod end;

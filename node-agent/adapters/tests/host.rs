@@ -17,10 +17,16 @@ mod clean_up;
 mod files;
 #[path = "host/front.rs"]
 mod front;
+#[path = "host/health_url.rs"]
+mod health_url;
+#[path = "host/nginx.rs"]
+mod nginx;
 #[path = "host/probes.rs"]
 mod probes;
 #[path = "host/program.rs"]
 mod program;
+#[path = "host/proxy.rs"]
+mod proxy;
 #[path = "host/replication.rs"]
 mod replication;
 #[path = "host/service.rs"]

@@ -3,7 +3,7 @@
 use clap::Command;
 
 /// Every visible command under its heading.
-pub const GROUPS: [(&str, &[&str]); 7] = [
+pub const GROUPS: [(&str, &[&str]); 8] = [
     (
         "Everyday",
         &["upgrade", "status", "check", "trial", "approve", "logs", "retry", "rollback", "doctor", "console"],
@@ -19,6 +19,7 @@ pub const GROUPS: [(&str, &[&str]); 7] = [
         &["demo", "setup", "cluster", "profile", "notify", "guard", "agent", "windows"],
     ),
     ("Nodes and access", &["init", "token", "join", "member", "operator", "ca"]),
+    ("Load balancers", &["nginx", "health"]),
     ("Clones and tools", &["rehearse", "isolate", "isolation", "record", "replay", "completions", "man"]),
 ];
 

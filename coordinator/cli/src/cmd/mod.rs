@@ -22,6 +22,7 @@ pub mod exclude;
 pub mod explain;
 pub mod follow;
 pub mod guard;
+pub mod health;
 pub mod history;
 pub mod home;
 pub mod init;
@@ -32,6 +33,7 @@ pub mod logs;
 pub mod man;
 pub mod member;
 pub mod members;
+pub mod nginx;
 pub mod notify;
 pub mod operator;
 pub mod owed;
@@ -156,6 +158,8 @@ async fn dispatch(scene: &Scene, command: Command) -> Result<Exit, CliError> {
         Command::Members(args) => members::run(scene, args).await,
         Command::Isolate(args) => isolation::isolate(scene, args).await,
         Command::Isolation(args) => isolation::run(scene, args).await,
+        Command::Nginx(args) => nginx::run(args).await,
+        Command::Health(args) => health::run(scene, args).await,
         Command::Member(args) => member::run(scene, args).await,
         Command::Ca(args) => ca::run(scene, args).await,
         Command::Breakglass(args) => breakglass::run(scene, args),

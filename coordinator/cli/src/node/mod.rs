@@ -10,6 +10,7 @@ mod found;
 pub mod guard;
 #[cfg(windows)]
 pub mod guard_service;
+mod health_url;
 pub mod isolated;
 mod memory;
 mod place;

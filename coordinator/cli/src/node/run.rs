@@ -99,6 +99,8 @@ async fn serve(settings: &Settings, telemetry: &mut Telemetry) -> Result<(), Nod
     let data = DataDir::open(&settings.data)?;
     // Before anything is asked of the network.
     let _kept_isolated = isolated::restored(settings).await?;
+    let program = std::env::current_exe().map_err(NodeError::Program)?;
+    let _responders = super::health_url::supervise(settings.data.clone(), program.clone());
     let Some(Trusted { identity, instance }) = trusted(settings, &data).await? else { return Ok(()) };
     let pki = PkiStore::open(data.pki())?;
     let credentials = pki.load_node()?.ok_or_else(|| NodeError::NoCertificate { path: data.pki() })?;
@@ -111,7 +113,7 @@ async fn serve(settings: &Settings, telemetry: &mut Telemetry) -> Result<(), Nod
     let host = SystemHost::new(lockkeeper_adapters::Settings {
         data_dir: settings.data.clone(),
         member: settings.name.clone(),
-        program: std::env::current_exe().map_err(NodeError::Program)?,
+        program,
         database_programs: settings.database_programs.clone(),
         isolation: settings.isolation.clone(),
     });
@@ -213,6 +215,7 @@ async fn serve(settings: &Settings, telemetry: &mut Telemetry) -> Result<(), Nod
         messenger,
     };
     helpers.spawn(notices.run());
+    helpers.spawn(super::health_url::follow(settings.clone(), coordinator.group.clone()));
     helpers.spawn(super::confirmations::expire(
         coordinator.group.clone(),
         crate::dialog::Dialog::at(&settings.data),

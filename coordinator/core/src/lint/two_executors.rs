@@ -10,9 +10,11 @@ pub(super) fn law(case: &Case<'_>, faults: &mut Vec<Fault>) {
     for target in targets {
         let named: BTreeSet<_> =
             case.plan.policy.executors.iter().filter(|(t, _)| *t == target).flat_map(|(_, e)| e).collect();
+        let is_local = matches!(&target, crate::step::SharedTarget::Balancer(name)
+            if case.plan.targets.balancers.get(name).is_some_and(|spec| spec.kind.has_one_executor()));
         if named.is_empty() {
             faults.push(broken_whole(FaultCode::LawTwoExecutors, format!("no agent may manage {target}")));
-        } else if named.len() < 2 {
+        } else if named.len() < 2 && !is_local {
             faults.push(
                 Fault::new(FaultCode::FewExecutors, format!("only one agent may manage {target}"))
                     .help("name a second executor in the cluster file"),

@@ -66,7 +66,9 @@ pub fn commands(plan: &Plan) -> Vec<PlannedCommand> {
         all.push(PlannedCommand { hosts, ..PlannedCommand::program(&purpose, argv) });
     };
     for (name, balancer) in &plan.targets.balancers {
-        if let BalancerKind::Program { command } = &balancer.kind {
+        if let BalancerKind::Program { command } | BalancerKind::Nginx { command, .. } = &balancer.kind
+            && !command.is_empty()
+        {
             add(executors(plan, &SharedTarget::Balancer(name.clone())), format!("balancer {name}"), command);
         }
     }

@@ -177,13 +177,15 @@ fn candidates(
     let candidates: Vec<MemberName> = named.iter().filter(stays).filter(able).cloned().collect();
     let ready = candidates.iter().filter(in_order).count();
     let list = named.iter().map(MemberName::as_str).collect::<Vec<_>>().join(", ");
+    let is_local = matches!(target, SharedTarget::Balancer(name)
+        if input.cluster.balancers.get(name).is_some_and(|spec| spec.kind.has_one_executor()));
     if ready == 0 {
         faults.push(
             Fault::new(FaultCode::NoExecutor, format!("no agent can manage {target}"))
                 .found(format!("executors: {list}; each is unreachable or cannot run the required steps"))
                 .help("see lockkeeper members; name others under executors in the cluster file"),
         );
-    } else if ready < 2 {
+    } else if ready < 2 && !is_local {
         faults.push(
             Fault::new(FaultCode::FewExecutors, format!("only one agent can manage {target}"))
                 .found(format!("executors: {list}"))

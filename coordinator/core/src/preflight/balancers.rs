@@ -57,6 +57,17 @@ fn left_out(
                 "{when}: echo 'set server {backend}/{server} state {wished}' | socat -t5 - {}",
                 place(socket)
             ),
+            BalancerKind::Nginx { upstream, command } => {
+                let own =
+                    if command.is_empty() { String::new() } else { format!(" -- {}", command.join(" ")) };
+                format!(
+                    "{when}: on nginx's host, lockkeeper nginx server {upstream} {server} --set {wished}{own}"
+                )
+            }
+            BalancerKind::Health { .. } => {
+                let verb = if wished == "ready" { wished } else { "drain" };
+                format!("{when}: on {member}, lockkeeper health {verb} {name}")
+            }
             BalancerKind::Program { .. } => {
                 format!(
                     "{when}: run the command of [balancers.{name}] with the arguments `set {server} {wished}`"

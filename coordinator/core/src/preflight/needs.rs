@@ -114,7 +114,7 @@ impl Needs {
         }
         let balancers = spec.balancers.values().filter_map(|balancer| match &balancer.kind {
             BalancerKind::Haproxy { socket, .. } => Some(endpoint(socket).0),
-            BalancerKind::Program { .. } => None,
+            _ => None,
         });
         let known: BTreeSet<&str> =
             spec.members.values().map(|member| member.host.as_str()).chain(balancers).collect();

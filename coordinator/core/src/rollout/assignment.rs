@@ -97,11 +97,7 @@ pub fn assignments_for(state: &State, me: &MemberName) -> Vec<Assignment> {
                     wanted: is_wanted(rollout, &step) && !rollout.is_interrupted(*id),
                     attempt,
                     plan: rollout.plan.clone(),
-                    inputs: if state.floor() >= super::replication::HISTORY_FEATURE {
-                        rollout.inputs_with_history()
-                    } else {
-                        rollout.outputs.clone()
-                    },
+                    inputs: inputs(state, rollout, &step),
                     captured,
                     grants: open_grants(rollout),
                     permitted: rollout.excluded.addresses.keys().cloned().collect(),
@@ -120,6 +116,18 @@ pub fn assignments_for(state: &State, me: &MemberName) -> Vec<Assignment> {
             | StepPhase::NotNeeded => None,
         })
         .collect()
+}
+
+fn inputs(state: &State, rollout: &Rollout, step: &Step) -> BTreeMap<String, String> {
+    let mut inputs = if state.floor() >= super::replication::HISTORY_FEATURE {
+        rollout.inputs_with_history()
+    } else {
+        rollout.outputs.clone()
+    };
+    if matches!(&step.action, Action::Drain(server) if rollout.excluded.has(&server.member)) {
+        inputs.insert(super::health_url::MEMBER_EXCLUDED.to_owned(), String::new());
+    }
+    inputs
 }
 
 /// Whether an attempt that has not started its effect may still start it.

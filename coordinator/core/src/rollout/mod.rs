@@ -15,6 +15,7 @@ pub mod command;
 pub mod excluded;
 mod halt;
 pub mod health;
+pub mod health_url;
 mod kind;
 mod late_stop;
 pub mod limits;

@@ -149,6 +149,33 @@ pub enum BalancerKind {
         /// The program and its first arguments.
         command: Vec<String>,
     },
+    /// Open-source nginx on the executor's host.
+    Nginx {
+        /// The upstream the members' servers are in.
+        upstream: String,
+        /// nginx and its options; empty: `nginx`.
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        command: Vec<String>,
+    },
+    /// Any balancer that checks a URL which each member offers.
+    Health {
+        /// The port of that URL.
+        port: u16,
+        /// The application's own check; empty: it must accept a connection.
+        #[serde(default, skip_serializing_if = "String::is_empty")]
+        path: String,
+        /// Failed checks after which the balancer takes a server out.
+        fall: u32,
+        /// Passed checks after which it takes one in.
+        rise: u32,
+    },
+}
+
+impl BalancerKind {
+    /// Whether only the agent on the balancer's host can be its executor.
+    pub const fn has_one_executor(&self) -> bool {
+        matches!(self, Self::Nginx { .. })
+    }
 }
 
 /// One database.

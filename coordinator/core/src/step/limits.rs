@@ -22,6 +22,9 @@ pub const DRAIN_WAIT: Millis = Millis::from_secs(60);
 /// What a drain needs beyond its own wait: the balancer's answers and the read-back.
 pub const DRAIN_MARGIN: Millis = Millis::from_secs(60);
 
+/// What a drain gets beyond that where the balancer must reload, or notice failing checks.
+pub const NOTICE_MARGIN: Millis = Millis::from_secs(300);
+
 /// How long a start and a proof take beyond the settle time, for the forecast.
 pub const PROOF_ESTIMATE: Millis = Millis::from_secs(4);
 

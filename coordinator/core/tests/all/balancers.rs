@@ -1,11 +1,11 @@
 //! Two ways to work a balancer, in one form of plan and cluster file.
 
-use crate::common::{SAMPLE, cluster, observed, plan};
+use crate::common::{SAMPLE, cluster, drive::Group, member, observed, plan};
 use lockkeeper_core::{
     cluster::{BalancerKind, BalancerSpec},
     lint::lint,
-    plan::Targets,
-    rollout::Command,
+    plan::{ActionKind, Targets},
+    rollout::{Command, health_url::latest_order},
 };
 
 /// Logs, snapshots and plan files of groups that knew HAProxy only must go on reading, and hash alike.
@@ -45,4 +45,32 @@ fn admitting_at_once_is_for_agents_that_know_it() {
         |value| SAMPLE.replace("[balancers.front]", &format!("[balancers.front]\nadmit_at_once = {value}"));
     assert_eq!(features(with(true)), [6, 6]);
     assert_eq!(features(with(false)), [1, 1]);
+}
+
+#[test]
+fn a_health_url_fails_from_the_committed_old_state_until_the_admission() {
+    let entry =
+        "[balancers.url]\nkind = 'health'\nport = 7480\nservers = { n2 = 'n2:80' }\n[balancers.front]";
+    let mut group = Group::new(&SAMPLE.replace("[balancers.front]", entry));
+    let plan = group.plan("26.5.0");
+    assert_eq!(plan.feature(), 8);
+    group.approve_and_start(&plan);
+    let order = |group: &Group| latest_order(&group.state, &"url".parse().unwrap(), &member("n2"));
+    let assigned = |group: &Group, kind| {
+        group
+            .assignments()
+            .into_iter()
+            .find(|a| a.step.action.kind() == kind && a.step.target.to_string() == "url/n2")
+    };
+    group.work(|group| assigned(group, ActionKind::Drain).is_some());
+    assert_eq!(order(&group), None);
+    let attempt = assigned(&group, ActionKind::Drain).unwrap().attempt;
+    let drained = Some((attempt.token, true));
+    let captured = crate::common::drive::original(&assigned(&group, ActionKind::Drain).unwrap().step.action);
+    group.must(None, Command::OwedIntent { attempt, captured });
+    group.work(|group| order(group) != drained);
+    let admitted = Some((assigned(&group, ActionKind::Admit).unwrap().attempt.token, false));
+    assert_eq!(order(&group), admitted);
+    group.work(|group| group.state.rollout.is_none());
+    assert_eq!(order(&group), admitted);
 }

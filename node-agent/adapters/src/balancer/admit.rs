@@ -32,6 +32,8 @@ pub async fn admit(balancer: &Balancer, server: &str, captured: Admin) -> Result
     let mut watch = Watch::begin();
     let reading = insist(balancer, server, None, &mut watch).await?;
     match (captured, balancer) {
+        // Also if its file says so already: nginx may not have loaded it.
+        (_, Balancer::Nginx(_)) => balancer.set(server, captured).await,
         (_, _) if reading.admin == captured => Ok(reading),
         (Admin::Ready, Balancer::Haproxy(haproxy)) => ready(haproxy, server, &mut watch).await,
         (_, _) => insist(balancer, server, Some(captured), &mut watch).await,

@@ -124,6 +124,10 @@ pub(super) async fn insist(
 /// Takes `server` out: a session that is still open `wait` after the last one came is ended by force, and told so. Comes back
 /// when the balancer itself reports maintenance and zero. May be repeated.
 pub async fn drain(balancer: &Balancer, server: &str, wait: Millis) -> Result<Drained, Failure> {
+    let wait = match balancer {
+        Balancer::Nginx(nginx) => retire_workers(nginx, server, wait).await?,
+        _ => wait,
+    };
     let mut drained = Drained::default();
     let mut watch = Watch::begin();
     let begin = clock::boot();
@@ -152,6 +156,20 @@ pub async fn drain(balancer: &Balancer, server: &str, wait: Millis) -> Result<Dr
         lasts(balancer, server, &mut drained, &mut watch).await?;
     }
     Ok(drained)
+}
+
+/// Reloads nginx without the server, and waits until its old workers have passed on what they had accepted. Returns the rest of `wait`.
+async fn retire_workers(nginx: &super::Nginx, server: &str, wait: Millis) -> Result<Millis, Failure> {
+    nginx.set(server, Admin::Maint).await?;
+    let (begin, mut watch) = (clock::boot(), Watch::begin());
+    loop {
+        watch.check()?;
+        let rest = Millis(wait.0.saturating_sub(clock::boot().since(begin).0));
+        if rest.0 == 0 || nginx.undecided().await? == 0 {
+            return Ok(rest);
+        }
+        tokio::time::sleep(std::time::Duration::from_millis(150)).await;
+    }
 }
 
 /// A reload may take it out of maintenance once, an agent does it again and again.

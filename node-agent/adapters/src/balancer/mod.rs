@@ -6,9 +6,14 @@ pub mod admit;
 pub mod answer;
 pub mod drain;
 pub mod haproxy;
+pub mod health;
+pub mod nginx;
 pub mod program;
+mod sockets;
 
 pub use haproxy::Haproxy;
+pub use health::HealthUrls;
+pub use nginx::Nginx;
 pub use program::Program;
 
 use crate::code::HostCode;
@@ -23,6 +28,10 @@ pub enum Balancer {
     Haproxy(Haproxy),
     /// By a program of the site.
     Program(Program),
+    /// By an included file and a reload.
+    Nginx(Nginx),
+    /// By the members' health URLs, which only their own agents set.
+    Health(HealthUrls),
 }
 
 impl Balancer {
@@ -31,6 +40,8 @@ impl Balancer {
         match self {
             Balancer::Haproxy(haproxy) => haproxy.read(server).await,
             Balancer::Program(program) => program.read(server).await,
+            Balancer::Nginx(nginx) => nginx.read(server).await,
+            Balancer::Health(urls) => Ok(urls.report(server).await?.reading()),
         }
     }
 
@@ -38,10 +49,18 @@ impl Balancer {
     pub async fn read_all(&self, servers: &[&str]) -> Result<Vec<Reading>, Failure> {
         match self {
             Balancer::Haproxy(haproxy) => haproxy.read_all(servers).await,
-            Balancer::Program(program) => {
+            Balancer::Health(urls) => {
+                let silent = |failure: Failure| Reading {
+                    status: failure.text,
+                    ..Reading::plain(Admin::Ready, false, 0)
+                };
+                let reports = urls.reports(servers).await.into_iter();
+                Ok(reports.map(|report| report.map_or_else(silent, |report| report.reading())).collect())
+            }
+            Balancer::Program(_) | Balancer::Nginx(_) => {
                 let mut readings = Vec::with_capacity(servers.len());
                 for server in servers {
-                    readings.push(program.read(server).await?);
+                    readings.push(self.read(server).await?);
                 }
                 Ok(readings)
             }
@@ -53,6 +72,11 @@ impl Balancer {
         match self {
             Balancer::Haproxy(haproxy) => haproxy.set(server, admin).await,
             Balancer::Program(program) => program.set(server, admin).await,
+            Balancer::Nginx(nginx) => {
+                nginx.set(server, admin).await?;
+                nginx.read(server).await
+            }
+            Balancer::Health(_) => Err(only_its_agent(server)),
         }
     }
 
@@ -61,7 +85,7 @@ impl Balancer {
     pub async fn counts_for(&self) -> Result<Option<Millis>, Failure> {
         match self {
             Balancer::Haproxy(haproxy) => haproxy.uptime().await.map(Some),
-            Balancer::Program(_) => Ok(None),
+            _ => Ok(None),
         }
     }
 
@@ -70,6 +94,8 @@ impl Balancer {
         match self {
             Balancer::Haproxy(haproxy) => haproxy.end_sessions(server).await,
             Balancer::Program(program) => program.end_sessions(server).await,
+            Balancer::Nginx(nginx) => nginx.end_sessions(server).await,
+            Balancer::Health(_) => Err(only_its_agent(server)),
         }
     }
 
@@ -77,7 +103,8 @@ impl Balancer {
     pub fn name_of(&self, server: &str) -> String {
         match self {
             Balancer::Haproxy(haproxy) => haproxy.name_of(server),
-            Balancer::Program(_) => server.to_owned(),
+            Balancer::Nginx(nginx) => nginx.name_of(server),
+            Balancer::Program(_) | Balancer::Health(_) => server.to_owned(),
         }
     }
 
@@ -85,7 +112,7 @@ impl Balancer {
     fn keeps(&self, wanted: Admin, found: Admin) -> bool {
         match self {
             Balancer::Haproxy(_) => found == wanted,
-            Balancer::Program(_) => program::keeps(wanted, found),
+            _ => program::keeps(wanted, found),
         }
     }
 
@@ -96,8 +123,14 @@ impl Balancer {
             Balancer::Haproxy(_) => Duration::from_millis(50),
             // A process, and often a login at another machine.
             Balancer::Program(_) => Duration::from_millis(500),
+            // The kernel's socket table.
+            Balancer::Nginx(_) | Balancer::Health(_) => Duration::from_millis(150),
         }
     }
+}
+
+fn only_its_agent(server: &str) -> Failure {
+    HostCode::BalancerRefused.failure(format!("only the agent on {server} changes its health URL"))
 }
 
 /// What an operator or a coordinator wants of a server, as three stable words. They are what is captured and owed.
@@ -150,7 +183,7 @@ pub struct Reading {
     pub away: Option<Away>,
     /// Whether it holds the server for up.
     pub up: bool,
-    /// HAProxy's word for both, such as `DRAIN 1/3`; empty for other balancers.
+    /// HAProxy's word for both, such as `DRAIN 1/3`; for other balancers a remark, or empty.
     pub status: String,
     /// Whether it checks the server at all.
     pub checked: bool,
@@ -211,6 +244,25 @@ impl Health {
 }
 
 impl Reading {
+    /// Of a balancer that tells no more than this. `up` is its last word, whether it has checks of its own or not.
+    pub const fn plain(admin: Admin, up: bool, sessions: u64) -> Self {
+        Self {
+            admin,
+            admin_bits: 0,
+            away: None,
+            up,
+            status: String::new(),
+            checked: true,
+            agent: false,
+            health: None,
+            spare: false,
+            address: String::new(),
+            record: None,
+            sessions,
+            total: None,
+        }
+    }
+
     /// Whether the balancer's own check passed since the checks began again.
     pub fn check_passed(&self) -> bool {
         match (self.checked, self.health) {

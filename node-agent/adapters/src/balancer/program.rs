@@ -90,22 +90,7 @@ pub(super) fn reading(said: &str) -> Option<Reading> {
         "down" => false,
         _ => return None,
     };
-    Some(Reading {
-        admin: Admin::parse(admin).ok()?,
-        admin_bits: 0,
-        away: None,
-        up,
-        status: String::new(),
-        // `up` is the balancer's last word, whether it has checks of its own or not.
-        checked: true,
-        agent: false,
-        health: None,
-        spare: false,
-        address: String::new(),
-        record: None,
-        sessions: sessions.parse().ok()?,
-        total: None,
-    })
+    Some(Reading::plain(Admin::parse(admin).ok()?, up, sessions.parse().ok()?))
 }
 
 #[cfg(test)]

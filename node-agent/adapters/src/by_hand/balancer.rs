@@ -2,6 +2,7 @@
 //! the same order.
 
 use super::shell::word;
+use crate::balancer::HealthUrls;
 use lockkeeper_core::{
     cluster::BalancerKind,
     ids::BalancerName,
@@ -14,10 +15,16 @@ use lockkeeper_core::{
 /// The three states a balancer is set to; anything else that was captured is not put into a command.
 const STATES: [&str; 3] = ["ready", "drain", "maint"];
 
+#[derive(Clone, Copy)]
+struct Way<'p> {
+    name: &'p str,
+    kind: &'p BalancerKind,
+}
+
 /// How a balancer is worked, or the line that says why nobody knows.
-fn way<'p>(plan: &'p Plan, balancer: &BalancerName) -> Result<&'p BalancerKind, String> {
+fn way<'p>(plan: &'p Plan, balancer: &'p BalancerName) -> Result<Way<'p>, String> {
     let spec = plan.targets.balancers.get(balancer);
-    spec.map(|spec| &spec.kind)
+    spec.map(|spec| Way { name: balancer.as_str(), kind: &spec.kind })
         .ok_or_else(|| format!("# balancer {balancer} is not among the plan's targets"))
 }
 
@@ -37,32 +44,49 @@ fn call(command: &[String], arguments: &[&str]) -> String {
     all.map(word).collect::<Vec<_>>().join(" ")
 }
 
-fn look(way: &BalancerKind, server: &str) -> String {
-    match way {
+fn nginx(arguments: &[&str], command: &[String]) -> String {
+    let own = if command.is_empty() { String::new() } else { format!(" -- {}", call(command, &[])) };
+    format!("lockkeeper nginx server {}{own}", call(&[], arguments))
+}
+
+fn look(way: Way<'_>, server: &str) -> String {
+    match way.kind {
         BalancerKind::Haproxy { socket, backend } => ask(socket, &format!("show servers state {backend}")),
         BalancerKind::Program { command } => call(command, &["state", server]),
+        BalancerKind::Nginx { upstream, command } => nginx(&[upstream, server], command),
+        BalancerKind::Health { port, .. } => {
+            format!("curl {}", word(&HealthUrls { port: *port }.url(server, "state")))
+        }
     }
 }
 
-fn set(way: &BalancerKind, server: &str, state: &str) -> String {
-    match way {
+fn set(way: Way<'_>, server: &str, state: &str) -> String {
+    match way.kind {
         BalancerKind::Haproxy { socket, backend } => {
             ask(socket, &format!("set server {backend}/{server} state {state}"))
         }
         BalancerKind::Program { command } => call(command, &["set", server, state]),
+        BalancerKind::Nginx { upstream, command } => {
+            let state = if state == "ready" { state } else { "maint" };
+            format!("{}   # on nginx's host", nginx(&[upstream, server, "--set", state], command))
+        }
+        BalancerKind::Health { .. } => {
+            let verb = if state == "ready" { state } else { "drain" };
+            format!("lockkeeper health {verb} {}   # on the host of {server}", way.name)
+        }
     }
 }
 
 /// Sets it and reads it back.
-fn bring(way: &BalancerKind, server: &str, state: &str) -> Vec<String> {
-    let column = match way {
+fn bring(way: Way<'_>, server: &str, state: &str) -> Vec<String> {
+    let column = match way.kind {
         BalancerKind::Haproxy { .. } => ": srv_admin_state",
-        BalancerKind::Program { .. } => "",
+        _ => "",
     };
     vec![set(way, server, state), format!("{}   # read it back{column}", look(way, server))]
 }
 
-fn strange(way: &BalancerKind, server: &str, captured: &str) -> Vec<String> {
+fn strange(way: Way<'_>, server: &str, captured: &str) -> Vec<String> {
     vec![
         format!("# the saved state {captured:?} is none of {STATES:?}; choose the state yourself"),
         look(way, server),
@@ -74,12 +98,17 @@ pub fn drain(plan: &Plan, server: &BalancerServer) -> Vec<String> {
     way(plan, &server.balancer).map_or_else(|line| vec![line], |way| out(way, &server.server))
 }
 
-fn out(way: &BalancerKind, server: &str) -> Vec<String> {
-    let until = match way {
+fn out(way: Way<'_>, server: &str) -> Vec<String> {
+    let until = match way.kind {
         BalancerKind::Haproxy { socket, backend } => {
             format!("{}   # until scur of {server} is 0", ask(socket, &format!("show stat {backend} 4 -1")))
         }
         BalancerKind::Program { .. } => format!("{}   # until its last word is 0", look(way, server)),
+        BalancerKind::Nginx { .. } | BalancerKind::Health { .. } => {
+            let until =
+                format!("{}   # until it has taken effect and no connection is left", look(way, server));
+            return vec![set(way, server, "maint"), until];
+        }
     };
     vec![set(way, server, "drain"), until, set(way, server, "maint")]
 }
@@ -90,13 +119,13 @@ pub fn admit(plan: &Plan, server: &BalancerServer, captured: Option<&str>) -> Ve
     way(plan, &server.balancer).map_or_else(|line| vec![line], |way| back(way, &server.server, wanted))
 }
 
-fn back(way: &BalancerKind, server: &str, wanted: &str) -> Vec<String> {
+fn back(way: Way<'_>, server: &str, wanted: &str) -> Vec<String> {
     if !STATES.contains(&wanted) {
         return strange(way, server, wanted);
     }
     let mut lines = Vec::new();
     if wanted == "ready" {
-        match way {
+        match way.kind {
             // `ready` straight after `maint` would be up without a check, so drain comes first.
             BalancerKind::Haproxy { .. } => lines.extend([
                 set(way, server, "drain"),
@@ -105,7 +134,7 @@ fn back(way: &BalancerKind, server: &str, wanted: &str) -> Vec<String> {
                     look(way, server)
                 ),
             ]),
-            BalancerKind::Program { .. } => lines.push("# the application must answer first".to_owned()),
+            _ => lines.push("# the application must answer first".to_owned()),
         }
     }
     lines.extend(bring(way, server, wanted));
@@ -134,7 +163,7 @@ mod tests {
         let haproxy = BalancerKind::Haproxy { socket: "unix:/run/lb.sock".into(), backend: "app".into() };
         let tell = |command: &str| format!("echo '{command}' | socat -t5 - UNIX-CONNECT:/run/lb.sock");
         assert_eq!(
-            out(&haproxy, "n1"),
+            out(Way { name: "front", kind: &haproxy }, "n1"),
             [
                 tell("set server app/n1 state drain"),
                 format!("{}   # until scur of n1 is 0", tell("show stat app 4 -1")),
@@ -142,8 +171,9 @@ mod tests {
             ]
         );
         let program = BalancerKind::Program { command: vec!["/opt/f5".into(), "my pool".into()] };
+        let program = Way { name: "front", kind: &program };
         assert_eq!(
-            out(&program, "WEB-01"),
+            out(program, "WEB-01"),
             [
                 "/opt/f5 'my pool' set WEB-01 drain",
                 "/opt/f5 'my pool' state WEB-01   # until its last word is 0",
@@ -151,13 +181,13 @@ mod tests {
             ]
         );
         assert_eq!(
-            back(&program, "WEB-01", "ready"),
+            back(program, "WEB-01", "ready"),
             [
                 "# the application must answer first",
                 "/opt/f5 'my pool' set WEB-01 ready",
                 "/opt/f5 'my pool' state WEB-01   # read it back",
             ]
         );
-        assert_eq!(back(&program, "WEB-01", "x; reboot").len(), 2, "never put into a command");
+        assert_eq!(back(program, "WEB-01", "x; reboot").len(), 2, "never put into a command");
     }
 }

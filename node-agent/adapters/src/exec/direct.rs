@@ -22,14 +22,19 @@ pub async fn run(job: &Job) -> Result<RunResult, Failure> {
     Box::pin(told(job, "")).await
 }
 
+/// [`run`] for a command whose standard output is data, of up to 256 MB.
+pub async fn whole(job: &Job) -> Result<RunResult, Failure> {
+    Box::pin(with_stdin(job, None, "", Priority::Usual, 256 << 20)).await
+}
+
 /// [`run`] for a command that reads `input`.
 pub async fn told(job: &Job, input: &str) -> Result<RunResult, Failure> {
-    with_stdin(job, (!input.is_empty()).then(Stdio::piped), input, Priority::Usual).await
+    with_stdin(job, (!input.is_empty()).then(Stdio::piped), input, Priority::Usual, 0).await
 }
 
 /// [`run`] for a command that may take hours, and may read a file.
 pub async fn fed(job: &Job, file: Option<std::fs::File>, priority: Priority) -> Result<RunResult, Failure> {
-    with_stdin(job, file.map(Stdio::from), "", priority).await
+    with_stdin(job, file.map(Stdio::from), "", priority, 0).await
 }
 
 /// `input` is written if `stdin` is a pipe.
@@ -38,6 +43,7 @@ async fn with_stdin(
     stdin: Option<Stdio>,
     input: &str,
     priority: Priority,
+    extra_output: usize,
 ) -> Result<RunResult, Failure> {
     let what = || job.argv.first().map(String::as_str).unwrap_or_default().to_owned();
     let not_started = |e: std::io::Error| HostCode::CommandNotStarted.failure(format!("{}: {e}", what()));
@@ -56,7 +62,7 @@ async fn with_stdin(
     priority.give(pid);
     // Windows no longer lists a command that has exited already.
     let leader = proc::identity(pid);
-    let (out, err) = (Mutex::new(Tail::default()), Mutex::new(Tail::default()));
+    let (out, err) = (Mutex::new(Tail::longer(extra_output)), Mutex::new(Tail::default()));
     let (stdin, stdout, stderr) = (child.stdin.take(), child.stdout.take(), child.stderr.take());
     let readers = async {
         let out = async {

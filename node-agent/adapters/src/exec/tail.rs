@@ -12,16 +12,23 @@ use tokio::io::{AsyncRead, AsyncReadExt};
 pub struct Tail {
     bytes: VecDeque<u8>,
     dropped: u64,
+    /// Bytes to keep beyond the usual.
+    extra: usize,
     /// Gets all of the stream, if that is kept.
     pub transcript: Option<Transcript>,
 }
 
 impl Tail {
+    /// One that keeps `extra` more bytes.
+    pub fn longer(extra: usize) -> Self {
+        Self { extra, ..Self::default() }
+    }
+
     /// Takes more bytes and forgets the oldest.
     pub fn push(&mut self, more: &[u8]) {
         self.bytes.extend(more);
-        while self.bytes.len() > TAIL_MAX {
-            let over = self.bytes.len() - TAIL_MAX;
+        while self.bytes.len() > TAIL_MAX + self.extra {
+            let over = self.bytes.len() - TAIL_MAX - self.extra;
             self.bytes.drain(..over);
             self.dropped += u64::try_from(over).unwrap_or(u64::MAX);
         }

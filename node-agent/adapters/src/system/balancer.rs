@@ -1,9 +1,12 @@
 //! Drain and Admit as steps: capture, act, prove by what the balancer itself reports.
 
-use super::{SystemHost, reading_back};
+use super::{SystemHost, health_url, reading_back};
 use crate::{
     HostCode,
-    balancer::{Admin, Away, Balancer, Haproxy, Program, Reading, admit as admission, drain as draining},
+    balancer::{
+        Admin, Away, Balancer, Haproxy, HealthUrls, Nginx, Program, Reading, admit as admission,
+        drain as draining,
+    },
 };
 use lockkeeper_agent::host::{Blocked, CAPACITY_FLOOR, Done, Failure, Postcheck, Precheck, Work};
 use lockkeeper_core::{
@@ -25,6 +28,8 @@ pub(super) fn open(spec: &BalancerSpec) -> Result<Balancer, Failure> {
     match &spec.kind {
         BalancerKind::Haproxy { socket, backend } => Haproxy::new(socket, backend).map(Balancer::Haproxy),
         BalancerKind::Program { command } => Ok(Balancer::Program(Program::new(command))),
+        BalancerKind::Nginx { upstream, command } => Nginx::new(upstream, command).map(Balancer::Nginx),
+        BalancerKind::Health { port, .. } => Ok(Balancer::Health(HealthUrls { port: *port })),
     }
 }
 
@@ -48,6 +53,11 @@ pub(super) async fn may_be_set(
     let balancer = open(spec)?;
     let servers: Vec<&str> = spec.servers.values().chain(&spec.maintenance).map(String::as_str).collect();
     let mut seen = vec![format!("{} servers checked, their states are unchanged", servers.len())];
+    let mut doubts = match &balancer {
+        Balancer::Nginx(nginx) => other_routes(nginx, &servers, all).await?,
+        Balancer::Health(urls) => health_url::check(*urls, &servers).await?,
+        Balancer::Haproxy(_) | Balancer::Program(_) => Vec::new(),
+    };
     let (mut agents, mut records) = (Vec::new(), Vec::new());
     // A program is asked right before it is told the same, so that it undoes nothing that somebody did in between.
     let at_once = if matches!(balancer, Balancer::Haproxy(_)) { &servers[..] } else { &[] };
@@ -59,7 +69,13 @@ pub(super) async fn may_be_set(
         };
         let name = balancer.name_of(server);
         match &balancer {
-            Balancer::Haproxy(_) => {}
+            Balancer::Nginx(_) if !reading.status.is_empty() => {
+                doubts.push(format!("{name}: {}", reading.status))
+            }
+            Balancer::Nginx(_) if reading.admin == Admin::Ready && !reading.up => {
+                doubts.push(format!("{name} accepts no connection from nginx's host"));
+            }
+            Balancer::Haproxy(_) | Balancer::Nginx(_) | Balancer::Health(_) => {}
             Balancer::Program(program) if reading.admin == Admin::Ready && reading.up => {
                 program.set(server, Admin::Ready).await?;
             }
@@ -72,7 +88,7 @@ pub(super) async fn may_be_set(
             agents.push(name);
         }
     }
-    let (mut by, mut doubts) = (String::new(), Vec::new());
+    let mut by = String::new();
     if let Balancer::Haproxy(haproxy) = &balancer {
         by = haproxy.may_set().await?;
         // With thousands of servers it is not told, and a rollout does without.
@@ -102,6 +118,23 @@ pub(super) async fn may_be_set(
     Ok(Fitness { seen: seen.join("; "), by, doubts })
 }
 
+/// Checks an upstream, and warns of routes to its servers that no entry closes.
+async fn other_routes(
+    nginx: &Nginx,
+    servers: &[&str],
+    all: &BTreeMap<BalancerName, BalancerSpec>,
+) -> Result<Vec<String>, Failure> {
+    let managed = all.values().filter_map(|spec| match &spec.kind {
+        BalancerKind::Nginx { upstream, .. } => Some(upstream.as_str()),
+        _ => None,
+    });
+    let managed: Vec<&str> = managed.collect();
+    let warning = |route| {
+        format!("{route} is in no entry of [balancers], and would go on sending users to stopped members")
+    };
+    Ok(nginx.check(servers, &managed).await?.into_iter().map(warning).collect())
+}
+
 /// `a is`, or `a, b are`; of many the first few.
 fn are(names: &[String]) -> String {
     const SHOWN: usize = 6;
@@ -126,7 +159,7 @@ async fn forgotten(
             let here = Haproxy::new(socket, backend).is_ok_and(|other| other.is_at(haproxy));
             here.then_some((backend.as_str(), other))
         }
-        BalancerKind::Program { .. } => None,
+        _ => None,
     });
     let others: Vec<(&str, &str)> = others
         .flat_map(|(backend, other)| {
@@ -142,6 +175,14 @@ pub(super) async fn states(spec: &BalancerSpec) -> Result<BTreeMap<MemberName, S
     let servers: Vec<&str> = spec.servers.values().map(String::as_str).collect();
     let told = match &balancer {
         Balancer::Haproxy(haproxy) => haproxy.told(&servers).await?,
+        Balancer::Nginx(nginx) => nginx.told(&servers).await?.into_iter().map(Some).collect(),
+        Balancer::Health(urls) => {
+            let reports = urls.reports(&servers).await;
+            if let Some(Err(failure)) = reports.first().filter(|_| reports.iter().all(Result::is_err)) {
+                return Err(failure.clone());
+            }
+            reports.into_iter().map(|report| Some(report.ok()?.reading().admin)).collect()
+        }
         Balancer::Program(_) => {
             balancer.read_all(&servers).await?.into_iter().map(|reading| Some(reading.admin)).collect()
         }
@@ -169,6 +210,11 @@ fn is_back(work: &Work, server: &BalancerServer, reading: &Reading, wanted: Admi
 /// Never "already done": what is out already is captured too, so that the admission gives back exactly that.
 pub(super) async fn look_drained(work: &Work, server: &BalancerServer) -> Result<Precheck, Failure> {
     let balancer = balancer(work, server)?;
+    if let Balancer::Health(urls) = balancer
+        && let Some(decided) = health_url::precheck(work, urls, server).await?
+    {
+        return Ok(decided);
+    }
     let reading = match balancer.read(&server.server).await {
         Ok(reading) => reading,
         Err(failure) => return no_such_server(&balancer, server, failure),
@@ -243,6 +289,9 @@ pub(super) fn looked(look: Result<Precheck, Failure>) -> Precheck {
             code: failure.code,
             text: failure.text,
         }),
+        Err(Failure { code, text }) if code == HostCode::HealthUrl.as_str() => {
+            Precheck::Blocked(Blocked { code, text, remedy: "start the agent on that member".to_owned() })
+        }
         look => super::looked(look),
     }
 }
@@ -261,6 +310,9 @@ fn no_such_server(
 
 pub(super) async fn drain(work: &Work, server: &BalancerServer) -> Result<String, Failure> {
     let balancer = balancer(work, server)?;
+    if matches!(balancer, Balancer::Health(_)) {
+        return Ok(String::new());
+    }
     let drained = draining::drain(&balancer, &server.server, server.wait).await?;
     let mut told = Vec::new();
     if drained.forced > 0 {
@@ -286,6 +338,16 @@ pub(super) async fn look_admitted(work: &Work, server: &BalancerServer) -> Resul
         let done = Done { evidence, ..Done::default() };
         return Ok(Precheck::AlreadyDone(reading_back(work, done, wanted.as_str())));
     }
+    if matches!(balancer, Balancer::Nginx(_))
+        && wanted == Admin::Ready
+        && !Nginx::reaches(&server.server).await
+    {
+        return Ok(Precheck::Blocked(Blocked {
+            code: HostCode::BalancerUnreachable.as_str().to_owned(),
+            text: format!("{} accepts no connection from nginx's host", server.server),
+            remedy: "check the firewall, and the address on which the application listens".to_owned(),
+        }));
+    }
     Ok(Precheck::Ready { captured: reading.admin.as_str().to_owned() })
 }
 
@@ -298,6 +360,9 @@ fn left_out(wanted: Admin) -> &'static str {
 
 pub(super) async fn admit(work: &Work, server: &BalancerServer) -> Result<String, Failure> {
     let (balancer, wanted) = (balancer(work, server)?, wanted(work)?);
+    if matches!(balancer, Balancer::Health(_)) {
+        return Ok(String::new());
+    }
     let at_once = at_once(work, server, wanted);
     let reading = if at_once {
         admission::admit_at_once(&balancer, &server.server).await?
@@ -325,6 +390,12 @@ impl SystemHost {
         server: &BalancerServer,
     ) -> Result<Postcheck, Failure> {
         let balancer = balancer(work, server)?;
+        if let Balancer::Health(urls) = balancer {
+            return Ok(match health_url::prove_drained(work, urls, server).await? {
+                Postcheck::Proven(done) => Postcheck::Proven(self.attempt(work).done(done.evidence)?),
+                other => other,
+            });
+        }
         let reading = balancer.read(&server.server).await?;
         let evidence = format!("{}: {reading}", balancer.name_of(&server.server));
         if reading.admin == Admin::Maint && reading.sessions == 0 {
@@ -345,6 +416,9 @@ impl SystemHost {
         server: &BalancerServer,
     ) -> Result<Postcheck, Failure> {
         let (balancer, wanted) = (balancer(work, server)?, wanted(work)?);
+        if matches!(balancer, Balancer::Health(_)) {
+            tokio::time::sleep(health_url::POLL).await;
+        }
         let reading = balancer.read(&server.server).await?;
         let evidence = format!("{}: {reading}{}", balancer.name_of(&server.server), left_out(wanted));
         if is_back(work, server, &reading, wanted) {

@@ -14,6 +14,7 @@ mod engines;
 mod facts;
 mod fingerprint;
 mod health;
+mod health_url;
 mod judge;
 mod login_file;
 mod looking;

@@ -3,7 +3,7 @@
 use super::values::{self, Reference};
 use crate::{
     cluster::{BalancerKind, BalancerSpec},
-    document::{Item, Section, bad_name, split_address},
+    document::{Item, Section, bad_name, is_host, split_address},
     fault::{Fault, FaultCode},
     ids::{BalancerName, MemberName},
     step::limits,
@@ -40,50 +40,80 @@ pub(super) fn read(top: &Section<'_>) -> BTreeMap<BalancerName, ReadBalancer> {
     all
 }
 
-/// The words of `kind`.
-#[derive(Clone, Copy)]
-enum Kind {
-    Haproxy,
-    Program,
-}
+/// Keys that only some kinds have.
+const OWN_KEYS: &[(&str, &[&str])] = &[
+    ("socket", &["haproxy"]),
+    ("backend", &["haproxy"]),
+    ("command", &["program", "nginx"]),
+    ("maintenance", &["haproxy"]),
+    ("admit_at_once", &["haproxy"]),
+    ("upstream", &["nginx"]),
+    ("port", &["health"]),
+    ("path", &["health"]),
+    ("fall", &["health"]),
+    ("rise", &["health"]),
+];
 
 fn kind(table: &Section<'_>) -> BalancerKind {
     let kind = table
-        .need("kind", "write kind = \"haproxy\", or \"program\" for another balancer")
-        .and_then(|item| item.word(&[("haproxy", Kind::Haproxy), ("program", Kind::Program)]));
-    let (socket_item, backend_item, command_item) = match kind {
-        Some(Kind::Haproxy) => {
-            misplaced(table, &["command"], "program");
-            let help = "write socket = \"unix:/run/haproxy/admin.sock\" or \"tcp://HOST:PORT\"";
-            let socket = table.need("socket", help);
-            (socket, table.need("backend", "name the backend the members' servers are in"), None)
+        .need("kind", "write kind = \"haproxy\", \"nginx\", \"health\" or \"program\"")
+        .and_then(|item| item.word(&["haproxy", "nginx", "health", "program"].map(|word| (word, word))));
+    // Whoever mistypes the kind is not told of keys that are missing or misplaced.
+    for (key, kinds) in OWN_KEYS {
+        if let Some(item) = table.get(key).filter(|_| kind.is_some_and(|kind| !kinds.contains(&kind))) {
+            let text = format!("{key:?} is only for kind = \"{}\"", kinds.join("\" or \""));
+            item.fault(
+                Fault::new(FaultCode::UnknownKey, text).help(format!("delete {key}, or change the kind")),
+            );
         }
-        Some(Kind::Program) => {
-            misplaced(table, &["socket", "backend", "maintenance", "admit_at_once"], "haproxy");
-            let help = "write command = [\"/usr/local/lib/lockkeeper/nlb\"]";
-            (None, None, table.need("command", help))
-        }
-        // Whoever mistypes the kind is not told of keys that are missing or misplaced.
-        None => (table.get("socket"), table.get("backend"), table.get("command")),
-    };
-    let socket = socket_item.and_then(|item| socket(&item)).unwrap_or_default();
-    let backend = backend_item.and_then(|item| word(&item)).unwrap_or_default();
-    let command = command_item.and_then(|item| values::program(&item)).unwrap_or_default();
+    }
+    let need = |key, help| if kind.is_some() { table.need(key, help) } else { table.get(key) };
+    let name = |key, help| need(key, help).and_then(|item| word(&item)).unwrap_or_default();
+    let program = |item: Option<Item<'_>>| item.and_then(|item| values::program(&item)).unwrap_or_default();
+    let count = |key, default| table.get(key).and_then(|item| item.number(1..=100)).unwrap_or(default);
     match kind {
-        Some(Kind::Program) => BalancerKind::Program { command },
-        Some(Kind::Haproxy) | None => BalancerKind::Haproxy { socket, backend },
+        Some("program") => BalancerKind::Program {
+            command: program(need("command", "write command = [\"/usr/local/lib/lockkeeper/nlb\"]")),
+        },
+        Some("nginx") => BalancerKind::Nginx {
+            upstream: name("upstream", "name the upstream the members' servers are in"),
+            command: program(table.get("command")),
+        },
+        Some("health") => BalancerKind::Health {
+            port: need("port", "name a free port of the members, such as port = 7480")
+                .and_then(|item| item.number(1..=65535)?.try_into().ok())
+                .unwrap_or_default(),
+            path: table.get("path").and_then(|item| url_path(&item)).unwrap_or_default(),
+            fall: count("fall", 3),
+            rise: count("rise", 2),
+        },
+        _ => {
+            let help = "write socket = \"unix:/run/haproxy/admin.sock\" or \"tcp://HOST:PORT\"";
+            let socket = need("socket", help).and_then(|item| socket(&item)).unwrap_or_default();
+            BalancerKind::Haproxy {
+                socket,
+                backend: name("backend", "name the backend the members' servers are in"),
+            }
+        }
     }
 }
 
-/// Refuses keys that only balancers of another kind have.
-fn misplaced(table: &Section<'_>, keys: &[&'static str], other: &str) {
-    for key in keys.iter().copied() {
-        if let Some(item) = table.get(key) {
-            item.fault(
-                Fault::new(FaultCode::UnknownKey, format!("{key:?} is only for kind = {other:?}"))
-                    .help(format!("delete {key}, or change the kind")),
-            );
-        }
+fn url_path(item: &Item<'_>) -> Option<String> {
+    let text = item.text()?;
+    if text.starts_with('/') && text.chars().all(|c| c.is_ascii_graphic()) {
+        return Some(text.to_owned());
+    }
+    let fault = Fault::new(FaultCode::BadAddress, format!("{:?} is not the path of a URL", item.path()));
+    item.fault(fault.found(format!("{text:?}")).help("write path = \"/health\""));
+    None
+}
+
+fn server(item: &Item<'_>, kind: &BalancerKind) -> Option<String> {
+    match kind {
+        BalancerKind::Haproxy { .. } | BalancerKind::Program { .. } => word(item),
+        // Port 80 may be left out.
+        BalancerKind::Nginx { .. } if is_host(item.text()?) => word(item),
+        BalancerKind::Nginx { .. } | BalancerKind::Health { .. } => item.address(),
     }
 }
 
@@ -91,7 +121,7 @@ fn balancer(item: &Item<'_>, name_at: Range<usize>) -> Option<ReadBalancer> {
     let table = item.table()?;
     let kind = kind(&table);
     let servers_item = table.need("servers", "write servers = { MEMBER = \"SERVER\" }");
-    let servers = servers_item.as_ref().map(servers).unwrap_or_default();
+    let servers = servers_item.as_ref().map(|item| servers(item, &kind)).unwrap_or_default();
     let missing =
         servers_item.is_none_or(|item| item.value().as_table().is_none_or(|all| all.len() > servers.len()));
     let drain_wait = table.get("drain").and_then(|item| drain(&item)).unwrap_or(limits::DRAIN_WAIT);
@@ -145,11 +175,11 @@ fn socket(item: &Item<'_>) -> Option<String> {
     None
 }
 
-fn servers(item: &Item<'_>) -> Vec<(Reference, String, Range<usize>)> {
+fn servers(item: &Item<'_>, kind: &BalancerKind) -> Vec<(Reference, String, Range<usize>)> {
     let Some(table) = item.table() else { return Vec::new() };
     let mut out = Vec::new();
     for (name, span, item) in table.entries() {
-        let server = word(&item);
+        let server = server(&item, kind);
         match (MemberName::new(name.as_str()), server) {
             (Ok(name), Some(server)) => out.push((Reference { name, span }, server, item.span())),
             (Ok(_), None) => {}

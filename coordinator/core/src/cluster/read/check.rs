@@ -196,6 +196,7 @@ fn balancers(document: &Document<'_>, draft: &Draft) {
     let agents = known(draft);
     let members: Vec<&str> = draft.members.all.keys().map(MemberName::as_str).collect();
     let count = if draft.agents_known { agents.len() } else { usize::MAX };
+    let mut health_urls = std::collections::BTreeSet::new();
     for (name, balancer) in &draft.balancers {
         let mut servers: BTreeMap<&str, &MemberName> = BTreeMap::new();
         for (member, server, at) in &balancer.servers {
@@ -227,7 +228,27 @@ fn balancers(document: &Document<'_>, draft: &Draft) {
         for executor in &balancer.executors {
             refers(document, draft, "member or witness", &agents, executor);
         }
-        executors(document, &balancer.executors, &format!("balancer {name}"), &balancer.name_at, count);
+        if !balancer.spec.kind.has_one_executor() {
+            executors(document, &balancer.executors, &format!("balancer {name}"), &balancer.name_at, count);
+        } else if balancer.executors.len() != 1 {
+            let fault =
+                Fault::new(FaultCode::MissingKey, format!("balancer {name} needs exactly one executor"));
+            let help = "name the agent on nginx's host in executors; give each nginx an entry of its own";
+            document.at(balancer.name_at.clone(), fault.help(help));
+        }
+        if let crate::spec::BalancerKind::Health { port, .. } = balancer.spec.kind {
+            for (member, server, at) in &balancer.servers {
+                let Some((host, own)) = crate::document::split_address(server) else { continue };
+                if port > 0 && (own == port || !health_urls.insert((host, port))) {
+                    let text =
+                        format!("the health URL of {} needs port {port} of {host} for itself", member.name);
+                    document.at(
+                        at.clone(),
+                        Fault::new(FaultCode::SharedServer, text).help("choose another port"),
+                    );
+                }
+            }
+        }
     }
     // A server that could not be read may be that of a member.
     if !draft.balancers.is_empty() && !draft.balancers.values().any(|balancer| balancer.missing) {

@@ -9,6 +9,7 @@ use crate::{
         limits,
         step::{OwedKey, Target, Who},
     },
+    spec::BalancerKind,
     time::Millis,
 };
 
@@ -34,6 +35,9 @@ impl Expansion<'_> {
                 deadline.soft = Millis(deadline.soft.0.saturating_add(spec.drain_wait.0));
                 deadline.hard =
                     deadline.hard.max(Millis(spec.drain_wait.0.saturating_add(limits::DRAIN_MARGIN.0)));
+                if matches!(spec.kind, BalancerKind::Health { .. } | BalancerKind::Nginx { .. }) {
+                    deadline.hard = Millis(deadline.hard.0.saturating_add(limits::NOTICE_MARGIN.0));
+                }
                 estimate = estimate.max(spec.drain_wait);
                 Made {
                     owes: key,

@@ -1,0 +1,103 @@
+//! `lockkeeper nginx`: on nginx's host, with or without an agent.
+
+use crate::{error::CliError, exit::Exit, out};
+use lockkeeper_adapters::balancer::{Admin, Nginx};
+use lockkeeper_agent::host::Failure;
+use lockkeeper_platform::signal::{SignalKind, signal};
+use std::path::PathBuf;
+
+/// Prepare an upstream of this host's nginx, or set its servers by hand.
+#[derive(Debug, clap::Args)]
+pub struct Args {
+    #[command(subcommand)]
+    command: Command,
+}
+
+#[derive(Debug, clap::Subcommand)]
+enum Command {
+    /// Move an upstream's server lines into a file that Lockkeeper may change.
+    #[command(after_long_help = help(MOVES, MOVED, "enable app"))]
+    Enable(Move),
+    /// Move the server lines back, as they are now.
+    #[command(after_long_help = help(MOVES, MOVED, "disable app"))]
+    Disable(Move),
+    /// Show a server's state and open connections, after setting it if asked.
+    #[command(after_long_help = help(SETS, "", "server app 10.0.0.11:5000 --set ready"))]
+    Server {
+        /// The upstream's name.
+        upstream: String,
+        /// The server's address in the upstream.
+        server: String,
+        /// The new state; maint adds `down`.
+        #[arg(long, value_name = "STATE", value_parser = ["ready", "maint"])]
+        set: Option<String>,
+        /// nginx and its options, as `command` in the cluster file.
+        #[arg(last = true)]
+        nginx: Vec<String>,
+    },
+}
+
+#[derive(Debug, clap::Args)]
+struct Move {
+    /// The upstream's name.
+    upstream: String,
+    /// Only say which files would change.
+    #[arg(long)]
+    check: bool,
+    /// nginx and its options, as `command` in the cluster file.
+    #[arg(last = true)]
+    nginx: Vec<String>,
+}
+
+const MOVES: &str = "the upstream's file, and lockkeeper/UPSTREAM.servers beside nginx.conf. No reload.";
+const MOVED: &str = "; 2 --check found something to change";
+const SETS: &str = "with --set, lockkeeper/UPSTREAM.servers beside nginx.conf; then nginx is reloaded.";
+
+fn help(changes: &str, exits: &str, example: &str) -> String {
+    format!(
+        "Changes: {changes}\n  Undone if `nginx -t` fails. Needs root.\n\
+         Ctrl-C: ignored, so that no untested file is left.\n\
+         Exit codes: 0 done, also if it was before; 1 error{exits}.\n\
+         Example:\n  lockkeeper nginx {example}"
+    )
+}
+
+pub async fn run(args: Args) -> Result<Exit, CliError> {
+    let _ignored = signal(SignalKind::interrupt())
+        .map_err(|source| CliError::Start { action: "catch Ctrl-C", source })?;
+    let (text, exit) = carry_out(args.command).await.map_err(CliError::Host)?;
+    out::data(&text)?;
+    Ok(exit)
+}
+
+async fn carry_out(command: Command) -> Result<(String, Exit), Failure> {
+    Ok(match command {
+        Command::Enable(to) => {
+            to.outcome("enabled", &Nginx::new(&to.upstream, &to.nginx)?.enable(to.check).await?)
+        }
+        Command::Disable(to) => {
+            to.outcome("disabled", &Nginx::new(&to.upstream, &to.nginx)?.disable(to.check).await?)
+        }
+        Command::Server { upstream, server, set, nginx } => {
+            let nginx = Nginx::new(&upstream, &nginx)?;
+            if let Some(state) = set {
+                nginx.set(&server, Admin::parse(&state)?).await?;
+            }
+            (format!("{}: {}", nginx.name_of(&server), nginx.read(&server).await?), Exit::Done)
+        }
+    })
+}
+
+impl Move {
+    fn outcome(&self, state: &str, files: &[PathBuf]) -> (String, Exit) {
+        let name = &self.upstream;
+        let list = files.iter().map(|file| file.display().to_string()).collect::<Vec<_>>().join(", ");
+        match (files.is_empty(), self.check) {
+            (true, _) => (format!("upstream {name} is {state} already"), Exit::Done),
+            (false, true) => {
+                (format!("upstream {name} is not {state}; that would change {list}"), Exit::Changes)
+            }
+            (false, false) => (format!("upstream {name} is {state}; changed {list}"), Exit::Done),
+        }
+    }
+}

@@ -1,0 +1,177 @@
+//! nginx's configuration as text: finding upstreams in the output of `nginx -T`, and editing their server lines.
+
+pub mod edit;
+mod syntax;
+#[cfg(test)]
+mod tests;
+
+use std::ops::Range;
+pub use syntax::{Directive, parse};
+
+/// An `upstream` block.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Upstream {
+    /// Its name.
+    pub name: String,
+    /// The file that holds the block.
+    pub file: String,
+    /// Its servers, also those of included files.
+    pub servers: Vec<Server>,
+}
+
+/// A `server` line of an upstream.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Server {
+    /// As it is written.
+    pub address: String,
+    /// Whether it has the parameter `down`.
+    pub down: bool,
+    /// Whether it has the parameter `backup`.
+    pub backup: bool,
+    /// The file that holds the line.
+    pub file: String,
+    /// Its place in that file.
+    pub span: Range<usize>,
+}
+
+impl Server {
+    fn of(file: &str, directive: &Directive) -> Option<Self> {
+        let has = |parameter: &str| directive.words.iter().skip(2).any(|(word, _)| word == parameter);
+        (directive.word(0) == "server").then(|| Self {
+            address: directive.word(1).to_owned(),
+            down: has("down"),
+            backup: has("backup"),
+            file: file.to_owned(),
+            span: directive.span.clone(),
+        })
+    }
+
+    /// Whether it has this address.
+    pub fn is(&self, address: &str) -> bool {
+        with_port(&self.address).eq_ignore_ascii_case(&with_port(address))
+    }
+}
+
+/// `HOST:PORT`, where nginx lets port 80 be left out.
+pub fn with_port(address: &str) -> String {
+    if address.ends_with(']') || !address.contains(':') {
+        format!("{address}:80")
+    } else {
+        address.to_owned()
+    }
+}
+
+/// The servers of a file that an upstream includes.
+pub fn servers(text: &str) -> Vec<Server> {
+    parse(text).iter().filter_map(|directive| Server::of("", directive)).collect()
+}
+
+/// Every upstream in the output of `nginx -T`.
+pub fn upstreams(dump: &str) -> Vec<Upstream> {
+    Configuration::read(dump).upstreams()
+}
+
+/// One file of a configuration.
+#[derive(Debug)]
+pub struct File {
+    /// Its path, as nginx names it.
+    pub path: String,
+    /// Its content.
+    pub text: String,
+    directives: Vec<Directive>,
+}
+
+/// The output of `nginx -T`.
+#[derive(Debug)]
+pub struct Configuration {
+    /// The main file comes first.
+    pub files: Vec<File>,
+}
+
+impl Configuration {
+    /// Lines before the first file, such as nginx's verdict, are skipped.
+    pub fn read(dump: &str) -> Self {
+        let mut files: Vec<File> = Vec::new();
+        for line in dump.split_inclusive('\n') {
+            if let Some(path) =
+                line.trim_end().strip_prefix("# configuration file ").and_then(|l| l.strip_suffix(':'))
+            {
+                files.push(File { path: path.to_owned(), text: String::new(), directives: Vec::new() });
+            } else if let Some(file) = files.last_mut() {
+                file.text += line;
+            }
+        }
+        for file in &mut files {
+            // nginx adds one after each file.
+            if file.text.ends_with('\n') {
+                file.text.pop();
+            }
+            file.directives = parse(&file.text);
+        }
+        Self { files }
+    }
+
+    /// Every directive at any depth, with its file.
+    pub fn directives(&self) -> Vec<(&File, &Directive)> {
+        let mut all = Vec::new();
+        for file in &self.files {
+            let mut open: Vec<&Directive> = file.directives.iter().rev().collect();
+            while let Some(directive) = open.pop() {
+                all.push((file, directive));
+                open.extend(directive.block.iter().rev());
+            }
+        }
+        all
+    }
+
+    /// Every upstream, of `http` and of `stream`.
+    pub fn upstreams(&self) -> Vec<Upstream> {
+        let blocks =
+            self.directives().into_iter().filter(|(_, d)| d.word(0) == "upstream" && !d.block.is_empty());
+        let upstream = |(file, directive): (&File, &Directive)| Upstream {
+            name: directive.word(1).to_owned(),
+            file: file.path.clone(),
+            servers: self
+                .content(file, directive)
+                .iter()
+                .filter_map(|(file, d)| Server::of(&file.path, d))
+                .collect(),
+        };
+        blocks.map(upstream).collect()
+    }
+
+    /// The directives of a block; each `include` is followed by what it includes.
+    pub fn content<'a>(&'a self, file: &'a File, block: &'a Directive) -> Vec<(&'a File, &'a Directive)> {
+        let (mut all, mut entered) = (Vec::new(), vec![&file.path]);
+        let mut open: Vec<_> = block.block.iter().rev().map(|directive| (file, directive)).collect();
+        while let Some((file, directive)) = open.pop() {
+            all.push((file, directive));
+            for other in self.files.iter().rev().filter(|other| self.includes(directive, &other.path)) {
+                if !entered.contains(&&other.path) {
+                    entered.push(&other.path);
+                    open.extend(other.directives.iter().rev().map(|directive| (other, directive)));
+                }
+            }
+        }
+        all
+    }
+
+    /// Whether a directive is an `include` of this file.
+    pub fn includes(&self, directive: &Directive, path: &str) -> bool {
+        if directive.word(0) != "include" {
+            return false;
+        }
+        let base =
+            self.files.first().and_then(|main| main.path.rsplit_once('/')).map_or("", |(base, _)| base);
+        let written = directive.word(1);
+        let pattern = if written.starts_with('/') { written.to_owned() } else { format!("{base}/{written}") };
+        let options = glob::MatchOptions { require_literal_separator: true, ..glob::MatchOptions::new() };
+        glob::Pattern::new(&pattern).is_ok_and(|pattern| pattern.matches_with(path, options))
+    }
+}
+
+/// The authority that a `proxy_pass` or one of its kind names: an upstream or an address.
+pub fn passes_to(directive: &Directive) -> Option<&str> {
+    let target = directive.word(0).ends_with("_pass").then(|| directive.word(1))?;
+    target.split_once("://").map_or(target, |(_, rest)| rest).split(['/', '$']).next()
+}

@@ -1,0 +1,88 @@
+//! Any balancer with health checks, through a URL on each member.
+//!
+//! The member's agent writes what the log orders into a [`file`]. A [`responder`], which outlives the agent, answers checks from that
+//! file and observes what the balancer makes of them. The executor of a step only reads its [`Report`].
+
+mod checkers;
+pub mod file;
+pub mod responder;
+
+use super::{Admin, Reading};
+use crate::{HostCode, http};
+use lockkeeper_agent::host::Failure;
+use lockkeeper_core::time::Millis;
+use serde::{Deserialize, Serialize};
+use std::time::Duration;
+
+/// What a responder says at `/state`.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Report {
+    /// The application's address, as in `servers`.
+    pub server: String,
+    /// Whether the member is drained.
+    pub drained: bool,
+    /// Whether the last check passed.
+    pub passing: bool,
+    /// Who checks regularly.
+    pub checkers: Vec<String>,
+    /// Since when all of them have had the present answer often enough.
+    pub noticed_for: Option<Millis>,
+    /// Open connections to the application; none if they cannot be counted.
+    pub connections: Option<u64>,
+    /// Whether no new connection was seen for a whole interval between checks.
+    pub quiet: bool,
+}
+
+impl Report {
+    /// In the terms of other balancers.
+    pub fn reading(&self) -> Reading {
+        let admin = if self.drained { Admin::Maint } else { Admin::Ready };
+        let status = match (self.checkers.join(", "), self.noticed_for) {
+            (nobody, _) if nobody.is_empty() => "no balancer checks the health URL".to_owned(),
+            _ if !self.drained && !self.passing => "the application fails its check".to_owned(),
+            (who, None) => format!("waiting for more checks by {who}"),
+            (who, Some(_)) => format!("noticed by {who}"),
+        };
+        let up = self.passing && self.noticed_for.is_some();
+        Reading { status, ..Reading::plain(admin, up, self.connections.unwrap_or_default()) }
+    }
+}
+
+/// The health URLs of one balancer's members.
+#[derive(Debug, Clone, Copy)]
+pub struct HealthUrls {
+    /// Where each responder listens.
+    pub port: u16,
+}
+
+impl HealthUrls {
+    /// A URL of the responder on a server's host.
+    pub fn url(self, server: &str, path: &str) -> String {
+        format!("http://{}:{}/{path}", server.rsplit_once(':').map_or(server, |(host, _)| host), self.port)
+    }
+
+    /// Asks the responder of a server.
+    pub async fn report(self, server: &str) -> Result<Report, Failure> {
+        let url = self.url(server, "state");
+        let answer = get(&url, Duration::from_secs(4), false).await;
+        let answer = answer.map_err(|why| HostCode::HealthUrl.failure(format!("{url}: {why}")))?;
+        let report =
+            serde_json::from_slice::<Report>(&answer.body).ok().filter(|report| report.server == server);
+        report.ok_or_else(|| {
+            HostCode::BalancerAnswer.failure(format!("{url} is not Lockkeeper's health URL for {server}"))
+        })
+    }
+
+    /// The same of several at once, in their order.
+    pub async fn reports(self, servers: &[&str]) -> Vec<Result<Report, Failure>> {
+        futures::future::join_all(servers.iter().map(|server| self.report(server))).await
+    }
+}
+
+async fn get(url: &str, limit: Duration, status_only: bool) -> Result<http::Answer, String> {
+    let url = http::parse(url).ok_or("not a URL")?;
+    let exchange = http::exchange(&url, http::Ask { status_only, ..http::Ask::default() });
+    tokio::time::timeout(limit, exchange)
+        .await
+        .map_err(|_| format!("no answer within {} s", limit.as_secs()))?
+}

@@ -1,0 +1,61 @@
+//! Writing files that nginx may read at any moment.
+
+use crate::HostCode;
+use lockkeeper_agent::host::Failure;
+use lockkeeper_platform::fs::{self as platform, MetadataExt as _, OpenOptionsExt as _};
+use std::{
+    fs::{self, File, TryLockError},
+    io::{self, Write as _},
+    path::Path,
+    time::Duration,
+};
+
+pub(super) fn failed(path: &Path) -> impl Fn(io::Error) -> Failure {
+    move |error| HostCode::Files.failure(format!("{}: {error}", path.display()))
+}
+
+/// Replaces a file atomically. Links to it, its owner and its permissions stay.
+pub(super) fn replace(path: &Path, text: &str) -> Result<(), Failure> {
+    let path = &fs::canonicalize(path).unwrap_or_else(|_| path.to_owned());
+    // No wildcard of an `include` matches a leading dot.
+    let temporary = path.with_file_name(format!(".lockkeeper.{}", uuid::Uuid::now_v7()));
+    let write = || {
+        let mut file = File::options().write(true).create_new(true).mode(0o600).open(&temporary)?;
+        file.write_all(text.as_bytes())?;
+        let old = fs::metadata(path).ok();
+        platform::set_mode(&temporary, old.as_ref().map_or(0o644, |old| old.mode() & 0o777))?;
+        if let Some(old) = old {
+            platform::lchown(&temporary, Some(old.uid()), Some(old.gid()))?;
+            platform::copy_rights(path, &temporary)?;
+        }
+        platform::sync_all(&file)?;
+        platform::rename(&temporary, path)?;
+        path.parent().map_or(Ok(()), platform::sync_directory)
+    };
+    write().inspect_err(|_| drop(fs::remove_file(&temporary))).map_err(failed(path))
+}
+
+pub(super) fn remove(path: &Path) -> Result<(), Failure> {
+    match fs::remove_file(path) {
+        Err(error) if error.kind() != io::ErrorKind::NotFound => Err(failed(path)(error)),
+        _ => Ok(()),
+    }
+}
+
+/// Creates Lockkeeper's directory, and excludes other changes to this nginx while the result lives.
+pub(super) async fn lock(directory: &Path) -> Result<File, Failure> {
+    if !directory.exists() {
+        fs::create_dir_all(directory)
+            .and_then(|()| platform::set_mode(directory, 0o755))
+            .map_err(failed(directory))?;
+    }
+    let path = directory.join(".lock");
+    let file = File::options().append(true).create(true).mode(0o600).open(&path).map_err(failed(&path))?;
+    loop {
+        match file.try_lock() {
+            Ok(()) => return Ok(file),
+            Err(TryLockError::WouldBlock) => tokio::time::sleep(Duration::from_millis(20)).await,
+            Err(TryLockError::Error(error)) => return Err(failed(&path)(error)),
+        }
+    }
+}

@@ -1,0 +1,188 @@
+//! Moving an upstream's servers into Lockkeeper's file and back, and checking the result. The configuration keeps its meaning, so
+//! nginx is not reloaded.
+
+use super::{Nginx, files, instance::Instance};
+use crate::HostCode;
+use lockkeeper_agent::host::Failure;
+use lockkeeper_core::nginx::{Configuration, File, Upstream, edit, passes_to, with_port};
+use std::{
+    fs,
+    path::{Path, PathBuf},
+};
+
+impl Nginx {
+    fn find(&self, configuration: &Configuration) -> Result<Upstream, Failure> {
+        let (mut ours, others): (Vec<_>, Vec<_>) =
+            configuration.upstreams().into_iter().partition(|u| u.name == self.upstream);
+        let why = match ours.pop() {
+            Some(upstream) if ours.is_empty() => return Ok(upstream),
+            Some(_) => "exists in both http and stream; rename one".to_owned(),
+            None => {
+                format!("does not exist; nginx has {:?}", others.iter().map(|u| &u.name).collect::<Vec<_>>())
+            }
+        };
+        Err(HostCode::NginxSetup.failure(format!("upstream {} {why}", self.upstream)))
+    }
+
+    /// That Lockkeeper's file alone decides about these servers.
+    pub(super) fn verify(
+        &self,
+        instance: &Instance,
+        configuration: &Configuration,
+        servers: &[&str],
+    ) -> Result<(), Failure> {
+        let (upstream, ours) = (self.find(configuration)?, self.file(instance));
+        let (inside, outside): (Vec<_>, Vec<_>) =
+            upstream.servers.iter().partition(|line| Path::new(&line.file) == ours);
+        if inside.is_empty() {
+            return Err(self.not_enabled(&format!("{} does not include {}", upstream.file, ours.display())));
+        }
+        match outside.iter().find(|line| servers.iter().any(|server| line.is(server))) {
+            Some(line) => {
+                Err(self.not_enabled(&format!("server {} is listed in {}", line.address, line.file)))
+            }
+            None => Ok(()),
+        }
+    }
+
+    /// Verifies that these servers could be set. Returns other routes to them, except through the `managed` upstreams.
+    pub async fn check(&self, servers: &[&str], managed: &[&str]) -> Result<Vec<String>, Failure> {
+        let instance = self.instance().await?;
+        let configuration = instance.tested().await?;
+        self.verify(instance, &configuration, servers)?;
+        let file = self.file(instance);
+        fs::File::options().append(true).open(&file).map_err(files::failed(&file))?;
+        let is_ours = |address: &str| servers.iter().any(|server| with_port(server) == with_port(address));
+        let mut routes = Vec::new();
+        for other in configuration.upstreams().iter().filter(|other| !managed.contains(&other.name.as_str()))
+        {
+            if other
+                .servers
+                .iter()
+                .any(|line| !line.down && is_ours(&line.address) && Path::new(&line.file) != file)
+            {
+                routes.push(format!("upstream {} in {}", other.name, other.file));
+            }
+        }
+        for (file, directive) in configuration.directives() {
+            if let Some(target) =
+                passes_to(directive).filter(|target| is_ours(target) && !managed.contains(target))
+            {
+                routes.push(format!("{} to {target} in {}", directive.word(0), file.path));
+            }
+        }
+        Ok(routes)
+    }
+
+    /// Moves the server lines into Lockkeeper's file. Returns the files that change; with `dry`, that would.
+    pub async fn enable(&self, dry: bool) -> Result<Vec<PathBuf>, Failure> {
+        self.rewrite(dry, |instance, configuration| {
+            let (upstream, ours) = (self.find(configuration)?, self.file(instance));
+            let included = configuration.files.iter().find(|file| Path::new(&file.path) == ours);
+            let mut text = included.map_or(edit::HEADER, |file| &file.text).trim_end().to_owned() + "\n";
+            let enabled = upstream.servers.iter().any(|line| Path::new(&line.file) == ours);
+            let mut include = (!enabled).then(|| format!("include lockkeeper/{}.servers;", self.upstream));
+            let mut edits = Vec::new();
+            for file in configuration.files.iter().filter(|file| Path::new(&file.path) != ours) {
+                let spans: Vec<_> =
+                    upstream.servers.iter().filter(|s| s.file == file.path).map(|s| s.span.clone()).collect();
+                if spans.is_empty() {
+                    continue;
+                }
+                if Path::new(&file.path).starts_with(&instance.directory) {
+                    let text = format!(
+                        "upstream {} shares {} with an upstream that is enabled already",
+                        self.upstream, file.path
+                    );
+                    return Err(HostCode::NginxSetup.failure(text));
+                }
+                let (rest, lines) = edit::cut(&file.text, &spans, &include.take().unwrap_or_default());
+                text += &lines;
+                edits.push((unchanged(file)?, Some(rest)));
+            }
+            if !edits.is_empty() {
+                edits.insert(0, (ours, Some(text.clone())));
+                edits.insert(0, (self.loaded_file(instance), Some(text)));
+            }
+            Ok(edits)
+        })
+        .await
+    }
+
+    /// The reverse of [`Self::enable`].
+    pub async fn disable(&self, dry: bool) -> Result<Vec<PathBuf>, Failure> {
+        self.rewrite(dry, |instance, configuration| {
+            self.find(configuration)?;
+            let ours = self.file(instance);
+            let Some(included) = configuration.files.iter().find(|file| Path::new(&file.path) == ours) else {
+                return Ok(Vec::new());
+            };
+            let mut includes = configuration.directives();
+            includes.retain(|(_, directive)| configuration.includes(directive, &included.path));
+            let mut edits = Vec::new();
+            for file in &configuration.files {
+                let here = includes.iter().rev().filter(|(of, _)| of.path == file.path);
+                let text = here.fold(file.text.clone(), |text, (_, d)| {
+                    edit::paste(&text, d.span.clone(), &included.text)
+                });
+                if text != file.text {
+                    edits.push((unchanged(file)?, Some(text)));
+                }
+            }
+            edits.extend([(ours, None), (self.loaded_file(instance), None)]);
+            Ok(edits)
+        })
+        .await
+    }
+
+    /// Applies edits in their order and tests the result. On failure all are undone.
+    async fn rewrite(
+        &self,
+        dry: bool,
+        plan: impl Fn(&Instance, &Configuration) -> Result<Vec<Edit>, Failure>,
+    ) -> Result<Vec<PathBuf>, Failure> {
+        let instance = self.instance().await?;
+        let mut edits = plan(instance, &instance.tested().await?)?;
+        if !dry && !edits.is_empty() {
+            let _held = files::lock(&instance.directory).await?;
+            edits = plan(instance, &instance.tested().await?)?;
+            let mut undo = Vec::new();
+            let outcome = async {
+                for edit in &edits {
+                    let before = (edit.0.clone(), fs::read_to_string(&edit.0).ok());
+                    write(edit)?;
+                    undo.push(before);
+                }
+                instance.tested().await
+            };
+            if let Err(failure) = outcome.await {
+                undo.iter().rev().try_for_each(write)?;
+                return Err(Failure {
+                    text: format!("{}; all files were put back", failure.text),
+                    ..failure
+                });
+            }
+        }
+        Ok(edits
+            .into_iter()
+            .map(|(path, _)| path)
+            .filter(|path| *path != self.loaded_file(instance))
+            .collect())
+    }
+}
+
+/// A file and its new content; none deletes it.
+type Edit = (PathBuf, Option<String>);
+
+fn write((path, text): &Edit) -> Result<(), Failure> {
+    text.as_ref().map_or_else(|| files::remove(path), |text| files::replace(path, text))
+}
+
+/// The path of a file that holds exactly what nginx printed of it.
+fn unchanged(file: &File) -> Result<PathBuf, Failure> {
+    let path = PathBuf::from(&file.path);
+    if fs::read(&path).map_err(files::failed(&path))? == file.text.as_bytes() {
+        return Ok(path);
+    }
+    Err(HostCode::NginxSetup.failure(format!("{} is not UTF-8, or is being edited", file.path)))
+}

@@ -1,0 +1,78 @@
+//! Health URLs behind a real HAProxy that has no runtime socket. The tests write the file, as a member's agent would.
+
+use crate::{
+    front::free_address,
+    proxy::{Proxy, still_waits},
+    support::{carry_out, wait_for},
+    web::Page,
+};
+use lockkeeper_adapters::balancer::health::{file::Entry, responder};
+use lockkeeper_agent::host::{CAPACITY_FLOOR, Host as _, Precheck};
+use lockkeeper_core::{cluster::BalancerKind, plan::Action, rollout::health_url::MEMBER_EXCLUDED};
+use std::pin::pin;
+
+async fn start(check: &str) -> (Proxy, BalancerKind) {
+    let port = free_address().port();
+    let text = format!(
+        "global\n maxconn 100\ndefaults\n mode http\n retries 0\n timeout connect 2s\n timeout client 60s\n timeout server 60s\n \
+         timeout check 10s\nlisten app\n bind FRONT\n option httpchk GET /health\n \
+         default-server {check} port {port} inter 500ms fall 4 rise 3\n server n1 N1\n server n2 N2\n"
+    );
+    let proxy = Proxy::start(&["/usr/sbin/haproxy", "-db", "-f"], &text).await;
+    for (nth, web) in proxy.webs.iter().enumerate() {
+        let (server, file) = (web.address.to_string(), proxy.path(&format!("{nth}.json")));
+        Entry { server, port, path: "/check".into(), fall: 4, rise: 3, ..Entry::default() }
+            .save(&file)
+            .unwrap();
+        tokio::spawn(async move { responder::serve(&file).await.unwrap() });
+    }
+    (proxy, BalancerKind::Health { port, path: "/check".into(), fall: 4, rise: 3 })
+}
+
+fn set(proxy: &Proxy, drained: bool) {
+    let file = proxy.path("0.json");
+    Entry { drained, ..Entry::load(&file).unwrap().unwrap() }.save(&file).unwrap();
+}
+
+#[tokio::test]
+async fn steps_end_when_the_balancer_has_noticed_and_requests_are_done() {
+    let (proxy, kind) = start("check").await;
+    let step = |nth, action: fn(_) -> Action| proxy.step(&kind, nth, 60_000, action);
+    assert_eq!(proxy.check(&proxy.step(&kind, 0, 0, Action::Drain)).await, Ok(0));
+    carry_out(&proxy.host, &step(1, Action::Admit)).await.unwrap();
+    set(&proxy, true);
+    carry_out(&proxy.host, &step(0, Action::Drain)).await.unwrap();
+    assert_eq!(proxy.answering().await, ["n2"]);
+    let mut last = step(1, Action::Drain);
+    last.inputs.insert(CAPACITY_FLOOR.into(), "1".into());
+    assert!(matches!(proxy.host.precheck(&last).await, Precheck::Blocked(b) if b.code == "capacity-floor"));
+    set(&proxy, false);
+    carry_out(&proxy.host, &step(0, Action::Admit)).await.unwrap();
+    assert_eq!(proxy.answering().await, ["n1", "n2"]);
+
+    let (request, work) = (proxy.slow_request().await, step(0, Action::Drain));
+    set(&proxy, true);
+    let mut drain = pin!(carry_out(&proxy.host, &work));
+    still_waits(&mut drain, 5000).await;
+    proxy.webs[0].set(Page::ok("n1"));
+    drain.await.unwrap();
+    assert_eq!(request.await.unwrap().unwrap().0, 200);
+
+    let downs = || proxy.text("stderr").matches("app/n2 is DOWN").count();
+    let before = downs();
+    proxy.webs[1].set(Page { status: 500, ..Page::ok("n2") });
+    wait_for("HAProxy to drop the failing application", || downs() > before).await;
+}
+
+#[tokio::test]
+async fn an_unchecked_or_silent_url_blocks_a_drain_unless_the_member_is_excluded() {
+    let (proxy, kind) = start("").await;
+    let mut drain = proxy.step(&kind, 0, 0, Action::Drain);
+    assert_eq!(proxy.check(&drain).await, Err("LK5514".into()));
+    assert!(matches!(proxy.host.precheck(&drain).await, Precheck::Blocked(b) if b.code == "LK5514"));
+    std::fs::remove_file(proxy.path("0.json")).unwrap();
+    assert_eq!(proxy.check(&drain).await, Err("LK5513".into()));
+    assert!(matches!(proxy.host.precheck(&drain).await, Precheck::Blocked(b) if b.code == "LK5513"));
+    drain.inputs.insert(MEMBER_EXCLUDED.into(), String::new());
+    carry_out(&proxy.host, &drain).await.unwrap();
+}
