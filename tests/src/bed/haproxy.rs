@@ -30,7 +30,7 @@ const TEMPLATE: &str = include_str!("../../bed/haproxy.cfg.template");
 pub struct Haproxy {
     /// Its host.
     pub host: Host,
-    _server: Daemon,
+    server: Option<Daemon>,
 }
 
 /// A server's administrative state, as the runtime socket takes it.
@@ -77,10 +77,22 @@ impl Haproxy {
         let etc = host.directory().join("etc/haproxy");
         fs::create_dir_all(&etc)?;
         fs::write(etc.join("haproxy.cfg"), config)?;
-        let server = host.daemon("haproxy", &["haproxy", "-W", "-db", "-f", "/etc/haproxy/haproxy.cfg"])?;
-        let haproxy = Self { host, _server: server };
-        wait_for("HAProxy's runtime socket", ASK_WITHIN, || haproxy.servers().map(Some))?;
+        let mut haproxy = Self { host, server: None };
+        haproxy.restart_with(|text| text)?;
         Ok(haproxy)
+    }
+
+    /// Starts it anew with a changed configuration.
+    pub fn restart_with(&mut self, change: impl FnOnce(String) -> String) -> Result<()> {
+        if let Some(server) = self.server.take() {
+            server.signal("TERM")?;
+            server.wait(ASK_WITHIN)?;
+        }
+        let file = self.host.directory().join("etc/haproxy/haproxy.cfg");
+        fs::write(&file, change(fs::read_to_string(&file)?))?;
+        self.server =
+            Some(self.host.daemon("haproxy", &["haproxy", "-W", "-db", "-f", "/etc/haproxy/haproxy.cfg"])?);
+        wait_for("HAProxy's runtime socket", ASK_WITHIN, || self.servers().map(|_| Some(())))
     }
 
     /// The log: requests in HAProxy's `httplog` format and changes of servers, each line with an ISO time.

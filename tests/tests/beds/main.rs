@@ -9,6 +9,7 @@ mod keycloak;
 mod keycloak_mysql;
 mod kinto;
 mod kinto_adopt;
+mod kinto_health_url;
 mod kinto_rolling;
 mod kinto_stay;
 mod kinto_takeover;

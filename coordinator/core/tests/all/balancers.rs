@@ -62,13 +62,22 @@ fn a_health_url_fails_from_the_committed_old_state_until_the_admission() {
             .into_iter()
             .find(|a| a.step.action.kind() == kind && a.step.target.to_string() == "url/n2")
     };
-    group.work(|group| assigned(group, ActionKind::Drain).is_some());
+    let advance = |group: &mut Group, kind, meanwhile| {
+        while assigned(group, kind).is_none() {
+            assert_eq!(order(group), meanwhile);
+            let due = group.assignments();
+            due.iter().for_each(|assignment| group.finish(assignment));
+            assert!(group.lead().len() + due.len() > 0);
+        }
+    };
+    advance(&mut group, ActionKind::Drain, None);
     assert_eq!(order(&group), None);
     let attempt = assigned(&group, ActionKind::Drain).unwrap().attempt;
     let drained = Some((attempt.token, true));
-    let captured = crate::common::drive::original(&assigned(&group, ActionKind::Drain).unwrap().step.action);
+    let captured =
+        crate::common::drive::original(&assigned(&group, ActionKind::Drain).unwrap().step.action).to_owned();
     group.must(None, Command::OwedIntent { attempt, captured });
-    group.work(|group| order(group) != drained);
+    advance(&mut group, ActionKind::Admit, drained);
     let admitted = Some((assigned(&group, ActionKind::Admit).unwrap().attempt.token, false));
     assert_eq!(order(&group), admitted);
     group.work(|group| group.state.rollout.is_none());
