@@ -6,7 +6,7 @@ use crate::{
     web::{Page, Web, get},
 };
 use lockkeeper_adapters::SystemHost;
-use lockkeeper_agent::host::{FactsQuery, Work};
+use lockkeeper_agent::host::{FactsQuery, Host as _, Work};
 use lockkeeper_core::{
     cluster::BalancerKind,
     ids::MemberName,
