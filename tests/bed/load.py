@@ -64,7 +64,7 @@ class User:
             self.close()
             headers["Connection"] = "close"
         if self.connection is None:
-            self.connection = http.client.HTTPConnection(*self.address, timeout=REQUEST_SECONDS)
+            self.connection = self.connect()
         try:
             self.connection.request(method, path, body=body, headers=headers)
             answer = self.connection.getresponse()
@@ -77,6 +77,9 @@ class User:
         if self.kind.startswith("fresh") or (answer.headers.get("Connection") or "").lower() == "close":
             self.close()
         return answer.status, answer.headers.get("X-Served-By"), content
+
+    def connect(self):
+        return http.client.HTTPConnection(*self.address, timeout=REQUEST_SECONDS)
 
     def headers(self, body):
         return {"Authorization": AUTHORIZATION, **({} if body is None else {"Content-Type": "application/json"})}

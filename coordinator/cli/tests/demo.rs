@@ -80,6 +80,10 @@ fn succeeds(fault: &str) {
     assert_eq!(late("attempted") > 0, ["pause-upgrader", "partition"].contains(&fault), "{result:#}");
     assert!(!upgrader || result["upgrader"] != result["fault"]["victim"], "{result:#}");
     assert_eq!(result["requests"]["failed_outside_outage"], 0, "{result:#}");
+    if fault == "none" {
+        assert_eq!(result["requests"]["ok"], result["requests"]["total"], "{result:#}");
+        assert!(result["hold"]["held"].as_u64() > Some(0) && result["hold"]["failed"] == 0, "{result:#}");
+    }
     assert!(result["requests"]["total"].as_u64() > result["requests"]["ok"].as_u64(), "{result:#}");
     assert_eq!((&result["owed"], &result["invariants"]["violated"]), (&empty(), &empty()), "{result:#}");
     assert_eq!(result["members"], serde_json::json!(["n1", "n2", "n3"]));

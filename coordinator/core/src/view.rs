@@ -191,6 +191,9 @@ pub struct RolloutView {
     /// When that ended.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub second_outage_ended: Option<u64>,
+    /// What became of held requests, once they are released.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub hold: Option<crate::rollout::hold::HoldFigures>,
     /// By database, what its last failover has kept and lost.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub failovers: BTreeMap<String, String>,
@@ -349,6 +352,7 @@ pub fn rollout_view(rollout: &Rollout) -> RolloutView {
             .filter_map(|s| s.began)
             .min(),
         second_outage_ended: admitted.clone().filter(second).filter_map(|s| s.ended).min(),
+        hold: rollout.hold_figures(),
         failovers: rollout.failovers(),
         id: rollout.id.0,
         plan: rollout.plan.hash.0.clone(),

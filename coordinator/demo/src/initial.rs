@@ -138,6 +138,7 @@ impl Installed<'_> {
         let mut command = Command::new(self.program);
         command
             .args(["demo-part", "balancer", "--until-stdin-closes", "--backend", BACKEND, "--listen", &front])
+            .arg("--hold")
             .arg("--socket")
             .arg(self.layout.balancer_socket())
             .arg("--log")

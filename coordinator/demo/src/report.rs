@@ -93,7 +93,12 @@ fn summary(result: &DemoResult) -> Vec<String> {
     };
     let requests = &result.requests;
     let outside = requests.failed_outside_outage;
-    let during = requests.total.saturating_sub(requests.ok).saturating_sub(outside);
+    let failed = requests.total.saturating_sub(requests.ok);
+    let outside = if failed > 0 { format!(" ({outside} outside the outage)") } else { String::new() };
+    let held = result
+        .hold
+        .map(|hold| format!(" · {} held for at most {}", hold.held, seconds(hold.longest_wait_ms)));
+    let held = held.unwrap_or_default();
     let owed = result.owed.len();
     let coordination = result.wall_ms.saturating_sub(result.critical_path_ms);
     let violated = result.invariants.violated.len();
@@ -106,10 +111,10 @@ fn summary(result: &DemoResult) -> Vec<String> {
             count(result.leader_changes, "leader change")
         ),
         format!(
-            "requests {}: {} ok, {} during the outage, {outside} failed outside it",
+            "requests {}: {} ok, {} failed{outside}{held}",
             grouped(requests.total),
             grouped(requests.ok),
-            grouped(during)
+            grouped(failed)
         ),
         format!(
             "temporary changes {}, reverted {} · invariants {} checked, {violated} violated · \

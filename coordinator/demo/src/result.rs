@@ -56,6 +56,8 @@ pub struct DemoResult {
     pub leader_changes: u64,
     /// The users' requests.
     pub requests: Requests,
+    /// What Lockkeeper counted of the requests that the balancer held.
+    pub hold: Option<lockkeeper_core::rollout::hold::HoldFigures>,
     /// How long users met no service, by their clock, milliseconds.
     pub outage_ms: u64,
     /// The rollout from its start to its end by the log's clock.
@@ -136,6 +138,7 @@ impl DemoResult {
             late_writes,
             leader_changes: leader_changes(leads, rollout.started),
             requests: figures.requests.clone(),
+            hold: rollout.hold,
             outage_ms: figures.outage_ms,
             wall_ms,
             critical_path_ms,

@@ -83,6 +83,16 @@ impl MetricsSource {
         put("outage_seconds", "Outage of the last rollout, while it lasts and after it", {
             shown.as_ref().and_then(|r| lockkeeper_core::view::picture::outage_ms(r, now)).unwrap_or(0) / 1000
         });
+        let last = view.state.history.iter().max_by_key(|rollout| (rollout.generation, rollout.id));
+        if let Some(hold) = rollout.or(last.map(|last| &**last)).and_then(|rollout| rollout.hold_figures()) {
+            put("hold_requests", "Requests that were held in the latest rollout", hold.held);
+            put(
+                "hold_longest_wait_seconds",
+                "No held request waited longer",
+                hold.longest_wait_ms.div_ceil(1000),
+            );
+            put("hold_failed_requests", "Requests that failed during the hold", hold.failed);
+        }
         let states = Family::<StateLabel, Gauge>::default();
         if let Some(rollout) = rollout {
             states.get_or_create(&StateLabel { state: rollout.status().word().to_owned() }).set(1);

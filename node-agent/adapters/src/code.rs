@@ -63,6 +63,8 @@ pub enum HostCode {
     HealthUrl,
     /// No balancer checks a member's health URL.
     HealthUnchecked,
+    /// The balancer is not set up to hold requests.
+    HoldSetup,
     /// The host was paused for so long that acting on would be acting late.
     ActingLate,
     /// A captured value is not one this host writes.
@@ -143,6 +145,7 @@ impl HostCode {
         HostCode::NginxReload,
         HostCode::HealthUrl,
         HostCode::HealthUnchecked,
+        HostCode::HoldSetup,
         HostCode::ActingLate,
         HostCode::CapturedValue,
         HostCode::Files,
@@ -199,6 +202,7 @@ impl HostCode {
             HostCode::NginxReload => "LK5512",
             HostCode::HealthUrl => "LK5513",
             HostCode::HealthUnchecked => "LK5514",
+            HostCode::HoldSetup => "LK5515",
             HostCode::ActingLate => "LK5506",
             HostCode::CapturedValue => "LK5507",
             HostCode::Files => "LK5301",

@@ -19,6 +19,8 @@ mod files;
 mod front;
 #[path = "host/health_url.rs"]
 mod health_url;
+#[path = "host/hold.rs"]
+mod hold;
 #[path = "host/nginx.rs"]
 mod nginx;
 #[path = "host/probes.rs"]

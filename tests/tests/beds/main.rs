@@ -10,6 +10,7 @@ mod keycloak_mysql;
 mod kinto;
 mod kinto_adopt;
 mod kinto_health_url;
+mod kinto_hold;
 mod kinto_rolling;
 mod kinto_stay;
 mod kinto_takeover;

@@ -11,6 +11,7 @@ pub mod guard;
 #[cfg(windows)]
 pub mod guard_service;
 mod health_url;
+mod hold;
 pub mod isolated;
 mod memory;
 mod place;

@@ -215,6 +215,7 @@ async fn serve(settings: &Settings, telemetry: &mut Telemetry) -> Result<(), Nod
         messenger,
     };
     helpers.spawn(notices.run());
+    helpers.spawn(super::hold::watch(settings.clone(), coordinator.group.clone()));
     helpers.spawn(super::health_url::follow(settings.clone(), coordinator.group.clone()));
     helpers.spawn(super::confirmations::expire(
         coordinator.group.clone(),

@@ -124,7 +124,7 @@ fn progress(rollout: &RolloutView, moment: &Moment) -> Vec<String> {
             None => "a rollback needs no restore".to_owned(),
         });
     }
-    vec![parts.join("   ")]
+    [parts.join("   ")].into_iter().chain(rollout.hold.map(|hold| format!("requests: {hold}"))).collect()
 }
 
 /// The failure screen after an empty line, if something is wrong.

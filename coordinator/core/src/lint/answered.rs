@@ -21,7 +21,7 @@ pub(super) fn law(case: &Case<'_>, faults: &mut Vec<Fault>) {
             let (drains, admits) = (of(ActionKind::Drain), of(ActionKind::Admit));
             for (kind, there) in [(ActionKind::MaintenanceOn, &drains), (ActionKind::MaintenanceOff, &admits)]
             {
-                let wanted = usize::from(spec.maintenance.is_some() && !there.is_empty());
+                let wanted = usize::from(spec.outage_server().is_some() && !there.is_empty());
                 let found = of(kind).len();
                 if found != wanted {
                     let text =
@@ -44,10 +44,10 @@ pub(super) fn law(case: &Case<'_>, faults: &mut Vec<Fault>) {
             }
             for step in of(ActionKind::MaintenanceOn).into_iter().chain(of(ActionKind::MaintenanceOff)) {
                 let named = match &step.action {
-                    Action::MaintenanceOn(a) | Action::MaintenanceOff(a) => Some(&a.server),
+                    Action::MaintenanceOn(a) | Action::MaintenanceOff(a) => Some(a.server.as_str()),
                     _ => None,
                 };
-                if named != spec.maintenance.as_ref() {
+                if named != spec.outage_server() {
                     faults.push(broken(FaultCode::LawAnswered, step, "it switches another server"));
                 }
             }

@@ -24,6 +24,16 @@ pub fn set_down(text: &str, address: &str, down: bool) -> String {
     edited
 }
 
+/// With the server line of the gate at this port if no other server takes requests, else without one.
+pub fn with_gate(text: &str, port: Option<u16>) -> String {
+    const MARK: &str = "# Lockkeeper holds requests here";
+    let text: String = text.split_inclusive('\n').filter(|line| !line.trim_end().ends_with(MARK)).collect();
+    match port.filter(|_| super::servers(&text).iter().all(|server| server.down || server.backup)) {
+        Some(port) => format!("server 127.0.0.1:{port} max_fails=0; {MARK}\n{text}"),
+        None => text,
+    }
+}
+
 /// Cuts directives out, each with the comment behind it, and puts `instead` in the place of the first. Returns the rest and the cut lines.
 pub fn cut(text: &str, spans: &[Range<usize>], instead: &str) -> (String, String) {
     let (mut rest, mut lines) = (text.to_owned(), String::new());

@@ -168,9 +168,11 @@ fn clocks(page: &Page, rollout: &RolloutView, clock: Clock<'_>) -> Element {
         Some(_) => "a rollback restores the backup",
         None => "a rollback needs no restore",
     };
-    el("dl")
-        .class("facts")
-        .put(fact("Outage", outage, forecast))
+    let facts = el("dl").class("facts").put(fact("Outage", outage, forecast));
+    rollout
+        .hold
+        .iter()
+        .fold(facts, |facts, hold| facts.put(fact("Requests", says("b", hold.to_string()), String::new())))
         .put(fact("Steps", says("b", format!("{} of {}", rollout.done, rollout.total)), left))
         .put(fact("Point of no return", back, after.to_owned()))
 }

@@ -81,6 +81,10 @@ fn summary(entry: &HistoryRollout, now: u64, clock: Clock<'_>) -> Element {
         .put(fact("Ended", ended))
         .put(fact("Outage", outage))
         .put(fact("Halts", says("b", halted)));
+    let facts = rollout
+        .hold
+        .iter()
+        .fold(facts, |facts, hold| facts.put(fact("Requests", says("b", hold.to_string()))));
     let facts = match upgraders.is_empty() {
         true => facts,
         false => facts.put(fact("Migrating node", says("b", upgraders.join(", ")))),

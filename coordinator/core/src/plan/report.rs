@@ -4,6 +4,7 @@
 //! the planner's facts.
 
 mod forecast;
+mod hold;
 mod lines;
 mod table;
 mod text;
@@ -20,6 +21,7 @@ use crate::{
 use serde::Serialize;
 
 pub(crate) use forecast::{longest, outage};
+pub use hold::HoldForecast;
 pub use text::Glyphs;
 pub(super) use text::utc;
 
@@ -63,6 +65,9 @@ pub struct PlanReport {
     pub restore: Vec<Line>,
     /// How long.
     pub forecast: Forecast,
+    /// What that means for users of balancers that hold requests.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub hold: Vec<HoldForecast>,
     /// The first step that cannot be undone.
     pub point_of_no_return: Option<StepId>,
     /// The backup sets that lead back after it.
@@ -170,6 +175,7 @@ impl PlanReport {
             undo: lines::back(plan, &plan.undo),
             restore: lines::back(plan, &plan.restore),
             forecast,
+            hold: hold::forecasts(plan),
             point_of_no_return: plan.steps.iter().find(|s| s.irreversible).map(|s| s.id),
             sets: words::sets(plan),
             serial: words::serial(plan),

@@ -147,7 +147,7 @@ fn executors(
         let target = SharedTarget::Balancer(name.clone());
         let named = &input.cluster.executors(&spec.executors);
         let mut balancer = balancer.clone();
-        if spec.maintenance.is_some() && !input.adopt && input.strategy == Strategy::Offline {
+        if spec.outage_server().is_some() && !input.adopt && input.strategy == Strategy::Offline {
             balancer.extend([ActionKind::MaintenanceOn, ActionKind::MaintenanceOff]);
         }
         all.push((target.clone(), candidates(input, &target, named, &balancer, faults)));

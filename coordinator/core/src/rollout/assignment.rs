@@ -127,6 +127,7 @@ fn inputs(state: &State, rollout: &Rollout, step: &Step) -> BTreeMap<String, Str
     if matches!(&step.action, Action::Drain(server) if rollout.excluded.has(&server.member)) {
         inputs.insert(super::health_url::MEMBER_EXCLUDED.to_owned(), String::new());
     }
+    inputs.extend(rollout.hold_input(step));
     inputs
 }
 

@@ -16,6 +16,7 @@ pub mod excluded;
 mod halt;
 pub mod health;
 pub mod health_url;
+pub mod hold;
 mod kind;
 mod late_stop;
 pub mod limits;

@@ -124,6 +124,9 @@ pub struct BalancerSpec {
     /// The server that answers users while no member does; absent: nobody answers them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub maintenance: Option<String>,
+    /// Whether requests wait while no member serves.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub hold: Option<Hold>,
     /// How long a drain waits for zero sessions before it is taken out all the same.
     pub drain_wait: Millis,
     /// Whether a proven member gets users before a check of HAProxy has reached it.
@@ -131,6 +134,27 @@ pub struct BalancerSpec {
     pub admit_at_once: bool,
     /// Who may act on it, in this order; empty: every voter.
     pub executors: Vec<MemberName>,
+}
+
+impl BalancerSpec {
+    /// The server that its maintenance steps name; none if it has no such steps.
+    pub fn outage_server(&self) -> Option<&str> {
+        self.maintenance.as_deref().or(self.hold.map(|_| Hold::SERVER))
+    }
+}
+
+/// How requests are held during an outage.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Hold {
+    /// For how long.
+    pub budget: Millis,
+    /// How many of them a member gets at a time when they are released.
+    pub pace: u32,
+}
+
+impl Hold {
+    /// The server in HAProxy's backend at which they wait.
+    pub const SERVER: &str = "hold";
 }
 
 /// Ways to work a balancer.

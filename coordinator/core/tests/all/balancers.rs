@@ -83,3 +83,16 @@ fn a_health_url_fails_from_the_committed_old_state_until_the_admission() {
     group.work(|group| group.state.rollout.is_none());
     assert_eq!(order(&group), admitted);
 }
+
+#[test]
+fn a_plan_compares_its_forecast_with_the_budget_of_a_hold() {
+    let fits = |budget: &str| {
+        let spec =
+            cluster(&SAMPLE.replace("[balancers.front]", &format!("[balancers.front]\nhold = '{budget}'")));
+        let (made, report) = plan(&spec, &observed(&spec, "20.6.1", "23"), "26.5.0").unwrap();
+        assert_eq!((lint(&made).errors(), made.feature()), (0, 8));
+        assert!(report.hold[0].wait < report.forecast.outage);
+        report.hold[0].fits
+    };
+    assert_eq!([fits("2s"), fits("10min")], [false, true]);
+}

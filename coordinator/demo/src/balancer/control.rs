@@ -40,7 +40,7 @@ enum Refusal {
     #[error("No such proxy.")]
     NoProxy,
     #[error(
-        "Unknown command, the demo's balancer knows: show servers state|conn, show stat, show info, show version, show cli level, set server, shutdown sessions server"
+        "Unknown command, the demo's balancer knows: show servers state|conn, show stat, show info, show version, show cli level, set server, set maxconn server, shutdown sessions server"
     )]
     Unknown,
 }
@@ -110,6 +110,18 @@ fn answer(balancer: &Balancer, command: &str) -> Result<String, Refusal> {
         // Whoever reaches the socket may do everything.
         ["show", "cli", "level"] => Ok("admin\n".to_owned()),
         ["show", "version"] => Ok(format!("{}\n", tables::VERSION)),
+        ["set", "server", target, "state", state @ ("ready" | "maint")]
+            if *target == format!("{}/hold", balancer.backend()) =>
+        {
+            balancer.pool().hold.as_mut().ok_or(Refusal::NoServer)?.ready = *state == "ready";
+            Ok(String::new())
+        }
+        ["set", "maxconn", "server", target, limit] => {
+            let mut pool = balancer.pool();
+            let place = find(balancer, &pool, target)?;
+            pool.limit(place, limit.parse().map_err(|_| Refusal::Unknown)?);
+            Ok(String::new())
+        }
         ["set", "server", target, "state", wanted @ ..] => {
             let mut pool = balancer.pool();
             let place = find(balancer, &pool, target)?;

@@ -44,6 +44,9 @@ pub struct Args {
     /// The log to append to, JSON lines: requests, changes of state, commands.
     #[arg(long)]
     log: PathBuf,
+    /// Add the disabled backup server `hold`, at which requests can wait.
+    #[arg(long)]
+    hold: bool,
     /// End when stdin is closed, so as not to outlive the parent.
     #[arg(long)]
     until_stdin_closes: bool,
@@ -68,6 +71,7 @@ async fn balance(args: Args, lines: LineLog) -> anyhow::Result<()> {
         TcpListener::bind(args.listen).await.with_context(|| format!("cannot listen on {}", args.listen))?;
     let commands = control_socket(&args.socket)?;
     let balancer = Arc::new(proxy::Balancer::new(args.backend, args.servers, lines));
+    balancer.pool().hold = args.hold.then(pool::HoldServer::default);
     for server in balancer.servers() {
         tokio::spawn(check::run(Arc::clone(&balancer), server));
     }

@@ -36,6 +36,23 @@ pub struct Server {
     pub downs: u64,
     /// The last change of admin or op state, Unix milliseconds.
     pub changed_at: u64,
+    /// Requests that it gets at a time (HAProxy's `maxconn`); 0 is no limit.
+    pub limit: u64,
+}
+
+impl Server {
+    fn has_room(&self) -> bool {
+        self.limit == 0 || self.sessions.now < self.limit
+    }
+}
+
+/// The backup server that takes no connections, so that requests try again.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct HoldServer {
+    /// Whether it is enabled.
+    pub ready: bool,
+    /// Requests that ever waited at it.
+    pub total: u64,
 }
 
 /// A number that goes up and down, with its highest value.
@@ -78,6 +95,12 @@ pub struct Pool {
     next: usize,
     /// Requests that found no server.
     refused: u64,
+    /// Requests that were answered with 5xx, or whose client left.
+    pub failed: u64,
+    /// Requests that wait for a server now.
+    pub waiting: u64,
+    /// Where they wait while no server is up, if there is such a place.
+    pub hold: Option<HoldServer>,
     log: LineLog,
 }
 
@@ -99,9 +122,10 @@ impl Pool {
                 check_fails: 0,
                 downs: 0,
                 changed_at: at,
+                limit: 0,
             })
             .collect();
-        let pool = Self { servers, next: 0, refused: 0, log };
+        let pool = Self { servers, next: 0, refused: 0, failed: 0, waiting: 0, hold: None, log };
         for server in &pool.servers {
             pool.say(server, at, "start");
         }
@@ -126,25 +150,39 @@ impl Pool {
     /// Picks a server and counts the request there: the cookie's own while it is up, else the next in turn of
     /// those that take new ones.
     pub fn pick(&mut self, cookie: Option<&str>) -> Option<Pick> {
-        let own = cookie
-            .and_then(|cookie| self.find(cookie))
-            .filter(|place| self.server(*place).is_some_and(|server| server.health.takes_persistent()));
-        let place = own.or_else(|| self.in_turn());
-        let Some((place, server)) = place.and_then(|place| Some((place, self.servers.get_mut(place.0)?)))
-        else {
-            self.refused += 1;
-            return None;
-        };
+        let own = cookie.and_then(|cookie| self.find(cookie)).filter(|place| {
+            self.server(*place).is_some_and(|server| server.health.takes_persistent() && server.has_room())
+        });
+        let place = own.or_else(|| self.in_turn())?;
+        let server = self.servers.get_mut(place.0)?;
         server.sessions.up();
         server.total += 1;
         Some(Pick { place, addr: server.addr, name: server.name.clone(), persistent: own.is_some() })
     }
 
+    /// Whether a request that found no server may try again: all are busy, or requests are held. Counts it if not.
+    pub fn may_wait(&mut self, first_try: bool) -> bool {
+        if self.servers.iter().any(|server| server.health.takes_new()) {
+            return true;
+        }
+        let Some(hold) = self.hold.as_mut().filter(|hold| hold.ready) else {
+            self.refused += 1;
+            return false;
+        };
+        hold.total += u64::from(first_try);
+        true
+    }
+
+    /// Obeys `set maxconn server`.
+    pub fn limit(&mut self, place: ServerIndex, limit: u64) {
+        self.change(place, |server| server.limit = limit);
+    }
+
     fn in_turn(&mut self) -> Option<ServerIndex> {
         let count = self.servers.len();
-        let place = (self.next..self.next + count)
-            .map(|turn| turn % count)
-            .find(|place| self.servers.get(*place).is_some_and(|server| server.health.takes_new()))?;
+        let place = (self.next..self.next + count).map(|turn| turn % count).find(|place| {
+            self.servers.get(*place).is_some_and(|server| server.health.takes_new() && server.has_room())
+        })?;
         self.next = place + 1;
         Some(ServerIndex(place))
     }

@@ -24,9 +24,12 @@ const COOKIE_NAME: &str = "SRV";
 /// To connect to a server (HAProxy's `timeout connect`); on loopback only a full queue takes time.
 const CONNECT_LIMIT: Duration = Duration::from_secs(5);
 
-/// For a server's answer (HAProxy's `timeout server`); above the demo client's 10 s, so that the client's own
+/// For a server's answer (HAProxy's `timeout server`); above the demo client's 30 s, so that the client's own
 /// deadline is what a user meets.
-const ANSWER_LIMIT: Duration = Duration::from_secs(12);
+const ANSWER_LIMIT: Duration = Duration::from_secs(32);
+
+/// For a request that has no server yet (HAProxy's `retries` and `timeout queue`).
+const WAIT_LIMIT: Duration = Duration::from_secs(28);
 
 /// The status logged for a client that went away before its answer.
 const CLIENT_GONE: u16 = 499;
@@ -103,6 +106,7 @@ impl Balancer {
             method: head.method.as_str().to_owned(),
             path: head.uri.path().to_owned(),
             pick: None,
+            waits: false,
             status: CLIENT_GONE,
             cookie: cookie.is_some(),
             fault: None,
@@ -111,7 +115,8 @@ impl Balancer {
             Ok(body) => body,
             Err(refusal) => return entry.refuse(refusal),
         };
-        let Some(pick) = self.pool().pick(cookie.as_deref()) else {
+        let Some(pick) = timeout(WAIT_LIMIT, entry.wait_for_server(cookie.as_deref())).await.ok().flatten()
+        else {
             return entry.fail(StatusCode::SERVICE_UNAVAILABLE, Fault::NoServer, "no server is available");
         };
         entry.pick = Some(pick.clone());
@@ -194,12 +199,35 @@ struct Entry<'a> {
     method: String,
     path: String,
     pick: Option<Pick>,
+    waits: bool,
     status: u16,
     cookie: bool,
     fault: Option<Fault>,
 }
 
 impl Entry<'_> {
+    async fn wait_for_server(&mut self, cookie: Option<&str>) -> Option<Pick> {
+        loop {
+            {
+                let mut pool = self.balancer.pool();
+                if let Some(pick) = pool.pick(cookie) {
+                    if std::mem::take(&mut self.waits) {
+                        // The log tells from when on a server had the request.
+                        self.start = unix_ms();
+                        pool.waiting -= 1;
+                    }
+                    return Some(pick);
+                }
+                if !pool.may_wait(!self.waits) {
+                    return None;
+                }
+                pool.waiting += u64::from(!self.waits);
+                self.waits = true;
+            }
+            tokio::time::sleep(Duration::from_millis(20)).await;
+        }
+    }
+
     fn succeed(mut self, answer: Response<Bytes>) -> Reply {
         self.status = answer.status().as_u16();
         let (mut head, body) = answer.into_parts();
@@ -230,6 +258,8 @@ impl Drop for Entry<'_> {
     fn drop(&mut self) {
         // Read first: once the server counts no request, its agent may stop it before this goes on.
         let end = unix_ms();
+        self.balancer.pool().waiting -= u64::from(self.waits);
+        self.balancer.pool().failed += u64::from(self.status >= CLIENT_GONE);
         if let Some(pick) = &self.pick {
             self.balancer.pool().done(pick.place);
         }

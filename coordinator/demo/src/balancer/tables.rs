@@ -13,6 +13,9 @@ pub const VERSION: &str = "2.6.12-lockkeeper-demo";
 /// HAProxy numbers proxies in the order of its file; the frontend is 2, our backend 3.
 pub const BACKEND_ID: &str = "3";
 
+/// The `id` of the server `hold`.
+const HOLD_ID: u32 = 1000;
+
 const STATE_HEADER: &str = "# be_id be_name srv_id srv_name srv_addr srv_op_state srv_admin_state srv_uweight \
     srv_iweight srv_time_since_last_change srv_check_status srv_check_result srv_check_health srv_check_state \
     srv_agent_state bk_f_forced_id srv_f_forced_id srv_fqdn srv_port srvrecord srv_use_ssl srv_check_port \
@@ -52,6 +55,13 @@ pub fn servers_state(balancer: &Balancer) -> String {
             check_state = if health.admin() == Admin::Maint { 14 } else { 6 },
         );
     }
+    if let Some(hold) = balancer.pool().hold {
+        let states = if hold.ready { "2 4" } else { "0 5" };
+        let _ = writeln!(
+            table,
+            "{BACKEND_ID} {backend} {HOLD_ID} hold 127.0.0.1 {states} 1 1 0 1 0 0 0 0 0 0 - 1 - 0 0 - - 0"
+        );
+    }
     table
 }
 
@@ -80,6 +90,9 @@ pub fn servers_conn(balancer: &Balancer) -> String {
             now = connections.now,
             most = connections.most,
         );
+    }
+    if balancer.pool().hold.is_some() {
+        let _ = writeln!(table, "{backend}/hold {BACKEND_ID}/{HOLD_ID} 127.0.0.1 1 - 5000 0 0 0 0 0 -1 0 0");
     }
     table
 }
@@ -121,6 +134,7 @@ pub fn stat(balancer: &Balancer, shown: StatFilter) -> String {
             ("svname", server.name.to_string()),
             ("scur", server.sessions.now.to_string()),
             ("smax", server.sessions.most.to_string()),
+            ("slim", if server.limit == 0 { String::new() } else { server.limit.to_string() }),
             ("stot", server.total.to_string()),
             ("econ", server.connect_errors.to_string()),
             ("eresp", server.response_errors.to_string()),
@@ -144,6 +158,20 @@ pub fn stat(balancer: &Balancer, shown: StatFilter) -> String {
         ];
         row(&mut table, backend, &cells);
     }
+    if let Some(hold) = pool.hold.filter(|_| shown.has_server(HOLD_ID)) {
+        let (status, total, id) =
+            (if hold.ready { "no check" } else { "MAINT" }, hold.total.to_string(), HOLD_ID.to_string());
+        let cells = [
+            ("svname", "hold"),
+            ("scur", "0"),
+            ("stot", &total),
+            ("status", status),
+            ("act", "0"),
+            ("bck", "1"),
+            ("sid", &id),
+        ];
+        row(&mut table, backend, &cells.map(|(column, cell)| (column, cell.to_owned())));
+    }
     if !shown.has_backend() {
         return table;
     }
@@ -151,6 +179,8 @@ pub fn stat(balancer: &Balancer, shown: StatFilter) -> String {
     let sum = |count: fn(&Server) -> u64| pool.servers().iter().map(count).sum::<u64>().to_string();
     let cells = [
         ("svname", "BACKEND".to_owned()),
+        ("qcur", pool.waiting.to_string()),
+        ("hrsp_5xx", pool.failed.to_string()),
         ("scur", sum(|server| server.sessions.now)),
         ("smax", sum(|server| server.sessions.most)),
         (

@@ -18,8 +18,8 @@ use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until, timeout};
 
-/// For one request, from its attempt to its whole answer; a thousand times what one takes on an idle machine.
-const DEADLINE: Duration = Duration::from_secs(10);
+/// For one request, from its attempt to its whole answer; longer than the balancer holds it.
+const DEADLINE: Duration = Duration::from_secs(30);
 
 /// Requests open at a time. An answer takes some milliseconds, so two or three are enough where nothing hangs.
 const OPEN_MAX: usize = 24;

@@ -139,6 +139,11 @@ impl<'a> Backend<'a> {
         self.found(server)?.number("be_id")
     }
 
+    /// The same by any of its servers.
+    pub fn id(&self) -> Result<u32, AnswerError> {
+        self.number(self.servers.keys().next().copied().unwrap_or_default())
+    }
+
     /// The name that commands need.
     pub fn own_name(&self, server: &str) -> Result<&'a str, AnswerError> {
         Ok(self.found(server)?.text("srv_name"))
@@ -257,6 +262,40 @@ fn reading(state: &Row<'_>, stat: &Row<'_>, conn: &Row<'_>) -> Result<Reading, A
         sessions,
         total: stat.number("stot").ok(),
     })
+}
+
+/// `show stat` of one backend, by server and column.
+#[derive(Debug)]
+pub struct Stat(BTreeMap<String, BTreeMap<String, String>>);
+
+impl Stat {
+    /// The row of the backend as a whole.
+    pub const BACKEND: &str = "BACKEND";
+
+    /// Reads the answer.
+    pub fn read(stat: &str) -> Result<Self, AnswerError> {
+        let cells = |row: &Row<'_>| {
+            row.cells.iter().map(|(key, cell)| ((*key).to_owned(), (*cell).to_owned())).collect()
+        };
+        Ok(Self(
+            rows("show stat", stat, ',')?.map(|row| (row.text("svname").to_owned(), cells(&row))).collect(),
+        ))
+    }
+
+    /// Empty if there is no such cell.
+    pub fn text(&self, server: &str, column: &str) -> &str {
+        self.0.get(server).and_then(|row| row.get(column)).map_or("", String::as_str)
+    }
+
+    /// An empty cell is 0.
+    pub fn count(&self, server: &str, column: &str) -> u64 {
+        self.text(server, column).parse().unwrap_or(0)
+    }
+
+    /// The sum over the servers.
+    pub fn sum(&self, column: &str) -> u64 {
+        self.0.keys().filter(|row| *row != Self::BACKEND).map(|server| self.count(server, column)).sum()
+    }
 }
 
 /// A line of `show info`; empty if it has none.

@@ -201,6 +201,41 @@ impl Haproxy {
         Ok(Millis::from_secs(seconds))
     }
 
+    /// The counters of the backend and its servers.
+    pub async fn stat(&self) -> Result<answer::Stat, Failure> {
+        let not_read = |error| self.not_read(&error);
+        let id = Backend::read(&self.backend, &self.state().await?)
+            .and_then(|backend| backend.id())
+            .map_err(not_read)?;
+        answer::Stat::read(&self.ask(&format!("show stat {id} 6 -1")).await?).map_err(not_read)
+    }
+
+    /// A line of `show info`.
+    pub async fn info(&self, key: &str) -> Result<String, Failure> {
+        Ok(answer::info(&self.ask("show info").await?, key).to_owned())
+    }
+
+    /// The text of its configuration files, if it runs on this host and they can be read.
+    pub async fn configuration(&self) -> Option<String> {
+        if let Socket::Tcp(address) = &self.socket {
+            let stream = super::sockets::connect(address).await?;
+            let (here, there) = (stream.local_addr().ok()?.ip(), stream.peer_addr().ok()?.ip());
+            (here == there || there.is_loopback()).then_some(())?;
+        }
+        // In a container it has other process ids, and other files.
+        let pid = self.info("Pid").await.ok()?.parse().ok()?;
+        crate::exec::proc::argv(pid).first().filter(|program| program.contains("haproxy"))?;
+        let files = self.ask("show env HAPROXY_CFGFILES").await.ok()?;
+        let read =
+            |file: &str| Some(std::fs::read_to_string(file.starts_with('/').then_some(file)?).ok()? + "\n");
+        files.trim().strip_prefix("HAPROXY_CFGFILES=")?.split(';').map(read).collect()
+    }
+
+    /// Sets how many requests a server gets at a time; 0 is no limit.
+    pub async fn limit(&self, server: &str, limit: u64) -> Result<(), Failure> {
+        self.command(&format!("set maxconn server {} {limit}", self.target(server).await?)).await
+    }
+
     /// Sets a server's state and reads it back.
     pub async fn set(&self, server: &str, admin: Admin) -> Result<Reading, Failure> {
         self.command(&format!("set server {} state {admin}", self.target(server).await?)).await?;

@@ -7,6 +7,7 @@ pub mod answer;
 pub mod drain;
 pub mod haproxy;
 pub mod health;
+pub mod hold;
 pub mod nginx;
 pub mod program;
 mod sockets;

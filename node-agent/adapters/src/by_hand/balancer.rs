@@ -2,7 +2,7 @@
 //! the same order.
 
 use super::shell::word;
-use crate::balancer::HealthUrls;
+use crate::balancer::{HealthUrls, hold::Saved};
 use lockkeeper_core::{
     cluster::BalancerKind,
     ids::BalancerName,
@@ -147,6 +147,21 @@ pub fn answer(plan: &Plan, server: &MaintenanceServer, wanted: &str) -> Vec<Stri
         Ok(way) => way,
         Err(line) => return vec![line],
     };
+    match (way.kind, Saved::parse(wanted)) {
+        (BalancerKind::Nginx { .. }, _) => {
+            return vec![
+                "# nothing to do: the gate leaves the upstream when a server is set to ready".to_owned(),
+            ];
+        }
+        (BalancerKind::Haproxy { socket, backend }, Ok(saved)) => {
+            let limit = |(server, limit): &(String, u64)| {
+                ask(socket, &format!("set maxconn server {backend}/{server} {limit}"))
+            };
+            let states = saved.states.iter().flat_map(|(server, state)| bring(way, server, state.as_str()));
+            return saved.limits.iter().map(limit).chain(states).collect();
+        }
+        _ => {}
+    }
     if STATES.contains(&wanted) {
         bring(way, &server.server, wanted)
     } else {

@@ -51,6 +51,7 @@ const FOLLOW_EVERY: Duration = Duration::from_millis(500);
 enum Mode {
     Spool(PathBuf),
     Apart(PathBuf),
+    Gate(PathBuf),
     Detach,
     Become,
 }
@@ -77,6 +78,9 @@ pub fn step_runner_main(args: impl IntoIterator<Item = OsString>) -> ExitCode {
         Ok(Mode::Apart(dir)) => inside::enter(&dir)
             .map_err(|e| RunnerError::Io("creating the sandbox", e))
             .and_then(|apart| run_unit(Spool::at(dir), Some(apart))),
+        Ok(Mode::Gate(file)) => {
+            crate::balancer::nginx::gate::main(&file).map_err(|e| RunnerError::Io("holding requests", e))
+        }
         Ok(Mode::Detach) => detach::detach().map_err(|e| RunnerError::Io("detaching the application", e)),
         Ok(Mode::Become) => {
             detach::become_application().map_err(|e| RunnerError::Io("executing the application", e))
@@ -100,6 +104,7 @@ fn mode(args: impl IntoIterator<Item = OsString>) -> Result<Mode, RunnerError> {
     match (words.as_slice(), args.get(1)) {
         ([Some("--spool"), _], Some(dir)) => Ok(Mode::Spool(PathBuf::from(dir))),
         ([Some("--apart"), _], Some(dir)) => Ok(Mode::Apart(PathBuf::from(dir))),
+        ([Some("--gate"), _], Some(file)) => Ok(Mode::Gate(PathBuf::from(file))),
         ([Some("--detach")], None) => Ok(Mode::Detach),
         ([Some("--become")], None) => Ok(Mode::Become),
         _ => Err(RunnerError::Usage),

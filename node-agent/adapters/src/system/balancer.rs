@@ -5,7 +5,7 @@ use crate::{
     HostCode,
     balancer::{
         Admin, Away, Balancer, Haproxy, HealthUrls, Nginx, Program, Reading, admit as admission,
-        drain as draining,
+        drain as draining, hold,
     },
 };
 use lockkeeper_agent::host::{Blocked, CAPACITY_FLOOR, Done, Failure, Postcheck, Precheck, Work};
@@ -58,6 +58,16 @@ pub(super) async fn may_be_set(
         Balancer::Health(urls) => health_url::check(*urls, &servers).await?,
         Balancer::Haproxy(_) | Balancer::Program(_) => Vec::new(),
     };
+    match (&balancer, spec.hold) {
+        (Balancer::Haproxy(haproxy), Some(hold)) => {
+            let (verified, warnings) = hold::setup::check(haproxy, spec, hold).await?;
+            hold::Saved::of(haproxy, spec).await?;
+            seen.push(verified);
+            doubts.extend(warnings);
+        }
+        (Balancer::Nginx(nginx), Some(hold)) => doubts.extend(nginx.hold_warnings(hold).await?),
+        _ => {}
+    }
     let (mut agents, mut records) = (Vec::new(), Vec::new());
     // A program is asked right before it is told the same, so that it undoes nothing that somebody did in between.
     let at_once = if matches!(balancer, Balancer::Haproxy(_)) { &servers[..] } else { &[] };
@@ -314,6 +324,12 @@ pub(super) async fn drain(work: &Work, server: &BalancerServer) -> Result<String
         return Ok(String::new());
     }
     let drained = draining::drain(&balancer, &server.server, server.wait).await?;
+    if let Balancer::Haproxy(haproxy) = &balancer
+        && work.inputs.contains_key(lockkeeper_core::rollout::hold::OPEN)
+        && let Some(hold) = work.targets.balancers.get(&server.balancer).and_then(|spec| spec.hold)
+    {
+        hold::pace(haproxy, &server.server, hold).await?;
+    }
     let mut told = Vec::new();
     if drained.forced > 0 {
         told.push(format!(

@@ -15,6 +15,8 @@ mod facts;
 mod fingerprint;
 mod health;
 mod health_url;
+mod hold;
+mod hold_watch;
 mod judge;
 mod login_file;
 mod looking;
@@ -38,6 +40,7 @@ mod upgrade;
 mod watch;
 
 pub use attempt::{AttemptDir, Note};
+pub use hold_watch::HoldWatch;
 pub use timed::Timed;
 pub use trial::LocalTrial;
 pub use upgrade::BY_HAND_VARIABLE;
@@ -171,6 +174,12 @@ impl Host for SystemHost {
             Action::SwitchRelease(step) => looked(release::look_switched(work, step)),
             Action::Drain(server) => balancer::looked(balancer::look_drained(work, server).await),
             Action::Admit(server) => balancer::looked(balancer::look_admitted(work, server).await),
+            Action::MaintenanceOn(server) if let Some(spec) = hold::spec(work, server) => {
+                balancer::looked(hold::look_on(work, server, spec).await)
+            }
+            Action::MaintenanceOff(server) if let Some(spec) = hold::spec(work, server) => balancer::looked(
+                balancer::states(spec).await.map(|_| Precheck::Ready { captured: String::new() }),
+            ),
             Action::MaintenanceOn(server) => balancer::looked(answer::look_on(work, server).await),
             Action::MaintenanceOff(server) => balancer::looked(answer::look_off(work, server).await),
             Action::ChangeSetting(step) => looked(self.look_changed(work, step).await),
@@ -214,6 +223,12 @@ impl Host for SystemHost {
             Action::SwitchRelease(step) => attempt.noting(release::switch(work, step)).await,
             Action::Drain(server) => attempt.noting(balancer::drain(work, server)).await,
             Action::Admit(server) => attempt.noting(balancer::admit(work, server)).await,
+            Action::MaintenanceOn(server) if let Some(spec) = hold::spec(work, server) => {
+                attempt.noting(self.hold_on(work, spec)).await
+            }
+            Action::MaintenanceOff(server) if let Some(spec) = hold::spec(work, server) => {
+                attempt.noting(self.hold_off(work, server, spec)).await
+            }
             Action::MaintenanceOn(server) => attempt.noting(answer::on(work, server)).await,
             Action::MaintenanceOff(server) => attempt.noting(answer::off(work, server)).await,
             Action::ChangeSetting(step) => self.write_setting(work, step, &step.value, started).await,
@@ -298,6 +313,12 @@ impl Host for SystemHost {
             Action::SwitchRelease(step) => proven(self.prove_switched(work, step)),
             Action::Drain(server) => proven(self.prove_drained(work, server).await),
             Action::Admit(server) => proven(self.prove_admitted(work, server).await),
+            Action::MaintenanceOn(server) if let Some(spec) = hold::spec(work, server) => {
+                proven(self.prove_hold_on(work, spec).await)
+            }
+            Action::MaintenanceOff(server) if let Some(spec) = hold::spec(work, server) => {
+                proven(self.prove_hold_off(work, spec).await)
+            }
             Action::MaintenanceOn(server) => proven(self.prove_answer(work, server, true).await),
             Action::MaintenanceOff(server) => proven(self.prove_answer(work, server, false).await),
             Action::ChangeSetting(step) => proven(self.prove_setting(work, step, &step.value).await),

@@ -234,6 +234,7 @@ impl Site {
             kind: BalancerKind::Haproxy { socket: self.socket(), backend: backend.into() },
             servers: BTreeMap::from(servers),
             maintenance: None,
+            hold: None,
             drain_wait: Millis::from_secs(20),
             admit_at_once: false,
             executors: Vec::new(),

@@ -116,6 +116,7 @@ pub fn at_balancer(kind: BalancerKind, step: u32, wait: u64, action: fn(Balancer
         kind,
         servers: BTreeMap::new(),
         maintenance: None,
+        hold: None,
         drain_wait: Millis(wait),
         admit_at_once: false,
         executors: Vec::new(),

@@ -6,6 +6,7 @@ use crate::{
     document::{Item, Section, bad_name, is_host, split_address},
     fault::{Fault, FaultCode},
     ids::{BalancerName, MemberName},
+    spec::Hold,
     step::limits,
     time::Millis,
 };
@@ -47,6 +48,8 @@ const OWN_KEYS: &[(&str, &[&str])] = &[
     ("command", &["program", "nginx"]),
     ("maintenance", &["haproxy"]),
     ("admit_at_once", &["haproxy"]),
+    ("hold", &["haproxy", "nginx"]),
+    ("hold_pace", &["haproxy", "nginx"]),
     ("upstream", &["nginx"]),
     ("port", &["health"]),
     ("path", &["health"]),
@@ -128,12 +131,18 @@ fn balancer(item: &Item<'_>, name_at: Range<usize>) -> Option<ReadBalancer> {
     let admit_at_once = table.get("admit_at_once").and_then(|item| item.flag()).unwrap_or_default();
     let maintenance_item = table.get("maintenance");
     let maintenance = maintenance_item.as_ref().and_then(|item| Some((word(item)?, item.span())));
+    let mut names =
+        servers.iter().map(|(_, server, _)| server).chain(maintenance.iter().map(|(server, _)| server));
+    let taken = names.any(|name| name == Hold::SERVER)
+        || servers.iter().any(|(m, _, _)| m.name.as_str() == "maintenance");
+    let hold = hold(&table, taken);
     let executors = table.get("executors").map(|item| values::references(&item)).unwrap_or_default();
     table.finish();
     let spec = BalancerSpec {
         kind,
         servers: servers.iter().map(|(m, server, _)| (m.name.clone(), server.clone())).collect(),
         maintenance: maintenance.as_ref().map(|(server, _)| server.clone()),
+        hold,
         drain_wait,
         admit_at_once,
         executors: executors.iter().map(|r| r.name.clone()).collect(),
@@ -196,4 +205,25 @@ fn drain(item: &Item<'_>) -> Option<Millis> {
     table.get("then").and_then(|item| item.word(&[("maint", ())]));
     table.finish();
     wait
+}
+
+fn hold(table: &Section<'_>, name_is_taken: bool) -> Option<Hold> {
+    let pace = table.get("hold_pace");
+    let item = if pace.is_some() {
+        table.need("hold", "write hold = \"30s\", or delete hold_pace")
+    } else {
+        table.get("hold")
+    }?;
+    let budget = item.duration()?;
+    if !(Millis::from_secs(1)..=Millis::from_secs(600)).contains(&budget) {
+        item.fault(
+            Fault::new(FaultCode::OutOfRange, format!("{:?} is out of range", item.path()))
+                .allowed("1s to 10min"),
+        );
+    }
+    if name_is_taken {
+        let text = "with hold, no other server may be called \"hold\" and no member \"maintenance\"";
+        item.fault(Fault::new(FaultCode::SharedServer, text).help("rename it"));
+    }
+    Some(Hold { budget, pace: pace.and_then(|item| item.number(1..=10_000)).unwrap_or(4) })
 }

@@ -58,7 +58,7 @@ impl Expansion<'_> {
         }
         let worked = self.input.cluster.balancers.iter().filter(|(_, spec)| !spec.servers.is_empty());
         let named = worked.filter_map(|(name, spec)| {
-            Some(MaintenanceServer { balancer: name.clone(), server: spec.maintenance.clone()? })
+            Some(MaintenanceServer { balancer: name.clone(), server: spec.outage_server()?.to_owned() })
         });
         named.collect()
     }

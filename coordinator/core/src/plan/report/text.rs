@@ -108,6 +108,7 @@ pub(super) fn text(report: &PlanReport, glyphs: Glyphs) -> String {
             say(format!("{:<8}{line}", if at == 0 { name } else { "" }));
         }
     };
+    field("hold", &report.hold.iter().map(ToString::to_string).collect::<Vec<_>>());
     field("order", &report.serial);
     field("serving", &report.floor);
     field("lockout", &report.door);

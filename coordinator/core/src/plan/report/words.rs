@@ -66,6 +66,10 @@ fn does(plan: &Plan, step: &Step) -> String {
         Action::CloseGrant(_) => "revoke the temporary login".to_owned(),
         Action::OpenDoor(_) => "unlock the database".to_owned(),
         Action::RestoreDatabase(a) => format!("restore {} to a new database, verify it, swap names", a.set),
+        Action::MaintenanceOn(on) if holds(plan, &on.balancer) => "hold requests".to_owned(),
+        Action::MaintenanceOff(off) if holds(plan, &off.balancer) => {
+            "release requests, once one member serves".to_owned()
+        }
         Action::MaintenanceOn(_) => "maintenance page on".to_owned(),
         Action::MaintenanceOff(_) => "maintenance page off, once one member serves".to_owned(),
         Action::JudgeSchema(judge) => format!("verify that the schema version is {}", judge.schema.after),
@@ -234,4 +238,8 @@ pub(super) fn sets(plan: &Plan) -> Vec<String> {
     let set =
         |step: &Step| if let Action::Backup(backup) = &step.action { Some(backup.set.clone()) } else { None };
     plan.steps.iter().filter_map(set).collect()
+}
+
+fn holds(plan: &Plan, balancer: &crate::ids::BalancerName) -> bool {
+    plan.targets.balancers.get(balancer).is_some_and(|spec| spec.hold.is_some())
 }

@@ -16,8 +16,8 @@ const GATHER: Duration = Duration::from_millis(250);
 
 struct Change {
     file: PathBuf,
-    server: String,
-    down: bool,
+    /// A server and whether it is to be down. Without one, only the gate's line is brought up to date.
+    server: Option<(String, bool)>,
     done: oneshot::Sender<Result<(), Failure>>,
 }
 
@@ -27,10 +27,13 @@ impl Nginx {
     /// Puts a state into effect; there is none between in and out. Does not reload if it is in effect already.
     pub async fn set(&self, server: &str, admin: Admin) -> Result<(), Failure> {
         self.told(&[server]).await?;
+        self.change(Some((server.to_owned(), admin != Admin::Ready))).await
+    }
+
+    pub(super) async fn change(&self, server: Option<(String, bool)>) -> Result<(), Failure> {
         let (nginx, instance) = (self.clone(), self.instance().await?.clone());
         let (file, (done, outcome)) = (self.file(&instance), oneshot::channel());
-        let change =
-            Change { file: file.clone(), server: server.to_owned(), down: admin != Admin::Ready, done };
+        let change = Change { file: file.clone(), server, done };
         WAITING.lock().unwrap_or_else(PoisonError::into_inner).push(change);
         // A task of its own, so that a cancelled step leaves no untested file behind.
         tokio::spawn(async move {
@@ -56,10 +59,12 @@ impl Nginx {
 
     async fn apply(&self, instance: &Instance, changes: &[Change]) -> Result<(), Failure> {
         let (before, loaded) = self.texts(instance, &instance.workers()?)?;
-        let after = changes
-            .iter()
-            .fold(before.clone(), |text, change| edit::set_down(&text, &change.server, change.down));
-        let servers: Vec<&str> = changes.iter().map(|change| change.server.as_str()).collect();
+        let wanted: Vec<&(String, bool)> =
+            changes.iter().filter_map(|change| change.server.as_ref()).collect();
+        let after =
+            wanted.iter().fold(before.clone(), |text, (server, down)| edit::set_down(&text, server, *down));
+        let after = edit::with_gate(&after, self.gate(instance).map(|gate| gate.port));
+        let servers: Vec<&str> = wanted.iter().map(|(server, _)| server.as_str()).collect();
         // Configuration management may have taken the include away.
         let test = async || self.verify(instance, &instance.tested().await?, &servers);
         if after == before && after == loaded {

@@ -3,6 +3,8 @@
 
 mod change;
 mod files;
+pub(crate) mod gate;
+mod hold;
 mod instance;
 mod setup;
 

@@ -1,0 +1,66 @@
+//! Whether the outage fits into the time for which balancers hold requests.
+
+use crate::{
+    ids::BalancerName,
+    plan::{Action, ActionKind, Plan},
+    time::Millis,
+};
+use serde::Serialize;
+use std::fmt;
+
+/// One balancer's budget beside the forecast.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+pub struct HoldForecast {
+    /// The balancer.
+    pub balancer: BalancerName,
+    /// For how long it holds requests.
+    pub budget: Millis,
+    /// The outage, if open requests end at once.
+    pub wait: Millis,
+    /// What open requests can add to that.
+    pub drain: Millis,
+    /// Whether `wait` is within the budget.
+    pub fits: bool,
+    /// Whether a maintenance page follows the hold.
+    pub page: bool,
+}
+
+pub(super) fn forecasts(plan: &Plan) -> Vec<HoldForecast> {
+    let forecast = |action: &Action| {
+        let Action::MaintenanceOn(on) = action else { return None };
+        let spec = plan.targets.balancers.get(&on.balancer)?;
+        let budget = spec.hold?.budget;
+        // Unless it was measured, the estimate of a drain is its limit.
+        let mut quick = plan.clone();
+        for step in &mut quick.steps {
+            if matches!(&step.action, Action::Drain(server) if step.estimate == server.wait) {
+                step.estimate = step.estimate.min(ActionKind::Drain.properties().limits.1);
+            }
+        }
+        let (wait, page) = (super::outage(&quick), spec.maintenance.is_some());
+        Some(HoldForecast {
+            balancer: on.balancer.clone(),
+            budget,
+            wait,
+            drain: spec.drain_wait,
+            fits: wait <= budget,
+            page,
+        })
+    };
+    plan.steps.iter().filter_map(|step| forecast(&step.action)).collect()
+}
+
+impl fmt::Display for HoldForecast {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { balancer, budget, wait, drain, .. } = self;
+        let then = if self.page { "the maintenance page" } else { "503" };
+        if self.fits {
+            write!(
+                f,
+                "{balancer}: users wait about {wait}, within the budget of {budget}; slow requests can add {drain}"
+            )
+        } else {
+            write!(f, "{balancer}: about {wait} exceeds the budget; users wait {budget}, then get {then}")
+        }
+    }
+}

@@ -1,0 +1,108 @@
+//! Holding requests during an outage. A hold is part of a balancer's maintenance steps, and is reverted with them.
+
+use super::{Rollout, StepPhase, state::Owed};
+use crate::{
+    ids::{BalancerName, MemberName, Token},
+    plan::{Action, OwedKey, Step, Target},
+    spec::BalancerSpec,
+    step::SharedTarget,
+    time::Millis,
+};
+use serde::{Deserialize, Serialize};
+use std::fmt;
+
+/// The input that names the open hold of a step's balancer.
+pub const OPEN: &str = "hold.open";
+
+/// The output with a hold's [`HoldFigures`]; the step's number follows.
+pub const FIGURES: &str = "hold.figures.";
+
+/// A hold that has not been reverted.
+#[derive(Debug, Clone, PartialEq)]
+pub struct OpenHold {
+    /// Where.
+    pub balancer: BalancerName,
+    /// How that is reached.
+    pub spec: BalancerSpec,
+    /// The value of [`OPEN`].
+    pub id: String,
+    /// Of the step that last switched it on. A rollback does so again, with a new budget.
+    pub round: Token,
+    /// The balancer's settings before.
+    pub captured: String,
+    /// Whether the rollout is halted.
+    pub halted: bool,
+    /// Whether further steps start.
+    pub goes_on: bool,
+}
+
+impl Rollout {
+    fn hold_at(&self, balancer: &BalancerName) -> Option<(String, &Owed)> {
+        self.plan.targets.balancers.get(balancer)?.hold?;
+        let key = OwedKey(Target::Maintenance(balancer.clone()).to_string());
+        let owed = self.owed.get(&key).filter(|owed| owed.state.is_open())?;
+        Some((format!("{}-{}", self.id.0, owed.since.0), owed))
+    }
+
+    pub(super) fn hold_input(&self, step: &Step) -> Option<(String, String)> {
+        let balancer = super::excluded::worked(step).filter(|_| !step.ends_stay)?;
+        Some((OPEN.to_owned(), self.hold_at(balancer)?.0))
+    }
+
+    /// The holds that an agent watches. Ending one only reverts settings, so every possible executor may do it.
+    pub fn holds_for(&self, me: &MemberName) -> Vec<OpenHold> {
+        let hold = |(target, agents): &(SharedTarget, Vec<MemberName>)| {
+            let SharedTarget::Balancer(balancer) = target else { return None };
+            let (id, owed) = self.hold_at(balancer).filter(|_| agents.contains(me))?;
+            let switched_on = |step: &Step| match (&step.action, self.phase(step.id)?) {
+                (
+                    Action::MaintenanceOn(on),
+                    StepPhase::Assigned { token, .. }
+                    | StepPhase::Done { token, .. }
+                    | StepPhase::Failed { token, .. },
+                ) if on.balancer == *balancer => Some(*token),
+                _ => None,
+            };
+            Some(OpenHold {
+                balancer: balancer.clone(),
+                spec: self.plan.targets.balancers.get(balancer)?.clone(),
+                id,
+                round: self.plan.every_step().filter_map(switched_on).max().unwrap_or_default(),
+                captured: owed.captured.clone(),
+                halted: self.halted().is_some(),
+                goes_on: self.goes_on(),
+            })
+        };
+        self.plan.policy.executors.iter().filter_map(hold).collect()
+    }
+
+    /// The sum over all holds that have been reverted; none if one could not be measured.
+    pub fn hold_figures(&self) -> Option<HoldFigures> {
+        let outputs = self.outputs.iter().filter(|(key, _)| key.starts_with(FIGURES));
+        let all: Option<Vec<HoldFigures>> =
+            outputs.map(|(_, json)| serde_json::from_slice(json.as_bytes()).ok()).collect();
+        all?.into_iter().reduce(|a, b| HoldFigures {
+            held: a.held.saturating_add(b.held),
+            longest_wait_ms: a.longest_wait_ms.max(b.longest_wait_ms),
+            failed: a.failed.saturating_add(b.failed),
+        })
+    }
+}
+
+/// What users met during a hold.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct HoldFigures {
+    /// Requests that waited.
+    pub held: u64,
+    /// No request waited longer.
+    pub longest_wait_ms: u64,
+    /// Requests that got an error or the maintenance page, or whose client gave up.
+    pub failed: u64,
+}
+
+impl fmt::Display for HoldFigures {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let longest = Millis::from_secs(self.longest_wait_ms.div_ceil(1000));
+        write!(f, "{} held for at most {longest}, {} failed", self.held, self.failed)
+    }
+}

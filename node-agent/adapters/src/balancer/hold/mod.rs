@@ -1,0 +1,155 @@
+//! Holding requests in HAProxy.
+//!
+//! The backup server `hold` refuses connections, so HAProxy picks a server again every second until a member is back or its `retries`
+//! are used up. Nothing has been sent by then. A low `maxconn` on the members paces the release. A frontend's `maxconn` is never set:
+//! 0 there crashes HAProxy 2.6.
+
+pub mod setup;
+
+use super::{Admin, Haproxy, answer::Stat};
+use crate::HostCode;
+use lockkeeper_agent::host::Failure;
+use lockkeeper_core::spec::{BalancerSpec, Hold};
+use serde::{Deserialize, Serialize};
+use std::{fmt, time::Duration};
+use tokio::time::{Instant, sleep};
+
+/// Within this time every held request has tried again.
+const RETRY: Duration = Duration::from_millis(1200);
+
+/// The pace doubles if the queue has not shrunk for so long.
+const STALLED: Duration = Duration::from_secs(2);
+
+/// The longest paced release; below the deadline of its step.
+pub const PACE_MAX: Duration = Duration::from_secs(30);
+
+/// The settings that a hold changes, written as `hold=maint n1=0 n2=100`.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Saved {
+    /// States of the maintenance server and the hold server, in the order in which they are reverted.
+    pub states: Vec<(String, Admin)>,
+    /// `maxconn` of the members' servers; 0 is no limit.
+    pub limits: Vec<(String, u64)>,
+}
+
+impl Saved {
+    /// The present settings of a balancer.
+    pub async fn of(haproxy: &Haproxy, spec: &BalancerSpec) -> Result<Self, Failure> {
+        let states = spec
+            .maintenance
+            .iter()
+            .cloned()
+            .chain([Hold::SERVER.to_owned()])
+            .map(|server| (server, Admin::Maint));
+        let limits = spec.servers.values().map(|server| (server.clone(), 0));
+        Self { states: states.collect(), limits: limits.collect() }.read_again(haproxy).await
+    }
+
+    /// The present values of the same settings.
+    pub async fn read_again(mut self, haproxy: &Haproxy) -> Result<Self, Failure> {
+        for (server, state) in &mut self.states {
+            *state = haproxy.read(server).await?.admin;
+        }
+        let stat = haproxy.stat().await?;
+        for (server, limit) in &mut self.limits {
+            if stat.text(server, "svname").is_empty() {
+                let text =
+                    format!("{}: no such server; a hold needs fixed server names", haproxy.name_of(server));
+                return Err(HostCode::BalancerNoServer.failure(text));
+            }
+            *limit = stat.count(server, "slim");
+        }
+        Ok(self)
+    }
+
+    /// Reads what was captured.
+    pub fn parse(text: &str) -> Result<Self, Failure> {
+        let mut saved = Self::default();
+        for word in text.split(' ') {
+            let (server, value) = word.split_once('=').unwrap_or((word, ""));
+            let server = super::haproxy::checked(server)?.to_owned();
+            match value.parse() {
+                Ok(limit) => saved.limits.push((server, limit)),
+                Err(_) => saved.states.push((server, Admin::parse(value)?)),
+            }
+        }
+        Ok(saved)
+    }
+}
+
+impl fmt::Display for Saved {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let states = self.states.iter().map(|(server, state)| format!("{server}={state}"));
+        let limits = self.limits.iter().map(|(server, limit)| format!("{server}={limit}"));
+        f.write_str(&states.chain(limits).collect::<Vec<_>>().join(" "))
+    }
+}
+
+/// HAProxy's totals since its start.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Totals {
+    /// Requests that waited.
+    pub held: u64,
+    /// Requests that ended with 5xx, without a response, or at the maintenance server.
+    pub failed: u64,
+}
+
+impl Totals {
+    /// From one reading.
+    pub fn of(stat: &Stat, spec: &BalancerSpec) -> Self {
+        let errors = |row: &str| stat.count(row, "hrsp_5xx") + stat.count(row, "hrsp_other");
+        let pages =
+            spec.maintenance.as_ref().map_or(0, |page| stat.count(page, "stot").saturating_sub(errors(page)));
+        // Each retry counts as a session of its own.
+        let held = stat.count(Hold::SERVER, "stot").saturating_sub(stat.count(Hold::SERVER, "wretr"));
+        Self { held, failed: errors(Stat::BACKEND) + pages }
+    }
+}
+
+/// Never above the site's own limit.
+fn capped(pace: u64, own: u64) -> u64 {
+    if own == 0 { pace } else { pace.min(own) }
+}
+
+/// Limits a drained server for its return, unless the hold has ended.
+pub async fn pace(haproxy: &Haproxy, server: &str, hold: Hold) -> Result<(), Failure> {
+    if haproxy.read(Hold::SERVER).await?.admin != Admin::Ready {
+        return Ok(());
+    }
+    haproxy.limit(server, capped(hold.pace.into(), haproxy.stat().await?.count(server, "slim"))).await
+}
+
+/// Ends the hold, lets the members work off the queue, and reverts their limits. The maintenance server stays as it is. May be repeated.
+pub async fn release(haproxy: &Haproxy, saved: &Saved, hold: Hold) -> Result<(), Failure> {
+    haproxy.set(Hold::SERVER, Admin::Maint).await?;
+    let begin = Instant::now();
+    let (mut pace, mut checked) = (u64::from(hold.pace), (begin, u64::MAX));
+    loop {
+        let stat = haproxy.stat().await?;
+        let (queued, open) =
+            (stat.sum("qcur") + stat.count(Stat::BACKEND, "qcur"), stat.count(Stat::BACKEND, "scur"));
+        let all_placed = open <= stat.sum("scur") + queued || begin.elapsed() >= RETRY;
+        let paced: Vec<_> =
+            saved.limits.iter().filter(|(server, own)| stat.count(server, "slim") != *own).collect();
+        if all_placed && (queued == 0 || paced.is_empty())
+            || begin.elapsed() >= PACE_MAX.min(hold.budget.into())
+        {
+            for (server, own) in paced {
+                // HAProxy serves its queue when a limit rises, but not when it is removed.
+                haproxy.limit(server, capped(open + 10_000, *own)).await?;
+                haproxy.limit(server, *own).await?;
+            }
+            return Ok(());
+        }
+        if checked.0.elapsed() >= STALLED {
+            if queued >= checked.1 {
+                pace *= 2;
+                for (server, own) in paced {
+                    haproxy.limit(server, capped(pace, *own)).await?;
+                }
+            }
+            checked = (Instant::now(), queued);
+        }
+        sleep(Duration::from_millis(50)).await;
+    }
+}

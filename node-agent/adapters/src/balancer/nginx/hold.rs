@@ -1,0 +1,105 @@
+//! The agent's side of the [`gate`]. Its server line comes with the last drain and goes with the first admission, so it costs no reload.
+
+use super::{
+    Nginx, files,
+    gate::{self, Orders, Report},
+    instance::Instance,
+};
+use crate::{
+    HostCode,
+    balancer::hold::PACE_MAX,
+    exec::{
+        background,
+        spool::{read_json, write_json},
+    },
+};
+use lockkeeper_agent::host::Failure;
+use lockkeeper_core::{ids::Token, rollout::hold::HoldFigures, spec::Hold};
+use std::{
+    path::{Path, PathBuf},
+    time::Duration,
+};
+use tokio::time::{Instant, sleep};
+
+impl Nginx {
+    fn orders_file(&self, instance: &Instance) -> PathBuf {
+        instance.directory.join(format!(".{}.gate", self.upstream))
+    }
+
+    /// The report of the gate, if it is open and runs.
+    pub(super) fn gate(&self, instance: &Instance) -> Option<Report> {
+        let file = self.orders_file(instance);
+        let (orders, report): (Orders, Report) =
+            (read_json(&file).ok()??, read_json(&gate::report_file(&file)).ok()??);
+        (orders.id == report.id && report.process.lives()).then_some(report)
+    }
+
+    /// Whether requests would be held.
+    pub async fn has_gate(&self) -> Result<bool, Failure> {
+        Ok(self.gate(self.instance().await?).is_some())
+    }
+
+    /// Starts the gate, or gives the running one a new budget.
+    pub async fn open_gate(&self, program: &Path, id: &str, round: Token, hold: Hold) -> Result<(), Failure> {
+        let instance = self.instance().await?;
+        let file = self.orders_file(instance);
+        write_json(
+            &file,
+            &Orders { id: id.to_owned(), round, hold, halted: false, servers: self.loaded_file(instance) },
+        )?;
+        let (log, begin) = (file.with_extension("log"), Instant::now());
+        if self.gate(instance).is_none() {
+            let arguments = ["step-runner".as_ref(), "--gate".as_ref(), file.as_os_str()];
+            background::start(program, &arguments, &log).map_err(files::failed(program))?;
+        }
+        while self.gate(instance).is_none() {
+            if begin.elapsed() > Duration::from_secs(20) {
+                return Err(
+                    HostCode::HoldSetup.failure(format!("the gate did not start; see {}", log.display()))
+                );
+            }
+            sleep(Duration::from_millis(50)).await;
+        }
+        self.change(None).await
+    }
+
+    /// While the rollout is halted, nobody waits.
+    pub async fn halt_gate(&self, halted: bool) -> Result<(), Failure> {
+        let file = self.orders_file(self.instance().await?);
+        match read_json::<Orders>(&file)? {
+            Some(orders) if orders.halted != halted => Ok(write_json(&file, &Orders { halted, ..orders })?),
+            _ => Ok(()),
+        }
+    }
+
+    /// Waits until the gate has passed its requests on, and closes it.
+    pub async fn close_gate(&self) -> Result<Option<HoldFigures>, Failure> {
+        let instance = self.instance().await?;
+        let (file, begin) = (self.orders_file(instance), Instant::now());
+        let report = loop {
+            // Long enough for a fresh report.
+            sleep(Duration::from_millis(250)).await;
+            match self.gate(instance) {
+                Some(report) if report.waiting > 0 && begin.elapsed() < PACE_MAX => {}
+                report => break report,
+            }
+        };
+        [&file, &gate::report_file(&file), &file.with_extension("log")]
+            .into_iter()
+            .try_for_each(|file| files::remove(file))?;
+        self.change(None).await?;
+        Ok(report.map(|report| report.figures))
+    }
+
+    /// Time-outs of locations that use this upstream, if they would end a wait before the budget does.
+    pub async fn hold_warnings(&self, hold: Hold) -> Result<Vec<String>, Failure> {
+        let (configuration, budget) = (self.instance().await?.tested().await?, hold.budget.0.div_ceil(1000));
+        let short =
+            configuration.read_timeouts(&self.upstream).into_iter().filter(|(_, seconds)| *seconds <= budget);
+        Ok(short
+            .map(|(name, seconds)| {
+                format!("held requests fail after {seconds} s; write `{name} {}s;`", 2 * budget)
+            })
+            .collect())
+    }
+}

@@ -1,0 +1,152 @@
+//! The maintenance steps of a balancer that holds requests.
+
+use super::{SystemHost, answer, balancer::open, hold_watch, reading_back};
+use crate::{
+    HostCode,
+    balancer::{
+        Admin, Balancer, Haproxy, Nginx, admit,
+        hold::{self, Saved},
+    },
+    exec::spool::{read_json, write_json},
+};
+use lockkeeper_agent::host::{Failure, Postcheck, Precheck, Work};
+use lockkeeper_core::{
+    plan::action::MaintenanceServer,
+    rollout::hold::{FIGURES, HoldFigures, OPEN},
+    spec::{BalancerSpec, Hold},
+};
+
+/// What is captured of nginx, which has a gate only during a rollout.
+const NO_GATE: &str = "no gate";
+
+pub(super) enum Holder {
+    Haproxy(Haproxy),
+    Nginx(Nginx),
+}
+
+impl Holder {
+    pub(super) fn of(spec: &BalancerSpec) -> Result<(Self, Hold), Failure> {
+        match (open(spec)?, spec.hold) {
+            (Balancer::Haproxy(haproxy), Some(hold)) => Ok((Self::Haproxy(haproxy), hold)),
+            (Balancer::Nginx(nginx), Some(hold)) => Ok((Self::Nginx(nginx), hold)),
+            _ => Err(HostCode::HoldSetup.failure("this balancer cannot hold requests")),
+        }
+    }
+}
+
+/// The balancer of a maintenance step, if it holds requests.
+pub(super) fn spec<'a>(work: &'a Work, server: &MaintenanceServer) -> Option<&'a BalancerSpec> {
+    work.targets.balancers.get(&server.balancer).filter(|spec| spec.hold.is_some())
+}
+
+fn id(work: &Work) -> &str {
+    work.inputs.get(OPEN).map_or("", String::as_str)
+}
+
+pub(super) async fn look_on(
+    work: &Work,
+    server: &MaintenanceServer,
+    spec: &BalancerSpec,
+) -> Result<Precheck, Failure> {
+    let (Holder::Haproxy(haproxy), hold) = Holder::of(spec)? else {
+        return Ok(Precheck::Ready { captured: NO_GATE.to_owned() });
+    };
+    match hold::setup::check(&haproxy, spec, hold).await {
+        Err(failure) if failure.code == HostCode::HoldSetup.as_str() => {
+            return Ok(Precheck::Refused(failure));
+        }
+        checked => checked?,
+    };
+    Ok(match answer::look_on(work, server).await? {
+        Precheck::Ready { .. } => Precheck::Ready { captured: Saved::of(&haproxy, spec).await?.to_string() },
+        other => other,
+    })
+}
+
+/// What is to be restored. Without a captured value: both servers off, the limits as they are.
+async fn before(work: &Work, haproxy: &Haproxy, spec: &BalancerSpec) -> Result<Saved, Failure> {
+    if let Some(captured) = &work.captured {
+        return Saved::parse(captured);
+    }
+    let mut saved = Saved::of(haproxy, spec).await?;
+    saved.states.iter_mut().for_each(|(_, state)| *state = Admin::Maint);
+    Ok(saved)
+}
+
+impl SystemHost {
+    pub(super) async fn hold_on(&self, work: &Work, spec: &BalancerSpec) -> Result<String, Failure> {
+        match Holder::of(spec)? {
+            (Holder::Nginx(nginx), hold) => {
+                nginx.open_gate(&self.settings.program, id(work), work.token, hold).await?
+            }
+            (Holder::Haproxy(haproxy), _) => {
+                let balancer = Balancer::Haproxy(haproxy);
+                admit::admit_at_once(&balancer, Hold::SERVER).await?;
+                if let Some(server) = &spec.maintenance {
+                    admit::admit(&balancer, server, Admin::Ready).await?;
+                }
+            }
+        }
+        Ok(String::new())
+    }
+
+    pub(super) async fn prove_hold_on(&self, work: &Work, spec: &BalancerSpec) -> Result<Postcheck, Failure> {
+        let (holder, hold) = Holder::of(spec)?;
+        let holds = match holder {
+            Holder::Nginx(nginx) => nginx.has_gate().await?,
+            Holder::Haproxy(haproxy) => haproxy.read(Hold::SERVER).await?.serves(),
+        };
+        if !holds {
+            return Ok(Postcheck::Refuted(
+                HostCode::BalancerReadBack.failure("the hold was switched on, but is off"),
+            ));
+        }
+        Ok(Postcheck::Proven(
+            self.attempt(work).done(format!("requests will wait for up to {}", hold.budget))?,
+        ))
+    }
+
+    pub(super) async fn hold_off(
+        &self,
+        work: &Work,
+        server: &MaintenanceServer,
+        spec: &BalancerSpec,
+    ) -> Result<String, Failure> {
+        let figures = match Holder::of(spec)? {
+            (Holder::Nginx(nginx), _) => nginx.close_gate().await?,
+            (Holder::Haproxy(haproxy), hold) => {
+                let saved = before(work, &haproxy, spec).await?;
+                hold::release(&haproxy, &saved, hold).await?;
+                for (server, state) in &saved.states {
+                    haproxy.set(server, *state).await?;
+                }
+                let file = hold_watch::file(&self.settings.data_dir, &server.balancer);
+                hold_watch::figures(&file, id(work), &haproxy, spec).await
+            }
+        };
+        write_json(&self.attempt(work).file("hold.json"), &figures)?;
+        Ok(figures.map_or_else(
+            || "the held requests were not counted".to_owned(),
+            |figures| format!("requests: {figures}"),
+        ))
+    }
+
+    pub(super) async fn prove_hold_off(
+        &self,
+        work: &Work,
+        spec: &BalancerSpec,
+    ) -> Result<Postcheck, Failure> {
+        let now = match Holder::of(spec)?.0 {
+            Holder::Nginx(nginx) => if nginx.has_gate().await? { "gate" } else { NO_GATE }.to_owned(),
+            Holder::Haproxy(haproxy) => {
+                before(work, &haproxy, spec).await?.read_again(&haproxy).await?.to_string()
+            }
+        };
+        let attempt = self.attempt(work);
+        let figures: Option<HoldFigures> = read_json(&attempt.file("hold.json"))?.flatten();
+        let mut done = reading_back(work, attempt.done(now.clone())?, &now);
+        done.outputs
+            .insert(format!("{FIGURES}{}", work.step.0), serde_json::to_string(&figures).unwrap_or_default());
+        Ok(Postcheck::Proven(done))
+    }
+}

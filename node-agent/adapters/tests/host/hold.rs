@@ -1,0 +1,214 @@
+//! Holding requests in a real HAProxy and a real nginx, judged by what clients get and when.
+
+use crate::{
+    proxy::Proxy,
+    support::{carry_out, targets, wait_for},
+    web::Page,
+};
+use lockkeeper_adapters::system::HoldWatch;
+use lockkeeper_agent::host::{Host as _, Precheck, Work};
+use lockkeeper_core::{
+    plan::{
+        Action,
+        action::{BalancerServer, MaintenanceServer},
+    },
+    rollout::hold::{HoldFigures, OPEN, OpenHold},
+    spec::{BalancerKind, Hold},
+    time::Millis,
+};
+use std::{sync::Arc, time::Duration};
+use tokio::{
+    io::{AsyncReadExt as _, AsyncWriteExt as _},
+    task::JoinSet,
+    time::{Instant, sleep, timeout},
+};
+
+/// Servers are named after their addresses, as with nginx.
+const HAPROXY: &str = "global\n maxconn 200\n stats socket DIR/sock level admin
+defaults\n mode http\n option abortonclose\n timeout connect 2s\n timeout client 90s\n timeout server 90s
+listen page\n bind DIR/page\n http-request return status 418
+listen app\n bind FRONT\n retries RETRIES\n option redispatch 1\n timeout queue 60s
+ http-after-response set-header Retry-After 30 if { status 503 }
+ server N1 N1\n server N2 N2 maxconn 50
+ server hold 127.0.0.1:1 backup disabled no-check\n server sorry DIR/page backup disabled\n";
+
+struct Site {
+    proxy: Proxy,
+    kind: BalancerKind,
+    budget: u64,
+}
+
+fn on(at: BalancerServer) -> Action {
+    Action::MaintenanceOn(MaintenanceServer { balancer: at.balancer, server: "sorry".into() })
+}
+
+fn off(at: BalancerServer) -> Action {
+    Action::MaintenanceOff(MaintenanceServer { balancer: at.balancer, server: "sorry".into() })
+}
+
+impl Site {
+    async fn haproxy(text: &str, budget: u64, retries: u64) -> Self {
+        let proxy =
+            Proxy::start(&["/usr/sbin/haproxy", "-db", "-f"], &text.replace("RETRIES", &retries.to_string()))
+                .await;
+        let kind = BalancerKind::Haproxy {
+            socket: format!("unix:{}", proxy.path("sock").display()),
+            backend: "app".into(),
+        };
+        Self { proxy, kind, budget }
+    }
+
+    async fn nginx(budget: u64) -> Self {
+        let (proxy, nginx, kind) = crate::nginx::start().await;
+        nginx.enable(false).await.unwrap();
+        Self { proxy, kind, budget }
+    }
+
+    fn step(&self, nth: usize, action: fn(BalancerServer) -> Action) -> Work {
+        let work = self.proxy.step(&self.kind, nth, 1000, action);
+        let mut balancers = work.targets.balancers.clone();
+        for spec in balancers.values_mut() {
+            spec.hold = Some(Hold { budget: Millis::from_secs(self.budget), pace: 2 });
+            spec.maintenance = matches!(self.kind, BalancerKind::Haproxy { .. }).then(|| "sorry".into());
+        }
+        Work { targets: Arc::new(targets(balancers)), inputs: [(OPEN.into(), "1".into())].into(), ..work }
+    }
+
+    async fn run(&self, nth: usize, action: fn(BalancerServer) -> Action) {
+        carry_out(&self.proxy.host, &self.step(nth, action)).await.unwrap();
+    }
+
+    /// Holds and drains.
+    async fn begin(&self) -> (OpenHold, HoldWatch) {
+        let work = self.step(0, on);
+        let seen = self.proxy.host.precheck(&work).await;
+        let Precheck::Ready { captured } = seen else { panic!("{seen:?}") };
+        let (balancer, spec) = work.targets.balancers.clone().pop_first().unwrap();
+        let open = OpenHold {
+            balancer,
+            spec,
+            id: "1".into(),
+            round: work.token,
+            captured,
+            halted: false,
+            goes_on: true,
+        };
+        let mut watch = HoldWatch::new(&self.proxy.path("data"), &open).unwrap();
+        self.run(0, on).await;
+        watch.look(&open).await.unwrap();
+        tokio::join!(self.run(0, Action::Drain), self.run(1, Action::Drain));
+        watch.look(&open).await.unwrap();
+        (open, watch)
+    }
+
+    async fn end(&self, open: &OpenHold) -> HoldFigures {
+        let work = Work { captured: Some(open.captured.clone()), ..self.step(0, off) };
+        let mut done = carry_out(&self.proxy.host, &work).await.unwrap();
+        assert_eq!(done.read_back, work.captured);
+        serde_json::from_str(&done.outputs.pop_first().unwrap().1).unwrap()
+    }
+
+    /// Ten writes that are waiting when this returns.
+    async fn requests(&self) -> JoinSet<String> {
+        let mut all = JoinSet::new();
+        for _ in 0..10 {
+            let mut stream = tokio::net::TcpStream::connect(self.proxy.front).await.unwrap();
+            stream.write_all(b"POST / HTTP/1.0\r\ncontent-length: 0\r\n\r\n").await.unwrap();
+            all.spawn(async move {
+                let mut answer = String::new();
+                stream.read_to_string(&mut answer).await.unwrap();
+                answer.to_lowercase()
+            });
+        }
+        sleep(Duration::from_millis(1200)).await;
+        assert!(all.try_join_next().is_none());
+        all
+    }
+}
+
+/// The invariant: every waiting request gets this answer within so many seconds.
+async fn hold_bounded(requests: JoinSet<String>, seconds: u64, answer: &str) -> bool {
+    let answers = timeout(Duration::from_secs(seconds), requests.join_all()).await;
+    println!("{answers:?}");
+    answers.is_ok_and(|all| all.iter().all(|found| found.contains(answer)))
+}
+
+#[tokio::test]
+async fn held_requests_are_released_at_the_pace_and_counted() {
+    for site in [Site::haproxy(HAPROXY, 30, 35).await, Site::nginx(30).await] {
+        assert_eq!(site.proxy.check(&site.step(0, on)).await, Ok(0));
+        let (begin, web) = (Instant::now(), &site.proxy.webs[0]);
+        let (open, _) = site.begin().await;
+        let (requests, before) = (site.requests().await, web.count());
+        web.set(Page { delay: Duration::from_secs(600), ..Page::ok("cold") });
+        site.run(0, Action::Admit).await;
+        let warm_up = async {
+            wait_for("the first requests", || web.count() >= before + 2).await;
+            sleep(Duration::from_secs(1)).await;
+            assert_eq!(web.count(), before + 2);
+            web.set(Page::ok("warm"));
+        };
+        let (figures, ()) = tokio::join!(site.end(&open), warm_up);
+        assert!(hold_bounded(requests, 5, "warm").await);
+        assert_eq!((figures.held, figures.failed, web.count() - before), (10, 0, 10));
+        assert!((2000..=begin.elapsed().as_millis()).contains(&figures.longest_wait_ms.into()), "{figures}");
+        assert_eq!(site.proxy.answering().await, ["warm"]);
+    }
+}
+
+#[tokio::test]
+async fn a_spent_budget_or_a_halt_ends_the_wait() {
+    for (budget, halted) in [(4, false), (50, true)] {
+        for (site, answer) in
+            [(Site::haproxy(HAPROXY, budget, 60).await, " 418 "), (Site::nginx(budget).await, "retry-after")]
+        {
+            let (open, mut watch) = site.begin().await;
+            let (requests, open) = (site.requests().await, OpenHold { halted, goes_on: !halted, ..open });
+            let mut answered = std::pin::pin!(hold_bounded(requests, 8, answer));
+            loop {
+                watch.look(&open).await.unwrap();
+                if let Ok(bounded) = timeout(Duration::from_millis(100), &mut answered).await {
+                    assert!(bounded);
+                    break;
+                }
+            }
+            let figures = site.end(&open).await;
+            assert_eq!((figures.held, figures.failed), (10, 10));
+        }
+    }
+}
+
+#[tokio::test]
+async fn waits_are_bounded_without_any_agent() {
+    let planted = Site::haproxy(HAPROXY, 3, 300).await;
+    assert_eq!(planted.proxy.check(&planted.step(0, on)).await, Ok(1));
+    for (site, bounded) in
+        [(Site::haproxy(HAPROXY, 3, 4).await, true), (Site::nginx(3).await, true), (planted, false)]
+    {
+        site.begin().await;
+        assert_eq!(hold_bounded(site.requests().await, 6, "retry-after: 30").await, bounded);
+    }
+}
+
+#[tokio::test]
+async fn a_halt_after_the_first_admission_lifts_the_pace() {
+    let site = Site::haproxy(HAPROXY, 3, 10).await;
+    let ((open, mut watch), web) = (site.begin().await, &site.proxy.webs[0]);
+    let (_requests, before) = (site.requests().await, web.count());
+    web.set(Page { delay: Duration::from_secs(600), ..Page::ok("slow") });
+    site.run(0, Action::Admit).await;
+    watch.look(&OpenHold { halted: true, goes_on: false, ..open }).await.unwrap();
+    wait_for("all requests at the member", || web.count() == before + 10).await;
+}
+
+#[tokio::test]
+async fn check_finds_each_missing_line() {
+    for line in
+        ["option abortonclose", "retries RETRIES", "option redispatch 1", "timeout queue 60s", "server hold"]
+    {
+        let site = Site::haproxy(&HAPROXY.replace(line, "#"), 30, 35).await;
+        assert_eq!(site.proxy.check(&site.step(0, on)).await, Err("LK5515".into()), "{line}");
+    }
+    let site = Site::nginx(90).await;
+    assert_eq!(site.proxy.check(&site.step(0, on)).await, Ok(1));
+}

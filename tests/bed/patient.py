@@ -1,0 +1,24 @@
+#!/usr/bin/env python3
+"""load.py over TLS, with users who wait a minute and enough of them to keep the rate while requests are held."""
+import http.client
+import ssl
+
+import load
+
+# The bed's certificate is self-signed.
+TLS = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+TLS.check_hostname, TLS.verify_mode = False, ssl.CERT_NONE
+
+
+class User(load.User):
+    def connect(self):
+        return http.client.HTTPSConnection(self.address[0], timeout=60, context=TLS)
+
+
+class Load(load.Load):
+    person = User
+
+
+if __name__ == "__main__":
+    load.HANDS, load.BACKLOG = 600, 1200
+    load.main(Load)
