@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """load.py over TLS, with users who wait a minute and enough of them to keep the rate while requests are held."""
 import http.client
+import select
 import ssl
 
 import load
@@ -11,6 +12,12 @@ TLS.check_hostname, TLS.verify_mode = False, ssl.CERT_NONE
 
 
 class User(load.User):
+    def ask(self, *request):
+        # As any connection pool does, it sends nothing on a connection that the other side has closed.
+        if self.connection and self.connection.sock and select.select([self.connection.sock], [], [], 0)[0]:
+            self.close()
+        return super().ask(*request)
+
     def connect(self):
         return http.client.HTTPSConnection(self.address[0], timeout=60, context=TLS)
 

@@ -94,7 +94,7 @@ socket  = {socket}
 backend = "{BACKEND}"
 servers = {{ {servers} }}
 drain   = {{ wait = "10s", then = "maint" }}
-hold    = "25s"
+hold    = "55s"
 
 [databases.main]
 engine    = "sqlite"

@@ -53,6 +53,12 @@ impl Preflight<'_> {
             }
             let installed = heard.get(member).and_then(|heard| heard.app_version.as_deref());
             let mut asked = trying(spec, profile, &self.needs, (member, installed), read)?;
+            // The health URL of an excluded member may be gone with its host.
+            for balancer in asked.prove.iter_mut().flat_map(BTreeMap::values_mut) {
+                if matches!(balancer.kind, lockkeeper_core::spec::BalancerKind::Health { .. }) {
+                    balancer.servers.retain(|member, _| !state.excluded.contains_key(member));
+                }
+            }
             let of_others = restores.iter().filter(|(_, by)| *by != member).map(|(name, _)| name);
             asked.elsewhere.extend(of_others.chain(&self.spared).cloned());
             if state.nodes.get(member).is_some_and(|node| node.feature < OBSERVED_FEATURE) {

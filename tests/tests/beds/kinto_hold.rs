@@ -1,4 +1,4 @@
-//! Kinto's schema is upgraded while HAProxy holds the requests.
+//! Kinto's schema is upgraded while HAProxy or nginx holds the requests.
 
 use anyhow::{Result, ensure};
 use lockkeeper_tests::bed::{
@@ -54,16 +54,15 @@ fn refused_after(bed: &Bed, meanwhile: impl FnOnce() -> Result<()>) -> Result<u6
     Ok(begin.elapsed().as_secs())
 }
 
-#[test]
-fn no_request_fails_and_no_write_is_lost() -> Result<()> {
-    let (bed, site) = start(55, 60)?;
+/// Upgrades under load; no request may fail, and no acknowledged write be lost.
+fn upgrade(bed: &Bed, site: &Site) -> Result<()> {
     let (log, rows) = (bed.path().join("client.jsonl"), bed.path().join("rows.jsonl"));
     let load = Load::of("patient.py", &bed.client, 20, &log)?;
     load.wait_acknowledged(50)?;
     let (answered, failed) = bed.requests()?;
     println!("before the upgrade: {answered} requests answered, {} failed", failed.len());
-    site.begin(&bed)?;
-    site.ends(&bed, WITHIN, "completed")?;
+    site.begin(bed)?;
+    site.ends(bed, WITHIN, "completed")?;
     load.wait_acknowledged(30)?;
     load.stop()?;
 
@@ -83,9 +82,51 @@ fn no_request_fails_and_no_write_is_lost() -> Result<()> {
         failed.len(),
         written.len()
     );
-    println!("{}", site.operator(&bed, &["status"])?);
+    println!("{}", site.operator(bed, &["status"])?);
     ensure!(failed.is_empty() && lost == 0, "{failed:#?}");
-    ensure!(bed.postgres.schema_version()? == NEW_SCHEMA && !holds(&bed)?);
+    ensure!(bed.postgres.schema_version()? == NEW_SCHEMA);
+    Ok(())
+}
+
+#[test]
+fn no_request_fails_behind_nginx() -> Result<()> {
+    let (mut bed, site) = start(55, 60)?;
+    let host = &bed.members[0].host;
+    let servers = [1, 2, 3].map(|n| format!("server 10.77.0.1{n}:{};", kinto::PORT)).join("\n");
+    let text = format!(
+        "daemon off; pid /run/nginx.pid; events {{ worker_connections 4000; }} worker_rlimit_nofile 8000;\n\
+         http {{ access_log off; proxy_read_timeout 110s; upstream app {{\n{servers}\n}}\n\
+         server {{ listen 81; location / {{ proxy_pass http://app; }} }} }}\n"
+    );
+    fs::write(host.directory().join("etc/lockkeeper/nginx.conf"), text)?;
+    let nginx = ["nginx", "-c", "/etc/lockkeeper/nginx.conf"];
+    let _nginx = host.daemon("nginx", &nginx)?;
+    for (words, code) in [(&["app", "--check"][..], 2), (&["app"], 0), (&["app", "--check"], 0)] {
+        let ran =
+            site.as_person(&bed, 0, "library", &[&["nginx", "enable"], words, &["--"], &nginx].concat())?;
+        ensure!(ran.code == code, "{words:?}: {}{}", ran.stdout, ran.stderr);
+    }
+    let ours = host.directory().join("etc/lockkeeper/lockkeeper/app.servers");
+    let before = fs::read_to_string(&ours)?;
+    // HAProxy only ends TLS here: each client has its own connection to nginx.
+    bed.haproxy.restart_with(|text| {
+let global = text.split("\ndefaults").next().unwrap_or_default();
+format!("{global}\nlisten app\n bind {FRONT}:443 ssl crt /etc/haproxy/tls.pem\n bind {FRONT}:80\n server nginx 10.77.0.11:81\n")
+})?;
+    let keys =
+        format!("kind = 'nginx'\nupstream = 'app'\ncommand = {nginx:?}\nexecutors = ['n1']\nhold = '55s'");
+    site.put_cluster(&bed, &crate::kinto_health_url::cluster_file(&keys))?;
+    upgrade(&bed, &site)?;
+    ensure!(fs::read_to_string(ours)? == before);
+    bed.passed();
+    Ok(())
+}
+
+#[test]
+fn no_request_fails_behind_haproxy() -> Result<()> {
+    let (bed, site) = start(55, 60)?;
+    upgrade(&bed, &site)?;
+    ensure!(!holds(&bed)?);
     let stat = bed.haproxy.ask("show stat app 4 -1")?;
     ensure!(
         stat.lines().skip(1).all(|row| row.split(',').nth(6).is_none_or(str::is_empty)),

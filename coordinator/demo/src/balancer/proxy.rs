@@ -24,12 +24,12 @@ const COOKIE_NAME: &str = "SRV";
 /// To connect to a server (HAProxy's `timeout connect`); on loopback only a full queue takes time.
 const CONNECT_LIMIT: Duration = Duration::from_secs(5);
 
-/// For a server's answer (HAProxy's `timeout server`); above the demo client's 30 s, so that the client's own
+/// For a server's answer (HAProxy's `timeout server`); above the demo client's 60 s, so that the client's own
 /// deadline is what a user meets.
-const ANSWER_LIMIT: Duration = Duration::from_secs(32);
+const ANSWER_LIMIT: Duration = Duration::from_secs(62);
 
 /// For a request that has no server yet (HAProxy's `retries` and `timeout queue`).
-const WAIT_LIMIT: Duration = Duration::from_secs(28);
+const WAIT_LIMIT: Duration = Duration::from_secs(58);
 
 /// The status logged for a client that went away before its answer.
 const CLIENT_GONE: u16 = 499;

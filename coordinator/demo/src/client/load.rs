@@ -19,7 +19,7 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until, timeout};
 
 /// For one request, from its attempt to its whole answer; longer than the balancer holds it.
-const DEADLINE: Duration = Duration::from_secs(30);
+const DEADLINE: Duration = Duration::from_secs(60);
 
 /// Requests open at a time. An answer takes some milliseconds, so two or three are enough where nothing hangs.
 const OPEN_MAX: usize = 24;
