@@ -254,6 +254,12 @@ def settings(keep, states, last):
         for line in json_lines(path):
             if line["at"] <= last and line["event"] in ("ready", "stopping"):
                 turned.setdefault(f"{line['member']}/service", []).append(line["event"] == "stopping")
+    hold = {}
+    for line in json_lines(keep / "balancer.log"):
+        setting, _, value = line.get("command", "").rpartition(" ")
+        if setting.startswith(("set server front/hold state", "set maxconn server")) and line["at"] <= last:
+            hold[setting] = value not in ("maint", "0")
+            turned.setdefault("front/maintenance", []).append(any(hold.values()))
     if any(keep.glob("db/*.fenced")):
         turned["main/door"] = [True, False]  # it is open again: the live database was found by its link
     changed = sorted(name for name, was in turned.items() if any(was))
@@ -311,7 +317,7 @@ def judge_rollout(table, keep, result, last, upgrade):
 
     said = agents_said(keep)
     done = [(at, line["span"]["action"]) for at, _, line in said if line["message"] == "attempt done"]
-    began, admitted = done[0][0], max((at for at, action in done if action == "admit"), default=last)
+    began, admitted = done[0][0], max((at for at, action in done if action in ("admit", "maintenance-off")), default=last)
     # After the last step the members are checked once more, of which agents log nothing.
     recheck = ended - max(step["ended"] or 0 for step in rollout["steps"])
     table.compare("wall_ms by the agents' logs", result.get("wall_ms"), round(admitted - began) + recheck, WALL_TOLERANCE_MS)

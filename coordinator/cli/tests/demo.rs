@@ -84,7 +84,7 @@ fn succeeds(fault: &str) {
         assert_eq!(result["requests"]["ok"], result["requests"]["total"], "{result:#}");
         assert!(result["hold"]["held"].as_u64() > Some(0) && result["hold"]["failed"] == 0, "{result:#}");
     }
-    assert!(result["requests"]["total"].as_u64() > result["requests"]["ok"].as_u64(), "{result:#}");
+    assert!(result["outage_ms"].as_u64() > Some(0), "{result:#}");
     assert_eq!((&result["owed"], &result["invariants"]["violated"]), (&empty(), &empty()), "{result:#}");
     assert_eq!(result["members"], serde_json::json!(["n1", "n2", "n3"]));
     for key in ["from", "to", "upgrader", "outage_ms", "wall_ms", "critical_path_ms", "overhead_ratio"] {

@@ -99,7 +99,8 @@ fn no_request_fails_behind_nginx() -> Result<()> {
          server {{ listen 81; location / {{ proxy_pass http://app; }} }} }}\n"
     );
     fs::write(host.directory().join("etc/lockkeeper/nginx.conf"), text)?;
-    let nginx = ["nginx", "-c", "/etc/lockkeeper/nginx.conf"];
+    let nginx = ["/usr/sbin/nginx", "-c", "/etc/lockkeeper/nginx.conf"];
+    host.run(WITHIN, &["mkdir", "-p", "/var/lib/nginx"])?.ok()?;
     let _nginx = host.daemon("nginx", &nginx)?;
     for (words, code) in [(&["app", "--check"][..], 2), (&["app"], 0), (&["app", "--check"], 0)] {
         let ran =

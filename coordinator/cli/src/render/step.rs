@@ -192,8 +192,10 @@ pub fn about(action: &str) -> &'static str {
         "open-door" => "unlocks the database",
         "restore-database" => "replaces the database with the verified backup; the failed database is kept",
         "judge-schema" => "verifies that the schema has the new version, so that it is not migrated again",
-        "maintenance-on" => "sends users to the load balancer's maintenance page before members are drained",
-        "maintenance-off" => "turns the maintenance page off once a member is back in service",
+        "maintenance-on" => {
+            "holds requests or sends users to the load balancer's maintenance page before members are drained"
+        }
+        "maintenance-off" => "ends the hold or maintenance page once a member is back in service",
         "change-setting" => "changes a setting for the duration of the rollout",
         "restore-setting" => "reverts a temporary change",
         "keep-setting" => "lets a changed setting stay as it is: it belonged to the old release",
