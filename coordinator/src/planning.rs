@@ -239,19 +239,37 @@ pub struct PlanRequest<'a> {
     pub adopt: bool,
     /// What a rehearsal measured.
     pub timings: Option<&'a Timings>,
+    /// Reboot the hosts.
+    pub reboot: bool,
+    /// The plan is for a trial, and expects nothing of earlier ones.
+    pub for_trial: bool,
 }
 
 impl<'a> PlanRequest<'a> {
     /// An ordinary plan.
     pub const fn new(to: &'a Version) -> Self {
-        Self { strategy: Strategy::Offline, to, amends: None, adopt: false, timings: None }
+        Self {
+            strategy: Strategy::Offline,
+            to,
+            amends: None,
+            adopt: false,
+            timings: None,
+            reboot: false,
+            for_trial: false,
+        }
     }
 
     /// The plan by which a rollout that stands still can go on.
     pub fn amending(rollout: &'a Rollout) -> Self {
         let plan = &rollout.plan;
         let adopt = plan.adopt.is_some();
-        Self { strategy: plan.strategy, to: &plan.to, amends: Some(rollout), adopt, timings: None }
+        Self {
+            strategy: plan.strategy,
+            amends: Some(rollout),
+            adopt,
+            reboot: plan.is_reboot(),
+            ..Self::new(&plan.to)
+        }
     }
 }
 
@@ -277,6 +295,7 @@ pub fn made(
         parent: wish.amends.map(|rollout| &rollout.plan.hash),
         adopt: wish.adopt,
         timings: wish.timings,
+        reboot: wish.reboot,
     };
     let (plan, report) = plan::plan(&input)?;
     let linted = lint(&plan);

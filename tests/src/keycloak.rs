@@ -49,7 +49,6 @@ const READY_WITHIN: Duration = Duration::from_secs(900);
 const WITHIN: Duration = Duration::from_secs(120);
 /// What operators get to start from.
 const CLUSTER: &str = include_str!("../../deploy/sample/keycloak.toml");
-const PROFILE: &str = include_str!("../../deploy/sample/keycloak-profile.toml");
 
 /// Each of its Java programs runs for a minute or two: neither the better compiler nor a look at every class pays for itself.
 const JAVA: &str = "-XX:TieredStopAtLevel=1 -XX:+UnlockDiagnosticVMOptions -XX:-BytecodeVerificationRemote";
@@ -296,10 +295,6 @@ impl Ground for Keycloak {
     /// The sample, by a script in place of systemd's.
     fn cluster_file(&self) -> String {
         format!("{CLUSTER}control = \"{CONTROL}\"\njava = \"{JAVA}\"\n")
-    }
-
-    fn profile(&self) -> Option<&str> {
-        Some(PROFILE)
     }
 
     fn target(&self) -> &str {

@@ -4,7 +4,7 @@
 //! procedure is a new profile, `NAME-v2`, which supersedes `NAME`.
 
 /// As (file name, text).
-pub const BUILT_IN: [(&str, &str); 9] = [
+pub const BUILT_IN: [(&str, &str); 11] = [
     ("generic.toml", include_str!("generic.toml")),
     ("alfresco.toml", include_str!("alfresco.toml")),
     ("profisee.toml", include_str!("profisee.toml")),
@@ -14,7 +14,12 @@ pub const BUILT_IN: [(&str, &str); 9] = [
     ("profisee-v2.toml", include_str!("profisee-v2.toml")),
     ("prysm-chc-v2.toml", include_str!("prysm-chc-v2.toml")),
     ("uwm-v2.toml", include_str!("uwm-v2.toml")),
+    ("linux.toml", include_str!("linux.toml")),
+    ("keycloak.toml", include_str!("keycloak.toml")),
 ];
+
+/// Those that 0.3.0 added, besides successors.
+pub const ADDED: [&str; 2] = ["linux", "keycloak"];
 
 /// Edits that only accept more cluster files, as (digest of the text, released digest). Such a profile keeps its released digest,
 /// by which stored trials and timings refer to it.

@@ -5,6 +5,7 @@
 
 pub mod audit;
 pub mod cluster;
+pub mod container;
 pub mod decode;
 pub mod document;
 pub mod fault;
@@ -14,6 +15,7 @@ pub mod ids;
 pub mod inventory;
 pub mod leave;
 pub mod lint;
+pub mod login;
 pub mod nginx;
 pub mod observe;
 pub mod page;

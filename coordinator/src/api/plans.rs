@@ -113,6 +113,9 @@ impl Api {
 
     /// Looks at everything and plans. Faults are an answer, not an error.
     pub(super) async fn make_plan(&self, request: OperatorPlanRequest) -> Result<OperatorPlanReply, Status> {
+        if request.reboot {
+            return self.reboot_plan().await;
+        }
         let known = Strategy::ALL.into_iter().find(|s| s.as_str() == request.strategy);
         let Some(strategy) = known.or(request.strategy.is_empty().then_some(Strategy::Offline)) else {
             let text = format!("strategy {:?} is not supported; allowed: offline, rolling", request.strategy);
@@ -139,6 +142,21 @@ impl Api {
             timings: timings.as_ref(),
             ..PlanRequest::new(&to)
         };
+        Ok(planned(self.plan_from(&view.state, &wish).await?))
+    }
+
+    /// A rolling restart of the installed version, with a reboot of each member's host.
+    async fn reboot_plan(&self) -> Result<OperatorPlanReply, Status> {
+        let view = self.announced().await?;
+        let (config, profile) = in_force(&view.state)?;
+        let looks = planning::look(self, &view.state, &config, &profile, None).await;
+        let (observed, notes) = planning::observed(&view.state, &looks, LogTime(self.clock.wall_ms()));
+        let mut members = observed.members.iter().filter(|(member, _)| !observed.excluded.contains(*member));
+        let Some(installed) = members.find_map(|(_, seen)| seen.version.as_ref()) else {
+            let fault = Fault::new(FaultCode::MemberNotObserved, "no member's version could be read");
+            return Ok(faulty(&Report::one(fault.help("see lockkeeper check")), &notes));
+        };
+        let wish = PlanRequest { strategy: Strategy::Rolling, reboot: true, ..PlanRequest::new(installed) };
         Ok(planned(self.plan_from(&view.state, &wish).await?))
     }
 
@@ -228,7 +246,10 @@ impl Api {
         let group = group.ok_or_else(|| precondition("LK3001", "the group is not initialised".into()))?;
         let (config, profile) = in_force(state)?;
         let looks = planning::look(self, state, &config, &profile, Some(wish.to)).await;
-        let (observed, mut notes) = planning::observed(state, &looks, LogTime(self.clock.wall_ms()));
+        let (mut observed, mut notes) = planning::observed(state, &looks, LogTime(self.clock.wall_ms()));
+        if wish.for_trial {
+            observed.trials = Default::default();
+        }
         let mut made = planning::made(group, &config, &profile, &observed, wish);
         if let (Ok((plan, report)), None) = (&mut made, wish.amends) {
             let sightings = self.sightings.view(self.clock.boot());

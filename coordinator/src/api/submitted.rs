@@ -40,7 +40,10 @@ impl Api {
         let (config, profile) = in_force(state)?;
         let looks = if plan.parent.is_some() {
             planning::look(self, state, &config, &profile, None).await
-        } else if config.spec.window.is_some() {
+        } else if config.spec.window.is_some()
+            || profile.schema.as_ref().is_some_and(|schema| schema.from_trial)
+            || !profile.has_release_directories(&config.spec)
+        {
             planning::trials(self, state).await
         } else {
             lockkeeper_core::preflight::Looks::new()

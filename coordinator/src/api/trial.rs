@@ -84,10 +84,11 @@ impl Api {
             let rejection = Rejection::DuringRollout(rollout.id);
             return Err(precondition(rejection.code(), lockkeeper_core::wording::rejection(&rejection)));
         }
-        let plan = match self.plan_from(state, &PlanRequest::new(to)).await? {
-            Ok((plan, _)) => plan,
-            Err((report, notes)) => return Ok(Err(with_notes(&report, &notes))),
-        };
+        let plan =
+            match self.plan_from(state, &PlanRequest { for_trial: true, ..PlanRequest::new(to) }).await? {
+                Ok((plan, _)) => plan,
+                Err((report, notes)) => return Ok(Err(with_notes(&report, &notes))),
+            };
         let member = match self.chosen(&plan, named) {
             Ok(member) => member,
             Err(why) => return Ok(Err(why)),
@@ -95,10 +96,11 @@ impl Api {
         let [most_active, rate] = [request.most_active, request.rate].map(|n| (n > 0).then_some(n));
         let room = (request.room > 0).then_some(request.room);
         let (config, profile) = super::plans::in_force(state)?;
-        let order = match trial::order(&plan, &member, &config.spec.trial) {
+        let mut order = match trial::order(&plan, &member, &config.spec.trial) {
             Ok(order) => TrialOrder { most_active, rate, room, by: actor.name.clone(), ..order },
             Err(report) => return Ok(Err(report.text())),
         };
+        order.setup.finds_schema = profile.schema.as_ref().is_some_and(|schema| schema.from_trial);
         // Who names a trial server wants no copy beside the live database, not even one of its structure.
         let spared = plan.targets.databases.iter().filter(|(_, spec)| spec.trial_server.is_some());
         let mut checks = Preflight::new(self, state, &config, &profile, Some(&plan));

@@ -79,6 +79,10 @@ pub enum HostCode {
     NoRoom,
     /// What the old release would go back to was changed since.
     OldChanged,
+    /// A package, image or installation cannot be prepared.
+    NotStaged,
+    /// The installed release is incomplete, or cannot be replaced.
+    NotInstalled,
     /// A schema that is relied on does not read what the new version brings.
     SchemaNotFinished,
     /// A probe answered something else than expected.
@@ -153,6 +157,8 @@ impl HostCode {
         HostCode::ReleaseDiffers,
         HostCode::NoRoom,
         HostCode::OldChanged,
+        HostCode::NotStaged,
+        HostCode::NotInstalled,
         HostCode::ProbeFailed,
         HostCode::ProbeInvalid,
         HostCode::LogForbidden,
@@ -210,6 +216,8 @@ impl HostCode {
             HostCode::ReleaseDiffers => "LK5303",
             HostCode::NoRoom => "LK5305",
             HostCode::OldChanged => "LK5306",
+            HostCode::NotStaged => "LK5307",
+            HostCode::NotInstalled => "LK5308",
             HostCode::ProbeFailed => "LK5351",
             HostCode::ProbeInvalid => "LK5352",
             HostCode::LogForbidden => "LK5354",

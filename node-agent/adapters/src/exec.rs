@@ -19,6 +19,7 @@
 pub mod apart;
 pub(crate) mod arguments;
 pub mod background;
+pub(crate) mod blocking;
 pub mod detach;
 pub mod direct;
 pub mod end;

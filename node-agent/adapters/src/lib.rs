@@ -17,6 +17,7 @@ pub mod mail;
 mod mountinfo;
 pub mod notify;
 pub mod probe;
+pub mod release;
 pub mod secret;
 pub mod service;
 pub mod system;

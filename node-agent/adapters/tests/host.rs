@@ -21,6 +21,8 @@ mod front;
 mod health_url;
 #[path = "host/hold.rs"]
 mod hold;
+#[path = "host/in_place.rs"]
+mod in_place;
 #[path = "host/nginx.rs"]
 mod nginx;
 #[path = "host/probes.rs"]

@@ -145,7 +145,7 @@ async fn a_site_that_holds_on_is_waited_for() {
     fs::write(&held, "site C holds on\n").unwrap();
     let ready = script(&format!("! cat {} >&2", held.display()));
     let done = vec![Probe::Command { command: ready.clone(), contains: String::new() }];
-    let ask = step(1, Action::Run(RunCommand { command: ready, done, until: None }), None);
+    let ask = step(1, Action::Run(RunCommand { command: ready, done, until: None, reboot: None }), None);
     let Precheck::Blocked(blocked) = host.precheck(&ask).await else { panic!() };
     assert_eq!(blocked.code, "by-hand");
     assert!(blocked.text.contains("site C holds on"), "{}", blocked.text);

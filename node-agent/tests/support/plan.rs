@@ -62,6 +62,7 @@ pub fn sample(role: Role) -> (String, ClusterSpec, Plan) {
         parent: None,
         adopt: false,
         timings: None,
+        reboot: false,
     })
     .unwrap_or_else(|report| panic!("{report}"));
     (text, spec, plan)

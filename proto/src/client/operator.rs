@@ -219,6 +219,11 @@ impl OperatorClient {
         self.planned(OperatorPlanRequest { clean_up: true, ..OperatorPlanRequest::default() }).await
     }
 
+    /// Makes the plan that reboots the members' hosts.
+    pub async fn reboot_plan(&self) -> Result<Planned, Status> {
+        self.planned(OperatorPlanRequest { reboot: true, ..OperatorPlanRequest::default() }).await
+    }
+
     async fn planned(&self, wish: OperatorPlanRequest) -> Result<Planned, Status> {
         let request = timed(wish, LOOK_DEADLINE);
         let r = self.0.clone().plan(request).await?.into_inner();

@@ -76,6 +76,7 @@ pub fn planned(cluster: &ClusterId, text: &str, spec: &ClusterSpec, from: &str, 
         parent: None,
         adopt: false,
         timings: None,
+        reboot: false,
     })
     .map(|(plan, _)| plan)
     .map_err(|report| anyhow!("{report}"))
@@ -124,6 +125,7 @@ pub fn times(members: usize, times: usize) -> Result<(Samples, usize)> {
             parent: None,
             adopt: false,
             timings: None,
+            reboot: false,
         };
         let begun = Instant::now();
         let made = plan(&input);

@@ -1,6 +1,6 @@
 //! The same three nodes on MySQL 8.4, with its default authentication and binary log.
 
-use super::{CLUSTER, CONTROL, DATABASE, JAVA, NEW, PASSWORD, PROFILE, RATE, WITHIN, served, start_nodes};
+use super::{CLUSTER, CONTROL, DATABASE, JAVA, NEW, PASSWORD, RATE, WITHIN, served, start_nodes};
 use crate::bed::{
     haproxy::Haproxy,
     host::{Daemon, Host},
@@ -150,10 +150,6 @@ impl Ground for KeycloakOnMySql {
             .replace(":5432", ":3306")
             .replace("\nowner ", "\n# owner ");
         format!("{cluster}control = \"{CONTROL}\"\njava = \"{JAVA}\"\n")
-    }
-
-    fn profile(&self) -> Option<&str> {
-        Some(PROFILE)
     }
 
     fn target(&self) -> &str {

@@ -163,6 +163,10 @@ fn enable(systemd: &Systemd, unit: &str, guard: &Guard) -> Result<String, CliErr
     let there = text_of(&path)?;
     let wanted = match &there {
         None => guard.text(&found, version),
+        // As 0.2.0 wrote it, without a delay.
+        Some(there) if guard_of(there).is_some() && found.restarts_at_once && others(there).is_none() => {
+            guard.text(&found, version)
+        }
         Some(there) if guard_of(there).is_some() => with_guard(there, &guard.line(&found, version)),
         Some(_) => return Err(UnitError::Foreign { path, unit: found.name }.into()),
     };

@@ -27,7 +27,7 @@ pub struct Args {
     #[command(subcommand)]
     command: Option<Command>,
     /// The target version.
-    #[arg(long, value_name = "VERSION", required_unless_present_any = ["amend", "clean_up"])]
+    #[arg(long, value_name = "VERSION", required_unless_present_any = ["amend", "clean_up", "reboot"])]
     to: Option<Version>,
     /// offline stops all members, migrates the database once and starts them again. rolling upgrades one
     /// member at a time without downtime; it is refused if the schema changes, and is a restart at the same
@@ -46,6 +46,9 @@ pub struct Args {
     /// rollout, which can then no longer be rolled back.
     #[arg(long, conflicts_with_all = ["to", "strategy", "adopt", "amend", "timings"])]
     clean_up: bool,
+    /// Reboot the members' hosts one at a time, each after the cluster file's `reboot.patch` command.
+    #[arg(long, conflicts_with_all = ["to", "strategy", "adopt", "amend", "timings", "clean_up"])]
+    reboot: bool,
     /// Take forecast and limits from what `lockkeeper rehearse` measured on clones. Refused if it was another profile, version
     /// or strategy.
     #[arg(long, value_name = "FILE", conflicts_with = "amend")]
@@ -126,6 +129,7 @@ Example:
   lockkeeper plan --to 26.5.0 --adopt -o rest.plan
   lockkeeper plan --to 26.5.0 --timings upgrade.timings -o upgrade.plan
   lockkeeper cluster apply cluster.toml && lockkeeper plan --amend -o amended.plan
+  lockkeeper plan --reboot -o reboot.plan
   lockkeeper plan --clean-up -o clean.plan";
 
 const SHOW_HELP: &str = "\
@@ -166,6 +170,8 @@ async fn make(scene: &Scene, args: Args) -> Result<Exit, CliError> {
     let ask = async |client: OperatorClient| {
         if args.amend {
             client.amended_plan().await
+        } else if args.reboot {
+            client.reboot_plan().await
         } else if args.clean_up {
             client.clean_up_plan().await
         } else {

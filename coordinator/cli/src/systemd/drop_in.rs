@@ -53,8 +53,12 @@ impl Guard {
     pub fn text(&self, unit: &Unit, version: u32) -> String {
         let restarts = !["", "no"].contains(&unit.restart.as_str());
         let too_old = unit.kind == "oneshot" && version < ONESHOT_RESTARTS;
+        let adds_restart = !(restarts || too_old || unit.timed);
+        // Without a start limit, a refused start would be repeated ten times a second.
+        let adds_delay = adds_restart || (restarts && unit.restarts_at_once);
         let lines = SAMPLE.lines().filter(|line| {
-            !(restarts || too_old) || !(line.starts_with("Restart=") || line.starts_with("RestartSec="))
+            (adds_restart || !line.starts_with("Restart="))
+                && (adds_delay || !line.starts_with("RestartSec="))
         });
         with_guard(&lines.collect::<Vec<_>>().join("\n"), &self.line(unit, version))
     }
@@ -130,6 +134,13 @@ mod tests {
         assert!(!restarts(&unit("simple", "always"), 252));
         assert!(!restarts(&unit("oneshot", "no"), 241), "systemd would not load it");
         assert!(restarts(&unit("oneshot", "no"), 252));
+        assert!(!restarts(&Unit { timed: true, ..unit("oneshot", "no") }, 252), "its timer starts it again");
+        let delays = |restarts_at_once| {
+            guard()
+                .text(&Unit { restarts_at_once, ..unit("simple", "on-failure") }, 252)
+                .contains("\nRestartSec=15s")
+        };
+        assert!(delays(true) && !delays(false));
     }
 
     /// A drop-in's `ExecStartPre=` comes after that of the unit, which may be a migration.

@@ -40,6 +40,10 @@ pub struct Unit {
     pub prepares: bool,
     /// The boot guard stands before its start, as systemd reads all of its files together.
     pub guarded: bool,
+    /// It would be restarted within less than a second.
+    pub restarts_at_once: bool,
+    /// A timer starts it.
+    pub timed: bool,
 }
 
 impl Default for Systemd {
@@ -62,8 +66,7 @@ impl Systemd {
     /// A unit, also one that is not there. Of a template (`app@.service`) what holds for each of its instances.
     pub fn unit(&self, name: &str) -> Result<Unit, CliError> {
         let asked = name.replace("@.", "@any.");
-        let wanted =
-            "--property=Id,LoadState,Type,Restart,ActiveState,NeedDaemonReload,ExecCondition,ExecStartPre";
+        let wanted = "--property=Id,LoadState,Type,Restart,RestartUSec,TriggeredBy,ActiveState,NeedDaemonReload,ExecCondition,ExecStartPre";
         let told = self.ask(&["show", wanted, &asked])?;
         let of = |key: &str| {
             let value = told.lines().find_map(|line| line.strip_prefix(key)?.strip_prefix('='));
@@ -86,6 +89,8 @@ impl Systemd {
             stale: of("NeedDaemonReload") == "yes",
             prepares: others.iter().any(|line| line.starts_with("ExecStartPre=")),
             guarded: !guards.is_empty(),
+            restarts_at_once: of("RestartUSec").trim_end_matches("ms").parse::<u32>().is_ok(),
+            timed: of("TriggeredBy").contains(".timer"),
         })
     }
 

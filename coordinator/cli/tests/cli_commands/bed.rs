@@ -295,6 +295,7 @@ pub fn plan_text(to: &str) -> String {
         parent: None,
         adopt: false,
         timings: None,
+        reboot: false,
     };
     let (plan, _) = lockkeeper_core::plan::plan(&input).unwrap_or_else(|report| panic!("{report}"));
     render(&plan)

@@ -7,6 +7,7 @@ mod databases;
 mod notify;
 mod parameters;
 mod policy;
+mod reboot;
 mod trial;
 mod values;
 mod window;
@@ -68,6 +69,7 @@ fn cluster(top: &Section<'_>, profiles: &ProfileCatalog) -> Option<ClusterSpec> 
     let window = window::read(top);
     let notify = notify::read(top);
     let trial = trial::read(top);
+    let reboot = reboot::read(top);
     let balancers = balancers::read(top);
     let databases = databases::read(top);
     let (parameters, refused) = parameters::read(top, profile.as_ref().and_then(|(_, p)| *p));
@@ -96,6 +98,7 @@ fn cluster(top: &Section<'_>, profiles: &ProfileCatalog) -> Option<ClusterSpec> 
         balancers: draft.balancers.into_iter().map(|(name, b)| (name, b.spec)).collect(),
         databases: draft.databases.into_iter().map(|(name, d)| (name, d.spec)).collect(),
         parameters: draft.parameters.into_iter().map(|(key, (value, _))| (key, value)).collect(),
+        reboot,
     };
     // Only of a file that is right otherwise: a faulty value would be told twice.
     if let Some(profile) = profile.filter(|_| !top.document().failed()) {

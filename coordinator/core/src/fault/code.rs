@@ -243,6 +243,8 @@ codes! {
     SysadminMigration = "LK2081", Warning;
     /// A schema version is expected, and no query reads it.
     AfterWithoutQuery = "LK2082", Error;
+    /// A host that is rebooted also runs a database server or a balancer.
+    RebootsShared = "LK2073", Warning;
     /// What rollouts left is still needed.
     CleanUpTooEarly = "LK2050", Error;
     /// Something that a rollout left and no clean-up removes.

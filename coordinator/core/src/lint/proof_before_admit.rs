@@ -29,9 +29,11 @@ fn way(graph: &Graph<'_>, faults: &mut Vec<Fault>) {
             ));
         }
     }
+    // A patch has only its exit status, and a reboot is seen by the host.
+    let reboots = graph.steps().any(|step| step.action.reboots());
     for step in graph.steps() {
         let empty = matches!(&step.action, Action::Prove(prove) if prove.probes.is_empty())
-            || matches!(&step.action, Action::Run(run) if run.done.is_empty() && run.until.is_none());
+            || matches!(&step.action, Action::Run(run) if run.done.is_empty() && run.until.is_none() && !reboots);
         if empty {
             faults.push(broken(FaultCode::LawProofBeforeAdmit, step, "the health check has no probe"));
         }

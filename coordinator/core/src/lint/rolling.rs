@@ -160,7 +160,15 @@ fn forward(case: &Case<'_>, faults: &mut Vec<Fault>) {
             faults.push(broken(FaultCode::LawRolling, switch, "this release is not staged there"));
         }
     }
-    for drain in graph.of(ActionKind::Drain) {
+    for reboot in graph.steps().filter(|step| step.action.reboots()) {
+        let Target::Member(member) = &reboot.target else { continue };
+        if !graph.any_before(graph.on_member(ActionKind::StopService, member), reboot)
+            || !graph.on_member(ActionKind::StartService, member).all(|start| graph.before(reboot, start))
+        {
+            faults.push(broken(FaultCode::LawRolling, reboot, "the member is not stopped meanwhile"));
+        }
+    }
+    for drain in graph.of(ActionKind::Drain).chain(graph.of(ActionKind::StopService)) {
         if let Some(late) = graph.of(ActionKind::StageRelease).find(|stage| !graph.before(stage, drain)) {
             let text = format!("a member is taken out before step {} has staged the release", late.id);
             faults.push(broken(FaultCode::LawRolling, drain, text));
@@ -181,7 +189,14 @@ fn back(case: &Case<'_>, faults: &mut Vec<Fault>) {
         .collect();
     for step in graph.steps() {
         let (Target::Member(member) | Target::Balancer(_, member)) = &step.target else { continue };
-        if !step.while_owed.as_ref().is_some_and(|key| owed.contains(&(key, member))) {
+        let stopped = |key| {
+            case.forward.on_balancer(ActionKind::Drain, member).next().is_none()
+                && case
+                    .forward
+                    .on_member(ActionKind::StopService, member)
+                    .any(|stop| stop.owes.as_ref() == Some(key))
+        };
+        if !step.while_owed.as_ref().is_some_and(|key| owed.contains(&(key, member)) || stopped(key)) {
             faults.push(broken(FaultCode::LawRolling, step, "it would change a member that is not drained"));
         }
     }

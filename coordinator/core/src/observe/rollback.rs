@@ -9,6 +9,9 @@ use std::collections::BTreeMap;
 pub struct RollbackQuery {
     /// Directories that must still be there: the old release, the old shared files.
     pub directories: Vec<String>,
+    /// Releases of other kinds that must still be installable.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub releases: Vec<crate::step::release::Release>,
     /// The databases whose backups this host has taken.
     pub databases: BTreeMap<DatabaseName, DatabaseSpec>,
     /// What the rollout's steps have noted.

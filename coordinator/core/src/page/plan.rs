@@ -40,6 +40,7 @@ pub(super) fn title(plan: &Plan) -> String {
     match &plan.parent {
         _ if plan.is_clean_up() => "clean-up of old releases and backups".to_owned(),
         Some(_) => format!("amended upgrade {} → {}", plan.from, plan.to),
+        None if plan.is_reboot() => "reboot of the members".to_owned(),
         None if plan.from == plan.to => format!("restart of {}", plan.to),
         None => format!("upgrade {} → {}", plan.from, plan.to),
     }

@@ -8,6 +8,7 @@ use super::{
     },
     expand::Problem,
     observed::PlanInput,
+    probes::{probe_of, units_active},
     stay,
 };
 use crate::{
@@ -21,6 +22,7 @@ use crate::{
         resolve::{Scope, Unfilled, Versions},
     },
     spec::ClusterSpec,
+    step::release::Release,
     version::Version,
 };
 
@@ -57,18 +59,38 @@ impl<'a> Build<'a> {
     ) -> Result<Action, Problem> {
         let scope = self.scope().of_member(member);
         let version = self.versions.version.clone();
+        let release = self.release(&scope)?;
+        // Other kinds of release have no link, and no directory of the site's.
+        let stored =
+            release.as_ref().map(|release| format!("{}/{version}", release.store)).unwrap_or_default();
         match step.kind {
+            ActionKind::StageRelease if release.is_some() => Ok(Action::StageRelease(StageRelease {
+                source: String::new(),
+                directory: stored,
+                version,
+                tree: String::new(),
+                own: Vec::new(),
+                release,
+            })),
+            ActionKind::SwitchRelease if release.is_some() => Ok(Action::SwitchRelease(SwitchRelease {
+                link: String::new(),
+                directory: stored,
+                version,
+                release,
+            })),
             ActionKind::StageRelease => Ok(Action::StageRelease(StageRelease {
                 source: scope.text(&self.input.profile.release.source)?,
                 directory: scope.release_directory()?,
                 version,
                 tree: self.tree.map(|digest| digest.0.clone()).unwrap_or_default(),
                 own: scope.list(&self.input.profile.release.own)?,
+                release: None,
             })),
             ActionKind::SwitchRelease => Ok(Action::SwitchRelease(SwitchRelease {
                 link: scope.release_link()?,
                 directory: scope.release_directory()?,
                 version,
+                release: None,
             })),
             ActionKind::StopService => {
                 let from = self.versions.from;
@@ -108,12 +130,22 @@ impl<'a> Build<'a> {
         }
     }
 
+    /// The change to the version that the steps are about, unless releases are directories.
+    pub(super) fn release(&self, scope: &Scope<'a>) -> Result<Option<Box<Release>>, Unfilled> {
+        let Versions { from, to, version } = self.versions;
+        scope.release(version, if version == to { from } else { to })
+    }
+
     fn run(&self, scope: &Scope<'a>, step: &StepTemplate) -> Result<Action, Problem> {
+        if let With::Planned(run) = &step.with {
+            return Ok(Action::Run(run.clone()));
+        }
         let With::Run { command, until } = &step.with else { return Err(misplaced(step.kind)) };
         Ok(Action::Run(RunCommand {
             command: command_spec(scope, command, OnAgentLoss::Kill)?,
             done: step.prove.as_ref().map_or(Ok(Vec::new()), |proof| self.probes(scope, &proof.probes))?,
             until: self.until(scope, until.as_ref())?,
+            reboot: None,
         }))
     }
 
@@ -138,7 +170,8 @@ impl<'a> Build<'a> {
     }
 
     fn until(&self, scope: &Scope<'a>, until: Option<&UntilTemplate>) -> Result<Option<Until>, Problem> {
-        let Some(until) = until else { return Ok(None) };
+        let applies = |until: &&UntilTemplate| until.probes.iter().any(|probe| scope.holds(&probe.when));
+        let Some(until) = until.filter(applies) else { return Ok(None) };
         Ok(Some(Until {
             probes: self.probes(scope, &until.probes)?,
             settle: scope.duration(&until.settle)?,
@@ -168,6 +201,10 @@ impl<'a> Build<'a> {
                 stop: command_spec(scope, stop, OnAgentLoss::Kill)?,
                 status: command_spec(scope, status, OnAgentLoss::Kill)?,
                 log: scope.text(log)?,
+            },
+            Some(ServiceTemplate::Systemd { wait, .. }) => match scope.units()? {
+                units if units.is_empty() => return Err(problem("the service names no unit")),
+                units => ServiceSpec::Systemd { units, wait: scope.duration(wait)? },
             },
             Some(ServiceTemplate::Windows { sc, appcmd, sites, pools, services, wait, log }) => {
                 let service = WindowsService {
@@ -312,7 +349,7 @@ impl<'a> Build<'a> {
                 }
             }
         }
-        let Some((_, command, credential, until)) = made else {
+        let Some((member, command, credential, until)) = made else {
             return Err(problem("no member may migrate it"));
         };
         let scope = self.scope().of_database(database);
@@ -331,6 +368,7 @@ impl<'a> Build<'a> {
             until: until
                 .map(|until| Until { stays: until.stays && stay::obstacle(self.input).is_none(), ..until }),
             by_hand: scope.list(&step.by_hand)?,
+            installs: self.release(&scope.of_member(member))?,
         })
     }
 
@@ -339,6 +377,14 @@ impl<'a> Build<'a> {
             None => CredentialDelivery::None,
             Some(CredentialTemplate::Environment(table)) => {
                 CredentialDelivery::Environment { variables: scope.table(table)? }
+            }
+            Some(CredentialTemplate::Application { user, files, variables }) => {
+                CredentialDelivery::Application {
+                    unit: scope.main_unit().unwrap_or_default(),
+                    user: scope.text(user)?,
+                    files: scope.list(files)?,
+                    variables: scope.table(variables)?,
+                }
             }
             Some(CredentialTemplate::FileTemplate(file)) => {
                 CredentialDelivery::FileTemplate { template: scope.text(file)? }
@@ -351,7 +397,11 @@ impl<'a> Build<'a> {
         let scope = self.scope().of_member(member);
         Ok(Prove {
             member: member.clone(),
-            probes: self.probes(&scope, &proof.probes)?,
+            probes: if scope.is_worker() {
+                units_active(&scope)?
+            } else {
+                self.probes(&scope, &proof.probes)?
+            },
             settle: scope.duration(&proof.settle)?,
             interval: scope.duration(&proof.interval)?,
             by_hand: Vec::new(),
@@ -369,67 +419,6 @@ impl<'a> Build<'a> {
         }
         Ok(probes)
     }
-}
-
-fn probe_of(cluster: &ClusterSpec, scope: &Scope<'_>, probe: &ProbeTemplate) -> Result<Vec<Probe>, Unfilled> {
-    Ok(match probe {
-        ProbeTemplate::Http { url, status, contains, headers, json, timeout } => vec![Probe::Http {
-            url: scope.text(url)?,
-            status: scope.number(status)?,
-            contains: scope.text(contains)?,
-            headers: scope.table(headers)?,
-            json: scope.table(json)?,
-            timeout: scope.duration(timeout)?,
-        }],
-        ProbeTemplate::Tcp { address, timeout } => {
-            vec![Probe::Tcp { address: scope.text(address)?, timeout: scope.duration(timeout)? }]
-        }
-        ProbeTemplate::Sql { query, equals } => {
-            let mut probes = Vec::new();
-            for database in cluster.databases.keys() {
-                let scope = scope.of_database(database);
-                let (query, equals) = (scope.text(query)?, scope.text(equals)?);
-                probes.push(Probe::Sql { database: database.clone(), query, equals });
-            }
-            probes
-        }
-        ProbeTemplate::Command { command, contains } => vec![Probe::Command {
-            command: command_spec(scope, command, OnAgentLoss::Kill)?,
-            contains: scope.text(contains)?,
-        }],
-        ProbeTemplate::Log { file, must, must_not, harmless } => vec![Probe::Log {
-            file: scope.text(file)?,
-            must: scope.list(must)?,
-            must_not: scope.list(must_not)?,
-            harmless: scope.list(harmless)?,
-        }],
-        ProbeTemplate::Settings { file, values } => {
-            vec![Probe::Settings { file: scope.text(file)?, values: scope.table(values)? }]
-        }
-        ProbeTemplate::Unused(directory) => vec![Probe::Unused { directory: scope.text(directory)? }],
-    })
-}
-
-/// What passes when a member's application is ready, outside of any plan, while `version` is installed: what the way back asks of it.
-/// Logs are left out, because only a start says from where on they count, and so are databases, which are looked at anyway.
-pub fn ready_of(
-    profile: &Profile,
-    cluster: &ClusterSpec,
-    member: &MemberName,
-    version: &Version,
-) -> Result<Vec<Probe>, String> {
-    let versions = Versions { from: version, to: version, version };
-    let scope = Scope::new(profile, cluster).with_versions(versions).of_member(member);
-    let starts = profile.undo.iter().flat_map(|stage| &stage.steps);
-    let starts = starts.filter(|step| step.kind == ActionKind::StartService && scope.holds(&step.when));
-    let proofs = starts.filter_map(|step| step.prove.as_ref()).flat_map(|proof| &proof.probes);
-    let told = proofs.filter(|probe| scope.holds(&probe.when)).map(|probe| &probe.what);
-    let told = told.filter(|probe| !matches!(probe, ProbeTemplate::Log { .. } | ProbeTemplate::Sql { .. }));
-    let mut probes = Vec::new();
-    for probe in told {
-        probes.extend(probe_of(cluster, &scope, probe).map_err(|unfilled| unfilled.to_string())?);
-    }
-    Ok(probes)
 }
 
 /// How a member's application is worked outside of any plan, while `version` is installed.

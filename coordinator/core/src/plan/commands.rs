@@ -121,8 +121,14 @@ fn of_action(action: &Action) -> Vec<PlannedCommand> {
         Action::ChangeSetting(setting) | Action::RestoreSetting(setting) | Action::KeepSetting(setting) => {
             [one("read setting", &setting.read), one("write setting", &setting.write)].concat()
         }
-        Action::StageRelease(_)
-        | Action::SwitchRelease(_)
+        Action::StageRelease(stage) => match stage.release.as_ref().map(|release| &release.kind) {
+            Some(crate::step::release::ReleaseKind::InPlace(tree)) => vec![PlannedCommand {
+                user: "owner of the installation",
+                ..PlannedCommand::program("install", &tree.install)
+            }],
+            _ => Vec::new(),
+        },
+        Action::SwitchRelease(_)
         | Action::Drain(_)
         | Action::Admit(_)
         | Action::ProveNoWriters(_)
@@ -151,6 +157,13 @@ fn of_service(service: &ServiceSpec, starts: bool) -> Vec<PlannedCommand> {
             let change =
                 if starts { PlannedCommand::of("start", start) } else { PlannedCommand::of("stop", stop) };
             vec![change, PlannedCommand::of("status", status)]
+        }
+        ServiceSpec::Systemd { units, .. } => {
+            let (purpose, verb) = if starts { ("start", "restart") } else { ("stop", "stop") };
+            vec![PlannedCommand::program(
+                purpose,
+                &[&["systemctl".to_owned(), verb.to_owned()], &units[..]].concat(),
+            )]
         }
         ServiceSpec::Windows(windows) => {
             vec![

@@ -2,6 +2,7 @@
 
 mod answer;
 mod balancer;
+mod first;
 mod owed;
 mod sequence;
 mod stay;
@@ -215,7 +216,8 @@ impl<'a> Expansion<'a> {
         if steps.first().is_some_and(|s| s.on == On::Each) {
             let leader = self.starts_first(stage, way);
             let mut members: Vec<_> = self.input.cluster.members.iter().collect();
-            members.sort_by_key(|(member, _)| Some(*member) != leader);
+            // Users wait for no worker.
+            members.sort_by_key(|(member, _)| (Some(*member) != leader, scope.of_member(member).is_worker()));
             for (member, spec) in members {
                 if !self.is_for(member) {
                     continue;
@@ -243,16 +245,6 @@ impl<'a> Expansion<'a> {
         self.order.end();
         if has(ActionKind::Admit) {
             self.answer_off(way);
-        }
-    }
-
-    /// The member that the others wait for in a rollback stage whose steps differ by role. Before the migration no member is
-    /// elected, so `first = "upgrader"` alone would let a secondary begin, and wait forever for its primary.
-    fn starts_first(&self, stage: &Stage, way: Direction) -> Option<&'a MemberName> {
-        let by_role = stage.first_upgrader && stage.steps.iter().any(|step| step.members.is_some());
-        match self.upgraders.get(*self.databases.first()?)?.as_slice() {
-            [only] if by_role && way == Direction::Undo => Some(only),
-            _ => None,
         }
     }
 

@@ -9,7 +9,7 @@ use super::{
 use crate::{
     fault::Fault,
     ids::{ClusterId, DatabaseName, Digest, MemberName},
-    profile::{Profile, model::Eligible},
+    profile::Profile,
     spec::ClusterSpec,
     version::Version,
 };
@@ -27,15 +27,8 @@ pub(crate) fn unfilled(profile: &Profile, cluster: &ClusterSpec) -> Vec<Fault> {
 }
 
 pub(crate) fn eligible(profile: &Profile, cluster: &ClusterSpec) -> BTreeMap<DatabaseName, Vec<MemberName>> {
-    let may: Vec<MemberName> = cluster
-        .members
-        .iter()
-        .filter(|(_, spec)| match &profile.upgrader {
-            Eligible::Any => true,
-            Eligible::Pinned(role) => spec.labels.get("role") == Some(role),
-        })
-        .map(|(name, _)| name.clone())
-        .collect();
+    let may: Vec<MemberName> =
+        cluster.members.keys().filter(|member| profile.may_migrate(cluster, member)).cloned().collect();
     cluster.databases.keys().map(|d| (d.clone(), may.clone())).collect()
 }
 
@@ -60,6 +53,7 @@ fn expanded(profile: &Profile, cluster: &ClusterSpec, from: &Version, to: &Versi
         parent: None,
         adopt: false,
         timings: None,
+        reboot: false,
     };
     let upgraders = eligible(profile, cluster);
     let mut expansion = Expansion::new(&input, from, &upgraders);

@@ -18,6 +18,8 @@ pub mod observed;
 mod order;
 pub mod planner;
 mod plausible;
+mod probes;
+mod reboot;
 pub mod report;
 mod restore;
 mod rolling;
@@ -35,7 +37,7 @@ pub use crate::{
     },
 };
 pub use adopt::Adoption;
-pub use build::{ready_of, service_of};
+pub use build::service_of;
 pub(crate) use commands::hosts;
 pub use commands::{PlannedCommand, commands};
 pub use diff::{Difference, bound_differences, check_fresh, diff};
@@ -44,6 +46,7 @@ pub(crate) use fill::{eligible, sketch, unfilled};
 pub use hash::{hash, render};
 pub use observed::{Observed, ObservedDatabase, ObservedMember, PlanInput, Proven, Servers};
 pub use planner::plan;
+pub use probes::ready_of;
 pub use report::{Glyphs, PlanReport};
 pub(crate) use report::{longest, outage};
 pub use timings::{Measured, Rehearsed, Slot, TargetRole, Timings, read_timings};
@@ -115,9 +118,28 @@ impl Plan {
         self.every_step().any(|step| step.action.kind() == ActionKind::CleanUp)
     }
 
+    /// Whether it reboots the members' hosts.
+    pub fn is_reboot(&self) -> bool {
+        self.steps.iter().any(|step| step.action.reboots())
+    }
+
+    /// Whether a member takes part in a rolling plan without being in a balancer.
+    pub fn rolls_undrained(&self, member: &MemberName) -> bool {
+        self.strategy == Strategy::Rolling
+            && !self.targets.balancers.values().any(|spec| spec.servers.contains_key(member))
+    }
+
     /// What a person says yes to who starts it.
     pub fn question(&self) -> String {
         let members: Vec<&str> = self.bound.members.keys().map(|m| m.as_str()).collect();
+        if self.is_reboot() {
+            return format!(
+                "Reboot {} of {}, one at a time (plan {})?",
+                members.join(", "),
+                self.cluster,
+                self.hash.short()
+            );
+        }
         let no_return = match self.steps.iter().find(|s| s.irreversible) {
             Some(step) => format!(
                 "Step {} of {} ({} {}) is the point of no return: after it, a rollback restores the backup.",

@@ -36,6 +36,8 @@ pub struct PlanInput<'a> {
     pub adopt: bool,
     /// What a rehearsal measured, if there was one.
     pub timings: Option<&'a Timings>,
+    /// With a rolling restart: each host is rebooted while its member is stopped.
+    pub reboot: bool,
 }
 
 /// Servers' states by balancer and member, as words.

@@ -41,6 +41,7 @@ pub fn plan(input: &PlanInput<'_>) -> Result<(Plan, PlanReport), Report> {
     let mut may = safety::who_may(input, &from)?;
     may.warnings.extend(route::unsure(input, &from));
     may.warnings.extend(stay::warning(input));
+    may.warnings.extend(super::reboot::warnings(input));
     let Ways { steps, undo, restore } = ways(input, &from, &may)?;
     can_be_judged(input, &steps)?;
     has_version(input, &steps)?;
@@ -78,6 +79,11 @@ pub fn plan(input: &PlanInput<'_>) -> Result<(Plan, PlanReport), Report> {
     // A rehearsal is of every step, and of the same data.
     let tried =
         if input.timings.is_none() { trial::put_on(&mut plan, &input.observed.trials) } else { Vec::new() };
+    trial::expect(
+        &mut plan,
+        &input.observed.trials,
+        input.profile.schema.as_ref().is_some_and(|schema| schema.from_trial),
+    );
     plan.hash = hash(&plan);
     may.warnings.extend(LockoutGaps::of(&plan).warnings());
     let mut report = PlanReport::new(&plan, Some(&input.cluster.voter_names()), may.warnings);

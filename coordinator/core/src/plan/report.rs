@@ -45,6 +45,9 @@ pub struct PlanReport {
     /// Whether it removes what earlier rollouts left, and does nothing else.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub clean_up: bool,
+    /// Whether hosts are rebooted.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub reboot: bool,
     /// Vendor-supported jumps.
     pub hops: usize,
     /// How members pass.
@@ -165,6 +168,7 @@ impl PlanReport {
             to: plan.to.clone(),
             adopts: words::adopts(plan),
             clean_up: plan.is_clean_up(),
+            reboot: plan.is_reboot(),
             hops: plan.hops.len(),
             strategy: plan.strategy,
             profile: plan.bound.profile.clone(),
@@ -334,6 +338,8 @@ fn loss(plan: &Plan, voters: Option<&[MemberName]>) -> Vec<String> {
             voters.len()
         )),
     }
+    let reboot = plan.steps.iter().find(|step| step.action.reboots());
+    all.extend(reboot.map(|step| format!("a rebooting host is waited for up to {}", step.deadline.hard)));
     all.push(match plan.strategy {
         Strategy::Offline => format!("a member unreachable for {}: halt", plan.policy.lost_after),
         Strategy::Rolling => {

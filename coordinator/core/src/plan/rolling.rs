@@ -23,6 +23,7 @@ pub(super) fn forward(input: &PlanInput<'_>, from: &Version) -> Vec<Stage> {
     let (stage, rest): (Vec<StepTemplate>, Vec<StepTemplate>) =
         steps.partition(|step| step.kind == ActionKind::StageRelease);
     let pass = rest.into_iter().filter(|step| !(restart && step.kind == ActionKind::SwitchRelease)).collect();
+    let pass = if input.reboot { super::reboot::after_stop(input.cluster, pass) } else { pass };
     let stage = if restart { Vec::new() } else { stage };
     // A member is out, through and in again before the next one is taken out.
     [made("stage", false, stage), made("one by one", true, pass)].into_iter().flatten().collect()
@@ -55,20 +56,17 @@ fn made(name: &str, serial: bool, steps: Vec<StepTemplate>) -> Option<Stage> {
     (!stage.steps.is_empty()).then_some(stage)
 }
 
-/// Whether every member can be missed: it is behind a balancer, and enough others are in there.
+/// Whether every member can be missed: enough others stay in its balancers. A member that is in none serves no users.
 pub(super) fn fits(input: &PlanInput<'_>) -> Result<(), Report> {
     let floor = input.cluster.policy.capacity_floor as usize;
     let balancers = &input.cluster.balancers;
     let mut faults = Vec::new();
-    for member in input.cluster.members.keys() {
-        if !balancers.values().any(|spec| spec.servers.contains_key(member)) {
-            faults.push(
-                Fault::new(FaultCode::RollingCapacity, format!("{member} is not behind a balancer"))
-                    .allowed("every member behind a balancer, so that its users go to another one meanwhile")
-                    .help("name its server in the cluster file, or plan --strategy offline"),
-            );
-        }
+    if balancers.values().all(|spec| spec.servers.is_empty()) {
+        faults.push(Fault::new(FaultCode::RollingCapacity, "no member is behind a balancer")
+.allowed("members that serve users behind a balancer, so that their users go to another one meanwhile")
+.help("name their servers in the cluster file, or plan --strategy offline"));
     }
+    faults.extend(super::reboot::loses_quorum(input));
     for (name, spec) in balancers.iter().filter(|(_, spec)| !spec.servers.is_empty()) {
         if spec.servers.len() <= floor {
             faults.push(

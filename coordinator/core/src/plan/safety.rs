@@ -203,12 +203,7 @@ fn upgraders(
 ) -> BTreeMap<DatabaseName, Vec<MemberName>> {
     let profile = input.profile;
     let needed = kinds(&profile.stages, &[], |_, on| on == On::Holder);
-    let eligible = |member: &MemberName| match &profile.upgrader {
-        Eligible::Any => true,
-        Eligible::Pinned(role) => {
-            input.cluster.members.get(member).is_some_and(|spec| spec.labels.get("role") == Some(role))
-        }
-    };
+    let eligible = |member: &MemberName| profile.may_migrate(input.cluster, member);
     let able = |member: &MemberName| {
         input.observed.members.get(member).is_some_and(|s| s.reachable && lacks(s, &needed).is_empty())
     };

@@ -175,6 +175,7 @@ impl<'a> Earlier<'a> {
             Action::StageRelease(stage) if !stage.source.is_empty() => {
                 self.moved.push((&stage.directory, &stage.source))
             }
+            Action::SwitchRelease(switch) if switch.release.is_some() => self.installed = true,
             Action::SwitchRelease(switch) => self.moved.push((&switch.link, &switch.directory)),
             _ => self.installed |= step.may_install(),
         }
@@ -198,6 +199,9 @@ impl<'a> Earlier<'a> {
         match (&condition, &step.target) {
             // Other checks may well be about other hosts.
             (HostCondition::OwnAddress(_), _) if !self.started => return None,
+            (HostCondition::Release(release), _) if release.version.as_str().contains(UNNAMED) => {
+                return None;
+            }
             (HostCondition::LoginTemplate(path), Target::Database(name)) if !has_logins(name) => {
                 condition = HostCondition::File(path.clone())
             }

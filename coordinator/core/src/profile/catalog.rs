@@ -20,6 +20,11 @@ pub use built_in::BUILT_IN;
 const SUCCESSOR_SUFFIX: &str = "-v2";
 
 /// Whether a built-in profile of this name was added in 0.3.0.
+pub(crate) fn is_new(name: &ProfileName) -> bool {
+    is_successor(name) || built_in::ADDED.contains(&name.as_str())
+}
+
+/// Whether this is the name of a profile that supersedes another.
 pub(crate) fn is_successor(name: &ProfileName) -> bool {
     name.as_str().ends_with(SUCCESSOR_SUFFIX)
 }
@@ -55,11 +60,11 @@ impl ProfileCatalog {
     }
 
     /// Adds a profile from its text. A name that is already there is refused: nobody shall believe in one profile
-    /// and get another. A built-in successor gives way, because a site may have used its name first.
+    /// and get another. One that was built in later gives way, because a site may have used its name first.
     pub fn add(&mut self, file: &str, text: &str) -> Result<ProfileName, Report> {
         let profile = read_profile(file, text)?;
         let name = profile.name.clone();
-        let gives_way = is_successor(&name) && self.own.as_ref() != Some(&name);
+        let gives_way = is_new(&name) && self.own.as_ref() != Some(&name);
         if self.profiles.contains_key(&name) && !gives_way {
             return Err(Report::one(
                 Fault::new(FaultCode::DuplicateName, format!("there are two profiles named {name}"))

@@ -28,20 +28,22 @@ pub enum VersionQuery {
     Link(String),
     /// First line of a command's output.
     Command(CommandSpec),
+    /// What the package manager says, or the tag of the image.
+    Release(Box<crate::step::release::Release>),
 }
 
 impl Profile {
     /// How this member's installed version is found.
     pub fn version_query(&self, spec: &ClusterSpec, member: &MemberName) -> Result<VersionQuery, Unfilled> {
         let scope = Scope::new(self, spec).of_member(member);
-        match scope.choose(&self.version) {
-            Some(VersionTemplate::File(file)) => Ok(VersionQuery::File(scope.text(file)?)),
-            Some(VersionTemplate::Link(link)) => Ok(VersionQuery::Link(scope.text(link)?)),
-            Some(VersionTemplate::Command(command)) => {
-                Ok(VersionQuery::Command(command_spec(&scope, command, OnAgentLoss::Kill)?))
-            }
-            None => Ok(VersionQuery::Link(scope.release_link()?)),
+        // Which versions the release is about makes no difference to this question.
+        let any = &Version::new("0").map_err(|error| Unfilled::NoMeaning(error.to_string()))?;
+        if let Some(release) =
+            scope.with_versions(Versions { from: any, to: any, version: any }).release(any, any)?
+        {
+            return Ok(VersionQuery::Release(release));
         }
+        scope.declared_version()?.map_or_else(|| scope.release_link().map(VersionQuery::Link), Ok)
     }
 
     /// The SQL that answers this database's schema version; empty if the profile has none.
@@ -111,6 +113,20 @@ impl Profile {
     ) -> Result<String, Unfilled> {
         let versions = Versions { from: version, to: version, version };
         Scope::new(self, spec).of_member(member).with_versions(versions).release_directory()
+    }
+}
+
+impl Scope<'_> {
+    /// The `[[version]]` that applies.
+    pub(super) fn declared_version(&self) -> Result<Option<VersionQuery>, Unfilled> {
+        let query = self.choose(&self.profile.version).map(|template| match template {
+            VersionTemplate::File(file) => self.text(file).map(VersionQuery::File),
+            VersionTemplate::Link(link) => self.text(link).map(VersionQuery::Link),
+            VersionTemplate::Command(command) => {
+                command_spec(self, command, OnAgentLoss::Kill).map(VersionQuery::Command)
+            }
+        });
+        query.transpose()
     }
 }
 

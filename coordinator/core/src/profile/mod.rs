@@ -10,14 +10,17 @@ pub mod model;
 pub mod place;
 pub mod proof;
 mod read;
+mod release;
 pub mod resolve;
 pub mod template;
+mod units;
 
-pub(crate) use catalog::is_successor;
 pub use catalog::{BUILT_IN, ProfileCatalog};
+pub(crate) use catalog::{is_new, is_successor};
 pub use facts::VersionQuery;
 pub(crate) use facts::command_spec;
 pub use model::*;
 pub use proof::*;
 pub use read::read_profile;
 pub(crate) use read::{read_parameter, refused};
+pub use release::ReleaseLayout;

@@ -4,6 +4,7 @@ use super::{
     ladder::Ladder,
     place::Place,
     proof::{ProofTemplate, UntilTemplate},
+    release::ReleaseLayout,
     template::Template,
 };
 use crate::{
@@ -126,21 +127,6 @@ pub enum Eligible {
     Pinned(String),
 }
 
-/// Where releases lie on a member.
-#[derive(Debug, Clone, PartialEq)]
-pub struct ReleaseLayout {
-    /// The directory that holds the releases.
-    pub root: Template,
-    /// A release's name inside it; `{version}` is the release.
-    pub each: Template,
-    /// The link that names the release in use, beside the releases unless it is absolute.
-    pub link: Template,
-    /// Where new releases are copied from; empty: an operator staged them.
-    pub source: Template,
-    /// Paths in a release that each member has for itself; they are not compared.
-    pub own: Vec<Template>,
-}
-
 /// Something that applies under a condition.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Alternative<T> {
@@ -184,6 +170,15 @@ pub enum ServiceTemplate {
         status: CommandTemplate,
         /// A log that it writes.
         log: Template,
+    },
+    /// By systemd.
+    Systemd {
+        /// The units of a member; the first serves users.
+        units: Vec<Template>,
+        /// By role, the units of its members instead, with spaces between them.
+        roles: TableTemplate,
+        /// How long a stop or a start may take.
+        wait: Template,
     },
     /// By the tools of Windows.
     Windows {
@@ -252,6 +247,8 @@ pub struct SchemaTemplate {
     pub query: Template,
     /// The value after the upgrade; empty: any that is not below the one before.
     pub after: Template,
+    /// Whether a trial that passed supplies that value.
+    pub from_trial: bool,
 }
 
 /// Ways to tell the upgrade tool its login.
@@ -261,6 +258,15 @@ pub enum CredentialTemplate {
     Environment(TableTemplate),
     /// In a file made from a template on the holder's disk.
     FileTemplate(Template),
+    /// In the application's own configuration.
+    Application {
+        /// Another user than the unit's.
+        user: Template,
+        /// The files that hold the login.
+        files: Vec<Template>,
+        /// Further variables.
+        variables: TableTemplate,
+    },
 }
 
 /// Something outside the application that a rollout changes and gives back: replication, a service's start type, a port.
@@ -439,6 +445,8 @@ pub enum With {
     },
     /// Of `change-setting`, `restore-setting` and `keep-setting`: the name of a [`SettingTemplate`].
     Setting(SettingName),
+    /// Of a `run` that the planner adds.
+    Planned(crate::step::action::RunCommand),
     /// Of `copy-files`.
     Copy {
         /// The directory that is read.

@@ -12,10 +12,11 @@ mod texts;
 pub(crate) use parameters::parameter as read_parameter;
 pub(crate) use texts::refused;
 
+use super::{ReleaseLayout, TableTemplate, release::DIRECTORIES};
 use super::{
     model::{
-        Alternative, Condition, CredentialTemplate, Eligible, On, ParameterDecl, Profile, ReleaseLayout,
-        SchemaTemplate, ServiceTemplate, SettingTemplate, Stage, StepTemplate, VersionTemplate,
+        Alternative, Condition, CredentialTemplate, Eligible, On, ParameterDecl, Profile, SchemaTemplate,
+        ServiceTemplate, SettingTemplate, Stage, StepTemplate, VersionTemplate,
     },
     place::{Place, RuntimeUse},
     template::{Slot, Template},
@@ -89,6 +90,16 @@ fn profile(top: &Section<'_>, text: &str) -> Option<Profile> {
         whole(top, &service, &stages, (&undo, &restore));
     }
     let (ladder, rungs, same_schema) = ladder?;
+    let has = |table, keys: &[&str]| {
+        top.get(table).is_some_and(|item| keys.iter().any(|key| item.value().get(*key).is_some()))
+    };
+    let has_new_keys =
+        has("release", &["kind", "path", "install", "packages", "migration", "image", "files", "variable"])
+            || has("schema", &["from_trial"])
+            || service.iter().any(|service| matches!(service.what, ServiceTemplate::Systemd { .. }))
+            || credential
+                .iter()
+                .any(|credential| matches!(credential.what, CredentialTemplate::Application { .. }));
     Some(Profile {
         name: name?,
         about,
@@ -111,6 +122,7 @@ fn profile(top: &Section<'_>, text: &str) -> Option<Profile> {
         restore,
         uses_new_names: top.document().uses_new_names()
             || needs_sysadmin.is_some()
+            || has_new_keys
             || text.contains("{credential.server}"),
         uses: context.uses.into_inner(),
     })
@@ -138,7 +150,19 @@ fn upgrader(top: &Section<'_>) -> Option<Eligible> {
 
 fn release(top: &Section<'_>, context: &Context) -> Option<ReleaseLayout> {
     let table = top.need("release", "add [release] with root = \"DIRECTORY OF THE RELEASES\"")?.table()?;
-    let root = context.need_text(&table, "root", Place::PLAIN.of_member());
+    let member = Place::PLAIN.of_member();
+    let kind = context.text_or(&table, "kind", DIRECTORIES, Place::PLAIN);
+    let root = if kind == Template::literal(DIRECTORIES) {
+        context.need_text(&table, "root", member)
+    } else {
+        Some(context.text_or(&table, "root", "", member))
+    };
+    let list = |key, place| table.get(key).and_then(|item| context.list(&item, place)).unwrap_or_default();
+    let [path, image, variable] =
+        ["path", "image", "variable"].map(|key| context.text_or(&table, key, "", Place::PLAIN));
+    let [packages, files] = ["packages", "files"].map(|key| list(key, Place::PLAIN));
+    let install = list("install", member.with_versions());
+    let migration = list("migration", member.with_versions().with_runtime(RuntimeUse::Arguments));
     let each = context.text_or(&table, "each", "{version}", Place::PLAIN.of_member().with_versions());
     let link = context.text_or(&table, "link", "current", Place::PLAIN.of_member());
     let source = context.text_or(&table, "source", "", Place::PLAIN.of_member().with_versions());
@@ -154,14 +178,29 @@ fn release(top: &Section<'_>, context: &Context) -> Option<ReleaseLayout> {
         }
     }
     table.finish();
-    Some(ReleaseLayout { root: root?, each, link, source, own: own? })
+    Some(ReleaseLayout {
+        root: root?,
+        each,
+        link,
+        source,
+        own: own?,
+        kind,
+        path,
+        install,
+        packages,
+        migration,
+        image,
+        files,
+        variable,
+    })
 }
 
 fn schema(table: Section<'_>, context: &Context) -> SchemaTemplate {
     let query = context.need_text(&table, "query", Place::PLAIN.of_database());
     let after = context.text_or(&table, "after", "", Place::PLAIN.of_database().with_versions());
+    let from_trial = table.get("from_trial").and_then(|item| item.flag()).unwrap_or_default();
     table.finish();
-    SchemaTemplate { query: query.unwrap_or_else(|| Template::literal("")), after }
+    SchemaTemplate { query: query.unwrap_or_else(|| Template::literal("")), after, from_trial }
 }
 
 /// A list of tables `[[key]]`, each with an optional `when`.
@@ -186,11 +225,16 @@ fn alternatives<T>(
 
 fn service(table: &Section<'_>, context: &Context) -> Option<ServiceTemplate> {
     let place = Place::PLAIN.of_member().with_versions().with_runtime(RuntimeUse::Everything);
-    let kinds = [("process", Kind::Process), ("command", Kind::Command), ("windows", Kind::Windows)];
+    let kinds = [
+        ("process", Kind::Process),
+        ("command", Kind::Command),
+        ("windows", Kind::Windows),
+        ("systemd", Kind::Systemd),
+    ];
     let kind = table.need("kind", "write kind = \"process\", \"command\" or \"windows\"");
     let Some(kind) = kind.and_then(|item| item.word(&kinds)) else {
         table.skip(&["command", "log", "stop_wait", "start", "stop", "status"]);
-        table.skip(&["sc", "appcmd", "sites", "pools", "services", "wait"]);
+        table.skip(&["sc", "appcmd", "sites", "pools", "services", "wait", "units", "roles"]);
         return None;
     };
     match kind {
@@ -208,6 +252,14 @@ fn service(table: &Section<'_>, context: &Context) -> Option<ServiceTemplate> {
             Some(ServiceTemplate::Command { start: start?, stop: stop?, status: status?, log })
         }
         Kind::Windows => windows(table, context),
+        Kind::Systemd => {
+            let units = table
+                .need("units", "write units = [\"NAME\"]")
+                .and_then(|item| context.list(&item, Place::PLAIN));
+            let roles = table_or_empty(table, "roles", context, Place::PLAIN);
+            let wait = context.text_or(table, "wait", "2min", Place::PLAIN);
+            Some(ServiceTemplate::Systemd { units: units?, roles, wait })
+        }
     }
 }
 
@@ -217,6 +269,7 @@ enum Kind {
     Process,
     Command,
     Windows,
+    Systemd,
 }
 
 fn windows(table: &Section<'_>, context: &Context) -> Option<ServiceTemplate> {
@@ -261,10 +314,22 @@ fn credential(table: &Section<'_>, context: &Context) -> Option<CredentialTempla
     let file = table
         .get("file_template")
         .map(|item| context.template(&item, Place::PLAIN.of_member().with_versions()));
-    match (environment, file) {
-        (Some(environment), None) => Some(CredentialTemplate::Environment(environment?)),
-        (None, Some(file)) => Some(CredentialTemplate::FileTemplate(file?)),
-        (_, _) => one_of(table, "environment, file_template"),
+    let application = table.get("application").map(|item| {
+        let table = item.table()?;
+        let files = table
+            .get("files")
+            .and_then(|item| context.list(&item, Place::PLAIN.of_member().with_versions()))
+            .unwrap_or_default();
+        let user = context.text_or(&table, "user", "", Place::PLAIN);
+        let variables = table_or_empty(&table, "environment", context, place);
+        table.finish();
+        Some(CredentialTemplate::Application { user, files, variables })
+    });
+    match (environment, file, application) {
+        (Some(environment), None, None) => Some(CredentialTemplate::Environment(environment?)),
+        (None, Some(file), None) => Some(CredentialTemplate::FileTemplate(file?)),
+        (None, None, Some(application)) => application,
+        _ => one_of(table, "environment, file_template, application"),
     }
 }
 
@@ -362,4 +427,11 @@ impl Context {
         }
         fault.help("declare it under [parameters]")
     }
+}
+
+fn table_or_empty(table: &Section<'_>, key: &'static str, context: &Context, place: Place) -> TableTemplate {
+    table
+        .get(key)
+        .and_then(|item| context.table(&item, place))
+        .unwrap_or(TableTemplate::Entries(BTreeMap::new()))
 }

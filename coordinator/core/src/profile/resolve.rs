@@ -68,9 +68,9 @@ pub struct Versions<'a> {
 /// What templates are filled in with.
 #[derive(Debug, Clone, Copy)]
 pub struct Scope<'a> {
-    profile: &'a Profile,
-    spec: &'a ClusterSpec,
-    member: Option<(&'a MemberName, &'a MemberSpec)>,
+    pub(super) profile: &'a Profile,
+    pub(super) spec: &'a ClusterSpec,
+    pub(super) member: Option<(&'a MemberName, &'a MemberSpec)>,
     database: Option<&'a DatabaseName>,
     versions: Option<Versions<'a>>,
 }
@@ -254,7 +254,11 @@ impl<'a> Scope<'a> {
     /// The release directory of the version that is meant.
     pub fn release_directory(&self) -> Result<String, Unfilled> {
         let layout = &self.profile.release;
-        Ok(join(&self.text(&layout.root)?, &self.text(&layout.each)?))
+        match self.text(&layout.kind)?.as_str() {
+            super::release::DIRECTORIES => Ok(join(&self.text(&layout.root)?, &self.text(&layout.each)?)),
+            "in-place" => self.text(&layout.path),
+            _ => Err(Unfilled::NoMeaning(Slot::Release.to_string())),
+        }
     }
 
     /// The link that names the release in use.

@@ -115,10 +115,15 @@ fn expected(
             parent: plan.parent.as_ref(),
             adopt: request.adopt.is_some(),
             timings: None,
+            reboot: request.is_reboot(),
         };
         plan::plan(&input).map(|(plan, _)| plan)
     };
     let mut expected = derive(now.trials.clone())?;
+    // A trial that has ended since does not void the plan by what it lets a new one expect.
+    if expected.steps.iter().zip(&plan.steps).any(|(ours, theirs)| ours.action != theirs.action) {
+        expected = derive(now.trials.ended_by(plan.observed))?;
+    }
     if plan.bound.rehearsed.is_some() && amended.is_none() {
         take_timings(&mut expected, plan);
     } else if expected.policy.window.is_none() {

@@ -193,7 +193,10 @@ fn lost(rollout: &Rollout, facts: &Facts) -> Option<Command> {
         };
         let said = blocked.as_ref().filter(|report| report.is_missed());
         let since = facts.assigned.get(&(*id, record.attempt)).copied().unwrap_or(facts.now);
-        let cause = if !facts.is_alive(member, rollout) && !matches!(step.who, Who::Holder(_)) {
+        let cause = if !facts.is_alive(member, rollout)
+            && !matches!(step.who, Who::Holder(_))
+            && !step.action.reboots()
+        {
             HaltCause::MemberLost { member: member.clone(), step: *id }
         } else if facts.now.since(since).0 > step.deadline.hard.0 + ANSWER_GRACE.0 {
             HaltCause::NoAnswer { member: member.clone(), step: *id }

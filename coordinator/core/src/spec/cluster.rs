@@ -34,6 +34,9 @@ pub struct ClusterSpec {
     /// What trials have in their sandbox.
     #[serde(default, skip_serializing_if = "TrialSettings::is_empty")]
     pub trial: TrialSettings,
+    /// How `plan --reboot` treats a host.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reboot: Option<super::RebootSettings>,
     /// Balancers by name.
     pub balancers: BTreeMap<BalancerName, BalancerSpec>,
     /// Databases by name.

@@ -3,6 +3,7 @@
 //! Texts may still hold the run-time placeholders `{credential.user}`, `{credential.password}`, `{credential.file}`,
 //! `{database.NAME.path}` and `{token}`; the host fills them in, and only in files and environments, never in a log.
 
+use super::release::Release;
 use crate::{
     ids::{BalancerName, DatabaseName, MemberName, RolloutId, SettingName},
     time::Millis,
@@ -72,6 +73,11 @@ pub enum Action {
 }
 
 impl Action {
+    /// Whether it reboots its host.
+    pub const fn reboots(&self) -> bool {
+        matches!(self, Action::Run(RunCommand { reboot: Some(_), .. }))
+    }
+
     /// Whether it only saves a later step work. Nobody notices it, and it may be broken off at any moment.
     pub const fn is_copy_ahead(&self) -> bool {
         matches!(self, Action::CopyFiles(CopyFiles { ahead: true, .. }))
@@ -108,6 +114,9 @@ pub struct StageRelease {
     /// Paths in it that each member has for itself; they are not compared.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub own: Vec<String>,
+    /// A release of another kind than directories; `tree` is then its digest.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub release: Option<Box<Release>>,
 }
 
 /// See [`Action::SwitchRelease`].
@@ -119,6 +128,9 @@ pub struct SwitchRelease {
     pub directory: String,
     /// The release.
     pub version: Version,
+    /// A release of another kind than directories, which has no link.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub release: Option<Box<Release>>,
 }
 
 /// One member's server in one balancer.
@@ -181,6 +193,13 @@ pub enum ServiceSpec {
     },
     /// Windows keeps it, and its own tools work it.
     Windows(WindowsService),
+    /// Services and timers of systemd.
+    Systemd {
+        /// Their full names, in the order in which they start.
+        units: Vec<String>,
+        /// How long a stop or a start may take, and a timer's running job.
+        wait: Millis,
+    },
 }
 
 /// What Windows keeps of an application: sites and pools of its web server, and services. At least one of them.
@@ -229,6 +248,15 @@ pub struct CommandSpec {
     pub on_agent_loss: OnAgentLoss,
 }
 
+impl CommandSpec {
+    /// A program with arguments and nothing else.
+    pub fn plain(argv: Vec<String>, timeout: Millis) -> Self {
+        let (env, dir, restart, busy) = Default::default();
+        let on_agent_loss = OnAgentLoss::Kill;
+        Self { argv, env, dir, shell: false, timeout, success: vec![0], restart, busy, on_agent_loss }
+    }
+}
+
 /// What the step-runner does when the agent that started it is gone.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
@@ -267,6 +295,9 @@ pub struct UpgradeDatabase {
     /// What a person does while the command waits for it, line by line; empty: nobody needs to.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub by_hand: Vec<String>,
+    /// The release that the migrating node installs first, because the tool is part of it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub installs: Option<Box<Release>>,
 }
 
 /// When a command that would go on serving has done its work: it is ended then.
@@ -309,6 +340,17 @@ pub enum CredentialDelivery {
     FileTemplate {
         /// The template on the holder's disk, with `{credential.user}` and `{credential.password}`.
         template: String,
+    },
+    /// In the application's own configuration: the tool runs like its unit, and sees the temporary login in place of the application's.
+    Application {
+        /// The unit whose user, directory and environment the tool gets; empty: none.
+        unit: String,
+        /// Another user than the unit's; empty: the same.
+        user: String,
+        /// Configuration files that hold the login.
+        files: Vec<String>,
+        /// Further variables, with `{credential.*}` placeholders.
+        variables: BTreeMap<String, String>,
     },
 }
 
@@ -358,6 +400,9 @@ pub struct RunCommand {
     /// For a command that would go on serving.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub until: Option<Until>,
+    /// The command reboots the host, and the step is done when it is back. These voters must keep a majority meanwhile.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reboot: Option<Vec<MemberName>>,
 }
 
 impl RunCommand {

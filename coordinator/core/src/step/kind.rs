@@ -4,9 +4,8 @@ use super::{
     Action,
     limits::{HOUR, MINUTE, of},
     precondition::{
-        HostCondition::Link,
-        Precondition::{self, Balancer, Database, Host, OnlyMembersWrite, PoolerReset},
-        command, directory, health_check, migration, service, setting,
+        Precondition::{self, Balancer, Database, OnlyMembersWrite, PoolerReset},
+        command, directory, health_check, migration, service, setting, stage, switch,
     },
     properties::{AfterRecovery, Fencing, Performer, PlacedBy, Properties},
 };
@@ -66,13 +65,13 @@ kinds! {
         by: Member, placed_by: Profile, after_recovery: IfHostLost, fencing: Unseen, repeatable: true,
         // Copies and hashes some GiB over a slow disk.
         limits: of(5 * MINUTE, HOUR, 40_000),
-        needs: directory(if step.source.is_empty() { &step.directory } else { &step.source }),
+        needs: stage(step),
     }
     SwitchRelease(step) = "switch-release" {
         by: Member, placed_by: Profile, after_recovery: IfHostLost, fencing: Unseen, repeatable: true,
         // One rename.
         limits: of(10, MINUTE, 100),
-        needs: [vec![Host(Link(step.link.clone()))], directory(&step.directory)].concat(),
+        needs: switch(step),
     }
     Drain(step) = "drain" {
         by: Server, placed_by: Profile, after_recovery: WhileInForce, fencing: Required, repeatable: true,

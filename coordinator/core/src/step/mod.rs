@@ -9,6 +9,7 @@ pub mod limits;
 mod precondition;
 mod probe;
 pub mod properties;
+pub mod release;
 mod value;
 
 pub use action::{Action, ActionKind};

@@ -1,9 +1,10 @@
 //! What must hold for a step to work. [`Action::preconditions`](super::Action::preconditions) says which step needs what.
 
 use super::action::{
-    Action, CommandSpec, CredentialDelivery, Probe, Prove, ServiceAction, ServiceSpec, Setting,
-    UpgradeDatabase,
+    Action, CommandSpec, CredentialDelivery, Probe, Prove, ServiceAction, ServiceSpec, Setting, StageRelease,
+    SwitchRelease, UpgradeDatabase,
 };
+use super::release::Release;
 use crate::{
     ids::{BalancerName, DatabaseName, SettingName},
     path::is_absolute,
@@ -47,6 +48,8 @@ pub enum HostCondition {
     LoginTemplate(String),
     /// One of these URLs or `HOST:PORT` leads to this host.
     OwnAddress(Vec<String>),
+    /// Nothing is known that would keep this release from being staged.
+    Release(Box<Release>),
 }
 
 impl HostCondition {
@@ -56,7 +59,7 @@ impl HostCondition {
             Self::Program(path) | Self::Directory(path) | Self::File(path) | Self::LoginTemplate(path) => {
                 Some(path)
             }
-            Self::Link(_) | Self::OwnAddress(_) => None,
+            Self::Link(_) | Self::OwnAddress(_) | Self::Release(_) => None,
         }
     }
 }
@@ -108,14 +111,20 @@ pub(super) fn service(step: &ServiceAction, starts: bool) -> Vec<Precondition> {
     let mut needs = match (&step.service, starts) {
         (ServiceSpec::Process { command: run, .. } | ServiceSpec::Command { start: run, .. }, true)
         | (ServiceSpec::Command { stop: run, .. }, false) => command(run),
-        (ServiceSpec::Process { .. }, false) | (ServiceSpec::Windows(_), _) => Vec::new(),
+        (ServiceSpec::Process { .. }, false) | (ServiceSpec::Windows(_) | ServiceSpec::Systemd { .. }, _) => {
+            Vec::new()
+        }
     };
     needs.push(Precondition::Application);
     needs
 }
 
 pub(super) fn migration(step: &UpgradeDatabase) -> Vec<Precondition> {
-    let mut needs = command(&step.command);
+    // The release brings the tool along.
+    let mut needs = if step.installs.is_some() { Vec::new() } else { command(&step.command) };
+    if let CredentialDelivery::Application { files, .. } = &step.credential {
+        needs.extend(files.iter().cloned().map(HostCondition::File).map(Precondition::Host));
+    }
     if let CredentialDelivery::FileTemplate { template } = &step.credential {
         let told_otherwise = step.command.env.values().any(|value| value.contains("{credential.password}"));
         let condition = if told_otherwise { HostCondition::File } else { HostCondition::LoginTemplate };
@@ -142,4 +151,21 @@ pub(super) fn health_check(step: &Prove) -> Vec<Precondition> {
 
 pub(super) fn setting(step: &Setting) -> Vec<Precondition> {
     [command(&step.write), vec![Precondition::Setting(step.name.clone())]].concat()
+}
+
+pub(super) fn stage(step: &StageRelease) -> Vec<Precondition> {
+    match &step.release {
+        Some(release) => vec![Precondition::Host(HostCondition::Release(release.clone()))],
+        None => directory(if step.source.is_empty() { &step.directory } else { &step.source }),
+    }
+}
+
+pub(super) fn switch(step: &SwitchRelease) -> Vec<Precondition> {
+    match step.release {
+        Some(_) => Vec::new(),
+        None => {
+            [vec![Precondition::Host(HostCondition::Link(step.link.clone()))], directory(&step.directory)]
+                .concat()
+        }
+    }
 }

@@ -59,7 +59,7 @@ const NEW_NAMES_FEATURE: u32 = 8;
 /// A site's own profile is stored as text, which every agent parses. A built-in one is stored by name.
 fn profile_feature(command: &Command) -> u32 {
     let Command::SetCluster { profile, spec, .. } = command else { return FEATURE_BASE };
-    if profile.is_empty() && crate::profile::is_successor(&spec.profile) {
+    if profile.is_empty() && crate::profile::is_new(&spec.profile) {
         return NEW_NAMES_FEATURE;
     }
     let new = crate::profile::read_profile("profile", profile).is_ok_and(|profile| profile.uses_new_names);

@@ -72,7 +72,7 @@ pub fn rollback_query(state: &State, rollout: &Rollout, member: &MemberName) -> 
     let own = Who::Member(member.clone());
     let keeps = |database: &DatabaseName| restores && rollout.keeper(database) == Some(member);
     let releases = steps.iter().filter_map(|step| match &step.action {
-        Action::SwitchRelease(switch) if step.who == own => Some(switch.directory.clone()),
+        Action::SwitchRelease(switch) if step.who == own => Some(switch),
         _ => None,
     });
     let files = rollout.plan.steps.iter().filter_map(|step| match &step.action {
@@ -89,7 +89,12 @@ pub fn rollback_query(state: &State, rollout: &Rollout, member: &MemberName) -> 
     let needed = !databases.is_empty() || rollout.plan.bound.members.contains_key(member);
     let outputs = if databases.is_empty() { BTreeMap::new() } else { rollout.outputs.clone() };
     (needed && !rollout.excluded.has(member)).then(|| RollbackQuery {
-        directories: releases.chain(files).collect(),
+        releases: releases.clone().filter_map(|switch| switch.release.as_deref().cloned()).collect(),
+        directories: releases
+            .filter(|switch| switch.release.is_none())
+            .map(|switch| switch.directory.clone())
+            .chain(files)
+            .collect(),
         databases,
         outputs,
     })

@@ -89,6 +89,7 @@ fn it_is_not_moved_past_a_command_of_the_profile() {
         parent: None,
         adopt: false,
         timings: None,
+        reboot: false,
     })
     .unwrap();
     assert_eq!(LockoutGaps::of(&plan), LockoutGaps { during_backup: true, before_switch: false });

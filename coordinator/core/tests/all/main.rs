@@ -24,6 +24,7 @@ mod fingerprint;
 mod four_eyes;
 mod guard;
 mod lint;
+mod linux;
 mod lockout;
 mod lost_closer;
 mod lost_witness;

@@ -222,6 +222,7 @@ fn on_ladder(from: &str, to: &str) -> Result<(Plan, PlanReport), Report> {
         parent: Some(&PlanHash("p".into())),
         adopt: false,
         timings: None,
+        reboot: false,
     })
 }
 

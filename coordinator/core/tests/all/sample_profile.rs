@@ -59,6 +59,7 @@ fn planned_for(
         parent: None,
         adopt: false,
         timings: None,
+        reboot: false,
     };
     plan(&input).map(|(plan, _)| plan)
 }
@@ -151,9 +152,7 @@ fn a_profile_that_lets_anybody_start_first_is_told_so() {
 /// The two files that operators of Keycloak get, as they are.
 #[test]
 fn keycloak_is_planned_by_its_samples() {
-    let mut catalog = ProfileCatalog::built_in();
-    let profile = include_str!("../../../../deploy/sample/keycloak-profile.toml");
-    catalog.add("keycloak-profile.toml", profile).unwrap_or_else(|report| panic!("{report}"));
+    let catalog = ProfileCatalog::built_in();
     let cluster = include_str!("../../../../deploy/sample/keycloak.toml");
     let plan = planned_for(&catalog, cluster, ("26.4.0", "26.4.0", "26.7.3"));
     let plan = plan.unwrap_or_else(|report| panic!("{report}"));

@@ -51,6 +51,7 @@ fn planned(cluster: &str, profile: &str) -> (Plan, PlanReport) {
         parent: None,
         adopt: false,
         timings: None,
+        reboot: false,
     };
     let (plan, report) = plan(&input).unwrap_or_else(|report| panic!("{report}"));
     assert_eq!(lint(&plan).errors(), 0, "{}", lint(&plan));

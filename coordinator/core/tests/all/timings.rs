@@ -78,6 +78,7 @@ fn planned_after(
         parent: None,
         adopt: false,
         timings,
+        reboot: false,
     })
 }
 

@@ -53,7 +53,13 @@ pub fn act(plan: &Plan, action: &Action, captured: Option<&str>) -> Vec<String> 
             vec!["# nothing to do: only Lockkeeper needs the temporary login".to_owned()]
         }
         Action::AdmitHolder(act) => database::admit(plan, &act.database),
-        Action::UpgradeDatabase(upgrade) => database::upgrade(plan, upgrade),
+        Action::UpgradeDatabase(upgrade) => {
+            let install = upgrade
+                .installs
+                .iter()
+                .flat_map(|new| release::task(&crate::release::Task::Switch(new.clone())));
+            install.chain(database::upgrade(plan, upgrade)).collect()
+        }
         Action::CloseGrant(_) => vec![
             "# nothing to do, unless the migrating node must still be locked out: a manual migration has no \
          temporary login"

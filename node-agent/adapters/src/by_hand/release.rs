@@ -1,9 +1,13 @@
 //! Release directories, the link that names the one in use, and files that all members share.
 
 use super::shell::word;
+use crate::release::Task;
 use lockkeeper_core::plan::action::{CleanUp, CopyFiles, StageRelease, SwitchRelease};
 
 pub fn stage(stage: &StageRelease) -> Vec<String> {
+    if let Some(release) = &stage.release {
+        return task(&Task::Stage(release.clone(), stage.tree.clone()));
+    }
     if stage.source.is_empty() {
         return vec![format!("ls {}   # staged by the operator: it must exist", word(&stage.directory))];
     }
@@ -33,6 +37,9 @@ pub fn remove(gone: &CleanUp) -> Vec<String> {
 
 /// The link is replaced by rename, so that it never is missing.
 pub fn switch(switch: &SwitchRelease, captured: Option<&str>) -> Vec<String> {
+    if let Some(release) = &switch.release {
+        return task(&Task::Switch(release.clone()));
+    }
     let target = captured.unwrap_or(&switch.directory);
     if target.is_empty() {
         return vec![format!("rm {}   # there was no link before", word(&switch.link))];
@@ -44,4 +51,9 @@ pub fn switch(switch: &SwitchRelease, captured: Option<&str>) -> Vec<String> {
         word(&switch.link),
         beside = word(&beside)
     )]
+}
+
+/// The program does it without an agent or a quorum.
+pub fn task(task: &Task) -> Vec<String> {
+    vec![task.argv("lockkeeper".as_ref()).iter().map(|part| word(part)).collect::<Vec<_>>().join(" ")]
 }

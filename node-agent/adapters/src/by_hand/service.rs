@@ -21,6 +21,7 @@ pub fn stop(plan: &Plan, action: &ServiceAction) -> Vec<String> {
             ]
         }
         ServiceSpec::Windows(service) => on_windows(parts(service), Part::stop),
+        ServiceSpec::Systemd { units, .. } => systemctl("stop", units),
     }
 }
 
@@ -47,6 +48,7 @@ pub fn start(plan: &Plan, action: &ServiceAction, captured: Option<&str>) -> Vec
             )]
         }
         ServiceSpec::Windows(service) => on_windows(parts(service).into_iter().rev().collect(), Part::start),
+        ServiceSpec::Systemd { units, .. } => systemctl("restart", units),
     }
 }
 
@@ -55,4 +57,9 @@ fn on_windows<'a>(parts: Vec<Part<'a>>, tell: impl Fn(&Part<'a>) -> Vec<String>)
     let word = |text: &String| if text.contains(' ') { format!("\"{text}\"") } else { text.clone() };
     let line = |argv: Vec<String>| argv.iter().map(word).collect::<Vec<_>>().join(" ");
     parts.iter().flat_map(|part| [line(tell(part)), line(part.look())]).collect()
+}
+
+fn systemctl(verb: &str, units: &[String]) -> Vec<String> {
+    let units = units.iter().map(|unit| shell::word(unit)).collect::<Vec<_>>().join(" ");
+    vec![format!("systemctl {verb} {units}"), format!("systemctl is-active {units}")]
 }

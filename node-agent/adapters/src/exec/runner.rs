@@ -54,12 +54,13 @@ enum Mode {
     Gate(PathBuf),
     Detach,
     Become,
+    Release(String),
 }
 
 /// What went wrong in a runner. It goes to the runner's standard error, which is a file in the spool.
 #[derive(Debug, thiserror::Error)]
 enum RunnerError {
-    #[error("usage: step-runner --spool DIR | --apart DIR | --detach | --become")]
+    #[error("usage: step-runner --spool DIR | --apart DIR | --release TASK | --detach | --become")]
     Usage,
     #[error("reading the job: {0}")]
     Job(String),
@@ -67,6 +68,8 @@ enum RunnerError {
     Spool(#[from] super::spool::SpoolError),
     #[error("{0}: {1}")]
     Io(&'static str, io::Error),
+    #[error("{0}")]
+    Release(io::Error),
 }
 
 /// The `step-runner` mode. `args` are those after the word `step-runner`. Ends 0 when a result or an application is
@@ -81,6 +84,7 @@ pub fn step_runner_main(args: impl IntoIterator<Item = OsString>) -> ExitCode {
         Ok(Mode::Gate(file)) => {
             crate::balancer::nginx::gate::main(&file).map_err(|e| RunnerError::Io("holding requests", e))
         }
+        Ok(Mode::Release(task)) => crate::release::Task::carry_out(&task).map_err(RunnerError::Release),
         Ok(Mode::Detach) => detach::detach().map_err(|e| RunnerError::Io("detaching the application", e)),
         Ok(Mode::Become) => {
             detach::become_application().map_err(|e| RunnerError::Io("executing the application", e))
@@ -105,6 +109,7 @@ fn mode(args: impl IntoIterator<Item = OsString>) -> Result<Mode, RunnerError> {
         ([Some("--spool"), _], Some(dir)) => Ok(Mode::Spool(PathBuf::from(dir))),
         ([Some("--apart"), _], Some(dir)) => Ok(Mode::Apart(PathBuf::from(dir))),
         ([Some("--gate"), _], Some(file)) => Ok(Mode::Gate(PathBuf::from(file))),
+        ([Some("--release"), Some(task)], _) => Ok(Mode::Release((*task).to_owned())),
         ([Some("--detach")], None) => Ok(Mode::Detach),
         ([Some("--become")], None) => Ok(Mode::Become),
         _ => Err(RunnerError::Usage),

@@ -34,6 +34,10 @@ pub async fn version(query: &VersionQuery) -> Result<String, Failure> {
                     .failure(format!("{link} points to {target}, which has no final path component"))
             })
         }
+        VersionQuery::Release(release) => {
+            let release = release.clone();
+            crate::system::blocking(move || crate::release::installed(&release)).await
+        }
         VersionQuery::Command(command) => {
             let result = direct::run(&Job::new(command, Vec::new())).await?;
             let what = command.argv.join(" ");
@@ -45,7 +49,7 @@ pub async fn version(query: &VersionQuery) -> Result<String, Failure> {
 
 fn line(text: &str, what: &str) -> Result<String, Failure> {
     match text.lines().next().map(decode::trimmed) {
-        Some(first) if !first.is_empty() => Ok(first.to_owned()),
+        Some(first) if !first.is_empty() => Ok(lockkeeper_core::step::release::version_in(first).to_owned()),
         Some(_) | None => Err(HostCode::Files.failure(format!("the first line of {what} is empty"))),
     }
 }

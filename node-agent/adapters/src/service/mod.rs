@@ -3,6 +3,7 @@
 
 pub mod command;
 pub mod process;
+pub mod systemd;
 pub mod windows;
 
 /// What a look at an application found.

@@ -2,6 +2,7 @@
 //! store of attempts, such as an agent that may not be the node it seems. Decides nothing.
 
 use super::{Settings, engines::serving_path};
+use crate::service::systemd;
 use crate::{
     clock,
     exec::{Job, direct, proc},
@@ -45,6 +46,7 @@ impl Beside {
                 }
             },
             ServiceSpec::Windows(service) => windows::state(service).await,
+            ServiceSpec::Systemd { units, .. } => systemd::state(units).await,
         }
     }
 
@@ -60,6 +62,7 @@ impl Beside {
                 result.judge_all(&stop.argv.join(" "), &stop).map(drop)
             }
             ServiceSpec::Windows(service) => windows::stop(service).await,
+            ServiceSpec::Systemd { units, wait } => systemd::stop(units, *wait).await.map(drop),
         }
     }
 

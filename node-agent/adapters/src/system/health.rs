@@ -54,10 +54,16 @@ impl SystemHost {
     /// What ends the health check after a start, whatever its probes say. `passed` are those, once they have passed.
     pub(super) async fn refutes_start(&self, work: &Work, passed: Option<&[Probe]>) -> Option<Failure> {
         let expected = work.expected.as_ref()?;
-        if let Ok(state @ ServiceState::Stopped { .. }) = self.state(work, &expected.service).await {
+        // systemd restarts a unit that has crashed, which is never seen as stopped.
+        let by_systemd = matches!(expected.service.service, ServiceSpec::Systemd { .. });
+        if let (Ok(state @ ServiceState::Stopped { .. }), _)
+        | (Ok(state @ ServiceState::Partly { .. }), true) =
+            (self.state(work, &expected.service).await, by_systemd)
+        {
             let log = match &expected.service.service {
                 ServiceSpec::Process { log, .. } | ServiceSpec::Command { log, .. } => log,
                 ServiceSpec::Windows(service) => &service.log,
+                ServiceSpec::Systemd { .. } => "in the journal",
             };
             let log = if log.is_empty() { String::new() } else { format!("; its log is {log}") };
             return Some(

@@ -17,14 +17,17 @@ mod health;
 mod health_url;
 mod hold;
 mod hold_watch;
+mod install;
 mod judge;
 mod login_file;
 mod looking;
 pub mod machine;
+mod migration;
 mod output;
 mod pooler;
 mod precondition;
 mod prove;
+mod reboot;
 mod release;
 mod rollback;
 mod run;
@@ -35,6 +38,7 @@ mod stay;
 mod timed;
 mod trial;
 mod twin;
+mod unit;
 mod untouched;
 mod upgrade;
 mod watch;
@@ -52,6 +56,7 @@ use lockkeeper_agent::{
     host::{Blocked, Done, FactsQuery, Failure, Host, HostFacts, Postcheck, Precheck, Unit, Work},
     isolation::Rules,
 };
+use lockkeeper_core::step::action::{StageRelease, SwitchRelease};
 use lockkeeper_core::{
     ids::MemberName,
     plan::{Action, StepValue, trial::TrialHistory},
@@ -151,7 +156,7 @@ fn reading_back(work: &Work, done: Done, value: &str) -> Done {
 }
 
 /// Runs blocking file work. It goes on when the caller stops waiting, which every such work must bear.
-async fn blocking<T: Send + 'static>(
+pub(crate) async fn blocking<T: Send + 'static>(
     work: impl FnOnce() -> Result<T, Failure> + Send + 'static,
 ) -> Result<T, Failure> {
     match tokio::task::spawn_blocking(work).await {
@@ -170,6 +175,11 @@ impl Host for SystemHost {
             return refused;
         }
         let seen = match &work.action {
+            Action::StageRelease(StageRelease { release: Some(_), .. })
+            | Action::SwitchRelease(SwitchRelease { release: Some(_), .. }) => {
+                looked(self.look_installed(work))
+            }
+            Action::Run(_) if work.action.reboots() => looked(self.look_rebooted(work).await),
             Action::StageRelease(step) => looked(release::look_staged(step).await),
             Action::SwitchRelease(step) => looked(release::look_switched(work, step)),
             Action::Drain(server) => balancer::looked(balancer::look_drained(work, server).await),
@@ -219,6 +229,13 @@ impl Host for SystemHost {
         self.mark_effect(work).await?;
         let attempt = self.attempt(work);
         match &work.action {
+            Action::StageRelease(StageRelease { release: Some(release), tree, .. }) => {
+                self.install(work, install::staging(work, release, tree), started).await
+            }
+            Action::SwitchRelease(SwitchRelease { release: Some(release), .. }) => {
+                self.install(work, crate::release::Task::Switch(release.clone()), started).await
+            }
+            Action::Run(step) if work.action.reboots() => self.reboot(work, &step.command).await,
             Action::StageRelease(step) => attempt.noting(release::stage(step)).await,
             Action::SwitchRelease(step) => attempt.noting(release::switch(work, step)).await,
             Action::Drain(server) => attempt.noting(balancer::drain(work, server)).await,
@@ -275,6 +292,7 @@ impl Host for SystemHost {
                     Action::ChangeSetting(step) | Action::RestoreSetting(step) => {
                         self.ended(work, &step.write, &result)
                     }
+                    Action::StageRelease(_) | Action::SwitchRelease(_) => install::ended(work, &result),
                     Action::Run(step) => self.ended(work, &step.command, &result),
                     _ => Err(HostCode::SpoolDamaged.failure(format!(
                         "{} never runs in a unit, but one was recorded",
@@ -309,6 +327,15 @@ impl Host for SystemHost {
 
     async fn postcheck(&self, work: &Work) -> Postcheck {
         match &work.action {
+            Action::StageRelease(StageRelease { release: Some(release), tree, .. }) => {
+                proven(self.prove_fetched(work, release, tree))
+            }
+            Action::SwitchRelease(SwitchRelease { release: Some(release), .. }) => {
+                proven(self.prove_installed(work, release).await)
+            }
+            Action::Run(_) if work.action.reboots() => {
+                Postcheck::NotYet("the host has not rebooted yet".to_owned())
+            }
             Action::StageRelease(step) => proven(self.prove_staged(work, step).await),
             Action::SwitchRelease(step) => proven(self.prove_switched(work, step)),
             Action::Drain(server) => proven(self.prove_drained(work, server).await),

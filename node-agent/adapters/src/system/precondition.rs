@@ -26,6 +26,8 @@ fn evaluate(condition: &HostCondition) -> Result<String, Failure> {
         HostCondition::Link(path) => {
             switch::target(Path::new(path)).map(|_| format!("{path} can be switched"))
         }
+        HostCondition::Release(release) => crate::release::check(release)
+            .map(|()| format!("nothing is known against staging {}", release.version)),
         HostCondition::LoginTemplate(path) => login_file::try_out(path),
         HostCondition::OwnAddress(addresses) => {
             let mut resolved =
@@ -53,6 +55,7 @@ pub(super) fn proof(need: Requirement) -> Proof {
         HostCondition::Link(_) => "link",
         HostCondition::LoginTemplate(_) => "template",
         HostCondition::OwnAddress(_) => "address",
+        HostCondition::Release(_) => "release",
     };
     super::facts::proof(&need.subject, &format!("{what} of {}", need.step), evaluate(&need.condition))
 }

@@ -18,6 +18,11 @@ impl SystemHost {
         let mut facts = RollbackFacts::default();
         let gone = query.directories.iter().filter(|directory| !Path::new(directory).is_dir());
         facts.problems.extend(gone.map(|directory| format!("{directory} is gone")));
+        for release in query.releases.iter().cloned() {
+            facts.problems.extend(
+                blocking(move || crate::release::kept(&release)).await.err().map(|failure| failure.text),
+            );
+        }
         let engines = self.engines.for_one_look();
         for (name, spec) in &query.databases {
             let usable = async {

@@ -1,6 +1,7 @@
 //! StopService and StartService as steps, for every kind of service.
 
 use super::{SystemHost, reading_back, stay::FirstStart};
+use crate::service::systemd;
 use crate::{
     HostCode,
     exec::{End, Job, RunResult, end::Ended, spool::write_json, unit::Known},
@@ -84,6 +85,7 @@ impl SystemHost {
                 command::state(&Job::new(&self.filled(work, status)?, Vec::new())).await
             }
             ServiceSpec::Windows(service) => windows::state(service).await,
+            ServiceSpec::Systemd { units, .. } => systemd::state(units).await,
         })
     }
 
@@ -151,6 +153,7 @@ impl SystemHost {
                 }
                 self.judge_service(work, action, &result).await
             }
+            ServiceSpec::Systemd { units, wait } => systemd::stop(units, *wait).await,
             ServiceSpec::Windows(service) => windows::stop(service).await.map(|()| String::new()),
         }
     }
@@ -240,7 +243,11 @@ impl SystemHost {
             }
             // Its host was booted meanwhile, and systemd tries again and again what the boot guard refuses.
             ServiceState::Partly { .. }
-                if !stays_stopped && matches!(action.service, ServiceSpec::Command { .. }) =>
+                if !stays_stopped
+                    && matches!(
+                        action.service,
+                        ServiceSpec::Command { .. } | ServiceSpec::Systemd { .. }
+                    ) =>
             {
                 self.note_stopped(work, &action.service)?;
                 Precheck::Ready { captured: STOPPED.to_owned() }
@@ -253,7 +260,10 @@ impl SystemHost {
                         RUNNING,
                     )),
                     None => Precheck::Mismatch { expected: STOPPED.to_owned(), found: evidence },
-                    Some(_) if self.is_superseded(work, action)? => {
+                    Some(_)
+                        if self.is_superseded(work, action)?
+                            || matches!(action.service, ServiceSpec::Systemd { .. }) =>
+                    {
                         Precheck::Ready { captured: RUNNING.to_owned() }
                     }
                     Some(found) => Precheck::Mismatch {
@@ -302,6 +312,7 @@ impl SystemHost {
                 let result = self.units.run(&attempt.name, job, started).await?;
                 return self.judge_service(work, action, &result).await;
             }
+            ServiceSpec::Systemd { units, wait } => systemd::start(units, *wait).await?,
             ServiceSpec::Windows(service) => {
                 self.mark_log(&service.log)?;
                 windows::start(service).await?;
@@ -345,7 +356,7 @@ impl SystemHost {
             }
             (
                 ServiceState::Running { evidence, .. },
-                ServiceSpec::Command { .. } | ServiceSpec::Windows(_),
+                ServiceSpec::Command { .. } | ServiceSpec::Windows(_) | ServiceSpec::Systemd { .. },
             ) => Postcheck::Proven(reading_back(work, attempt.done(evidence)?, RUNNING)),
             (
                 state @ (ServiceState::Stopped { .. } | ServiceState::Partly { .. }),
@@ -356,6 +367,12 @@ impl SystemHost {
                     HostCode::ServiceNotStarted.failure(format!("it started, but is {state}{log}")),
                 )
             }
+            (
+                state @ (ServiceState::Stopped { .. } | ServiceState::Partly { .. }),
+                ServiceSpec::Systemd { .. },
+            ) => Postcheck::Refuted(
+                HostCode::ServiceNotStarted.failure(format!("it did not stay up: {state}; see journalctl")),
+            ),
             // A status command may need a moment to see what the start command made.
             (
                 state @ (ServiceState::Stopped { .. } | ServiceState::Partly { .. }),

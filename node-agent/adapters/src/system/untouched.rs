@@ -40,6 +40,11 @@ impl SystemHost {
         Ok(self.found()? == Some(Found { rollout: work.rollout, untouched: true }))
     }
 
+    /// Without a boot guard the boot has started it, as the same version.
+    pub(super) fn note_rebooted(&self, work: &Work) -> Result<(), SpoolError> {
+        write_json(&self.of_service(FOUND), &Found { rollout: work.rollout, untouched: true })
+    }
+
     fn found(&self) -> Result<Option<Found>, SpoolError> {
         read_json(&self.of_service(FOUND))
     }

@@ -116,6 +116,13 @@ impl SystemHost {
             self.note_stay(work, until, self.credential_file(work))?;
         }
         let job = tool_job(step, command, values, &work.me, &self.credential_file(work))?;
+        let place = super::migration::Place {
+            program: &self.settings.program,
+            targets: &work.targets,
+            scratch: attempt.file("login"),
+            image: None,
+        };
+        let job = place.prepared(step, job).await?;
         attempt.noting(self.watched(work, step, self.units.run(&attempt.name, job, started))).await
     }
 
@@ -292,7 +299,9 @@ pub(super) fn add_login(values: &mut Values, held: BTreeMap<String, SecretString
 pub(super) fn credential_name(step: &UpgradeDatabase) -> String {
     let ending = match &step.credential {
         CredentialDelivery::FileTemplate { template } => template_ending(template),
-        CredentialDelivery::None | CredentialDelivery::Environment { .. } => None,
+        CredentialDelivery::None
+        | CredentialDelivery::Environment { .. }
+        | CredentialDelivery::Application { .. } => None,
     };
     ending.map_or_else(|| CREDENTIAL.to_owned(), |ending| format!("{CREDENTIAL}.{ending}"))
 }
@@ -310,6 +319,18 @@ pub(super) fn tool_job(
     match &step.credential {
         CredentialDelivery::None => {}
         CredentialDelivery::Environment { variables } => command.env.extend(variables.clone()),
+        CredentialDelivery::Application { variables, .. } => {
+            command.env.extend(variables.clone());
+            let login = crate::release::Migration::LOGIN
+                .into_iter()
+                .zip(["{credential.user}", "{credential.password}"]);
+            // SQLite has no logins.
+            command.env.extend(
+                login
+                    .filter(|(_, slot)| values.private(slot).is_ok())
+                    .map(|(name, slot)| (name.to_owned(), slot.to_owned())),
+            );
+        }
         CredentialDelivery::FileTemplate { template } => {
             write_credential(credential, &login_file::filled(template, &values)?)?;
             values.plain("credential.file", credential.display().to_string());

@@ -41,6 +41,7 @@ async fn staged() -> (TempDir, SystemHost, PathBuf, Work) {
         version: version(),
         tree: String::new(),
         own: Vec::new(),
+        release: None,
     };
     carry_out(&host, &work(Action::StageRelease(stage))).await.unwrap();
     // It was in use, and has grown.

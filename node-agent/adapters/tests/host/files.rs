@@ -117,6 +117,7 @@ fn step(source: &Path, target: &Path, tree: &str) -> StageRelease {
         version: Version::new("2.0").unwrap(),
         tree: tree.to_owned(),
         own: Vec::new(),
+        release: None,
     }
 }
 
@@ -300,6 +301,7 @@ async fn switching_captures_the_old_target_and_gives_it_back() {
         link: link.display().to_string(),
         directory: new.clone(),
         version: Version::new("2.0").unwrap(),
+        release: None,
     };
     let forward = work(Action::SwitchRelease(switch.clone()));
     assert_eq!(host.precheck(&forward).await, Precheck::Ready { captured: "1.0".into() });
@@ -339,6 +341,7 @@ async fn a_release_that_was_changed_out_of_use_is_told_on_the_way_back() {
             link: link.display().to_string(),
             directory: root.path().join("opt").join(version).display().to_string(),
             version: Version::new(version).unwrap(),
+            release: None,
         };
         let captured = (version == "1.0").then(|| "1.0".to_owned());
         Work { step: lockkeeper_core::ids::StepId(step), captured, ..work(Action::SwitchRelease(switch)) }

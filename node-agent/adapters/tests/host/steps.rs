@@ -28,7 +28,12 @@ fn with(root: &Path, text: &str) -> CommandSpec {
 
 fn run(root: &Path, text: &str, done: Option<&str>) -> Action {
     let done = done.map(|text| Probe::Command { command: with(root, text), contains: String::new() });
-    Action::Run(RunCommand { command: with(root, text), done: done.into_iter().collect(), until: None })
+    Action::Run(RunCommand {
+        command: with(root, text),
+        done: done.into_iter().collect(),
+        until: None,
+        reboot: None,
+    })
 }
 
 #[tokio::test]
@@ -102,6 +107,7 @@ async fn an_application_is_stopped_once_it_has_done_its_work() {
         command: with(root.path(), text),
         done: Vec::new(),
         until: until(root.path(), "test -e $D/up", "app.log"),
+        reboot: None,
     };
     let first = work(Action::Run(step(serve)));
     carry_out(&host, &first).await.unwrap();
@@ -140,7 +146,12 @@ async fn what_a_person_has_to_do_is_waited_for() {
 async fn a_placeholder_nobody_fills_starts_nothing() {
     let root = tempfile::tempdir().unwrap();
     let host = host(root.path());
-    let mut step = RunCommand { command: with(root.path(), "touch $D/ran"), done: Vec::new(), until: None };
+    let mut step = RunCommand {
+        command: with(root.path(), "touch $D/ran"),
+        done: Vec::new(),
+        until: None,
+        reboot: None,
+    };
     step.command.env.insert("URL".into(), "sqlite:{database.main.path}?t={token}".into());
     let mut work = work(Action::Run(step));
     assert_eq!(host.perform(&work, &|_| {}).await.unwrap_err().code, "LK5403");
@@ -205,7 +216,7 @@ async fn a_step_does_not_begin_until_its_preconditions_hold() {
     let (host, tool, dir) = (host(root.path()), root.path().join("tool"), root.path().join("dir"));
     let mut command = super::support::command(&[tool.to_str().unwrap()]);
     command.dir = dir.display().to_string();
-    let step = work(Action::Run(RunCommand { command, done: Vec::new(), until: None }));
+    let step = work(Action::Run(RunCommand { command, done: Vec::new(), until: None, reboot: None }));
     let refusal = async || match host.precheck(&step).await {
         Precheck::Refused(failure) => failure.code,
         other => panic!("{other:?}"),

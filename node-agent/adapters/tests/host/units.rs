@@ -350,7 +350,7 @@ async fn a_dropped_call_neither_ends_nor_doubles_it() {
     let host = host(bed.root.path());
     let mut spec = script("echo ran >> $D/ran; while [ ! -e $D/go ]; do sleep 0.02; done");
     spec.env.insert("D".into(), bed.root.path().display().to_string());
-    let work = work(Action::Run(RunCommand { command: spec, done: Vec::new(), until: None }));
+    let work = work(Action::Run(RunCommand { command: spec, done: Vec::new(), until: None, reboot: None }));
     cut_off(&host, &work, &bed.path("ran")).await;
     let Precheck::Running(unit) = host.precheck(&work).await else { panic!("it runs") };
     fs::write(bed.path("go"), "").unwrap();

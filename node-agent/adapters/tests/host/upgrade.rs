@@ -128,8 +128,16 @@ impl Bed {
         let schema = SchemaJudge { query: SCHEMA.into(), before: "1".into(), after: "2".into() };
         let database = main_database();
         let by_hand = Vec::new();
-        let step =
-            UpgradeDatabase { database, command, credential, schema, resumes: false, until: None, by_hand };
+        let step = UpgradeDatabase {
+            database,
+            command,
+            credential,
+            schema,
+            resumes: false,
+            until: None,
+            by_hand,
+            installs: None,
+        };
         self.work(6, 20, Action::UpgradeDatabase(step))
     }
 

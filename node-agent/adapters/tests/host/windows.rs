@@ -165,7 +165,7 @@ async fn an_installer_is_tried_again_and_the_restart_it_asks_for_is_seen() {
     let root = tempfile::tempdir().unwrap();
     let host = host(root.path());
     server(root.path());
-    let run = |command, done| Action::Run(RunCommand { command, done, until: None });
+    let run = |command, done| Action::Run(RunCommand { command, done, until: None, reboot: None });
     let arguments = ["/i", "C:\\staged\\app.msi", "/qn", "/norestart", "/l*v", "C:\\logs\\app.log"];
     let installer = told(root.path(), "msiexec", &arguments);
     let installer = CommandSpec { restart: vec![3010, 1641], busy: vec![1618], ..installer };

@@ -205,6 +205,10 @@ pub fn upgrade(plan: &Plan, upgrade: &UpgradeDatabase) -> Vec<String> {
     if let CredentialDelivery::Environment { variables } = &upgrade.credential {
         command.env.extend(variables.clone());
     }
+    if let CredentialDelivery::Application { unit, variables, .. } = &upgrade.credential {
+        command.env.extend(variables.clone());
+        lines.push(format!("# run it with the user and environment of the application {unit}, and a login that is not locked out"));
+    }
     lines.push(shell::command(plan, &command));
     if upgrade.until.is_some() {
         lines.push("# it keeps serving: stop it (Ctrl-C) once it is up and its log is clean".to_owned());

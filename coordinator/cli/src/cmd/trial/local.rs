@@ -210,6 +210,7 @@ fn order(args: &Args, spec: DatabaseSpec, command: CommandSpec) -> Result<TrialO
             resumes: false,
             until: None,
             by_hand: Vec::new(),
+            installs: None,
         }],
         setup: TrialSetup { local: true, start, ..TrialSetup::default() },
         most_active: args.options.stop_if_load,

@@ -253,7 +253,12 @@ fn balancers(document: &Document<'_>, draft: &Draft) {
     // A server that could not be read may be that of a member.
     if !draft.balancers.is_empty() && !draft.balancers.values().any(|balancer| balancer.missing) {
         for (name, agent) in &draft.members.all {
-            if !draft.balancers.values().any(|b| b.servers.iter().any(|(m, _, _)| m.name == *name)) {
+            let role = agent.spec.labels.get("role");
+            let has_own_units =
+                role.is_some_and(|role| draft.parameters.contains_key(&format!("service.roles.{role}")));
+            if !has_own_units
+                && !draft.balancers.values().any(|b| b.servers.iter().any(|(m, _, _)| m.name == *name))
+            {
                 document.at(
                     agent.name_at.clone(),
                     Fault::new(FaultCode::NotBalanced, format!("{name} is not behind any balancer"))

@@ -62,7 +62,8 @@ impl Expansion<'_> {
             let mut balancers = self.input.cluster.balancers.iter();
             return balancers
                 .find(|(_, spec)| spec.servers.contains_key(member))
-                .map(|(name, _)| OwedKey(format!("{name}/{member}")));
+                .map(|(name, _)| OwedKey(format!("{name}/{member}")))
+                .or_else(|| Some(OwedKey(format!("{member}/service"))));
         }
         // What stands beside a start prepares it, and is taken with it.
         let starts = frame.stage.steps.iter().any(|step| step.kind == ActionKind::StartService);

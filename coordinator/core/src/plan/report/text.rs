@@ -28,6 +28,8 @@ pub(super) fn text(report: &PlanReport, glyphs: Glyphs) -> String {
     let strategy = report.strategy.as_str();
     let hops = if report.clean_up {
         "clean-up".to_owned()
+    } else if report.reboot {
+        "reboot".to_owned()
     } else if report.hops == 0 {
         if report.adopts.is_empty() { "restart".to_owned() } else { "no version change".to_owned() }
     } else if report.hops == 1 {

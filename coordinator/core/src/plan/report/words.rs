@@ -1,5 +1,6 @@
 //! Steps in words.
 
+use crate::step::action::StageRelease;
 use crate::{
     ids::{MemberName, StepId},
     plan::{Action, Plan, Rehearsed, Step, Strategy, Target, action::Leftover},
@@ -20,6 +21,7 @@ fn does(plan: &Plan, step: &Step) -> String {
         acts => format!(", by hand: {}", acts.join("; ")),
     };
     match &step.action {
+        Action::StageRelease(StageRelease { release: Some(release), .. }) => release.staging(),
         Action::StageRelease(stage) if stage.source.is_empty() => match stage.own.join(", ").as_str() {
             "" => format!("verify the staged release {}", stage.version),
             own => format!("verify the staged release {}, except {own}", stage.version),
@@ -88,6 +90,7 @@ fn does(plan: &Plan, step: &Step) -> String {
         Action::Prove(prove) => {
             format!("by hand (verified afterwards): {}", wording::label(&prove.by_hand.join("; ")))
         }
+        Action::Run(_) if step.action.reboots() => "reboot, wait for the agent".to_owned(),
         Action::Run(run) => {
             let does = if run.only_looks() { "check with" } else { "run" };
             run.command.argv.first().map_or(does.to_owned(), |program| format!("{does} {program}"))

@@ -3,10 +3,12 @@
 //! Pure: nothing is tried here. Of a plan only that counts which the upgrade of its databases needs.
 
 mod blame;
+mod expect;
 mod history;
 mod report;
 mod setup;
 
+pub(super) use expect::expect;
 pub use history::{TRIALS_KEPT, TrialHistory};
 pub use report::{Outline, SchemaChange, StartState, TableOutline, TrialReport, changes};
 pub use setup::{TrialSetup, TrialStart};
@@ -283,7 +285,8 @@ pub fn order(
     }
     let stages = |step: &Step| match &step.action {
         Action::StageRelease(stage)
-            if step.who == Who::Member(member.clone()) && !stage.source.is_empty() =>
+            if step.who == Who::Member(member.clone())
+                && (!stage.source.is_empty() || stage.release.is_some()) =>
         {
             Some(stage.clone())
         }

@@ -25,6 +25,9 @@ pub struct TrialReport {
     pub notes: Vec<String>,
     /// The error lines of what failed.
     pub errors: Vec<String>,
+    /// The schema version before and after the migration.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub schema: Option<(String, String)>,
 }
 
 /// See [`TrialReport::start`].

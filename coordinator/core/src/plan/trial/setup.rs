@@ -36,6 +36,9 @@ pub struct TrialSetup {
     /// Whether no plan stands behind the trial. Its migration may then use the application's own login.
     #[serde(skip)]
     pub local: bool,
+    /// The plan will expect the schema version that this trial reaches, even an unchanged one.
+    #[serde(default)]
+    pub finds_schema: bool,
 }
 
 /// The start of the new release on the migrated copy.
@@ -84,6 +87,7 @@ impl TrialSetup {
             omitted: omitted(before),
             start: Some(start),
             local: false,
+            finds_schema: false,
         }
     }
 }
@@ -109,7 +113,7 @@ fn start(steps: &[&Step]) -> Result<TrialStart, String> {
     }
     let log = match service {
         ServiceSpec::Process { log, .. } => log.clone(),
-        ServiceSpec::Command { .. } | ServiceSpec::Windows(_) => String::new(),
+        ServiceSpec::Command { .. } | ServiceSpec::Windows(_) | ServiceSpec::Systemd { .. } => String::new(),
     };
     let until = Until {
         probes,
@@ -126,7 +130,8 @@ fn switches(steps: &[&Step]) -> Vec<SwitchRelease> {
     steps
         .iter()
         .filter_map(|step| match &step.action {
-            Action::SwitchRelease(switch) => Some(switch.clone()),
+            // Other kinds of release are installed with the migration.
+            Action::SwitchRelease(switch) if switch.release.is_none() => Some(switch.clone()),
             _ => None,
         })
         .collect()

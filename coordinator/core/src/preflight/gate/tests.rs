@@ -64,6 +64,7 @@ fn planned(text: &str) -> (Plan, ClusterSpec) {
         parent: None,
         adopt: false,
         timings: None,
+        reboot: false,
     };
     (crate::plan::plan(&input).unwrap().0, spec)
 }

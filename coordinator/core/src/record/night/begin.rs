@@ -121,6 +121,7 @@ fn config(plan: &Plan, at: LogTime) -> Config {
             balancers: plan.targets.balancers.clone(),
             databases: plan.targets.databases.clone(),
             parameters: BTreeMap::new(),
+            reboot: None,
         },
         at,
     }

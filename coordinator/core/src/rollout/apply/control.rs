@@ -4,7 +4,7 @@ use super::{At, active, active_is, contradiction, grant, is_shutting, outcome, t
 use crate::{
     identity::Right,
     ids::{RolloutId, StepId},
-    plan::{Action, Direction, Step},
+    plan::{Action, Direction, Step, Target},
     rollout::{
         command::{BlockedReport, HaltCause, Verdict},
         rejection::Rejection,
@@ -53,7 +53,10 @@ pub(super) fn abort(state: &mut State, at: &At<'_>, reason: &str) -> Result<(), 
             .as_ref()
             .or(step.settles.as_ref())
             .is_some_and(|k| rollout.owed.get(k).is_some_and(|o| o.state.is_open()));
-        if !needed && let Some(record) = rollout.steps.get_mut(&step.id) {
+        if !needed
+            && !is_worker_under_way(rollout, step)
+            && let Some(record) = rollout.steps.get_mut(&step.id)
+        {
             record.phase = StepPhase::NotNeeded;
         }
     }
@@ -222,4 +225,13 @@ pub(in crate::rollout) fn failed_steps(rollout: &Rollout) -> impl Iterator<Item 
             || rollout.step(*id).is_some_and(|s| matches!(s.action, Action::CloseGrant(_)));
         (failed && matters).then_some(*id)
     })
+}
+
+/// A worker has no place in a balancer that would be open until its health check has passed.
+fn is_worker_under_way(rollout: &Rollout, undo: &Step) -> bool {
+    let mut pass =
+        rollout.plan.steps.iter().filter(|step| step.serial.is_some() && step.target == undo.target);
+    matches!(&undo.target, Target::Member(member) if rollout.plan.rolls_undrained(member))
+        && pass.clone().any(|step| rollout.is_done(step.id))
+        && pass.any(|step| !rollout.is_settled(step.id))
 }

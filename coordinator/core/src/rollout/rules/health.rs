@@ -52,7 +52,9 @@ pub(in crate::rollout) fn unconfirmed(rollout: &Rollout, facts: &Facts) -> Optio
 }
 
 pub(super) fn holds(sight: &Sight<'_>, step: &Step) -> Option<Wait> {
-    if step.action.kind() != ActionKind::Drain
+    let stops_worker = step.action.kind() == ActionKind::StopService
+        && about(step).is_some_and(|member| sight.rollout.plan.rolls_undrained(member));
+    if !(step.action.kind() == ActionKind::Drain || stops_worker)
         || about(step).is_some_and(|member| sight.rollout.excluded.has(member))
     {
         return None;

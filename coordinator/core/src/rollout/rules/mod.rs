@@ -16,6 +16,7 @@ mod may_run;
 pub mod notice;
 mod order;
 pub(super) mod owed;
+mod quorum;
 pub(super) mod remedy;
 pub(super) mod serial;
 pub(super) mod standbys;
@@ -144,7 +145,8 @@ pub(super) struct Sight<'a> {
 type SightRule = fn(&Sight<'_>, &Step) -> Option<Wait>;
 
 /// What the log cannot tell, in the order in which people are told.
-const BY_SIGHT: &[SightRule] = &[facts::holds, floor::holds, window::holds, last_look::holds, health::holds];
+const BY_SIGHT: &[SightRule] =
+    &[facts::holds, floor::holds, quorum::holds, window::holds, last_look::holds, health::holds];
 
 impl<'a> Sight<'a> {
     pub fn of(rollout: &'a Rollout, facts: &'a Facts) -> Self {

@@ -79,7 +79,7 @@ fn describe(rollout: &Rollout, cause: &HaltCause) -> String {
 }
 
 /// Whether its agent was heard. That it counts as alive is too little: a new leader lets everybody count so for a while.
-fn is_back(rollout: &Rollout, facts: &Facts, member: &MemberName) -> bool {
+pub(super) fn is_back(rollout: &Rollout, facts: &Facts, member: &MemberName) -> bool {
     let seen = facts.members.get(member).and_then(|sight| sight.last_seen);
     *member == facts.me || seen.is_some_and(|seen| facts.now.since(seen) < rollout.plan.policy.lost_after)
 }

@@ -209,6 +209,7 @@ impl Group {
             parent,
             adopt: false,
             timings: None,
+            reboot: false,
         };
         match lockkeeper_core::plan::plan(&input) {
             Ok((plan, _)) => plan,

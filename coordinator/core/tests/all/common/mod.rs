@@ -123,5 +123,6 @@ fn plan_wished(
         parent: None,
         adopt,
         timings: None,
+        reboot: false,
     })
 }

@@ -1,11 +1,12 @@
 //! An upgrade that is tried by day: the live database is copied, and the vendor's tool upgrades the copy in a place where it reaches
 //! nothing else. One trial at a time, in the background; whoever looks at this host is told how far it is.
 
+mod image;
 mod local;
 mod run;
-mod unit;
 mod written;
 
+pub(super) use image::UnpackedImage;
 pub use local::LocalTrial;
 
 use super::{blocking, engines::Engines};
@@ -328,7 +329,10 @@ impl Tries {
             trial.bytes = copy.bytes();
         }
         begins(TrialPart::UpgradeDatabase);
-        match (run::Run { tries: self, order, database, copy: copy.as_ref() }).all().await {
+        match (run::Run { tries: self, order, database, copy: copy.as_ref(), image: Default::default() })
+            .all()
+            .await
+        {
             Err(failed) => Err(copy.lost().await.map_or(failed, |lost| open(lost.into()))),
             passed => passed,
         }

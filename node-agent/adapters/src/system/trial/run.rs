@@ -1,7 +1,8 @@
 //! What runs in the sandbox once the copy is there: the migration, then the new release. Each command finds the files that those
 //! before it have written.
 
-use super::{Tries, open, unit, written};
+use super::image::{self, UnpackedImage};
+use super::{Tries, open, written};
 use crate::{
     HostCode, clock,
     exec::{
@@ -17,7 +18,13 @@ use crate::{
     },
     template::Values,
 };
+use crate::{
+    exec::direct,
+    release::{self, Task},
+    system::{migration::Place, unit},
+};
 use lockkeeper_agent::host::Failure;
+use lockkeeper_core::step::release::{Release, ReleaseKind};
 use lockkeeper_core::{
     ids::{DatabaseName, MemberName},
     plan::{
@@ -53,6 +60,8 @@ pub(super) struct Run<'a> {
     pub order: &'a TrialOrder,
     pub database: &'a DatabaseName,
     pub copy: &'a dyn TrialCopy,
+    /// The files of the new image, once they are unpacked.
+    pub image: std::sync::OnceLock<UnpackedImage>,
 }
 
 /// The directory of one command. Its output is kept when this is dropped, also by a trial that is broken off.
@@ -94,7 +103,10 @@ impl Run<'_> {
     /// Answers what was seen of the schema.
     pub(super) async fn all(&self) -> Outcome<String> {
         self.report(|report| report.notes = self.copy.differences());
-        let sandbox = self.sandbox().await?;
+        let mut sandbox = self.sandbox().await?;
+        if let Some(release) = self.order.release.as_ref().and_then(|stage| stage.release.as_ref()) {
+            self.fetch(release, &mut sandbox).await?;
+        }
         let before = self.copy.outline().await;
         let mut catalog = None;
         if self.order.setup.local {
@@ -138,6 +150,7 @@ impl Run<'_> {
             Some(Err(why)) => self.not_started(why),
             None => {}
         }
+        self.accept_unchanged_schema()?;
         Ok(told.join("; "))
     }
 
@@ -167,8 +180,8 @@ impl Run<'_> {
         let (setup, mut servers) = (&self.order.setup, self.copy.servers());
         servers.extend(setup.settings.database_ports.iter().map(|port| ("127.0.0.1".to_owned(), *port)));
         let staged = match &self.order.release {
-            Some(release) => self.staged(release).await.map_err(open)?,
-            None => None,
+            Some(stage) if stage.release.is_none() => self.staged(stage).await.map_err(open)?,
+            _ => None,
         };
         Ok(Apart {
             servers,
@@ -193,6 +206,78 @@ impl Run<'_> {
         let step = StageRelease { directory, ..release.clone() };
         blocking(move || stage::stage(&step)).await?;
         Ok(Some((beside, at)))
+    }
+
+    /// Stages a release of another kind as the rollout would, which then finds it there.
+    async fn fetch(&self, new: &Release, sandbox: &mut Apart) -> Outcome<()> {
+        let job = Task::Stage(Box::new(new.clone()), String::new()).job(&self.tries.program);
+        let result = direct::run(&job).await.map_err(open)?;
+        append(
+            &self.tries.output(),
+            &format!(
+                "== staging\n{}\n",
+                transcript::masked(format!("{}{}", result.stdout, result.stderr).as_bytes())
+            ),
+        );
+        result.judge("staging", &[]).map_err(|failure| {
+            (TrialVerdict::Failed, HostCode::NotStaged.failure(transcript::masked(failure.text.as_bytes())))
+        })?;
+        self.report(|report| report.release = release::digest(new).unwrap_or_default());
+        match &new.kind {
+            // Not every kernel can rename a directory in the sandbox.
+            ReleaseKind::InPlace(tree) if Path::new(&tree.path).is_dir() => {
+                sandbox.copies.push((release::saved_tree(new), tree.path.clone().into()))
+            }
+            ReleaseKind::Image(spec) => {
+                let unpacked =
+                    UnpackedImage::unpack(spec, &new.version, self.tries.place.join("image")).await;
+                let unpacked = unpacked.map_err(|why| open(HostCode::NotApart.failure(why)))?;
+                sandbox
+                    .seen_at
+                    .push((self.image.get_or_init(|| unpacked).directory.clone(), image::ROOT.into()));
+                self.report(|report| {
+                    report.notes.push(format!(
+                        "the image ran without {}, so its network and limits were not tested",
+                        spec.engine
+                    ))
+                });
+            }
+            ReleaseKind::InPlace(_) | ReleaseKind::Deb(_) | ReleaseKind::Rpm(_) => {}
+        }
+        Ok(())
+    }
+
+    /// A release may bring no migration. That is believed only if nothing has changed and it runs.
+    fn accept_unchanged_schema(&self) -> Outcome<()> {
+        let has_query = self
+            .order
+            .upgrades
+            .iter()
+            .any(|step| step.database == *self.database && !step.schema.by_fingerprint());
+        let verdict = self.report(|report| match &report.schema {
+            Some((before, after)) if has_query && same(after, before) => {
+                if !report.changes.is_empty() {
+                    return Err((
+                        TrialVerdict::Failed,
+                        HostCode::CommandFailed.failure(format!(
+                            "the migration changed the copy, but schema.query still answers {before}"
+                        )),
+                    ));
+                }
+                if report.start != Some(StartState::Healthy) {
+                    return Err(open(
+                        HostCode::NotApart
+                            .failure("the migration changed nothing, and the new release was not started"),
+                    ));
+                }
+                report
+                    .notes
+                    .insert(0, "the migration changed nothing, so the upgrade will not run it".to_owned());
+                Ok(())
+            }
+            _ => Ok(()),
+        });
+        verdict.unwrap_or(Ok(()))
     }
 
     fn directory(&self, name: &str, title: &str) -> Outcome<CommandDir> {
@@ -242,6 +327,13 @@ impl Run<'_> {
         let dir = self.directory(&nth.to_string(), "migration")?;
         let job = job(step, self.copy, &dir.path, &self.tries.member)
             .map_err(|failure| (TrialVerdict::Failed, failure))?;
+        let place = Place {
+            program: &self.tries.program,
+            targets: &self.order.targets,
+            scratch: dir.path.join("login"),
+            image: self.image.get(),
+        };
+        let job = place.prepared(step, job).await.map_err(|failure| (TrialVerdict::Failed, failure))?;
         let result = self.run(sandbox.clone(), &dir, &job).await?;
         self.judged(&dir, self.migrated(step, without_output(result)).await)
     }
@@ -269,11 +361,15 @@ impl Run<'_> {
             }
         }
         let before = if step.schema.before.is_empty() { "unknown" } else { &step.schema.before };
+        let finds_schema = self.order.setup.finds_schema && step.schema.after.is_empty();
+        if finds_schema {
+            self.report(|report| report.schema = Some((step.schema.before.clone(), value.trim().to_owned())));
+        }
         let seen = format!("schema {before} -> {}", value.trim());
         match (judge(&step.schema, &value, true), &result.end) {
             (Judgement::Finished, End::Through(proof)) => Ok(format!("{seen}, and ready: {proof}")),
             (Judgement::Finished, _) => Ok(seen),
-            (Judgement::AsBefore, _) if same(&value, &step.schema.after) => Ok(seen),
+            (Judgement::AsBefore, _) if same(&value, &step.schema.after) || finds_schema => Ok(seen),
             (Judgement::AsBefore, _) => Err(HostCode::CommandFailed
                 .failure(format!("{tool} reported success, but schema.query still answers {before}"))),
             (Judgement::Touched, _) => Err(HostCode::CommandFailed.failure(format!(
@@ -308,14 +404,33 @@ impl Run<'_> {
                     self.run(Apart { services: Vec::new(), ..sandbox.clone() }, &dir, &stop).await;
                 job(command)
             }
+            (None, ServiceSpec::Systemd { units, .. }) => {
+                let name = units.iter().find(|unit| unit.ends_with(".service")).ok_or("it has no service")?;
+                match self.image.get() {
+                    Some(image) => {
+                        image
+                            .job(
+                                &unit::context(name, "").await?,
+                                "",
+                                Job::look(Vec::new(), start.within).until(Some(start.until.clone())),
+                            )
+                            .await
+                    }
+                    None => unit::read(name, &start.switches)
+                        .await
+                        .map_err(|why| format!("the unit {name} {why}")),
+                }
+            }
             (None, ServiceSpec::Windows(_)) => Err("it is a Windows service".to_owned()),
         }
     }
 
     async fn start(&self, sandbox: Apart, start: &TrialStart) -> Outcome<()> {
         let job = match self.start_job(&sandbox, start).await {
-            Ok(job) => Job { timeout: start.within, on_agent_loss: OnAgentLoss::Kill, ..job }
-                .until(Some(start.until.clone())),
+            Ok(job) => {
+                let until = job.until.clone().unwrap_or_else(|| start.until.clone());
+                Job { timeout: start.within, on_agent_loss: OnAgentLoss::Kill, ..job }.until(Some(until))
+            }
             Err(why) => {
                 self.not_started(&format!("{why}; name a command as trial.start"));
                 return Ok(());

@@ -1,4 +1,4 @@
-//! The command that systemd would start. No service manager can be reached from a sandbox, so its unit is read.
+//! What systemd would start, read from the unit: for a sandbox, which reaches no service manager, and for a migration.
 
 use crate::exec::{Job, direct};
 use lockkeeper_core::{
@@ -51,7 +51,7 @@ pub(super) async fn job(start: &CommandSpec, switches: &[SwitchRelease]) -> Opti
     })
 }
 
-async fn printed(argv: &[&str]) -> Result<String, String> {
+pub(super) async fn printed(argv: &[&str]) -> Result<String, String> {
     let result =
         direct::run(&Job::look(argv.iter().map(|word| (*word).to_owned()).collect(), ASK_WITHIN)).await;
     result
@@ -59,13 +59,45 @@ async fn printed(argv: &[&str]) -> Result<String, String> {
         .map_err(|failure| format!("cannot be read: {}", failure.text))
 }
 
-async fn read(name: &str, switches: &[SwitchRelease]) -> Result<Job, String> {
-    let mut unit = Unit::parse(name, &printed(&["systemctl", "cat", name]).await?);
+/// A unit, and the line of its user in the password file.
+async fn load(name: &str, user: &str) -> Result<(Unit, String), String> {
+    let mut text = if name.is_empty() { String::new() } else { printed(&["systemctl", "cat", name]).await? };
+    if !user.is_empty() {
+        text += &format!("\n[Service]\nUser={user}\nGroup=\n");
+    }
+    let mut unit = Unit::parse(name, &text);
     let account =
         printed(&["getent", "passwd", unit.values("User")?.last().map_or("root", String::as_str)]).await?;
     if let Some(groups) = unit.settings.get_mut("SupplementaryGroups") {
         groups.push(printed(&["id", "-Gn", account.split(':').next().unwrap_or_default()]).await?);
     }
+    Ok((unit, account))
+}
+
+/// How a unit's commands are run.
+#[derive(Default)]
+pub(super) struct Context {
+    pub env: BTreeMap<String, String>,
+    pub dir: String,
+    /// Stands before a command, to run it as the unit's user.
+    pub as_user: Vec<String>,
+    /// Its `ExecStart`; empty if that cannot be read.
+    pub start: Vec<String>,
+}
+
+/// The context of a unit, perhaps with another user.
+pub(super) async fn context(name: &str, user: &str) -> Result<Context, String> {
+    if name.is_empty() && user.is_empty() {
+        return Ok(Context::default());
+    }
+    let read = load(name, user)
+        .await
+        .and_then(|(unit, account)| unit.context(&account, |file| std::fs::read_to_string(file).ok()));
+    read.map_err(|why| format!("the unit {name} {why}"))
+}
+
+pub(super) async fn read(name: &str, switches: &[SwitchRelease]) -> Result<Job, String> {
+    let (unit, account) = load(name, "").await?;
     unit.job(&account, |file| {
         let switched = switches.iter().find_map(|switch| {
             Some(Path::new(&switch.directory).join(Path::new(file).strip_prefix(&switch.link).ok()?))
@@ -174,13 +206,7 @@ impl Unit {
         Ok(env)
     }
 
-    /// `account` is its user's line of `/etc/passwd`.
-    fn job(&self, account: &str, file: impl Fn(&str) -> Option<String>) -> Result<Job, String> {
-        if let Some(key) =
-            self.settings.keys().find(|key| NEED_SYSTEMD.iter().any(|word| key.starts_with(word)))
-        {
-            return Err(format!("has {key}"));
-        }
+    fn context(&self, account: &str, file: impl Fn(&str) -> Option<String>) -> Result<Context, String> {
         let [user, _, _, group, _, home, _] = account.split(':').collect::<Vec<_>>()[..] else {
             return Err("has an unknown user".to_owned());
         };
@@ -195,6 +221,26 @@ impl Unit {
         };
         let as_user =
             ["/usr/bin/setpriv".to_owned(), format!("--reuid={user}"), format!("--regid={group}"), groups];
+        let dir = self.values("WorkingDirectory")?.pop().unwrap_or_default();
+        let dir = match dir.trim_start_matches('-') {
+            "~" => home,
+            dir => dir,
+        }
+        .to_owned();
+        let start = self.values("ExecStart").and_then(|lines| {
+            expanded(words(lines.last().map_or("", |line| line.trim_start_matches(['-', '+', '!'])))?, &env)
+        });
+        Ok(Context { env, dir, as_user: as_user.into(), start: start.unwrap_or_default() })
+    }
+
+    /// `account` is its user's line of `/etc/passwd`.
+    fn job(&self, account: &str, file: impl Fn(&str) -> Option<String>) -> Result<Job, String> {
+        if let Some(key) =
+            self.settings.keys().find(|key| NEED_SYSTEMD.iter().any(|word| key.starts_with(word)))
+        {
+            return Err(format!("has {key}"));
+        }
+        let Context { env, dir, as_user, .. } = self.context(account, file)?;
         let prepared_by_root = self
             .values("PermissionsStartOnly")?
             .pop()
@@ -224,17 +270,12 @@ impl Unit {
         if !self.settings.contains_key("ExecStart") {
             return Err("has no ExecStart".to_owned());
         }
-        let dir = self.values("WorkingDirectory")?.pop().unwrap_or_default();
-        let dir = match dir.trim_start_matches('-') {
-            "~" => home,
-            dir => dir,
-        }
-        .to_owned();
+
         Ok(Job { env, dir, shell: true, ..Job::look(vec![script.join("\n")], ASK_WITHIN) })
     }
 }
 
-fn quoted(argv: &[String]) -> Result<String, String> {
+pub(super) fn quoted(argv: &[String]) -> Result<String, String> {
     shlex::try_join(argv.iter().map(String::as_str)).map_err(|error| error.to_string())
 }
 

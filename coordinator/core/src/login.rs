@@ -1,0 +1,291 @@
+//! Finds an application's database login in its configuration, and puts another in its place.
+//!
+//! Reads URLs, libpq's `user=… password=…`, and one setting a line as in environment, INI, properties, YAML and JSON files.
+
+use crate::{spec::Engine, step::endpoint};
+use percent_encoding::percent_decode_str;
+use std::{collections::BTreeMap, ops::Range};
+
+/// One login. Not `Debug`: it holds a password.
+#[derive(Clone, Default)]
+pub struct Login {
+    /// Where the configuration tells.
+    pub engine: Option<Engine>,
+    /// `HOST` or `HOST:PORT`; may be empty.
+    host: String,
+    port: Option<u16>,
+    /// May be empty.
+    pub database: String,
+    /// The account.
+    pub user: String,
+    /// Its password.
+    pub password: String,
+    user_at: Option<Range<usize>>,
+    password_at: Option<Range<usize>>,
+    /// Whether it is for a database, and not for a mail server, say.
+    is_database: bool,
+}
+
+impl Login {
+    /// The server, with the engine's usual port where none is named.
+    pub fn server(&self) -> (&str, u16) {
+        let (host, port) = endpoint(&self.host);
+        let named = self.host.ends_with(&format!(":{port}")).then_some(port);
+        let usual = if matches!(self.engine, Some(Engine::Mariadb | Engine::Mysql)) { 3306 } else { 5432 };
+        (if host.is_empty() { "localhost" } else { host }, named.or(self.port).unwrap_or(usual))
+    }
+
+    fn set(&mut self, key: &str, text: &str, at: Range<usize>) {
+        let value = text[at.clone()].to_owned();
+        match key {
+            // Whatever it refers to has the value.
+            _ if ["${", "<%", "environ", "getenv", "process.env"].iter().any(|word| value.contains(word)) => {
+            }
+            "username" | "user" => (self.user, self.user_at) = (value, Some(at)),
+            "password" | "passwd" | "pass" => (self.password, self.password_at) = (value, Some(at)),
+            "hostname" | "host" => self.host = value,
+            "port" => self.port = value.parse().ok(),
+            "dbname" | "database" => (self.database, self.is_database) = (value, true),
+            "name" | "db" => self.database = value,
+            _ => self.engine = self.engine.or(engine_in(&value)),
+        }
+    }
+
+    /// Takes what a connection string in `line` of `text` says; false if there is none.
+    fn connection_string(&mut self, text: &str, line: Range<usize>) -> bool {
+        let (words, begin) = (&text[line.clone()], line.start);
+        let until = |from: usize, ends: &[char]| {
+            from..from + text[from..line.end].find(ends).unwrap_or(line.end - from)
+        };
+        let url = words.match_indices("://").find_map(|(at, _)| {
+            let scheme = words[..at].rsplit(|c: char| !c.is_ascii_alphanumeric() && c != '+').next()?;
+            Some((engine_in(scheme)?, until(begin + at + 3, &[' ', '"', '\'', '?'])))
+        });
+        match &url {
+            Some((engine, rest)) => {
+                let (login, place) = text[rest.clone()].rsplit_once('@').unwrap_or(("", &text[rest.clone()]));
+                let (host, name) = place.split_once('/').unwrap_or((place, ""));
+                (self.engine, self.host, self.database) = (Some(*engine), host.to_owned(), decoded(name));
+                if let Some((user, password)) = login.split_once(':') {
+                    self.set("user", text, rest.start..rest.start + user.len());
+                    self.set("password", text, rest.start + user.len() + 1..rest.start + login.len());
+                    (self.user, self.password) = (decoded(user), decoded(password));
+                }
+            }
+            None if words.contains("dbname=") && words.contains("user=") => {
+                self.engine = Some(Engine::Postgres)
+            }
+            None => return false,
+        }
+        for key in ["user", "password", "host", "port", "dbname"] {
+            let before: &[char] = if url.is_some() { &['?', '&'] } else { &[' ', '=', '"', '\''] };
+            if let Some((at, found)) =
+                words.match_indices(&format!("{key}=")).find(|(at, _)| words[..*at].ends_with(before))
+            {
+                let from = begin + at + found.len();
+                let value = if text[from..].starts_with('\'') {
+                    until(from + 1, &['\''])
+                } else {
+                    until(from, &[' ', '&', '"', '\''])
+                };
+                self.set(key, text, value);
+            }
+        }
+        true
+    }
+
+    const fn is_whole(&self) -> bool {
+        self.user_at.is_some() && self.password_at.is_some()
+    }
+}
+
+/// Endings of keys; the longer of two comes first.
+const KEYS: [&str; 17] = [
+    "username",
+    "user",
+    "password",
+    "passwd",
+    "pass",
+    "hostname",
+    "host",
+    "port",
+    "database",
+    "name",
+    "db",
+    "adapter",
+    "engine",
+    "type",
+    "connection",
+    "url",
+    "uri",
+];
+
+fn decoded(text: &str) -> String {
+    percent_decode_str(text).decode_utf8_lossy().into_owned()
+}
+
+fn engine_in(text: &str) -> Option<Engine> {
+    let known = [
+        ("postg", Engine::Postgres),
+        ("pgsql", Engine::Postgres),
+        ("mariadb", Engine::Mariadb),
+        ("mysql", Engine::Mysql),
+    ];
+    known.into_iter().find(|(word, _)| text.contains(word)).map(|(_, engine)| engine)
+}
+
+/// The key of a line in small letters, and where its value stands without quotes or a comment.
+fn setting(line: &str) -> Option<(String, Range<usize>)> {
+    let (key, value) = line.split_once(['=', ':'])?;
+    let value = value.strip_prefix("> ").unwrap_or(value).trim_start();
+    let quote = value.chars().next().filter(|c| ['"', '\''].contains(c));
+    let (from, length) = match quote.and_then(|quote| value[1..].find(quote)) {
+        Some(length) => (line.len() - value.len() + 1, length),
+        None => (line.len() - value.len(), value.split(" #").next()?.trim_end().len()),
+    };
+    let key = key.trim().trim_start_matches("export ").trim_matches(['"', '\'', ']']);
+    Some((key.to_ascii_lowercase(), from..from + length))
+}
+
+/// The database logins in a text, in their order.
+pub fn find(text: &str) -> Vec<Login> {
+    let (mut found, mut groups) = (Vec::new(), BTreeMap::<(usize, String), Login>::new());
+    let (mut section, mut next) = ((0, String::new()), 0);
+    for whole in text.split_inclusive('\n') {
+        let (line, begin) = (whole.trim_end(), next);
+        next += whole.len();
+        if line.trim_start().starts_with(['#', ';', '/']) {
+            continue;
+        }
+        let mut alone = Login::default();
+        if alone.connection_string(text, begin..begin + line.len()) && alone.is_whole() {
+            found.push(alone);
+        } else if line.starts_with('[')
+            || line.ends_with(" {")
+            || line.contains(": &")
+            || (line.ends_with(':') && !line.contains('='))
+        {
+            section = (begin, line.to_ascii_lowercase());
+        } else if let Some((key, value)) = setting(line) {
+            let whole_key = matches!(key.as_str(), "dbname").then_some(("", "dbname"));
+            let Some((prefix, key)) =
+                whole_key.or_else(|| KEYS.iter().find_map(|end| Some((key.strip_suffix(end)?, *end))))
+            else {
+                continue;
+            };
+            let about = format!("{} {prefix}", section.1);
+            let has = |words: &[&str]| words.iter().any(|word| about.contains(word));
+            if has(&["mongo", "influx", "redis", "couch", "ldap", "smtp"]) {
+                continue;
+            }
+            let login = groups.entry((section.0, prefix.to_owned())).or_default();
+            login.is_database |= has(&["db", "database", "datasource", "sql", " pg"]);
+            login.engine = login.engine.or(engine_in(&about));
+            if !login.connection_string(text, begin..begin + line.len()) {
+                login.set(key, text, begin + value.start..begin + value.end);
+            }
+        }
+    }
+    found.extend(
+        groups
+            .into_values()
+            .filter(|login| login.is_whole() && (login.is_database || login.engine.is_some())),
+    );
+    found.sort_by_key(|login| login.user_at.as_ref().map(|at| at.start));
+    found
+}
+
+/// A login that takes the place of the application's. Neither part needs quoting.
+#[derive(Clone, Copy)]
+pub struct Substitute<'a> {
+    /// Logins that name another database stay.
+    pub database: &'a str,
+    /// The account.
+    pub user: &'a str,
+    /// Its password.
+    pub password: &'a str,
+}
+
+impl Substitute<'_> {
+    /// The text with this login; none if it has no login for the database.
+    pub fn in_text(&self, text: &str) -> Option<String> {
+        let logins = find(text)
+            .into_iter()
+            .filter(|login| login.database.is_empty() || login.database == self.database);
+        let places =
+            logins.flat_map(|login| [(login.user_at, self.user), (login.password_at, self.password)]);
+        let places: BTreeMap<_, _> =
+            places.filter_map(|(at, new)| at.map(|at| (at.start, (at.end, new)))).collect();
+        let (mut changed, mut copied) = (String::new(), 0);
+        for (start, (end, new)) in &places {
+            changed.extend([text.get(copied..*start)?, new]);
+            copied = *end;
+        }
+        (!places.is_empty()).then(|| changed + &text[copied..])
+    }
+
+    /// The variables that this login changes.
+    pub fn in_environment(&self, environment: &BTreeMap<String, String>) -> BTreeMap<String, String> {
+        let lines = environment
+            .iter()
+            .filter(|(_, value)| !value.contains(['\n', '\r']))
+            .map(|(name, value)| format!("{name}={value}\n"));
+        let text = self.in_text(&lines.collect::<String>()).unwrap_or_default();
+        let all = text
+            .lines()
+            .filter_map(|line| line.split_once('='))
+            .map(|(name, value)| (name.to_owned(), value.to_owned()));
+        all.filter(|(name, value)| environment.get(name) != Some(value)).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const TEMPORARY: Substitute<'_> = Substitute { database: "shop", user: "lk", password: "new" };
+
+    #[test]
+    fn the_login_is_found_and_replaced_in_each_format() {
+        for form in [
+            "STORE=postgresql+psycopg2://USR:PWD@db:6000/shop?sslmode=require\nCACHE=redis://a:b@c/0\n",
+            "url = \"jdbc:mariadb://db:6000/shop?user=USR&password=PWD\"\r\n",
+            "DATABASE_URL=user=USR password='PWD' host=db port=6000 dbname=shop\n",
+            "USER=é\nexport DB_HOST=db\nDB_PORT=6000\nDB_NAME=shop\nDB_USER=USR\nDB_PASS=\"PWD\"\nSMTP_USER=a\nSMTP_PASS=b",
+            "db=postgres\ndb-username=USR\n#db-password=old\ndb-password=PWD\ndb-url=jdbc:postgresql://db:6000/shop\n",
+            "[database]\nHOST = db:6000\nNAME = shop\nUSER = USR\nPASSWD = PWD\n[mailer]\nUSER = a\nPASSWD = b\n",
+            "production:\n  adapter: mysql2\n  database: shop\n  host: db\n  port: 6000\n  username: USR # x\n  password: 'PWD'\n\
+             test:\n  database: other\n  username: a\n  password: b\n",
+            "DATABASES = {\n 'default': {\n  'ENGINE': 'django.db.backends.postgresql',\n  'NAME': 'shop',\n  'USER': 'USR',\n  \
+             'PASSWORD': 'PWD',\n  'HOST': 'db',\n  'PORT': '6000',\n }\n}\n",
+        ] {
+            let with = |user, password| form.replace("USR", user).replace("PWD", password);
+            let text = with("app", "s3cr=t");
+            let login = find(&text).into_iter().next().unwrap_or_else(|| panic!("{form}"));
+            assert_eq!(
+                (login.server(), &*login.database, &*login.user, &*login.password),
+                (("db", 6000), "shop", "app", "s3cr=t"),
+                "{form}"
+            );
+            assert_eq!(TEMPORARY.in_text(&text), Some(with("lk", "new")));
+            for (end, _) in text.char_indices() {
+                let _must_not_panic = TEMPORARY.in_text(&text[..end]);
+            }
+        }
+    }
+
+    #[test]
+    fn other_logins_stay() {
+        for text in [
+            "A=postgres://a:b@db/other",
+            "ADMIN_USER=a\nADMIN_PASSWORD=b",
+            "url: postgres://${U}:${P}@db/shop",
+        ] {
+            assert_eq!(TEMPORARY.in_text(text), None, "{text}");
+        }
+        assert_eq!(
+            find("A=mysql://a:p%40ss@[::1]/shop").iter().map(|l| (l.server(), &*l.password)).next(),
+            Some((("::1", 3306), "p@ss"))
+        );
+    }
+}

@@ -1,0 +1,137 @@
+//! How a profile's releases are installed.
+
+use super::{
+    Profile, VersionQuery,
+    resolve::{Scope, Unfilled},
+    template::Template,
+};
+use crate::{
+    spec::ClusterSpec,
+    step::release::{Image, InPlace, Packages, Release, ReleaseKind},
+    version::Version,
+};
+
+/// The kind of a profile that names none.
+pub(super) const DIRECTORIES: &str = "directories";
+
+/// Where packages and the digests of images are kept.
+const STORE: &str = "/var/lib/lockkeeper-releases";
+
+/// Where releases lie on a member.
+#[derive(Debug, Clone, PartialEq)]
+pub struct ReleaseLayout {
+    /// The directory that holds the releases.
+    pub root: Template,
+    /// A release's name inside it; `{version}` is the release.
+    pub each: Template,
+    /// The link that names the release in use, beside the releases unless it is absolute.
+    pub link: Template,
+    /// Where new releases are copied from; empty: an operator staged them.
+    pub source: Template,
+    /// Paths in a release that each member has for itself; they are not compared.
+    pub own: Vec<Template>,
+    /// `directories`, `in-place`, `deb`, `rpm`, `podman` or `docker`.
+    pub kind: Template,
+    /// See [`InPlace::path`].
+    pub path: Template,
+    /// See [`InPlace::install`].
+    pub install: Vec<Template>,
+    /// See [`Packages::names`].
+    pub packages: Vec<Template>,
+    /// See [`Packages::migration`].
+    pub migration: Vec<Template>,
+    /// See [`Image::name`].
+    pub image: Template,
+    /// See [`Image::files`].
+    pub files: Vec<Template>,
+    /// See [`Image::variable`].
+    pub variable: Template,
+}
+
+impl Profile {
+    /// Whether this cluster's releases are directories behind a link.
+    pub fn has_release_directories(&self, spec: &ClusterSpec) -> bool {
+        Scope::new(self, spec).text(&self.release.kind).is_ok_and(|kind| kind == DIRECTORIES)
+    }
+}
+
+impl Scope<'_> {
+    /// The change to `version` on this member; none for directories behind a link.
+    pub(crate) fn release(
+        &self,
+        version: &Version,
+        replaces: &Version,
+    ) -> Result<Option<Box<Release>>, Unfilled> {
+        let layout = &self.profile.release;
+        let packages = || -> Result<Packages, Unfilled> {
+            Ok(Packages {
+                names: filled(self.list(&layout.packages)?, "release.packages")?
+                    .into_iter()
+                    .map(name)
+                    .collect::<Result<_, _>>()?,
+                source: self.text(&layout.source)?,
+                migration: self.list(&layout.migration)?,
+            })
+        };
+        let kind = match self.text(&layout.kind)?.as_str() {
+            DIRECTORIES => return Ok(None),
+            "in-place" => ReleaseKind::InPlace(InPlace {
+                path: absolute(self.text(&layout.path)?)?,
+                install: filled(self.list(&layout.install)?, "release.install")?,
+                version: match self.declared_version()? {
+                    Some(VersionQuery::File(file)) => vec!["cat".to_owned(), file],
+                    Some(VersionQuery::Command(command)) => command.argv,
+                    _ => return Err(Unfilled::Parameter("version.command".to_owned())),
+                },
+            }),
+            "deb" => ReleaseKind::Deb(packages()?),
+            "rpm" => ReleaseKind::Rpm(packages()?),
+            engine @ ("podman" | "docker") => ReleaseKind::Image(Image {
+                engine: engine.to_owned(),
+                name: untagged(self.text(&layout.image)?)?,
+                files: filled(self.list(&layout.files)?, "release.files")?
+                    .into_iter()
+                    .map(absolute)
+                    .collect::<Result<_, _>>()?,
+                variable: self.text(&layout.variable)?,
+            }),
+            other => {
+                return Err(Unfilled::NotA(
+                    other.to_owned(),
+                    "a kind of release: directories, in-place, deb, rpm, podman or docker",
+                ));
+            }
+        };
+        let store = match &kind {
+            // On the same file system, so that a switch is two renames.
+            ReleaseKind::InPlace(tree) => format!("{}.lockkeeper", tree.path),
+            _ => format!("{STORE}/{}", self.spec.cluster),
+        };
+        Ok(Some(Box::new(Release { kind, store, version: version.clone(), replaces: replaces.clone() })))
+    }
+}
+
+fn filled(list: Vec<String>, key: &str) -> Result<Vec<String>, Unfilled> {
+    if list.is_empty() { Err(Unfilled::Parameter(key.to_owned())) } else { Ok(list) }
+}
+
+fn absolute(path: String) -> Result<String, Unfilled> {
+    match path.trim_end_matches('/') {
+        bare if bare.starts_with('/') && !bare.ends_with('.') => Ok(bare.to_owned()),
+        _ => Err(Unfilled::NotA(path, "an absolute path")),
+    }
+}
+
+/// Neither an option nor a pattern to the programs that get it.
+fn name(text: String) -> Result<String, Unfilled> {
+    let plain = text.starts_with(|c: char| c.is_ascii_alphanumeric())
+        && text.chars().all(|c| c.is_ascii_alphanumeric() || "._-+:/".contains(c));
+    if plain { Ok(text) } else { Err(Unfilled::NotA(text, "the name of a package or image")) }
+}
+
+fn untagged(image: String) -> Result<String, Unfilled> {
+    if image.rsplit('/').next().is_some_and(|last| last.contains(':')) {
+        return Err(Unfilled::NotA(image, "an image without a tag"));
+    }
+    name(image)
+}

@@ -1,0 +1,65 @@
+//! Which systemd units a member has, by its role.
+
+use super::{
+    Profile,
+    model::ServiceTemplate,
+    resolve::{Scope, Unfilled},
+};
+use crate::{ids::MemberName, spec::ClusterSpec};
+
+/// `app` is `app.service`.
+fn full_name(name: &str) -> Result<String, Unfilled> {
+    let plain = name.starts_with(|c: char| c.is_ascii_alphanumeric())
+        && name.chars().all(|c| c.is_ascii_alphanumeric() || ":-_.\\@".contains(c));
+    match name.rsplit_once('.') {
+        _ if !plain => Err(Unfilled::NotA(name.to_owned(), "the name of a unit")),
+        Some((_, "service" | "timer" | "socket" | "path")) => Ok(name.to_owned()),
+        // A target is inactive whether or not its services have stopped.
+        Some((_, "target" | "mount" | "slice" | "scope")) => {
+            Err(Unfilled::NotA(name.to_owned(), "a service, timer, socket or path unit"))
+        }
+        _ => Ok(format!("{name}.service")),
+    }
+}
+
+impl Scope<'_> {
+    /// The unit that serves users; none unless systemd runs the application.
+    pub(crate) fn main_unit(&self) -> Option<String> {
+        let ServiceTemplate::Systemd { units, .. } = self.choose(&self.profile.service)? else { return None };
+        self.list(units).ok()?.iter().flat_map(|unit| full_name(unit)).find(|unit| unit.ends_with(".service"))
+    }
+
+    /// This member's units; none unless systemd runs the application.
+    pub(crate) fn units(&self) -> Result<Vec<String>, Unfilled> {
+        let Some(ServiceTemplate::Systemd { units, roles, .. }) = self.choose(&self.profile.service) else {
+            return Ok(Vec::new());
+        };
+        let (role, roles) = (self.member.and_then(|(_, spec)| spec.labels.get("role")), self.table(roles)?);
+        match role.and_then(|role| roles.get(role)) {
+            Some(own) => own.split_whitespace().map(full_name).collect(),
+            None => self.list(units)?.iter().map(|unit| full_name(unit)).collect(),
+        }
+    }
+
+    /// Whether this member's role lacks the unit that serves users.
+    pub(crate) fn is_worker(&self) -> bool {
+        self.main_unit().is_some_and(|main| self.units().is_ok_and(|own| !own.contains(&main)))
+    }
+}
+
+impl Profile {
+    /// A member's units, if the profile names them.
+    pub fn units(&self, spec: &ClusterSpec, member: &MemberName) -> Vec<String> {
+        Scope::new(self, spec).of_member(member).units().unwrap_or_default()
+    }
+
+    /// Whether a member may be elected to migrate.
+    pub(crate) fn may_migrate(&self, spec: &ClusterSpec, member: &MemberName) -> bool {
+        match &self.upgrader {
+            super::Eligible::Any => !Scope::new(self, spec).of_member(member).is_worker(),
+            super::Eligible::Pinned(role) => {
+                spec.members.get(member).is_some_and(|own| own.labels.get("role") == Some(role))
+            }
+        }
+    }
+}

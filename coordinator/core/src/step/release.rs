@@ -1,0 +1,162 @@
+//! Releases that are not directories behind a link: how a host fetches, installs and recognises them.
+
+use crate::version::Version;
+use serde::{Deserialize, Serialize};
+
+/// The output by which the first member to stage a release tells the others its digest.
+pub const STAGED_DIGEST: &str = "staged-release";
+
+/// The change from one version to another on one member.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct Release {
+    /// How it is installed.
+    pub kind: ReleaseKind,
+    /// Lockkeeper's own directory, with a subdirectory for each version that it keeps.
+    pub store: String,
+    /// The version to install.
+    pub version: Version,
+    /// The version that it takes the place of.
+    pub replaces: Version,
+}
+
+/// See [`Release::kind`].
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum ReleaseKind {
+    /// A directory or file at a fixed path.
+    InPlace(InPlace),
+    /// Debian packages.
+    Deb(Packages),
+    /// RPM packages.
+    Rpm(Packages),
+    /// A container image that a unit runs.
+    Image(Image),
+}
+
+/// See [`ReleaseKind::InPlace`].
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct InPlace {
+    /// The installation.
+    pub path: String,
+    /// Upgrades what is at `path`. It is given a copy there.
+    pub install: Vec<String>,
+    /// Prints the version of what is at `path`.
+    pub version: Vec<String>,
+}
+
+/// See [`ReleaseKind::Deb`] and [`ReleaseKind::Rpm`].
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct Packages {
+    /// The application's packages, which share one version.
+    pub names: Vec<String>,
+    /// A directory of package files; empty: the host's repositories.
+    pub source: String,
+    /// The command by which their scripts migrate. That call is skipped.
+    pub migration: Vec<String>,
+}
+
+/// See [`ReleaseKind::Image`].
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct Image {
+    /// `podman` or `docker`.
+    pub engine: String,
+    /// The image without a tag; the tag is the version.
+    pub name: String,
+    /// The unit or environment files that hold the tag. A member need not have all of them.
+    pub files: Vec<String>,
+    /// The variable that holds the tag alone; empty: the files have `NAME:TAG`.
+    pub variable: String,
+}
+
+impl ReleaseKind {
+    /// Whether every member must get the same bytes. An installation in place is made from each member's own files.
+    pub const fn is_compared(&self) -> bool {
+        !matches!(self, Self::InPlace(_))
+    }
+}
+
+impl Release {
+    /// What staging it does, for people.
+    pub fn staging(&self) -> String {
+        let Self { version, replaces, .. } = self;
+        match &self.kind {
+            ReleaseKind::InPlace(tree) => format!("install {version} in a copy of {}", tree.path),
+            ReleaseKind::Deb(_) | ReleaseKind::Rpm(_) => {
+                format!("fetch packages {replaces} and {version}, compare hashes")
+            }
+            ReleaseKind::Image(image) => format!("pull {}:{version}, compare digests", image.name),
+        }
+    }
+}
+
+impl Image {
+    /// Where the tag stands in one of its files. Comments do not count.
+    pub fn tags(&self, text: &str) -> Vec<std::ops::Range<usize>> {
+        let before =
+            if self.variable.is_empty() { format!("{}:", self.name) } else { format!("{}=", self.variable) };
+        let in_tag = |c: char| c.is_ascii_alphanumeric() || "._-".contains(c);
+        let found = text.match_indices(&before).filter_map(|(at, _)| {
+            let line = text[..at].rsplit('\n').next().unwrap_or_default();
+            let rest = text[at + before.len()..].trim_start_matches(['"', '\'']);
+            let after = rest.trim_start_matches(in_tag);
+            // With a digest behind it, another tag would run the same image.
+            let other = line.trim_start().starts_with(['#', ';'])
+                || line.ends_with(|c| in_tag(c) || c == '/')
+                || after.starts_with(['@', '/', ':']);
+            (!other && after.len() < rest.len()).then(|| text.len() - rest.len()..text.len() - after.len())
+        });
+        found.collect()
+    }
+}
+
+/// A package's version as a [`Version`] can hold it: without the epoch, `-` for `~` and `+` for `^`.
+pub fn package_version(text: &str) -> String {
+    text.split_once(':').map_or(text, |(_, rest)| rest).trim().replace('~', "-").replace('^', "+")
+}
+
+/// The version in a line such as `tool, version 2.22.4`. A single word, or a line that begins with a number, is taken whole.
+pub fn version_in(line: &str) -> &str {
+    let numeric = |text: &str| text.starts_with(|c: char| c.is_ascii_digit());
+    if numeric(line) || !line.contains(' ') {
+        return line;
+    }
+    let mut words = line.split([' ', ',', '(', ')']).map(|word| word.trim_start_matches('v'));
+    words.find(|word| numeric(word) && word.contains('.')).unwrap_or(line)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_tag_of_this_image_is_found() {
+        let tags = |variable: &str, text: &'static str| -> Vec<&str> {
+            let image = Image {
+                engine: String::new(),
+                name: "shop/app".into(),
+                files: vec![],
+                variable: variable.into(),
+            };
+            image.tags(text).into_iter().map(|at| &text[at]).collect()
+        };
+        assert_eq!(
+            tags("", "# shop/app:0\nrun my/shop/app:7 shop/app:1.0 x\r\nImage=shop/app:v2\r\n"),
+            ["1.0", "v2"]
+        );
+        assert_eq!(tags("", "shop/app:${TAG} shop/app:1@sha256:ab"), [""; 0]);
+        assert_eq!(tags("TAG", "DB_TAG=9\nTAG=\"1.0\"\nEnvironment=TAG=2"), ["1.0", "2"]);
+    }
+
+    #[test]
+    fn versions_are_read_as_programs_print_them() {
+        assert_eq!(package_version("2:1.4~rc1-3\n"), "1.4-rc1-3");
+        for (line, version) in [
+            ("tool, version 2.22.4", "2.22.4"),
+            ("App v1.2 (go1.21.3)", "1.2"),
+            ("v1.2", "v1.2"),
+            ("7.4 SP1", "7.4 SP1"),
+        ] {
+            assert_eq!(version_in(line), version);
+        }
+    }
+}
