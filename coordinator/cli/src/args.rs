@@ -130,6 +130,7 @@ Exit codes: 0 done or nothing to do, 1 error, 2 changes planned or warnings, 3 b
 pub enum Command {
     #[cfg(unix)]
     Demo(cmd::demo::Args),
+    Discover(cmd::discover::Args),
     Setup(cmd::setup::Args),
     Init(cmd::init::Args),
     Join(cmd::join::Args),

@@ -7,6 +7,7 @@ pub mod audit;
 pub mod cluster;
 pub mod container;
 pub mod decode;
+pub mod discover;
 pub mod document;
 pub mod fault;
 pub mod guard;

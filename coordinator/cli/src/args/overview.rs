@@ -16,7 +16,7 @@ pub const GROUPS: [(&str, &[&str]); 8] = [
     ),
     (
         "Install and configure",
-        &["demo", "setup", "cluster", "profile", "notify", "guard", "agent", "windows"],
+        &["demo", "discover", "setup", "cluster", "profile", "notify", "guard", "agent", "windows"],
     ),
     ("Nodes and access", &["init", "token", "join", "member", "operator", "ca"]),
     ("Load balancers", &["nginx", "health"]),

@@ -17,6 +17,7 @@ pub mod console;
 pub mod control;
 #[cfg(unix)]
 pub mod demo;
+pub mod discover;
 pub mod doctor;
 pub mod exclude;
 pub mod explain;
@@ -123,6 +124,7 @@ async fn dispatch(scene: &Scene, command: Command) -> Result<Exit, CliError> {
     match command {
         #[cfg(unix)]
         Command::Demo(args) => demo::run(scene, args).await,
+        Command::Discover(args) => discover::run(args).await,
         Command::Setup(args) => setup::run(scene, args).await,
         Command::Init(args) => init::run(scene, args),
         Command::Join(args) => join::run(scene, args).await,

@@ -48,8 +48,10 @@ pub struct HostSeen {
     pub founding: bool,
     /// People whose certificates may have been made and were never fetched.
     pub unfetched: BTreeSet<String>,
-    /// The application's unit, if one was asked for.
-    pub application: Option<Application>,
+    /// The application's units that were asked for.
+    pub units: BTreeMap<String, Application>,
+    /// The upstreams of its nginx that include Lockkeeper's file.
+    pub upstreams: BTreeSet<String>,
 }
 
 /// The application's unit on a host.
@@ -116,6 +118,8 @@ pub enum Deed {
     Settings(String),
     /// Put the boot guard before an application's start.
     Guard(String),
+    /// Move the servers of this nginx upstream into Lockkeeper's file.
+    Upstream(String),
     /// Start the agent, now and at each boot.
     Start,
     /// Let the agent read its settings.
@@ -141,6 +145,9 @@ impl fmt::Display for Deed {
             Deed::Secret(name) => write!(f, "write secrets/{name}"),
             Deed::Settings(_) => f.write_str("write agent.toml"),
             Deed::Guard(unit) => write!(f, "add the boot guard to {unit}"),
+            Deed::Upstream(name) => {
+                write!(f, "move the servers of nginx upstream {name} to an included file")
+            }
             Deed::Start => f.write_str("start the agent"),
             Deed::Restart => f.write_str("restart the agent, for its new agent.toml"),
             Deed::Found(cluster) => write!(f, "create the cluster {cluster}"),
@@ -206,14 +213,24 @@ fn alone(wanted: &Wanted, host: &Host, seen: &HostSeen) -> Vec<Act> {
     if seen.program.is_none() || !seen.service {
         deeds.push(Deed::Install);
     }
-    let missing = wanted.secrets.iter().filter(|(name, sum)| seen.secrets.get(*name) != Some(sum));
+    let missing = wanted
+        .secrets
+        .iter()
+        .filter(|(name, sum)| seen.secrets.get(*name) != Some(sum) && !host.withheld.contains(name));
     deeds.extend(missing.map(|(name, _)| Deed::Secret(name.clone())));
     if judge(seen.settings.as_deref(), &wanted.hosts, host) == Verdict::Write {
         deeds.push(Deed::Settings(agent_file(&wanted.hosts, host)));
     }
-    if let (Some(unit), Some(Application::Unguarded)) = (&host.unit, seen.application) {
-        deeds.push(Deed::Guard(unit.clone()));
-    }
+    deeds.extend(
+        host.units
+            .iter()
+            .filter(|unit| seen.units.get(*unit) == Some(&Application::Unguarded))
+            .cloned()
+            .map(Deed::Guard),
+    );
+    deeds.extend(
+        host.upstreams.iter().filter(|name| !seen.upstreams.contains(*name)).cloned().map(Deed::Upstream),
+    );
     if seen.enrolled && !(seen.enabled && seen.running) {
         deeds.push(Deed::Start);
     }
@@ -243,7 +260,7 @@ pub fn unfit(wanted: &Wanted, seen: &Seen) -> Vec<Unfit> {
         if let Verdict::Foreign(found) = judge(here.settings.as_deref(), &wanted.hosts, host) {
             tell(found, "correct hosts.toml, or that file");
         }
-        if let (Some(unit), Some(Application::Missing)) = (&host.unit, here.application) {
+        for unit in host.units.iter().filter(|unit| here.units.get(*unit) == Some(&Application::Missing)) {
             tell(format!("there is no unit {unit}"), "install the application first, or correct `unit`");
         }
         if here.enrolled && home.is_some() && !seen.group.members.contains(host.name.as_str()) {
@@ -295,6 +312,12 @@ pub fn notes(wanted: &Wanted, seen: &Seen) -> Vec<String> {
             "the applied cluster file differs from {name}: compare with `lockkeeper cluster show`, then `lockkeeper cluster apply`"
         ));
     }
+    for host in &wanted.hosts.hosts {
+        let left = host.withheld.iter().filter(|name| seen.of(host).secrets.contains_key(*name));
+        all.extend(left.map(|name| {
+            format!("{} does not need /etc/lockkeeper/secrets/{name}: delete it there", host.name)
+        }));
+    }
     let builds: BTreeSet<&str> = seen.hosts.values().filter_map(|host| host.program.as_deref()).collect();
     if builds.len() > 1 {
         let builds = builds.into_iter().collect::<Vec<_>>().join(", ");
@@ -321,7 +344,8 @@ impl Seen {
                     host.settings = Some(text.clone());
                     host.outdated = host.running;
                 }
-                Deed::Guard(_) => host.application = Some(Application::Guarded),
+                Deed::Guard(unit) => drop(host.units.insert(unit.clone(), Application::Guarded)),
+                Deed::Upstream(name) => drop(host.upstreams.insert(name.clone())),
                 Deed::Start => (host.enabled, host.running) = (true, true),
                 Deed::Restart => host.outdated = false,
                 Deed::Found(cluster) => {
@@ -355,7 +379,10 @@ impl Seen {
                 seen.program.as_ref().map(|build| format!("lockkeeper {build}")),
                 (secrets > 0).then(|| format!("{secrets} of {} secrets", wanted.secrets.len())),
                 fits.then(|| "agent.toml".to_owned()),
-                (seen.application == Some(Application::Guarded)).then(|| "boot guard".to_owned()),
+                seen.units
+                    .values()
+                    .any(|unit| *unit == Application::Guarded)
+                    .then(|| "boot guard".to_owned()),
                 seen.enrolled.then(|| "joined".to_owned()),
                 seen.running.then(|| "agent runs".to_owned()),
             ];

@@ -5,6 +5,10 @@ use crate::{
     identity::Role,
     ids::{ActorName, ClusterName, MemberName},
 };
+use crate::{
+    profile::Profile,
+    spec::{BalancerKind, ClusterSpec},
+};
 use std::collections::BTreeMap;
 
 /// The hosts of a cluster and how they are reached.
@@ -35,8 +39,12 @@ pub struct Host {
     pub address: String,
     /// What `ssh` is told.
     pub ssh: String,
-    /// The application's unit, which gets the boot guard.
-    pub unit: Option<String>,
+    /// The application's units, which get the boot guard.
+    pub units: Vec<String>,
+    /// The upstreams of its nginx that Lockkeeper manages.
+    pub upstreams: Vec<String>,
+    /// The secrets that it has no use for.
+    pub withheld: Vec<String>,
 }
 
 /// `[isolation]` of every `agent.toml`.
@@ -46,4 +54,41 @@ pub struct Isolation {
     pub allow: Vec<String>,
     /// `IP:PORT`.
     pub forbidden: Vec<String>,
+}
+
+impl Hosts {
+    /// Adds what the cluster file says of each host.
+    pub fn complete(&mut self, spec: &ClusterSpec, profile: &Profile) {
+        let elsewhere = serde_json::to_string(&ClusterSpec { databases: BTreeMap::new(), ..spec.clone() })
+            .unwrap_or_default();
+        for host in &mut self.hosts {
+            let is_member = spec.members.contains_key(&host.name);
+            if is_member && host.units.is_empty() {
+                host.units = profile.units(spec, &host.name);
+            }
+            let own = spec.balancers.values().filter(|balancer| balancer.executors.contains(&host.name));
+            host.upstreams = own
+                .filter_map(|balancer| match &balancer.kind {
+                    BalancerKind::Nginx { upstream, .. } => Some(upstream.clone()),
+                    _ => None,
+                })
+                .collect();
+            // Members read every database before a start. Who needs a secret that no database names is unknown, so all get it.
+            let is_unused = |name: &&String| {
+                let path = format!("/etc/lockkeeper/secrets/{name}\"");
+                let mut users = spec
+                    .databases
+                    .values()
+                    .filter(|database| serde_json::to_string(database).is_ok_and(|json| json.contains(&path)))
+                    .peekable();
+                !is_member
+                    && !elsewhere.contains(&path)
+                    && users.peek().is_some()
+                    && users.all(|database| {
+                        !database.executors.is_empty() && !database.executors.contains(&host.name)
+                    })
+            };
+            host.withheld = self.secrets.keys().filter(is_unused).cloned().collect();
+        }
+    }
 }

@@ -11,5 +11,5 @@ mod service_name;
 pub use acts::{Act, Application, Deed, Group, HostSeen, Person, Seen, Unfit, Wanted, next, notes, unfit};
 pub use agent_file::agent_file;
 pub use hosts::{Host, Hosts, Isolation};
-pub use read::read_hosts;
+pub use read::{named_files, read_hosts};
 pub use service_name::{NoService, service_name};

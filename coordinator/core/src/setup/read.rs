@@ -2,7 +2,7 @@
 
 use super::{Host, Hosts, Isolation, NoService, service_name};
 use crate::{
-    cluster::{ClusterSpec, SecretRef, read_secret},
+    cluster::{ClusterSpec, MemberSpec, SecretRef, read_secret},
     decode::trimmed,
     document::{Document, Item, Section, bad_name, canonical_host, split_address},
     fault::{Fault, FaultCode, Report},
@@ -30,15 +30,26 @@ pub fn read_hosts(file: &str, text: &str, cluster: Option<&ClusterSpec>) -> Resu
     }
 }
 
+/// The cluster file and the profile that the text names; they are read first.
+pub fn named_files(text: &str) -> [Option<String>; 2] {
+    let (document, root) = Document::parse("", text);
+    let top = document.section(String::new(), &root, 0..0);
+    ["cluster_file", "profile_file"].map(|key| top.get(key).and_then(|item| item.filled().map(str::to_owned)))
+}
+
 fn hosts(top: &Section<'_>, cluster: Option<&ClusterSpec>) -> Option<Hosts> {
-    let name = top.need("cluster", "write cluster = \"NAME\"");
-    let name = name.and_then(|item| Some((item.name::<ClusterName>()?, item.span())));
+    // A file that leaves the name to the cluster file takes the hosts from there too.
+    let given = cluster.filter(|_| top.get("cluster").is_none());
+    let name = given.map(|spec| (spec.cluster.clone(), 0..0)).or_else(|| {
+        let item = top.need("cluster", "write cluster = \"NAME\"")?;
+        Some((item.name::<ClusterName>()?, item.span()))
+    });
     let text = |key| top.get(key).and_then(|item| item.filled().map(str::to_owned));
     let (cluster_file, profile_file) = (text("cluster_file"), text("profile_file"));
     let shared_unit = top.get("unit").and_then(|item| unit(&item));
     let isolation = isolation(top);
-    let members = agents(top, "members", shared_unit.as_deref());
-    let witnesses = agents(top, "witnesses", None);
+    let members = agents(top, "members", shared_unit.as_deref(), given.map(|spec| &spec.members));
+    let witnesses = agents(top, "witnesses", None, given.map(|spec| &spec.witnesses));
     if members.is_empty() && !top.document().failed() {
         top.fault(
             Fault::new(FaultCode::NoMembers, "there is no member")
@@ -65,26 +76,50 @@ fn hosts(top: &Section<'_>, cluster: Option<&ClusterSpec>) -> Option<Hosts> {
     })
 }
 
-fn agents(top: &Section<'_>, key: &'static str, shared_unit: Option<&str>) -> Vec<Placed> {
-    let Some(table) = top.get(key).and_then(|item| item.table()) else { return Vec::new() };
+fn agents(
+    top: &Section<'_>,
+    key: &'static str,
+    shared_unit: Option<&str>,
+    given: Option<&BTreeMap<MemberName, MemberSpec>>,
+) -> Vec<Placed> {
+    let table = top.get(key).and_then(|item| item.table());
+    let usual = |name, address: String| {
+        let ssh = split_address(&address)?.0.trim_matches(['[', ']']).to_owned();
+        let units = Vec::from_iter(shared_unit.map(str::to_owned));
+        Some(Host { name, address, ssh, units, upstreams: Vec::new(), withheld: Vec::new() })
+    };
     let one = |(name, name_at, item): (String, Range<usize>, Item<'_>)| {
         let name = MemberName::new(name.as_str())
-            .map_err(|error| table.document().at(name_at.clone(), bad_name(&name, &error)))
+            .map_err(|error| top.document().at(name_at.clone(), bad_name(&name, &error)))
             .ok();
         let section = item.table()?;
         let help = "write address = \"HOST:7440\", where its agent will listen";
-        let address = section.need("address", help).and_then(|item| Some((item.address()?, item.span())));
+        let address = match name.as_ref().and_then(|name| given?.get(name)) {
+            Some(agent) if section.get("address").is_none() => Some((agent.address.clone(), name_at.clone())),
+            _ => section.need("address", help).and_then(|item| Some((item.address()?, item.span()))),
+        };
         let ssh = section.get("ssh").map(|item| (target(&item), item.span()));
         // A witness has no application.
         let own = if key == "members" { section.get("unit").and_then(|item| unit(&item)) } else { None };
         section.finish();
         let (address, address_at) = address?;
-        let host = split_address(&address)?.0.trim_matches(['[', ']']).to_owned();
-        let (ssh, ssh_at) = ssh.unwrap_or_else(|| (Some(host), address_at.clone()));
-        let unit = own.or_else(|| shared_unit.map(str::to_owned));
-        Some(Placed { host: Host { name: name?, address, ssh: ssh?, unit }, name_at, address_at, ssh_at })
+        let host = usual(name?, address)?;
+        let (ssh, ssh_at) = ssh.unwrap_or_else(|| (Some(host.ssh.clone()), address_at.clone()));
+        let units = own.map_or_else(|| host.units.clone(), |own| vec![own]);
+        Some(Placed { host: Host { ssh: ssh?, units, ..host }, name_at, address_at, ssh_at })
     };
-    table.entries().into_iter().filter_map(one).collect()
+    let mut all: Vec<Placed> = table.iter().flat_map(Section::entries).filter_map(one).collect();
+    for (name, agent) in given.into_iter().flatten() {
+        if all.iter().all(|placed| placed.host.name != *name) {
+            all.extend(usual(name.clone(), agent.address.clone()).map(|host| Placed {
+                host,
+                name_at: 0..0,
+                address_at: 0..0,
+                ssh_at: 0..0,
+            }));
+        }
+    }
+    all
 }
 
 /// What `ssh` takes for a host. One that begins with a dash would be an option.

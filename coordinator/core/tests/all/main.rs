@@ -16,6 +16,7 @@ mod codes;
 mod common;
 mod copy_ahead;
 mod dialogs;
+mod discover;
 mod exclude;
 mod exclude_balancer;
 mod facts;

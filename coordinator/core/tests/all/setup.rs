@@ -24,8 +24,8 @@ fn wanted() -> Wanted {
 /// Hosts with the application and nothing of ours.
 fn bare(wanted: &Wanted) -> Seen {
     let host = |host: &Host| {
-        let application = host.unit.as_ref().map(|_| Application::Unguarded);
-        (host.name.clone(), HostSeen { application, ..HostSeen::default() })
+        let units = host.units.iter().map(|unit| (unit.clone(), Application::Unguarded)).collect();
+        (host.name.clone(), HostSeen { units, ..HostSeen::default() })
     };
     Seen { hosts: wanted.hosts.hosts.iter().map(host).collect(), group: Group::default() }
 }
@@ -96,8 +96,14 @@ fn a_new_host_joins_and_a_lost_one_joins_again() {
     let mut wanted = wanted();
     let mut seen = bare(&wanted);
     rounds(&wanted, &mut seen);
-    let n4 =
-        Host { name: "n4".parse().unwrap(), address: "10.77.0.14:7440".into(), ssh: "n4".into(), unit: None };
+    let n4 = Host {
+        name: "n4".parse().unwrap(),
+        address: "10.77.0.14:7440".into(),
+        ssh: "n4".into(),
+        units: vec![],
+        upstreams: vec![],
+        withheld: vec![],
+    };
     wanted.hosts.hosts.push(n4);
     // The founder was installed anew.
     seen.hosts.insert("n1".parse().unwrap(), bare(&wanted).hosts[&"n1".parse().unwrap()].clone());
@@ -160,7 +166,8 @@ fn what_only_a_person_can_decide_is_told_before_anything_is_done() {
         ["n1: it belongs to the cluster museum, not to library"]
     );
     assert_eq!(
-        told(&|seen| seen.hosts.get_mut(&n3).unwrap().application = Some(Application::Missing)),
+        told(&|seen| seen.hosts.get_mut(&n3).unwrap().units =
+            [("kinto.service".into(), Application::Missing)].into()),
         ["n3: there is no unit kinto.service"]
     );
     assert_eq!(
@@ -181,7 +188,7 @@ fn the_sample_and_the_sample_cluster_are_of_the_same_hosts() {
     let (hosts, report) = read_hosts("hosts.toml", FILE, Some(&spec)).unwrap();
     assert_eq!(report.faults, []);
     assert_eq!(hosts.people[&ActorName::new("olga").unwrap()], Role::Operator);
-    assert_eq!(hosts.hosts[3].unit, None, "a witness has no application");
+    assert_eq!(hosts.hosts[3].units, [""; 0], "a witness has no application");
 }
 
 #[test]

@@ -42,6 +42,7 @@ pub async fn on_host(
                 calls.add(&format!("guard '{unit}'"), deed);
                 calls.file(GUARD.as_bytes());
             }
+            Deed::Upstream(name) => calls.add(&format!("lockkeeper nginx enable '{name}'"), deed),
             Deed::Start => calls.add("start", deed),
             Deed::Renew(name) => calls.add(&format!("renew {name}"), deed),
             Deed::Restart => calls.add("restart", deed),

@@ -16,7 +16,7 @@ say() { printf '%s\n' "$*" >&3 || :; }
 waiting=/var/lib/lockkeeper-setup
 
 # ---- looking -------------------------------------------------------------------------------------------------------------
-look() { # [UNIT]
+look() {
   if [ -d /run/systemd/system ]; then say systemd yes; fi
   say machine "$(uname -m)"
   for kind in deb:dpkg rpm:rpm; do
@@ -44,18 +44,29 @@ look() { # [UNIT]
   for person in $waiting/people/*; do
     if [ -d "$person" ]; then say unfetched "${person##*/}"; fi
   done
-  [ $# = 0 ] || application "$1"
+}
+
+service() { # UNIT: itself, or the service that it starts
+  case $1 in
+  *.service) printf '%s\n' "$1" ;;
+  *) systemctl show -p Triggers "$1" | sed 's/^Triggers=//' ;;
+  esac
 }
 
 application() { # UNIT
   case $(systemctl show -p LoadState "$1") in
   LoadState=loaded) ;;
-  *) say application missing; return ;;
+  *) say application missing "$1"; return ;;
   esac
-  case $(systemctl show -p ExecStartPre "$1"; systemctl show -p ExecCondition "$1" || :) in
-  *"agent guard"*) say application guarded ;;
-  *) say application unguarded ;;
+  unit=$(service "$1")
+  case $(systemctl show -p ExecStartPre "$unit"; systemctl show -p ExecCondition "$unit" || :) in
+  *"agent guard"*) say application guarded "$1" ;;
+  *) say application unguarded "$1" ;;
   esac
+}
+
+upstream() { # NAME
+  if lockkeeper nginx enable --check "$1"; then say upstream "$1"; fi
 }
 
 group() {
@@ -128,6 +139,7 @@ settings() {
 }
 
 guard() { # UNIT
+  set -- "$(service "$1")"
   if lockkeeper guard enable --help >/dev/null; then
     read -r line
     lockkeeper guard enable "$1"

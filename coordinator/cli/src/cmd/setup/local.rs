@@ -12,6 +12,7 @@ use crate::{
 };
 use lockkeeper_adapters::secret;
 use lockkeeper_coordinator::pki::OperatorContext;
+use lockkeeper_core::setup::named_files;
 use lockkeeper_core::{
     cluster::{ClusterSpec, SecretRef, read_cluster},
     fault::Report,
@@ -64,21 +65,16 @@ impl Local {
                 out::say(&faults::text(report, scene.style));
             }
         };
-        let first = match read_hosts(&name, &text, None) {
-            Ok((hosts, _)) => hosts,
-            Err(report) => {
-                say(&report);
-                return Ok(Err(Exit::Error));
-            }
-        };
+        let [cluster_file, profile] = named_files(&text);
         let beside = |path: &String| file.parent().unwrap_or(Path::new("")).join(path);
-        let profile = first.profile_file.as_ref().map(beside);
-        let cluster_file = first.cluster_file.as_ref().map(beside);
+        let profile = profile.as_ref().map(beside);
+        let cluster_file = cluster_file.as_ref().map(beside);
         let profile_text = profile.as_deref().map(read_text).transpose()?;
         let cluster_text = cluster_file.as_deref().map(read_text).transpose()?;
+        let mut catalog = ProfileCatalog::built_in();
         let spec = match (&cluster_file, &cluster_text) {
             (Some(path), Some(text)) => {
-                match cluster(path, text, profile.as_deref().zip(profile_text.as_deref())) {
+                match cluster(&mut catalog, path, text, profile.as_deref().zip(profile_text.as_deref())) {
                     Ok((spec, warnings)) => {
                         say(&warnings);
                         Some(spec)
@@ -91,7 +87,7 @@ impl Local {
             }
             _ => None,
         };
-        let hosts = match read_hosts(&name, &text, spec.as_ref()) {
+        let mut hosts = match read_hosts(&name, &text, spec.as_ref()) {
             Ok((hosts, warnings)) => {
                 say(&warnings);
                 hosts
@@ -101,6 +97,11 @@ impl Local {
                 return Ok(Err(Exit::Error));
             }
         };
+        if let Some((spec, profile)) =
+            spec.as_ref().and_then(|spec| Some((spec, catalog.get(&spec.profile)?)))
+        {
+            hosts.complete(spec, profile);
+        }
         let mut secrets = BTreeMap::new();
         for (name, SecretRef(reference)) in &hosts.secrets {
             let reference = match reference.strip_prefix("file:") {
@@ -211,12 +212,16 @@ impl Local {
     }
 }
 
-fn cluster(path: &Path, text: &str, profile: Option<(&Path, &str)>) -> Result<(ClusterSpec, Report), Report> {
-    let mut catalog = ProfileCatalog::built_in();
+fn cluster(
+    catalog: &mut ProfileCatalog,
+    path: &Path,
+    text: &str,
+    profile: Option<(&Path, &str)>,
+) -> Result<(ClusterSpec, Report), Report> {
     if let Some((path, text)) = profile {
         catalog.add(&path.display().to_string(), text)?;
     }
-    read_cluster(&path.display().to_string(), text, &catalog)
+    read_cluster(&path.display().to_string(), text, catalog)
 }
 
 /// As `sha256sum` prints it.

@@ -28,8 +28,9 @@ pub struct Found {
 /// Looks at a host.
 pub async fn host(host: &Host) -> Result<Found, SetupError> {
     let mut calls = Calls::default();
-    let unit = host.unit.as_ref().map(|unit| format!(" '{unit}'")).unwrap_or_default();
-    calls.add(&format!("look{unit}"), "inspect it");
+    calls.add("look", "inspect it");
+    host.units.iter().for_each(|unit| calls.add(&format!("application '{unit}'"), "inspect it"));
+    host.upstreams.iter().for_each(|name| calls.add(&format!("upstream '{name}'"), "inspect nginx"));
     Ok(found(&calls.run(host).await?))
 }
 
@@ -47,11 +48,19 @@ fn found(answer: &Answer) -> Found {
         outdated: is("outdated"),
         founding: is("founding"),
         unfetched: answer.all("unfetched").map(str::to_owned).collect(),
-        application: answer.one("application").map(|word| match word {
-            "guarded" => Application::Guarded,
-            "unguarded" => Application::Unguarded,
-            _ => Application::Missing,
-        }),
+        upstreams: answer.all("upstream").map(str::to_owned).collect(),
+        units: answer
+            .all("application")
+            .filter_map(|value| value.split_once(' '))
+            .map(|(word, unit)| {
+                let state = match word {
+                    "guarded" => Application::Guarded,
+                    "unguarded" => Application::Unguarded,
+                    _ => Application::Missing,
+                };
+                (unit.to_owned(), state)
+            })
+            .collect(),
     };
     Found {
         seen,

@@ -3,7 +3,7 @@
 mod deeds;
 mod local;
 mod look;
-mod ssh;
+pub(super) mod ssh;
 mod told;
 
 use super::Scene;
@@ -64,13 +64,17 @@ pub struct SetupError {
 
 impl SetupError {
     fn new(host: &Host, doing: &str, said: &str) -> Self {
+        Self::on(host.name.as_str(), doing, said)
+    }
+
+    fn on(host: &str, doing: &str, said: &str) -> Self {
         let said = match said.trim() {
             "" => "no output",
             said => said,
         };
         // What programs say has lines; below each other they stay readable.
         let said = said.replace('\n', "\n    ");
-        Self { code: "LK7302", text: format!("{}: cannot {doing}: {said}", host.name) }
+        Self { code: "LK7302", text: format!("{host}: cannot {doing}: {said}") }
     }
 
     fn code(self, code: &'static str) -> Self {
@@ -85,7 +89,7 @@ impl From<SetupError> for CliError {
 }
 
 /// Gives every answer, or all that went wrong: four hosts with one fault each are no four runs.
-fn together<T>(answers: Vec<Result<T, SetupError>>) -> Result<Vec<T>, SetupError> {
+pub(super) fn together<T>(answers: Vec<Result<T, SetupError>>) -> Result<Vec<T>, SetupError> {
     let (mut good, mut bad) = (Vec::new(), Vec::new());
     for answer in answers {
         match answer {

@@ -54,20 +54,25 @@ impl Calls {
     }
 
     /// The command for the user's shell there, whichever it is: it has neither quotes nor line ends to understand.
-    fn command(&self) -> String {
-        let mut script = FUNCTIONS.to_owned();
+    fn command(&self, functions: &str) -> String {
+        let mut script = functions.to_owned();
         for (nth, (call, _)) in self.calls.iter().enumerate() {
             script.push_str(&format!("say at {nth}\n{call}\n"));
         }
         let script = STANDARD.encode(script);
         format!(
-            "sh -c 's=$(echo {script}|base64 -d); if [ $(id -u) = 0 ]; then exec sh -c \"$s\"; fi; exec sudo -n sh -c \"$s\"'"
+            "sh -c 's=$(echo {script}|base64 -d); if [ $(id -u) = 0 ]; then exec sh -c \"$s\" sh \"$SSH_CONNECTION\"; fi; exec sudo -n sh -c \"$s\" sh \"$SSH_CONNECTION\"'"
         )
     }
 
     /// Makes the calls on a host.
     pub async fn run(self, host: &Host) -> Result<Answer, SetupError> {
-        let failed = |doing: &str, said: &str| SetupError::new(host, doing, said);
+        self.run_with(FUNCTIONS, host.name.as_str(), &host.ssh).await
+    }
+
+    /// The same with other functions, on a host that is called `name` and reached as `target`.
+    pub async fn run_with(self, functions: &str, name: &str, target: &str) -> Result<Answer, SetupError> {
+        let failed = |doing: &str, said: &str| SetupError::on(name, doing, said);
         let start = |error: std::io::Error| failed("start ssh", &error.to_string()).code("LK7304");
         let mut ssh = Command::new("ssh")
             // Nobody is asked for a password or a host's key: a question in the middle of four hosts has no answer.
@@ -81,7 +86,7 @@ impl Calls {
                 "ServerAliveInterval=15",
                 "--",
             ])
-            .args([&host.ssh, &self.command()])
+            .args([target, &self.command(functions)])
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
             .stderr(Stdio::piped())
@@ -107,7 +112,7 @@ impl Calls {
         let nth = answer.all("at").last().and_then(|nth| nth.parse::<usize>().ok());
         Err(match (nth.and_then(|nth| self.calls.get(nth)), ended.status.code()) {
             (Some((_, does)), _) => failed(does, &said),
-            (None, Some(255)) => failed(&format!("reach it with `ssh {}`", host.ssh), &said).code("LK7301"),
+            (None, Some(255)) => failed(&format!("reach it with `ssh {target}`"), &said).code("LK7301"),
             (None, Some(BUSY)) => {
                 failed("begin", "another `lockkeeper setup` has worked on this host for two minutes")
                     .code("LK7303")

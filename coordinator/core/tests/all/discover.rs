@@ -1,0 +1,105 @@
+//! What `discover` proposes is read by the readers that `setup` uses.
+
+use crate::common::{catalog, cluster};
+use lockkeeper_core::{
+    cluster::{Parameter, read_cluster},
+    discover::{Proposal, Site, Survey},
+    fault::FaultCode,
+    setup::read_hosts,
+};
+
+const PROGRAM: &str = "/opt/shop/current/bin/shop";
+
+fn host(name: &str, number: u8, more: &[[&str; 3]]) -> Survey {
+    let (address, connection) = (format!("10.0.0.{number}"), format!("10.0.0.99 4000 10.0.0.{number} 22"));
+    let usual = [["hostname", "", name], ["addresses", "", &address], ["connection", "", &connection]];
+    Survey { ssh: name.into(), items: usual.iter().chain(more).map(|item| item.map(str::to_owned)).collect() }
+}
+
+fn proposal(program: &str, listing: &str, column: &str) -> Proposal {
+    let unit = format!(
+        "Id=shop.service\nLoadState=loaded\nActiveState=active\nWorkingDirectory=/opt/shop/current\n\
+        EnvironmentFiles=/etc/shop (ignore_errors=no)\nExecStart={{ path={program} ; argv[]={program} start ; ignore_errors=no }}"
+    );
+    let member = [
+        ["units", "", &unit],
+        ["file", "/etc/shop", "URL='postgres://shop:hunter2@db/shop'\r\n"],
+        ["link", "/opt/shop/current", "/opt/shop/1.0"],
+        ["listening", "", "*:5000"],
+        ["listing", "", listing],
+    ];
+    let hosts = [
+        host("web1.example", 1, &member),
+        host("Web2", 2, &member),
+        host(
+            "db",
+            3,
+            &[[
+                "database",
+                "",
+                &format!("server PostgreSQL\nsuperuser post\"gres\nsize 5000000000\ncolumn {column}"),
+            ]],
+        ),
+        host(
+            "lb",
+            4,
+            &[[
+                "haproxy",
+                "",
+                "global\n stats socket /run/h level admin\nbackend other\n server x web1:81\nbackend app\n server a web1:5000\n server b 10.0.0.2:5000",
+            ]],
+        ),
+    ];
+    assert!(Site::new(&hosts, "shoq.service").is_err());
+    let proposal = Site::new(&hosts, "shop.service").unwrap().proposal();
+    assert!(!format!("{proposal:?}").contains("hunter2"));
+    proposal
+}
+
+#[test]
+fn each_migration_tool_is_recognised_by_its_table() {
+    for (column, file, word) in [
+        ("alembic_version.version_num", "alembic.ini", "alembic"),
+        ("django_migrations.id", "manage.py", "{release}/manage.py"),
+        ("flyway_schema_history.success", "flyway.conf", "flyway"),
+        ("databasechangelog.id", "liquibase.properties", "liquibase"),
+        ("schema_migrations.version", "bin/rails", "db:migrate"),
+        ("knex_migrations.id", "knexfile.js", "migrate:latest"),
+        ("schema_migrations.dirty", "migrations", "postgresql://db:5432/shop"),
+    ] {
+        let found = cluster(&proposal(PROGRAM, file, column).cluster_file).parameters;
+        assert!(
+            matches!(&found["upgrade.command"], Parameter::List(words) if words.contains(&word.to_owned())),
+            "{found:?}"
+        );
+        let table = column.split('.').next().unwrap();
+        assert!(
+            matches!(&found["schema.query"], Parameter::Text(query) if query.to_lowercase().contains(table)),
+            "{found:?}"
+        );
+        let unfinished = proposal(PROGRAM, "", column).cluster_file;
+        assert!(read_cluster("", &unfinished, &catalog("")).unwrap_err().has(FaultCode::MissingParameter));
+    }
+}
+
+#[test]
+fn the_hosts_file_takes_hosts_and_units_from_the_cluster_file_and_spares_the_balancer_the_password() {
+    for (program, profile) in [(PROGRAM, "linux"), ("/opt/shop/current/bin/kc.sh", "keycloak")] {
+        let proposal = proposal(program, "manage.py", "django_migrations.id");
+        let spec = cluster(&proposal.cluster_file);
+        assert_eq!(spec.profile.as_str(), profile);
+        assert_eq!(
+            spec.balancers.values().flat_map(|balancer| balancer.servers.values()).collect::<Vec<_>>(),
+            ["a", "b"]
+        );
+        assert!(spec.databases.values().all(|database| !database.way_back.is_dump()));
+        let (mut hosts, _) = read_hosts("", &proposal.hosts_file, Some(&spec)).unwrap();
+        hosts.complete(&spec, catalog("").get(&spec.profile).unwrap());
+        let found: Vec<_> = hosts
+            .hosts
+            .iter()
+            .map(|host| (host.ssh.as_str(), host.units.len(), host.withheld.len()))
+            .collect();
+        assert_eq!(found, [("web1.example", 1, 0), ("Web2", 1, 0), ("db", 0, 0), ("lb", 0, 1)]);
+    }
+}
