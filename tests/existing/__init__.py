@@ -1,0 +1,1 @@
+"""Sites that were built without Lockkeeper in mind."""

@@ -1,0 +1,53 @@
+"""The small application as its vendor would ship it."""
+
+from pathlib import Path
+
+from .hosts import Host, shell
+
+# As in many packages, nothing asks whether this host should migrate or start.
+AFTER_INSTALL = """set -e
+set -a; . /etc/default/shop
+/usr/bin/shop version >/var/lib/shop-configured
+runuser -u nobody -- /usr/bin/shop migrate
+systemctl daemon-reload
+systemctl enable shop
+systemctl restart shop
+"""
+PODMAN = "/usr/bin/podman run --rm --replace --name shop --cgroups disabled --network host --env-file /etc/default/shop"
+
+
+def program(version: str) -> str:
+    return Path(__file__).with_name("shop").read_text().replace("@VERSION@", version)
+
+
+def unit(command: str, settings: str = "User=nobody\nEnvironmentFile=/etc/default/shop\nRestart=on-failure") -> str:
+    return f"[Service]\nExecStart={command}\n{settings}\n[Install]\nWantedBy=multi-user.target\n"
+
+
+def package(kind: str, shared: Path, version: str, name: str) -> None:
+    """Makes shop-NAME.KIND."""
+    tree = shared / f"tree-{name}"
+    files = {"usr/bin/shop": program(f"{version}-1") + f"# {name}\n", "usr/lib/systemd/system/shop.service": unit("/usr/bin/shop serve")}
+    if kind == "deb":
+        files["DEBIAN/control"] = f"Package: shop\nVersion: 1:{version}-1\nArchitecture: all\nMaintainer: nobody\nDescription: shop\n"
+        files["DEBIAN/postinst"] = f"#!/bin/sh\n{AFTER_INSTALL}"
+        build = f"dpkg-deb -Znone --build . ../shop-{name}.deb"
+    else:
+        head = f"Name: shop\nVersion: {version}\nRelease: 1\nSummary: shop\nLicense: none\nBuildArch: noarch\nAutoReq: no\nProvides: /bin/sh\n"
+        listed = "".join(f"/{path}\n" for path in files)
+        files["spec"] = f"{head}%description\n%install\ncp -a {tree}/usr %buildroot\n%post\n{AFTER_INSTALL}%files\n{listed}"
+        build = f"HOME={tree} rpmbuild -bb spec; mv rpmbuild/RPMS/*/*.rpm ../shop-{name}.rpm"
+    for path, text in files.items():
+        shell(f"install -D -m {644 if path.endswith('service') else 755} /dev/stdin {tree}/{path}", input=text)
+    shell(build, cwd=tree)
+
+
+def image(builder: Host, version: str, name: str) -> None:
+    """Makes shop-NAME.podman."""
+    builder.write("/shop", program(f"{version}-1") + f"# {name}\n", "755")
+    builder.run(f"""
+        driver=/usr/lib/python3/dist-packages/psycopg2
+        libraries=$(ldd /usr/bin/python3 $driver/*.so | grep -o '/lib[^ :]* ' | sort -u)
+        tar -ch --exclude='config-3*' /shop /usr/bin/python3 /usr/lib/python3.11 /etc/passwd $driver $libraries |
+          podman import -c 'ENTRYPOINT ["/shop"]' -c 'CMD ["serve"]' -c 'USER nobody' - localhost/shop:{version}-1
+        podman save localhost/shop:{version}-1 >/mnt/shared/shop-{name}.podman""")

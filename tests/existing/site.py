@@ -1,0 +1,137 @@
+"""A site, its administrator, and its users."""
+
+import http.client
+import json
+import os
+import re
+import shutil
+import subprocess
+import threading
+import time
+import uuid
+from pathlib import Path
+from typing import Any
+
+from .hosts import NET, Host, shell
+
+PASSWORD = "of-the-application"
+
+
+class Site:
+    def __init__(self, cache: Path, run: Path) -> None:
+        self.cache, self.run, self.desk, self.shared = cache, run, run / "desk", run / "shared"
+        self.hosts: list[Host] = []
+        self.typed = self.edited = 0
+        shell(f"""
+            mkdir -p /run/netns {self.desk} {self.shared} {run}/bin {cache}/wheels; mount -t tmpfs tmpfs /run/netns
+            ip link set lo up; ip link add bridge0 address 02:00:00:00:00:01 up type bridge; ip address add {NET}.1/24 dev bridge0
+            ssh-keygen -q -t ed25519 -N '' -f {run}/key
+            strip -o {run}/bin/lockkeeper "$LOCKKEEPER_BIN" """)
+        (run / "ssh_config").write_text(f"User root\nIdentityFile {run}/key\nUserKnownHostsFile {run}/known_hosts\n")
+        (run / "bin/ssh").write_text(f'#!/bin/sh\nexec {shutil.which("ssh")} -F {run}/ssh_config "$@"\n')
+        (run / "bin/ssh").chmod(0o755)
+        self.environment = {"HOME": str(self.desk), "PATH": f"{run}/bin:/usr/sbin:/usr/bin"}
+
+    def entrance(self) -> str:
+        return f"nsenter -t {os.getpid()} -n -m env -i -C {self.desk} HOME={self.desk} PATH={self.environment['PATH']} bash"
+
+    def boot(self, *names: str) -> list[Host]:
+        for name in names:
+            self.hosts.append(Host(self.cache, self.run, name, 11 + len(self.hosts)))
+        for host in self.hosts:
+            host.wait("systemctl is-active ssh")
+        return self.hosts
+
+    def postgres(self, host: Host, name: str) -> str:
+        """Admits only the application, and returns its URL."""
+        self.server, self.database = host, name
+        host.run(f"""cd /etc/postgresql/*/main
+            printf '%s\\n' "listen_addresses = '*'" 'port = 5432' >>postgresql.conf
+            echo host {name} {name} {NET}.0/24 scram-sha-256 >>pg_hba.conf
+            systemctl enable --now postgresql""")
+        host.wait("pg_isready")
+        host.run("runuser -u postgres psql", f"create role {name} login password '{PASSWORD}'; create database {name} owner {name};")
+        return f"postgresql://{name}:{PASSWORD}@{host.address}/{name}"
+
+    def sql(self, query: str) -> list[str]:
+        return self.server.run(f"runuser -u postgres -- psql -At -v ON_ERROR_STOP=1 {self.database}", query).splitlines()
+
+    def nginx(self, host: Host, members: list[Host]) -> None:
+        servers = "".join(f"    server {member.address}:5000;\n" for member in members)
+        # It must not hide a failed request by trying the next server.
+        location = "location / { proxy_pass http://app; proxy_set_header Host $host; proxy_next_upstream off; }"
+        host.write("/etc/nginx/conf.d/app.conf", f"upstream app {{\n{servers}}}\nserver {{ listen 80; {location} }}\n")
+        host.run("rm /etc/nginx/sites-enabled/default; systemctl enable --now nginx")
+
+    def type(self, command: str, *statuses: int) -> str:
+        """What it printed: with --json only its standard output."""
+        began, self.typed = time.monotonic(), self.typed + 1
+        done = subprocess.run(["bash", "-c", command], cwd=self.desk, env=self.environment, input="", text=True, capture_output=True, timeout=1500)
+        print(f"$ {command[:120]}: status {done.returncode}, {time.monotonic() - began:.0f} s")
+        with (self.run / "typed").open("a") as log:
+            log.write(f"$ {command}\n{done.stderr}{done.stdout}")
+        assert done.returncode in (statuses or [0]), done.stderr + done.stdout
+        assert PASSWORD not in done.stdout + done.stderr
+        return done.stdout if "--json" in command else done.stderr + done.stdout
+
+    def edit(self, pattern: str, new: str) -> None:
+        file = self.desk / "cluster.toml"
+        text, count = re.subn(pattern, new, file.read_text(), flags=re.MULTILINE)
+        assert count == 1, f"{pattern} in\n{text}"
+        file.write_text(text)
+        self.edited += 1
+
+    def discover(self, unit: str, answers: dict[str, Any]) -> list[str]:
+        """Fills in exactly the keys of `answers`, and returns the commands that come next."""
+        listing = "find /etc /opt /srv /usr/local /var/lib/dpkg /var/cache/apt -name __pycache__ -prune -o -type f -printf '%p %C@\\n' | md5sum"
+        before = [host.run(listing) for host in self.hosts]
+        names = " ".join(host.name for host in self.hosts)
+        found = json.loads(self.type(f"lockkeeper discover {names} --unit {unit} --json", 2 if answers else 0))
+        assert before == [host.run(listing) for host in self.hosts]
+        missing = [value for value in found["values"] if value["missing"]]
+        assert {value["key"] for value in missing} == set(answers), missing
+        for value in missing:
+            key = value["key"].rsplit(".", 1)[1]
+            self.edit(re.escape(f"# {key} = {value['value']}"), f"{key} = {json.dumps(answers[value['key']])}")
+        password = (self.desk / "database.password").read_text().strip()
+        assert password not in str(found)
+        for file in self.desk.glob("[!.]*"):
+            assert PASSWORD not in file.read_text() and (password not in file.read_text() or file.stat().st_mode & 0o777 == 0o600), file
+        return found["next"]
+
+
+class Users:
+    """Writes five times a second, on a new connection each time, and never retries."""
+
+    def __init__(self, balancer: Host, path: str = "/") -> None:
+        self.address, self.path, self.over = balancer.address, path, threading.Event()
+        self.acknowledged: set[str] = set()
+        self.failed: list[str] = []
+        self.thread = threading.Thread(target=self.write)
+
+    def write(self) -> None:
+        while not self.over.wait(0.2):
+            name, connection = uuid.uuid4().hex, http.client.HTTPConnection(self.address, timeout=60)
+            try:
+                connection.request("POST", self.path, json.dumps({"name": name}), {"Content-Type": "application/json"})
+                status = str(connection.getresponse().status)
+            except (OSError, http.client.HTTPException) as error:
+                status = repr(error)
+            connection.close()
+            if status == "200":
+                self.acknowledged.add(name)
+            else:
+                self.failed.append(status)
+
+    def __enter__(self) -> "Users":
+        self.thread.start()
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.over.set()
+        self.thread.join()
+
+    def kept(self, stored: list[str]) -> None:
+        lost = self.acknowledged - set(stored)
+        print(f"{len(self.acknowledged)} writes acknowledged, {len(lost)} lost, {len(self.failed)} requests failed")
+        assert self.acknowledged and not lost
