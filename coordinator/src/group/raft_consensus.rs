@@ -37,13 +37,19 @@ impl RaftConsensus {
 
 async fn watching(handle: RaftHandle, clock: Arc<dyn Clock>, shown: watch::Sender<Leadership>) {
     let mut status = handle.status();
+    let mut listed = None;
     loop {
-        let now = leadership(&handle, &status.borrow_and_update().clone());
-        shown.send_if_modified(|old| {
-            let changed = *old != now;
-            *old = now;
-            changed
-        });
+        let now = status.borrow_and_update().clone();
+        let same_members = listed.replace(now.membership.clone()).is_some_and(|old| old == now.membership);
+        // This runs several times a second, so the lists of members are only made again when something has changed.
+        if !same_members || !is_current(&shown.borrow(), &handle, &now) {
+            let now = leadership(&handle, &now);
+            shown.send_if_modified(|old| {
+                let changed = *old != now;
+                *old = now;
+                changed
+            });
+        }
         tokio::select! {
             biased;
             changed = status.changed() => if changed.is_err() { return },
@@ -53,25 +59,40 @@ async fn watching(handle: RaftHandle, clock: Arc<dyn Clock>, shown: watch::Sende
     }
 }
 
-fn leadership(handle: &RaftHandle, status: &RaftStatus) -> Leadership {
+/// Whether what was made from the same membership still holds.
+fn is_current(shown: &Leadership, handle: &RaftHandle, status: &RaftStatus) -> bool {
+    let Leadership { leader, leading, term, quorum, voters: _, learners: _ } = contact(handle, status);
+    (&leader, leading, term, quorum) == (&shown.leader, shown.leading, shown.term, shown.quorum)
+        && shown.learners.iter().all(|(id, _, caught_up)| status.caught_up(*id) == *caught_up)
+}
+
+/// Everything but the lists of members.
+fn contact(handle: &RaftHandle, status: &RaftStatus) -> Leadership {
     let leads = status.standing == Standing::Leader;
     // The only voter is its own quorum; nobody confirms it and nobody has to.
     let alone = status.voters().len() == 1 && status.voters().contains(&handle.local().party.node);
     let confirmed = leads && (alone || status.quorum_silence().is_some_and(|s| s <= SILENCE_MAX));
     let hears = !leads && handle.leader_heard().is_some_and(|at| at.elapsed() <= SILENCE_MAX);
     let leader = status.leader_seat().filter(|_| confirmed || hears);
-    let named = |id: NodeId| status.seat(id).map(|seat| (id, seat.name.clone()));
     Leadership {
         leader: leader.map(|(_, seat)| (seat.name.clone(), seat.address.clone())),
         leading: confirmed,
         term: status.term.0,
         quorum: confirmed || hears,
+        ..Leadership::default()
+    }
+}
+
+fn leadership(handle: &RaftHandle, status: &RaftStatus) -> Leadership {
+    let named = |id: NodeId| status.seat(id).map(|seat| (id, seat.name.clone()));
+    Leadership {
         voters: status.voters().into_iter().filter_map(named).collect(),
         learners: status
             .learners()
             .into_iter()
             .filter_map(|id| named(id).map(|(id, name)| (id, name, status.caught_up(id))))
             .collect(),
+        ..contact(handle, status)
     }
 }
 

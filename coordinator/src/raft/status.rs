@@ -4,6 +4,7 @@ use super::limits::LAG_ENTRIES_MAX;
 use lockkeeper_core::ids::{LogIndex, NodeId};
 use lockkeeper_proto::wire::raft::{Membership, Seat, Term, Vote};
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -54,7 +55,7 @@ pub struct RaftStatus {
     /// The last entry that is no longer in the log.
     pub purged: Option<LogIndex>,
     /// Voters, learners and their seats, possibly not committed yet.
-    pub membership: Membership,
+    pub membership: Arc<Membership>,
     /// Whether [`Self::membership`] is committed.
     pub membership_committed: bool,
     /// The others, while this node leads; empty otherwise.

@@ -7,7 +7,7 @@ use super::super::status::{Progress, RaftStatus, Standing};
 use super::super::types::Types;
 use super::{OrRaft, fatal};
 use lockkeeper_core::ids::{LogIndex, NodeId};
-use lockkeeper_proto::wire::raft::Term;
+use lockkeeper_proto::wire::raft::{Membership, Term};
 use openraft::async_runtime::WatchReceiver;
 use openraft::errors::Fatal as OrFatal;
 use openraft::{AsyncRuntime, Instant as _, RaftMetrics, ServerState};
@@ -23,15 +23,20 @@ pub(in super::super) fn watch_status<Rt: AsyncRuntime>(
     mut store_failed: watch::Receiver<Option<Fatal>>,
 ) -> watch::Receiver<RaftStatus> {
     let mut metrics = raft.metrics();
-    let first = {
-        let metrics = metrics.borrow_watched();
-        status(&metrics)
-    };
+    let seen = metrics.borrow_watched().clone();
+    let mut membership = Arc::new(convert::membership_to_wire(seen.membership_config.membership()));
+    let first = status(&seen, membership.clone());
+    let mut converted = seen.membership_config;
     let (sender, receiver) = watch::channel(first);
     let _detached = Rt::spawn(async move {
         loop {
             let seen = metrics.borrow_watched().clone();
-            let status = status(&seen);
+            // Metrics come with every heartbeat, and the membership grows with the group.
+            if !Arc::ptr_eq(&converted, &seen.membership_config) {
+                converted = seen.membership_config.clone();
+                membership = Arc::new(convert::membership_to_wire(converted.membership()));
+            }
+            let status = status(&seen, membership.clone());
             let moved = sender.borrow().membership != status.membership;
             if moved {
                 peers.update(&status.membership);
@@ -71,7 +76,7 @@ pub(in super::super) fn watch_status<Rt: AsyncRuntime>(
     receiver
 }
 
-fn status<Rt: AsyncRuntime>(metrics: &RaftMetrics<Types<Rt>>) -> RaftStatus {
+fn status<Rt: AsyncRuntime>(metrics: &RaftMetrics<Types<Rt>>, membership: Arc<Membership>) -> RaftStatus {
     let index = |id: &Option<super::super::types::OrLogId>| id.map(|id| LogIndex(id.index));
     let leads = metrics.state == ServerState::Leader;
     let mut peers = std::collections::BTreeMap::<NodeId, Progress>::new();
@@ -99,8 +104,9 @@ fn status<Rt: AsyncRuntime>(metrics: &RaftMetrics<Types<Rt>>) -> RaftStatus {
         applied: index(&metrics.last_applied),
         snapshot: index(&metrics.snapshot),
         purged: index(&metrics.purged),
-        membership: convert::membership_to_wire(metrics.membership_config.membership()),
-        membership_committed: metrics.membership_config == metrics.committed_membership_config,
+        membership,
+        membership_committed: metrics.membership_config.log_id()
+            == metrics.committed_membership_config.log_id(),
         peers,
         quorum_acked: metrics.last_quorum_acked.as_ref().filter(|_| leads).map(|acked| ago(acked.elapsed())),
     }
