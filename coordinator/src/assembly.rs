@@ -17,6 +17,7 @@ use crate::{
     peers::incumbents::Incumbents,
     peers::links::Links,
     peers::presence::{HostReport, Presence},
+    peers::roster::Roster,
     peers::sight::Sightings,
     pki::{Keys, enrol::enrol_service, renew::renew_service},
     preflight::recheck::LastLooks,
@@ -95,7 +96,8 @@ impl Coordinator {
         start_raft: fn(Setup) -> BoxFuture<'static, Result<RaftHandle, StartError>>,
     ) -> Result<Self, StartError> {
         let (machine, state) = StateMachine::new();
-        let (alarm, incumbents) = (Arc::new(Alarm::default()), Arc::new(Incumbents::default()));
+        let roster = Arc::new(Roster::default());
+        let (alarm, incumbents) = (Arc::new(Alarm::default()), Arc::new(Incumbents::new(roster.clone())));
         let guests = Arc::new(Guests::default());
         let (trail, flight) = (machine.trail(), Flight::default());
         let setup = Setup {
@@ -112,7 +114,7 @@ impl Coordinator {
         let (dialer, clock) = (parts.dialer.clone(), parts.clock.clone());
         let group =
             LocalGroup::new(parts.me.clone(), parts.instance.clone(), consensus, state, dialer, clock);
-        let sightings = Arc::new(Sightings::default());
+        let sightings = Arc::new(Sightings::new(roster.clone()));
         let (shown, facts) = watch::channel(None);
         let mut tasks = JoinSet::new();
         let presence = Presence {
@@ -121,6 +123,7 @@ impl Coordinator {
             agent_version: parts.agent_version,
             group: group.clone(),
             sightings: sightings.clone(),
+            roster: roster.clone(),
             dialer: parts.dialer.clone(),
             clock: parts.clock.clone(),
             report: parts.report,
@@ -136,6 +139,7 @@ impl Coordinator {
                 instance: parts.instance.clone(),
                 group: group.clone(),
                 links: links.clone(),
+                roster,
                 clock: parts.clock.clone(),
                 alarm: alarm.clone(),
             };
@@ -158,6 +162,7 @@ impl Coordinator {
             keys: parts.keys,
             instance: parts.instance,
             incumbents,
+            roster: Arc::default(),
             guests,
             public_url: Arc::default(),
             turn: Arc::default(),

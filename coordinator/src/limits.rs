@@ -23,6 +23,12 @@ pub const REPEAT_AFTER: Millis = Millis(2_000);
 /// How often an agent gives a sign of life. `lost_after` is 10 s by default, so nine may be lost in a row.
 pub const BEAT_EVERY: Millis = Millis(1_000);
 
+/// The largest group in which everybody greets everybody. Larger ones use the leader's roster.
+pub const ALL_GREET_MAX: usize = 7;
+
+/// How long a reader waits for the leader's sightings before it is shown older ones. The boot guard waits 3 s for a view.
+pub const SIGHTINGS_WITHIN: Millis = Millis(1_000);
+
 /// How long the answer to a greeting is waited for: just short of two beats, so that the one after the next has a new connection.
 pub const GREETING_WITHIN: Millis = Millis(1_900);
 
@@ -45,7 +51,7 @@ pub const NOTICE_HOLD_LASTS: Millis = Millis::from_secs(10);
 /// The first pause after a notice was not taken; it doubles with each try.
 pub const NOTICE_AGAIN: Millis = Millis::from_secs(10);
 
-/// The largest group whose leader tells everybody what it has heard of whom, once a second: about 3 kB to each of 50. In
+/// The largest group whose leader tells everybody what it has heard of whom, up to once a second: about 3 kB to each of 50. In
 /// larger ones those who want to know ask the leader.
 pub const SIGHTINGS_TOLD_MAX: usize = 50;
 

@@ -4,7 +4,9 @@ use super::{
     Api,
     claim::{claim, copy_heard},
 };
-use crate::{group::consensus::ConsensusError, limits, peers::incumbents::Speaker, peers::sight::Beat};
+use crate::{
+    group::consensus::ConsensusError, limits, peers::incumbents::Speaker, peers::roster, peers::sight::Beat,
+};
 use futures::Stream;
 use lockkeeper_core::{
     identity::Role,
@@ -28,7 +30,7 @@ use lockkeeper_proto::{
     port::{Group as _, Proposal, View},
     transport::{coded_status, node, peer_info, speaker},
 };
-use std::pin::Pin;
+use std::{pin::Pin, sync::Arc};
 use tonic::{Code, Request, Response, Status};
 
 /// The service for this node's API.
@@ -96,6 +98,7 @@ impl Group for GroupApi {
         let beat = request.into_inner();
         self.0.guests.welcome(beat.guests_until_ms);
         let leading = self.0.group.consensus().leadership().borrow().leading;
+        let (held, brief) = (beat.roster_digest, beat.brief);
         let beat = Beat {
             member,
             agent_version: beat.agent_version,
@@ -105,9 +108,21 @@ impl Group for GroupApi {
             wall_ms: beat.wall_ms,
         };
         let facts_digest = self.0.sightings.heard(&beat, self.0.clock.boot(), self.0.clock.wall_ms());
-        let sightings_json = if leading { self.0.sightings.told(self.0.clock.boot()) } else { String::new() };
+        let roster = if leading { self.roster() } else { Arc::default() };
+        let unchanged = !held.is_empty() && held == roster.digest;
+        let roster_json = if unchanged { String::new() } else { roster.json.clone() };
+        let left_out = brief && unchanged;
+        let sightings_json =
+            if leading && !left_out { self.0.sightings.told(self.0.clock.boot()) } else { String::new() };
         let guests_until_ms = self.0.guests.until();
-        Ok(Response::new(GroupBeatReply { facts_digest, leading, sightings_json, guests_until_ms }))
+        Ok(Response::new(GroupBeatReply {
+            facts_digest,
+            leading,
+            sightings_json,
+            guests_until_ms,
+            roster_digest: roster.digest.clone(),
+            roster_json,
+        }))
     }
 
     async fn observe(
@@ -182,6 +197,17 @@ fn who_speaks<T>(request: &Request<T>) -> Result<(MemberName, Speaker), Status> 
 }
 
 impl GroupApi {
+    fn roster(&self) -> Arc<roster::Encoded> {
+        let (api, now) = (&self.0, self.0.clock.boot());
+        api.roster.current(now, || {
+            if api.instance.is_silent() || !roster::is_used(&api.group.follow().borrow().state) {
+                return roster::Entries::new();
+            }
+            let voters = api.group.consensus().leadership().borrow().voter_names();
+            roster::entries(&api.sightings, &api.incumbents, &voters, now)
+        })
+    }
+
     /// The node behind a request, unless another running agent has its name.
     fn peer<T>(&self, request: &Request<T>) -> Result<(MemberName, Speaker), Status> {
         let (name, speaking) = who_speaks(request)?;

@@ -35,7 +35,7 @@ pub use rights::LocalRights;
 use crate::{
     console::Guests, group::local_group::LocalGroup, group::machine::SharedTrail, leader::flight::Flight,
     leader::notices::Messenger, leader::turn::Turn, peers::incumbents::Incumbents, peers::links::Links,
-    peers::sight::Sightings, pki::Keys, raft::RaftHandle,
+    peers::roster::Publisher, peers::sight::Sightings, pki::Keys, raft::RaftHandle,
 };
 use lockkeeper_core::{ids::MemberName, rollout::Facts};
 use lockkeeper_proto::{
@@ -80,6 +80,8 @@ pub struct Api {
     pub instance: Instance,
     /// Who is heard under which name.
     pub incumbents: Arc<Incumbents>,
+    /// What this node, leading a large group, relays of that.
+    pub roster: Arc<Publisher>,
     /// Until when browsers are let in without a certificate.
     pub guests: Arc<Guests>,
     /// `[console] public_url` of this agent, with a final slash.

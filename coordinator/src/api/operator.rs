@@ -71,6 +71,7 @@ impl OperatorApi {
         request: &Request<OperatorViewRequest>,
     ) -> Result<Arc<lockkeeper_proto::port::View>, Status> {
         self.actor(request, Right::Read)?;
+        self.0.sightings.refresh().await;
         self.0.view(request.get_ref().linearizable).await.map_err(|e| group_status(&e))
     }
 
@@ -106,6 +107,7 @@ impl Operator for OperatorApi {
         let mut views = api.group.follow();
         let frames = async_stream::stream! {
             loop {
+                api.sightings.refresh().await;
                 let view = views.borrow_and_update().clone();
                 yield Ok(OperatorView { json: api.status_json(&view) });
                 if views.changed().await.is_err() {

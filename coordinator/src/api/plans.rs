@@ -210,6 +210,7 @@ impl Api {
                 Err((report, _)) => faults = report.faults,
             }
         }
+        self.sightings.refresh().await;
         let checks = Preflight::new(self, state, &config, &profile, plan.as_ref());
         let (looks, mut findings) = checks.run().await;
         findings.extend(faults.into_iter().map(unplannable));
@@ -252,6 +253,7 @@ impl Api {
         }
         let mut made = planning::made(group, &config, &profile, &observed, wish);
         if let (Ok((plan, report)), None) = (&mut made, wish.amends) {
+            self.sightings.refresh().await;
             let sightings = self.sightings.view(self.clock.boot());
             report.warnings.extend(preflight::release_unknown(&sightings, Some(plan)));
             match gate::refuse(&looks, plan) {

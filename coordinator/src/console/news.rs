@@ -53,6 +53,7 @@ impl News {
             if self.newest.receiver_count() == 0 {
                 self.asked.notified().await;
             }
+            api.sightings.refresh().await;
             let view = views.borrow_and_update().clone();
             let last = view.state.history.back().map(|rollout| (rollout.id, rollout.way()));
             if over.0 != last || over.1.is_empty() {

@@ -7,7 +7,7 @@ use tokio::{
 };
 
 /// Refused for so long: longer than an incumbent that is gone is remembered.
-const LASTING: Duration = Duration::from_secs(5);
+pub(super) const LASTING: Duration = Duration::from_secs(5);
 
 /// Two refusals further apart are two stories.
 const GAP: Duration = Duration::from_secs(2);

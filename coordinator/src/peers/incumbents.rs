@@ -2,25 +2,35 @@
 //!
 //! A certificate proves whose copy speaks, not which of two copies. What tells them apart is the running (boot and a
 //! random number) and where it speaks from. Silence ends an incumbency: an agent that runs is heard at least once a
-//! second by whoever leads, and by everybody while it leads itself.
+//! second by whoever leads, and by everybody while it leads itself. In a large group the leader's roster stands in for
+//! those that this agent does not hear.
 
+use crate::peers::roster::Roster;
 use lockkeeper_core::{
     ids::{Incarnation, MemberName},
     time::{BootTime, Millis},
 };
 use lockkeeper_proto::port::Instance;
+use serde::{Deserialize, Serialize};
 use std::{
     collections::BTreeMap,
     net::IpAddr,
-    sync::{Mutex, MutexGuard, PoisonError},
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
 };
 
 /// After so long without a word an incumbent may be followed by another running: three signs of life missed. Short
 /// enough that a restarted agent whose peers could not be asked is heard soon.
 pub const SILENCE: Millis = Millis(3_000);
 
-/// Who speaks.
-#[derive(Debug, Clone, PartialEq, Eq)]
+/// For so long after its last listing on a roster, an agent does not lose its name to another address. By then it has greeted every
+/// voter, if it runs and no leader hears it.
+pub(super) const ADDRESS_RESERVED: Millis = Millis(17_000);
+
+/// The same against another start. Longer, so that an original that calls from another address comes before its copy.
+const START_RESERVED: Millis = Millis(20_000);
+
+/// Who speaks. Travels in the roster.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Speaker {
     /// Which making of the identity.
     pub incarnation: Incarnation,
@@ -48,7 +58,10 @@ struct Incumbent {
 
 /// All incumbents this agent knows. In memory only: after a restart it asks the incumbents themselves.
 #[derive(Debug, Default)]
-pub struct Incumbents(Mutex<BTreeMap<MemberName, Incumbent>>);
+pub struct Incumbents {
+    heard: Mutex<BTreeMap<MemberName, Incumbent>>,
+    roster: Arc<Roster>,
+}
 
 /// Whether `speaker` is the incumbent or may become it; else since when the incumbent is silent.
 fn admitted(known: Option<(&Speaker, BootTime)>, speaker: &Speaker, now: BootTime) -> Result<(), Millis> {
@@ -69,7 +82,18 @@ fn admitted(known: Option<(&Speaker, BootTime)>, speaker: &Speaker, now: BootTim
     }
 }
 
+/// Whether `speaker` must not yet take the name of an agent that was listed so long ago.
+fn is_reserved(listed: &Speaker, ago: Millis, speaker: &Speaker) -> bool {
+    let is_another = admitted(Some((listed, BootTime(0))), speaker, BootTime(0)).is_err();
+    is_another && ago < if listed.instance == speaker.instance { ADDRESS_RESERVED } else { START_RESERVED }
+}
+
 impl Incumbents {
+    /// Nobody was heard yet.
+    pub fn new(roster: Arc<Roster>) -> Self {
+        Self { heard: Mutex::default(), roster }
+    }
+
     /// Takes a word of `name` in, or refuses it.
     pub fn hear(&self, name: &MemberName, speaker: &Speaker, now: BootTime) -> Result<(), Rivalry> {
         if speaker.instance.is_silent() {
@@ -77,7 +101,24 @@ impl Incumbents {
         }
         let mut all = self.lock();
         let known = all.get(name).map(|known| (&known.speaker, known.heard));
-        match admitted(known, speaker, now) {
+        let verdict = if known.is_none_or(|(_, heard)| now.since(heard) >= SILENCE)
+            && let Some((Some(listed), at)) = self.roster.listed(name)
+        {
+            let verdict = admitted(Some((&listed, at)), speaker, now);
+            // The leader may see another address of the same host, so that alone refuses nobody.
+            let answered = verdict.is_ok() || listed.instance == speaker.instance;
+            if answered
+                && known.is_none_or(|(known, _)| known != speaker)
+                && is_reserved(&listed, now.since(at), speaker)
+            {
+                all.remove(name);
+                return Ok(());
+            }
+            if answered { Ok(()) } else { verdict }
+        } else {
+            admitted(known, speaker, now)
+        };
+        match verdict {
             Ok(()) => {
                 all.insert(name.clone(), Incumbent { speaker: speaker.clone(), heard: now });
                 Ok(())
@@ -90,9 +131,9 @@ impl Incumbents {
         }
     }
 
-    /// Which running is heard under a name.
-    pub fn running(&self, name: &MemberName) -> Option<Instance> {
-        self.lock().get(name).map(|known| known.speaker.instance.clone())
+    /// Who this agent itself heard last under a name.
+    pub fn speaker(&self, name: &MemberName) -> Option<Speaker> {
+        self.lock().get(name).map(|known| known.speaker.clone())
     }
 
     /// The incumbent was found gone: `speaker` follows.
@@ -102,7 +143,7 @@ impl Incumbents {
 
     fn lock(&self) -> MutexGuard<'_, BTreeMap<MemberName, Incumbent>> {
         // The map is whole after every statement, so a panic elsewhere does not spoil it.
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.heard.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

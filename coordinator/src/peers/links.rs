@@ -1,4 +1,4 @@
-//! Connections to other agents that stand. Greetings keep them up, so a question to a thousand agents needs no thousand handshakes.
+//! Connections to other agents that stand. Greetings keep them up, so the leader's question to a thousand agents needs no thousand handshakes.
 
 use crate::limits;
 use lockkeeper_core::ids::MemberName;

@@ -7,5 +7,6 @@ pub mod greeting;
 pub mod incumbents;
 pub mod links;
 pub mod presence;
+pub mod roster;
 pub mod sight;
 pub(crate) mod strayed;

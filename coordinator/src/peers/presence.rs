@@ -5,6 +5,7 @@ use crate::{
     group::local_group::LocalGroup,
     limits,
     peers::alarm::Alarm,
+    peers::roster::Roster,
     peers::sight::{Beat, Sightings},
 };
 use lockkeeper_core::{
@@ -46,6 +47,8 @@ pub struct Presence {
     pub group: Arc<LocalGroup>,
     /// Where a leader keeps what it hears, also of itself, and others what it tells them.
     pub sightings: Arc<Sightings>,
+    /// Whom the leader of a large group hears.
+    pub roster: Arc<Roster>,
     /// Ways to other agents.
     pub dialer: Arc<dyn Dialer>,
     /// Time.
@@ -67,13 +70,18 @@ impl Presence {
         let mut known = String::new();
         let mut leader: Option<(MemberName, GroupClient)> = None;
         let mut unconfirmed = 0_u32;
+        let mut informed = self.clock.boot();
         loop {
+            let readers = self.sightings.take_readers();
             let now = views.borrow_and_update().leader.clone();
             let report = self.report.borrow_and_update().clone();
             // A node knows itself, also when it hears nobody.
             let own = self.sightings.heard(&self.beat(&report, ""), self.clock.boot(), self.clock.wall_ms());
             match now.clone() {
-                Some(name) if name == self.me => (leader, known) = (None, own),
+                Some(name) if name == self.me => {
+                    (leader, known) = (None, own);
+                    self.sightings.set_outdated(false);
+                }
                 Some(name) => {
                     if leader.as_ref().is_none_or(|(l, _)| *l != name) {
                         known.clear();
@@ -81,8 +89,12 @@ impl Presence {
                         leader = self.client(&name).map(|client| (name, client));
                     }
                     if let Some((name, client)) = &leader {
-                        let answer = self.send(client, &report, &known).await;
+                        let brief = readers.is_empty() && !self.are_sightings_due(informed);
+                        let answer = self.send(client, &report, &known, brief).await;
                         if let Some(answer) = &answer {
+                            if !brief {
+                                informed = self.clock.boot();
+                            }
                             unconfirmed = if answer.leading { 0 } else { unconfirmed.saturating_add(1) };
                             self.group.doubt(Some(name).filter(|_| unconfirmed >= DOUBTED_AFTER));
                         }
@@ -91,14 +103,31 @@ impl Presence {
                 }
                 None => leader = None,
             }
+            drop(readers);
             tokio::select! {
-                () = self.clock.sleep(limits::BEAT_EVERY) => {}
+                () = Self::pause(&*self.clock, &self.sightings) => {}
                 changed = self.report.changed() => if changed.is_err() { return },
                 // Only a change of leader matters here, and a new one should hear of us at once. Compared with what was
                 // seen above, so that a state that lasts (nobody leads) never counts as a change.
                 changed = views.wait_for(|v| v.leader != now) => if changed.is_err() { return },
             }
         }
+    }
+
+    async fn pause(clock: &dyn Clock, sightings: &Sightings) {
+        tokio::select! {
+            biased;
+            () = clock.sleep(limits::BEAT_EVERY) => {}
+            () = sightings.wanted() => {}
+        }
+    }
+
+    /// Whether to ask for sightings that nobody reads now, to have some when the leader is gone. They grow with the group, and so
+    /// does the time between two.
+    fn are_sightings_due(&self, informed: BootTime) -> bool {
+        let state = self.group.follow().borrow().state.clone();
+        state.rollout.is_some()
+            || self.clock.boot().since(informed).0 >= limits::BEAT_EVERY.0 * state.nodes.len() as u64
     }
 
     fn client(&self, leader: &MemberName) -> Option<GroupClient> {
@@ -120,7 +149,15 @@ impl Presence {
         }
     }
 
-    async fn send(&self, client: &GroupClient, report: &HostReport, known: &str) -> Option<BeatAnswer> {
+    async fn send(
+        &self,
+        client: &GroupClient,
+        report: &HostReport,
+        known: &str,
+        brief: bool,
+    ) -> Option<BeatAnswer> {
+        let (sent, roster_digest) = (self.clock.boot(), self.roster.digest());
+        let brief = brief && !roster_digest.is_empty();
         let beat = self.beat(report, known);
         let wire = GroupBeat {
             member: beat.member.to_string(),
@@ -131,14 +168,19 @@ impl Presence {
             facts_age_ms: beat.facts_age.0,
             wall_ms: beat.wall_ms,
             guests_until_ms: self.guests.until(),
+            roster_digest,
+            brief,
         };
         let limit: Millis = limits::FORWARD_DEADLINE;
         match tokio::time::timeout(limit.into(), client.beat(wire)).await {
             Ok(Ok(mut answer)) => {
                 self.guests.welcome(answer.guests_until_ms);
+                self.roster.receive(&answer.roster_digest, &answer.roster_json, sent);
+                let outdated = brief && answer.sightings.is_none();
                 if let Some(sightings) = answer.sightings.take() {
                     self.sightings.learn(sightings, self.clock.boot());
                 }
+                self.sightings.set_outdated(outdated);
                 Some(answer)
             }
             Ok(Err(status)) => {

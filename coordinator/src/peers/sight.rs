@@ -2,7 +2,10 @@
 //!
 //! The others keep what the leader told them, for views alone: nothing is ever decided on hearsay.
 
-use crate::limits;
+use crate::{
+    limits,
+    peers::roster::{self, Roster},
+};
 use lockkeeper_core::{
     ids::MemberName,
     observe::{Health, HostFacts},
@@ -10,7 +13,12 @@ use lockkeeper_core::{
     time::{BootTime, Millis},
     view::{CopyView, Sighting},
 };
-use std::{collections::BTreeMap, net::IpAddr, sync::Mutex};
+use std::{
+    collections::BTreeMap,
+    net::IpAddr,
+    sync::{Arc, Mutex},
+};
+use tokio::sync::{Notify, oneshot};
 
 /// A copy that has said nothing for so long is told of no more: it is off, or cut off, and people know.
 const COPY_KEPT: Millis = Millis::from_secs(24 * 3600);
@@ -57,7 +65,12 @@ pub struct Seen {
 
 /// All of them.
 #[derive(Debug, Default)]
-pub struct Sightings(Mutex<Known>, tokio::sync::Notify);
+pub struct Sightings {
+    known: Mutex<Known>,
+    roster: Arc<Roster>,
+    health_reported: Notify,
+    wanted: Notify,
+}
 
 #[derive(Debug, Default)]
 struct Known {
@@ -65,6 +78,10 @@ struct Known {
     seen: BTreeMap<MemberName, Seen>,
     /// What the leader said, and when, on this node's boot clock.
     told: (BootTime, BTreeMap<MemberName, Sighting>),
+    /// Whether the leader's last answer left that out.
+    outdated: bool,
+    /// Who waits for it.
+    readers: Vec<oneshot::Sender<()>>,
     /// Machines that called with the identity of a member that lives elsewhere, by member and address, and when they did
     /// so last, on this node's boot clock.
     copies: BTreeMap<(MemberName, String), (BootTime, CopyView)>,
@@ -103,9 +120,45 @@ pub fn health(state: &State, view: &BTreeMap<MemberName, Sighting>) -> Option<BT
 }
 
 impl Sightings {
+    /// Nobody was heard yet.
+    pub fn new(roster: Arc<Roster>) -> Self {
+        Self { roster, ..Self::default() }
+    }
+
+    /// To be called before versions, health or copies are read from [`Self::view`]: an idle follower of a large group gets them
+    /// seldom unless it asks. Everywhere else it returns at once.
+    pub async fn refresh(&self) {
+        let released = {
+            let mut known = self.lock();
+            if !known.outdated {
+                return;
+            }
+            let (reader, released) = oneshot::channel();
+            known.readers.push(reader);
+            released
+        };
+        self.wanted.notify_one();
+        let _in_time = tokio::time::timeout(limits::SIGHTINGS_WITHIN.into(), released).await;
+    }
+
+    /// Ends when a reader waits in [`Self::refresh`].
+    pub(super) async fn wanted(&self) {
+        self.wanted.notified().await;
+    }
+
+    /// The waiting readers. Dropping them lets them go on.
+    pub(super) fn take_readers(&self) -> Vec<oneshot::Sender<()>> {
+        std::mem::take(&mut self.lock().readers)
+    }
+
+    /// Notes whether the leader has newer sightings to ask for.
+    pub(super) fn set_outdated(&self, outdated: bool) {
+        self.lock().outdated = outdated;
+    }
+
     /// Ends when a health report has arrived that a rollout may be waiting for.
     pub async fn health_reported(&self) {
-        self.1.notified().await;
+        self.health_reported.notified().await;
     }
 
     /// Takes a sign of life in; answers the digest of the facts now held.
@@ -121,7 +174,7 @@ impl Sightings {
             let facts: HostFacts = serde_json::from_slice(beat.facts_json.as_bytes()).unwrap_or_default();
             seen.health = facts.health;
             if seen.health.as_ref().is_some_and(|health| !health.round.is_empty()) {
-                self.1.notify_one();
+                self.health_reported.notify_one();
             }
             seen.app_version = facts.version.and_then(Result::ok);
             (seen.isolated, seen.isolation_proven) = (facts.isolated, facts.isolation_proven);
@@ -216,13 +269,19 @@ impl Sightings {
                 all.insert(member.clone(), Sighting { copies, ..own });
             }
         }
+        for (member, sighting) in &mut all {
+            if let Some((_, listed)) = self.roster.listed(member) {
+                let at_most = now.since(listed).0.saturating_add(roster::HEARD_WITHIN.0);
+                sighting.silent_ms = sighting.silent_ms.map(|silent| silent.min(at_most));
+            }
+        }
         known.add_copies(&mut all, now);
         all
     }
 
     fn lock(&self) -> std::sync::MutexGuard<'_, Known> {
         // The map is whole after every statement, so a panic elsewhere does not spoil it.
-        self.0.lock().unwrap_or_else(std::sync::PoisonError::into_inner)
+        self.known.lock().unwrap_or_else(std::sync::PoisonError::into_inner)
     }
 }
 

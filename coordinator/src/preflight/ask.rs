@@ -37,6 +37,7 @@ impl Preflight<'_> {
     /// Has every agent try by harmless real acts what it would have to do. Beside a rollout that may act they only read.
     pub(super) async fn ask(&self) -> Looks {
         let (api, state, spec, profile) = (self.api, self.state, &self.config.spec, self.profile);
+        api.sightings.refresh().await;
         let heard = api.sightings.view(api.clock.boot());
         let restores = restorers(api, state, spec, &heard);
         let tries = |member: &MemberName| {

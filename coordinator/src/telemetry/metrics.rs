@@ -153,5 +153,6 @@ pub async fn serve(address: SocketAddr, source: MetricsSource) -> std::io::Resul
 }
 
 async fn page(State(source): State<MetricsSource>) -> impl IntoResponse {
+    source.sightings.refresh().await;
     ([(CONTENT_TYPE, "application/openmetrics-text; version=1.0.0; charset=utf-8")], source.page())
 }

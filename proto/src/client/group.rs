@@ -119,6 +119,8 @@ impl GroupClient {
             facts_age_ms: beat.facts_age_ms,
             wall_ms: beat.wall_ms,
             guests_until_ms: beat.guests_until_ms,
+            roster_digest: beat.roster_digest,
+            brief: beat.brief,
         };
         let reply = self.client.clone().beat(request).await?.into_inner();
         let sightings = match reply.sightings_json.as_str() {
@@ -132,6 +134,8 @@ impl GroupClient {
             leading: reply.leading,
             sightings,
             guests_until_ms: reply.guests_until_ms,
+            roster_digest: reply.roster_digest,
+            roster_json: reply.roster_json,
         })
     }
 
@@ -170,6 +174,10 @@ pub struct BeatAnswer {
     pub sightings: Option<BTreeMap<MemberName, Sighting>>,
     /// Until when it lets browsers in without a certificate.
     pub guests_until_ms: u64,
+    /// Digest of its roster; empty if it has none.
+    pub roster_digest: String,
+    /// The roster, unless the caller holds it already.
+    pub roster_json: String,
 }
 
 /// A sign of life, see [`GroupClient::beat`].
@@ -184,4 +192,6 @@ pub struct GroupBeat {
     pub facts_age_ms: u64,
     pub wall_ms: u64,
     pub guests_until_ms: u64,
+    pub roster_digest: String,
+    pub brief: bool,
 }

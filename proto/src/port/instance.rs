@@ -1,9 +1,10 @@
 //! One running of one agent. Two runnings with one identity are a node and its copy.
 
+use serde::{Deserialize, Serialize};
 use std::fmt;
 
 /// The machine's boot and a random number, as text; empty when it is not told (an old build, the simulation).
-#[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Instance(String);
 
 /// A boot id and a random number have 36 characters each.

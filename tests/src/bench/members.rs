@@ -2,7 +2,7 @@
 //!
 //! Three voters are whole. Every other member has a certificate and a port of its own and answers looks, and stands in the state
 //! that the commands read. It is no member of the Raft group: a thousand whole agents do not fit on one machine. All hosts answer
-//! at once, so the time is that of Lockkeeper alone. The agent that is asked greets all of them each second, as every agent does.
+//! at once, so the time is that of Lockkeeper alone. The agent that is asked greets all of them each second, as every leader does.
 
 use super::{
     Figure, Samples,
@@ -83,7 +83,8 @@ pub async fn figures(members: u64) -> Result<Vec<Figure>> {
         vec![Figure::ms(format!("check with {members} members, none greeted yet"), begun.elapsed())];
     let Api { me, links, clock, .. } = leader.clone();
     let instance = Instance::new(None, "bench");
-    let greeting = Greeting { me, instance, group, links, clock, alarm: Arc::default() };
+    let greeting =
+        Greeting { me, instance, group, links, roster: Arc::default(), clock, alarm: Arc::default() };
     let greeting = tokio::spawn(greeting.run());
     while (leader.links.count() as u64) < members - 1 {
         ensure!(begun.elapsed() < GREETED_WITHIN, "only {} answer greetings", leader.links.count());
