@@ -5,6 +5,7 @@ mod ansible;
 pub mod demo;
 pub mod disk;
 pub mod files;
+pub mod idle;
 pub mod idle_host;
 pub mod keycloak;
 mod keycloak_script;

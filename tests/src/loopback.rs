@@ -177,6 +177,19 @@ impl Loopback {
         Ok(["join".to_owned(), "--token-file".to_owned(), file, "--config".to_owned(), config])
     }
 
+    /// Adds a copy of an idle agent's data, with a port and a socket of its own. Answers its place; it is not started.
+    pub fn copy(&mut self, of: usize) -> Result<usize> {
+        let (original, at) = (&self.agents[of], self.agents.len());
+        let address = self.addresses(1)?.pop().context("an address")?;
+        let directory = self.path().join(format!("copy-{at}"));
+        let copy = Agent { name: original.name.clone(), address, directory, child: None };
+        fs::create_dir(&copy.directory)?;
+        fs::write(copy.config(), settings(&copy))?;
+        finish(Command::new("cp").arg("-a").arg(original.data()).arg(copy.data()))?.ok()?;
+        self.agents.push(copy);
+        Ok(at)
+    }
+
     /// Starts an agent's process; does not wait for it.
     pub fn spawn(&mut self, at: usize) -> Result<()> {
         let agent = &mut self.agents[at];
@@ -248,13 +261,13 @@ impl Loopback {
         serde_json::from_str(&ran.stdout).with_context(|| format!("{arguments:?} answered {}", ran.stdout))
     }
 
-    /// Waits until this many agents have announced themselves, and the largest odd number of them votes.
+    /// Waits until this many agents have announced themselves, and the largest odd number of them votes, up to five.
     pub fn until_members(&self, count: usize) -> Result<()> {
         let in_force = wait_for("an answer", START_WITHIN, || {
             Ok(Some(self.json(&["cluster", "show", "--json"])?["version"] != 0))
         })?;
         let odd = if count.is_multiple_of(2) { count.saturating_sub(1) } else { count };
-        let voters = if in_force { odd } else { 1 };
+        let voters = if in_force { odd.min(5) } else { 1 };
         wait_for(&format!("{count} members, {voters} of them voters"), START_WITHIN, || {
             let view = self.json(&["members", "--json"])?;
             let members = view["members"].as_array().context("members")?;

@@ -1,8 +1,8 @@
 //! What a process uses, by the kernel's word.
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 use rustix::process::Pid;
-use std::{fs, time::Instant};
+use std::{collections::BTreeMap, fs, process::Command, time::Instant};
 
 /// Processor time of a process so far, at a moment.
 #[derive(Debug, Clone, Copy)]
@@ -49,6 +49,39 @@ pub fn resident_mb(pid: Pid) -> Result<(f64, f64)> {
         Ok(kib * 1024.0 / 1e6)
     };
     Ok((line("VmRSS:")?, line("RssAnon:")?))
+}
+
+/// One end of a TCP connection.
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Connection {
+    /// The process that holds it.
+    pub pid: i32,
+    /// Its address.
+    pub local: String,
+    /// The address of the other end.
+    pub peer: String,
+}
+
+/// The open connections on loopback, with the bytes that each has sent and received.
+pub fn connections() -> Result<BTreeMap<Connection, f64>> {
+    let listed = Command::new("ss")
+        .args(["-tinpHO", "state", "established", "dst", "127.0.0.0/8"])
+        .output()
+        .context("ss, of iproute2, is needed")?;
+    ensure!(listed.status.success(), "ss: {}", String::from_utf8_lossy(&listed.stderr));
+    let read = |line: &str| {
+        let value = |key: &str| line.split([' ', ',']).find_map(|word| word.strip_prefix(key));
+        let bytes = ["bytes_sent:", "bytes_received:"]
+            .into_iter()
+            .filter_map(|key| value(key)?.parse::<f64>().ok())
+            .sum::<f64>();
+        let mut ends = line.split_whitespace().skip(2).map(str::to_owned);
+        Some((
+            Connection { pid: value("pid=")?.parse().ok()?, local: ends.next()?, peer: ends.next()? },
+            bytes,
+        ))
+    };
+    Ok(String::from_utf8_lossy(&listed.stdout).lines().filter_map(read).collect())
 }
 
 #[cfg(test)]

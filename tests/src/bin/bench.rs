@@ -7,7 +7,7 @@ use lockkeeper_tests::{
     bench::{
         Figure, demo,
         disk::{self, Processors},
-        files, head, keycloak, members, planning,
+        files, head, idle, keycloak, members, planning,
         processes::Processes,
         restart, rollouts, trial,
         trio::Trio,
@@ -55,6 +55,10 @@ async fn main() -> Result<ExitCode> {
             }
             return shown(all);
         }
+        [word, sizes @ ..] if word == "--idle" => {
+            let sizes: Result<Vec<usize>, _> = sizes.iter().map(|size| size.parse()).collect();
+            return shown(idle::figures(&sizes.context("--idle N…")?).await?);
+        }
         [word, load, rates @ ..] if let Some(servers) = trial::Servers::of(word) => {
             return shown(trial::figures(load, rates, servers)?);
         }
@@ -65,7 +69,7 @@ async fn main() -> Result<ExitCode> {
             )?);
         }
         other => bail!(
-            "unknown arguments {other:?}; allowed: --kills N, --restart, --keycloak [PAIRS], --files N, --members N…, --trial, --trial-server or --trial-standby LOAD RATE…, --way-back GIGABYTES copy dump jobs=N program"
+            "unknown arguments {other:?}; allowed: --kills N, --restart, --keycloak [PAIRS], --files N, --members N…, --idle N…, --trial, --trial-server or --trial-standby LOAD RATE…, --way-back GIGABYTES copy dump jobs=N program"
         ),
     };
     let mut figures = Table::begin();

@@ -6,6 +6,7 @@ mod certificates;
 mod console;
 mod galera;
 mod joining;
+mod large_group;
 mod late_stop;
 mod maria;
 mod night;
