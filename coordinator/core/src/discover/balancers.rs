@@ -113,6 +113,11 @@ impl Site<'_> {
                 .filter_map(|(server, address)| Some((self.name(self.behind(host, address)?), server)));
             draft.set("servers", table(known), &source);
             draft.set("executors", list([self.name(host)]), "the balancer's host");
+            draft.suggest(
+                "hold",
+                literal("30s"),
+                "requests wait during an upgrade instead of failing; read docs/how-to/hold.md",
+            );
             let unknown = servers.iter().filter(|(_, address)| self.behind(host, address).is_none());
             draft.notes.extend(unknown.map(|(_, address)| format!("{word} {pool} also has {address}, which is no member; name it too if it runs the application")));
         }

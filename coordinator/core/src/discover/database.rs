@@ -7,10 +7,11 @@ use super::{
     migration::TOOLS,
     survey::Survey,
 };
-use crate::{login::Login, plan::trial::size, spec::Engine};
-
-/// From this size on, a dump and its test restore add a minute to the outage.
-const SLOW_DUMP: u64 = 1_000_000_000;
+use crate::{
+    login::Login,
+    plan::trial::{SLOW_DUMP, size},
+    spec::Engine,
+};
 
 pub(super) fn instance(login: &Login) -> String {
     let (host, port) = login.server();

@@ -67,6 +67,11 @@ impl Draft {
         self.line(key, example, what.as_ref(), true);
     }
 
+    /// A line that is commented out, and that the file works without.
+    pub(super) fn suggest(&mut self, key: &str, value: String, why: &str) {
+        self.text += &format!("{:<48} # optional: {why}\n", format!("# {key} = {value}"));
+    }
+
     fn line(&mut self, key: &str, value: String, source: &str, missing: bool) {
         let source = source.replace(char::is_control, " ");
         self.text += &if missing {

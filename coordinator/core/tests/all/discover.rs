@@ -88,6 +88,12 @@ fn the_hosts_file_takes_hosts_and_units_from_the_cluster_file_and_spares_the_bal
         let proposal = proposal(program, "manage.py", "django_migrations.id");
         let spec = cluster(&proposal.cluster_file);
         assert_eq!(spec.profile.as_str(), profile);
+        assert!(
+            cluster(&proposal.cluster_file.replace("# hold", "hold"))
+                .balancers
+                .values()
+                .all(|balancer| balancer.hold.is_some())
+        );
         assert_eq!(
             spec.balancers.values().flat_map(|balancer| balancer.servers.values()).collect::<Vec<_>>(),
             ["a", "b"]

@@ -29,7 +29,7 @@ members.n1.address = "10.0.0.1:7440"
 members.n2.address = "10.0.0.2:7440"
 members.job = { address = "10.0.0.3:7440", labels.role = "worker" }
 reboot.patch = ["/usr/bin/patch-all"]
-balancers.front = { kind = "haproxy", socket = "tcp://10.0.0.9:9999", backend = "app", servers = { n1 = "n1", n2 = "n2" } }
+balancers.front = { kind = "haproxy", socket = "tcp://10.0.0.9:9999", backend = "app", hold = "30s", servers = { n1 = "n1", n2 = "n2" } }
 databases.main = { engine = "postgres", instances = ["10.0.0.8:5432"], name = "shop", admin = { user = "lk", password = "file:/pg" } }
 [parameters]
 service = { units = ["shop"], roles.worker = "shop-worker tick.timer" }

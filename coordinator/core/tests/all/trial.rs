@@ -270,3 +270,11 @@ fn a_trial_that_passed_with_other_files_does_not_count() {
         );
     }
 }
+
+#[test]
+fn a_faster_backup_method_is_recommended_only_for_a_large_database() {
+    for (bytes, recommended) in [(50_000_000, false), (5_000_000_000, true)] {
+        let (_, report) = planned(known(Trial { bytes, ..tried(TrialVerdict::Succeeded, Millis(1_000)) }));
+        assert_eq!(report.tried.iter().any(|line| line.contains("backup_method")), recommended);
+    }
+}

@@ -18,6 +18,7 @@ use super::{
     action::{StageRelease, UpgradeDatabase},
     report::utc,
 };
+use crate::spec::{BackupMethod, DatabaseSpec};
 use crate::{
     fault::{Fault, FaultCode, Report},
     ids::{DatabaseName, MemberName},
@@ -33,6 +34,9 @@ pub const FRESH: Millis = Millis::from_secs(7 * 24 * 3_600);
 
 /// Bytes that a server is taken to copy in a millisecond, 200 MB/s. No trial can time that: a database in use is not copied.
 const COPIED_IN_A_MILLISECOND: u64 = 200_000;
+
+/// From this many bytes on, a dump and its test restore add a minute to the outage.
+pub(crate) const SLOW_DUMP: u64 = 1_000_000_000;
 
 /// What a host is told of a trial.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -398,6 +402,9 @@ pub(super) fn put_on(plan: &mut Plan, trials: &TrialHistory) -> Vec<String> {
         let elsewhere =
             trial.server.as_ref().map(|server| format!("; times are those of trial server {server}"));
         lines.push(told(database, trial) + &elsewhere.unwrap_or_default() + untimed);
+        lines.extend(
+            plan.targets.databases.get(database).and_then(|spec| faster_backup(database, spec, trial.bytes)),
+        );
     }
     lines
 }
@@ -431,4 +438,14 @@ pub fn size(bytes: u64) -> String {
     } else {
         format!("{}.{} GB", megabytes / 1_000, megabytes / 100 % 10)
     }
+}
+
+/// A recommendation, if the server can copy a database that is too large for a quick dump.
+fn faster_backup(database: &DatabaseName, spec: &DatabaseSpec, bytes: u64) -> Option<String> {
+    let can_copy =
+        spec.engine.capabilities().backup_methods.iter().any(|(_, method)| *method == BackupMethod::Copy);
+    (can_copy && spec.way_back.is_dump() && bytes > SLOW_DUMP).then(|| {
+let time = Millis(bytes / COPIED_IN_A_MILLISECOND);
+format!("{database}: backup_method = \"copy\" would back it up in about {time}, if the server has space for {}", size(bytes))
+})
 }
