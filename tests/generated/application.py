@@ -4,7 +4,7 @@ import json
 import shutil
 from pathlib import Path
 
-from . import schemas
+from . import packages, schemas
 from .choices import Choices
 from .hosts import DATABASE, OTHER, Host
 
@@ -37,11 +37,13 @@ def install_release(host: Host, directory: str, version: str, query: str, opens:
     host.write(f"{directory}/release.json", json.dumps({"version": version, "query": query, "opens": opens}))
 
 
-def install_releases(host: Host, choices: Choices) -> None:
+def write_old_release(host: Host, old: str) -> None:
+    install_release(host, old, OLD, "select count(price) from items", [])
+    host.write(f"{old}/migration.json", json.dumps({"statements": ["update meta set version = 1"], "cache": None, "creates": []}))
+
+
+def write_new_release(host: Host, new: str, choices: Choices) -> None:
     tool = choices["tool"]
-    install_release(host, f"app/{OLD}", OLD, "select count(price) from items", [])
-    (host.files / "app/current").symlink_to(OLD)
-    new = f"source/{NEW}" if choices["layout"] == "copied" else f"app/{NEW}"
     opens = ["/srv/data/missing/plugins"] if tool == "release-broken" else [SEARCH_INDEX]
     install_release(host, new, NEW, "select count(stock) from items, tags", opens)
     migration = {
@@ -51,6 +53,37 @@ def install_releases(host: Host, choices: Choices) -> None:
         "creates": [SEARCH_INDEX if tool == "root-file" else "/srv/data/migrated"],
     }
     host.write(f"{new}/migration.json", json.dumps(migration))
+
+
+def install_trees(host: Host, choices: Choices) -> None:
+    in_place = choices["release"] == "in-place"
+    write_old_release(host, "app/current" if in_place else f"app/{OLD}")
+    if not in_place:
+        (host.files / "app/current").symlink_to(OLD)
+    if host.name != choices["missing"]:
+        write_new_release(host, f"source/{NEW}" if in_place or choices["layout"] == "copied" else f"app/{NEW}", choices)
+
+
+def install_packages(members: list[Host], choices: Choices) -> None:
+    kind, builder = choices["release"], members[0]
+    for host in members:
+        packages.isolate(host, kind)
+    write_old_release(builder, f"build/{OLD}/srv/app/current")
+    write_new_release(builder, f"build/{NEW}/srv/app/current", choices)
+    built = {version: packages.build(builder, kind, version) for version in (OLD, NEW)}
+    for host in members:
+        (host.files / "source").mkdir()
+        for version in [OLD] if host.name == choices["missing"] else built:
+            (host.files / f"source/shop-{version}.{kind}").write_bytes(built[version])
+        packages.install(host, kind, f"/srv/source/shop-{OLD}.{kind}")
+
+
+def install_releases(members: list[Host], choices: Choices) -> None:
+    if choices["release"] in packages.KINDS:
+        install_packages(members, choices)
+    else:
+        for host in members:
+            install_trees(host, choices)
 
 
 def make_current_a_directory(host: Host) -> None:

@@ -21,7 +21,15 @@ SOUND = {
     "layout": ["staged", "copied"],
     "service": ["command", "process"],
     "mistake": ["none"],
+    "release": ["directories", "in-place", "deb", "rpm"],
+    "login": ["passed", "own-file"],
+    "expected": ["stated", "from-trial"],
+    "worker": ["none", "one"],
+    "balancer": ["haproxy", "nginx", "health"],
+    "missing": ["none"],
 }
+# These are chosen first, and together. The others are added one by one, so a further one changes no earlier choice of any seed.
+BASE = ("engine", "admin", "backup", "access", "pooler", "schema", "client", "tool", "layout", "service", "mistake")
 # Values that are meant to stop a rollout. That only steers the mix of sites: the oracle does not know it.
 FAULTY = {
     "access": ["named-only"],
@@ -29,6 +37,7 @@ FAULTY = {
     "tool": ["fails-on-data", "does-nothing", "version-then-fails", "root-file", "release-broken"],
     "layout": ["directory"],
     "mistake": ["health-of-balancer", "health-of-one", "one-text", "schema-after", "start-program", "stop-program", "no-template"],
+    "missing": ["n1", "n2"],
 }
 DIMENSIONS = {name: values + FAULTY.get(name, []) for name, values in SOUND.items()}
 PLAIN = {name: values[0] for name, values in SOUND.items()}
@@ -42,19 +51,44 @@ POSTGRES_ONLY = {
     "schema": ["invalid-index", "dblink"],
     "tool": ["owner-to"],
 }
+# A site with any of these has the profile `linux`, and the others have `generic`.
+LINUX_ONLY = [(name, value) for name in ("release", "login", "expected") for value in SOUND[name][1:]]
 IMPOSSIBLE: list[Pair] = [
     *((("engine", "mariadb"), (name, value)) for name, values in POSTGRES_ONLY.items() for value in values),
     (("service", "process"), ("mistake", "stop-program")),
+    *((("service", "process"), choice) for choice in LINUX_ONLY),
+    *((("layout", "directory"), ("release", kind)) for kind in SOUND["release"][1:]),
+    (("mistake", "schema-after"), ("expected", "from-trial")),
 ]
-# Only a superuser can restore the extension.
-FAULTY_TOGETHER: list[Pair] = [(("admin", "grants"), ("schema", "dblink"))]
+FAULTY_TOGETHER: list[Pair] = [
+    (("admin", "grants"), ("schema", "dblink")),  # only a superuser can restore the extension
+    (("pooler", "pgbouncer"), ("login", "own-file")),  # the file leads to the pooler, which knows no temporary login
+]
 
 COVERING_SEEDS = 60
 SOUND_SITES = 25
+# Added choices that are not drawn; those not named are plain.
+FIXED: dict[int, Choices] = {
+    # The seeds of CI.
+    7: {},
+    12: {},
+    27: {"release": "in-place", "expected": "from-trial", "balancer": "health"},
+    35: {},
+    53: {"release": "deb", "login": "own-file", "worker": "one", "balancer": "nginx"},
+    # Otherwise sound sites, for the added faults.
+    25: {"release": "rpm", "missing": "n1"},
+    52: {"login": "own-file"},
+    55: {"expected": "from-trial", "missing": "n2"},
+    60: {"release": "in-place", "missing": "n1"},
+}
+
+
+def profile(site: Choices) -> str:
+    return "linux" if any(choice in LINUX_ONLY for choice in site.items()) else "generic"
 
 
 def count_pairs(site: Choices, wanted: list[Pair]) -> int:
-    return sum(site[a] == x and site[b] == y for (a, x), (b, y) in wanted)
+    return sum(site.get(a) == x and site.get(b) == y for (a, x), (b, y) in wanted)
 
 
 def feasible(site: Choices) -> bool:
@@ -62,7 +96,7 @@ def feasible(site: Choices) -> bool:
 
 
 def faults(site: Choices) -> int:
-    return sum(site[name] in values for name, values in FAULTY.items()) + count_pairs(site, FAULTY_TOGETHER)
+    return sum(site.get(name) in values for name, values in FAULTY.items()) + count_pairs(site, FAULTY_TOGETHER)
 
 
 def pairs(site: Choices) -> set[Pair]:
@@ -83,14 +117,15 @@ class Kind:
 
     def __init__(self, planted: list[Choice] | None) -> None:
         self.planted = planted
-        self.values = DIMENSIONS if planted is None else SOUND | {name: [value] for name, value in planted}
+        values = DIMENSIONS if planted is None else SOUND | {name: [value] for name, value in planted}
+        self.values = {name: values[name] for name in BASE}
 
     def allows(self, site: Choices) -> bool:
         return feasible(site) and (self.planted is None or faults(site) == len(self.planted))
 
     def draw(self, dice: random.Random) -> Choices:
         """Chooses one dimension after another, so that an engine with few features is as likely as the others."""
-        site = PLAIN | dict(self.planted or [])
+        site = {name: PLAIN[name] for name in BASE} | dict(self.planted or [])
         for name, values in self.values.items():
             site[name] = dice.choice([value for value in values if self.allows(site | {name: value})])
         return site
@@ -104,7 +139,7 @@ class Kind:
 
 def kinds() -> list[Kind]:
     """Each fault gets a site of its own, because a fault that is found hides one that is not. The rest combine faults."""
-    fixed = [Kind([])] * SOUND_SITES + [Kind([fault]) for fault in FAULTS]
+    fixed = [Kind([])] * SOUND_SITES + [Kind([fault]) for fault in FAULTS if fault[0] in BASE]
     return fixed + [Kind(None)] * (COVERING_SEEDS - len(fixed))
 
 
@@ -121,8 +156,20 @@ def covering_sites() -> list[Choices]:
     return sites
 
 
-def of_seed(seed: int) -> Choices:
+def base_of_seed(seed: int) -> Choices:
     if 1 <= seed <= COVERING_SEEDS:
         return covering_sites()[seed - 1]
     dice = random.Random(seed)
     return dice.choice(kinds()).draw(dice)
+
+
+def of_seed(seed: int) -> Choices:
+    site = PLAIN | base_of_seed(seed)
+    if seed in FIXED:
+        return site | FIXED[seed]
+    dice, planted = random.Random(f"added {seed}"), faults(site)
+    more_faults = dice.random() < 1 / 3 and (planted > 1 or seed > COVERING_SEEDS)
+    for name in (name for name in DIMENSIONS if name not in BASE):
+        variants = filter(feasible, [site | {name: value} for value in DIMENSIONS[name]])
+        site = dice.choice([variant for variant in variants if more_faults or faults(variant) == planted])
+    return site

@@ -3,11 +3,11 @@
 import json
 from typing import Any
 
-from . import restore_points
+from . import packages, restore_points, web
 from .application import CACHE_PORT
-from .choices import Choices
+from .choices import Choices, profile
 from .databases import POOLER_PORT
-from .hosts import BALANCER, DATABASE, MEMBERS, OTHER
+from .hosts import BALANCER, DATABASE, MEMBERS, OTHER, WITNESS, WORKER
 
 Table = dict[str, Any]
 CONTROL = "/srv/bin/control"
@@ -45,7 +45,38 @@ def database(choices: Choices, engine: str, port: int) -> Table:
     return table
 
 
-def parameters(choices: Choices) -> Table:
+def workers(choices: Choices) -> dict[str, str]:
+    return WORKER if choices["worker"] == "one" else {}
+
+
+def balancer(kind: str) -> Table:
+    addresses = {name: f"{address}:8080" for name, address in MEMBERS.items()}
+    settings: dict[str, Table] = {
+        "haproxy": {"socket": f"tcp://{BALANCER}:9999", "backend": "shop", "servers": {name: name for name in MEMBERS}},
+        "nginx": {"upstream": "shop", "servers": addresses, "executors": [WITNESS], "command": web.NGINX},
+        "health": {"port": web.HEALTH_PORT, "servers": addresses, "path": "/health", "fall": 3, "rise": 1},
+    }
+    return {"kind": kind} | settings[kind] | {"drain": {"wait": "2s"}}
+
+
+def linux_release(kind: str) -> Table:
+    if kind in packages.KINDS:
+        return {"kind": kind, "packages": ["shop"], "source": "/srv/source"}
+    if kind == "in-place":
+        return {"kind": kind, "path": "/srv/app/current", "install": ["/bin/cp", "-rT", "/srv/source/{version}", "/srv/app/current"]}
+    return {"kind": kind, "directory": "/srv/app"}
+
+
+def linux_upgrade(choices: Choices, port: int) -> Table:
+    program, login_file = packages.MIGRATE
+    command = ["{release}/migrate.py" if choices["release"] == "directories" else program, login_file]
+    if choices["login"] == "own-file":
+        return {"command": command, "files": [login_file]}
+    # The port leads past the pooler.
+    return {"command": command, "environment": {"DB_USER": "{credential.user}", "DB_PASSWORD": "{credential.password}", "DB_PORT": str(port)}}
+
+
+def parameters(choices: Choices, port: int) -> Table:
     services = {
         "command": {verb: [CONTROL, verb] for verb in ("start", "stop", "status")},
         "process": {"command": [CONTROL, "run"]},
@@ -57,9 +88,14 @@ def parameters(choices: Choices) -> Table:
         "upgrade": {"command": ["{release}/migrate.py", "{credential.file}"], "template": "/srv/etc/migration.json"},
         "ready": {"http": "http://{member.host}:8080/health", "settle": "500ms", "within": "12s"},
     }
-    if choices["layout"] == "copied":
+    linux = profile(choices) == "linux"
+    if linux:
+        table |= {"release": linux_release(choices["release"]), "service": services["command"], "upgrade": linux_upgrade(choices, port)}
+    if choices["expected"] == "from-trial":
+        del table["schema"]["after"]
+    if choices["layout"] == "copied" and choices["release"] == "directories":
         table["release"]["source"] = "/srv/source/{version}"
-    if choices["layout"] == "directory":
+    if choices["layout"] == "directory" or choices["release"] == "in-place":
         table["version"] = {"file": "/srv/app/current/VERSION"}
     if choices["mistake"] != "none":
         start, verb = ("start", "start") if choices["service"] == "command" else ("command", "run")
@@ -70,30 +106,26 @@ def parameters(choices: Choices) -> Table:
             "schema-after": ("schema", "after", "3"),
             "start-program": ("service", start, [MISSING_PROGRAM, verb]),
             "stop-program": ("service", "stop", [MISSING_PROGRAM, "stop"]),
-            "no-template": ("upgrade", "template", "/srv/etc/migrate.json"),
+            "no-template": ("upgrade", "files", ["/srv/etc/migrate.json"]) if linux else ("upgrade", "template", "/srv/etc/migrate.json"),
         }[choices["mistake"]]
         table[group][key] = value
     return table
 
 
 def text(choices: Choices, engine: str, port: int, knows_new_keys: bool) -> str:
-    return render(all_tables(choices, engine, port, knows_new_keys))
+    return render(all_tables(choices, engine, port, knows_new_keys), profile(choices))
 
 
 def all_tables(choices: Choices, engine: str, port: int, knows_new_keys: bool) -> dict[str, Table]:
     tables = {
-        "members": {name: {"address": f"{address}:7440"} for name, address in MEMBERS.items()},
+        "members": {name: {"address": f"{address}:7440"} for name, address in (MEMBERS | workers(choices)).items()},
         "policy": {"lost_after": "60s", "capacity_floor": 0},
-        "balancers.front": {
-            "kind": "haproxy",
-            "socket": f"tcp://{BALANCER}:9999",
-            "backend": "shop",
-            "servers": {name: name for name in MEMBERS},
-            "drain": {"wait": "2s"},
-        },
+        "balancers.front": balancer(choices["balancer"]),
         "databases.main": database(choices, engine, port),
-        "parameters": parameters(choices),
+        "parameters": parameters(choices, port),
     }
+    if choices["balancer"] == "nginx":
+        tables["witnesses"] = {WITNESS: {"address": f"{BALANCER}:7440"}}
     if choices["tool"] == "needs-cache" and knows_new_keys:
         tables["trial"] = {"services": [{"command": ["/srv/bin/cache.py"], "port": CACHE_PORT}]}
     if choices["pooler"] == "pgbouncer" and knows_new_keys:
@@ -102,8 +134,8 @@ def all_tables(choices: Choices, engine: str, port: int, knows_new_keys: bool) -
     return tables
 
 
-def render(tables: dict[str, Table]) -> str:
-    lines = ['cluster = "shop"', 'profile = "generic"']
+def render(tables: dict[str, Table], profile_name: str = "generic") -> str:
+    lines = ['cluster = "shop"', f'profile = "{profile_name}"']
     for name, table in tables.items():
         lines += ["", f"[{name}]", *(f"{key} = {toml(value)}" for key, value in table.items())]
     return "\n".join(lines) + "\n"

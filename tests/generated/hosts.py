@@ -14,6 +14,10 @@ NETWORK = "10.77.0.0/24"
 BALANCER = "10.77.0.10"
 DATABASE = "10.77.0.20"
 MEMBERS = {"n1": "10.77.0.11", "n2": "10.77.0.12"}
+WORKER = {"w1": "10.77.0.13"}
+WITNESS = "lb"  # nginx's host
+AGENTS = MEMBERS | WORKER | {WITNESS: BALANCER}
+BRIDGE = "10.77.0.1"  # if the balancer has a host of its own
 OTHER = "10.77.0.99"
 
 Done = subprocess.CompletedProcess[str]
@@ -83,14 +87,14 @@ def start_isolated(site: Path, module: str, *arguments: str | Path) -> subproces
         return subprocess.Popen(command, stdout=log, stderr=log, env=environment, cwd="/", umask=0o022, start_new_session=True)
 
 
-def make_server(site: Path) -> Host:
+def make_server(site: Path, address: str = BALANCER) -> Host:
     server = Host(site, "server")
     # A fixed hardware address: a bridge otherwise changes it when a host is added.
     server.run("sh", "-ec", f"""
         mount -t tmpfs tmpfs /dev/shm
         ip link set lo up
         ip link add site address 02:00:00:00:00:01 up type bridge
-        ip address add {BALANCER}/24 dev site
+        ip address add {address}/24 dev site
         ip address add {DATABASE}/32 dev site""")
     return server
 

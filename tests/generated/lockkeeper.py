@@ -6,7 +6,7 @@ import time
 from pathlib import Path
 from typing import Any
 
-from .hosts import MEMBERS, Done, HarnessError, Host, wait_for
+from .hosts import AGENTS, Done, HarnessError, Host, wait_for
 
 HOME = "/srv/lockkeeper"
 CONFIG = ("--config", f"{HOME}/agent.toml")
@@ -35,7 +35,7 @@ class Lockkeeper:
             (host.files / "lockkeeper/backups").mkdir()
             host.write("lockkeeper/agent.toml", f"""
                 name = "{host.name}"
-                listen = "{MEMBERS[host.name]}:7440"
+                listen = "{AGENTS[host.name]}:7440"
                 data = "{HOME}/data"
                 {programs}
                 socket = {{ path = "{HOME}/agent.sock", group = "" }}

@@ -14,6 +14,7 @@ FAILURES = ("false green", "false red", "wrong final state", "harm")
 INCONCLUSIVE = "inconclusive"
 EXIT_INCONCLUSIVE, EXIT_BLOCKED = 2, 3
 OLD, NEW = "1.0", "2.0"
+STAGED = ("app", "current.lockkeeper")  # where a trial may leave a release, as docs/how-to/releases.md says
 
 CONTENT = {
     "version": "select version from meta",
@@ -42,7 +43,8 @@ class Snapshot:
     notes: dict[str, tuple[str, int]]  # by token: the release that wrote it, and the schema version then
     content: dict[str, set[tuple]]  # what a rollback must bring back
     surroundings: dict[str, object]  # what else check and trial must leave alone
-    served: dict[str, str]  # the release of each member that users reach
+    served: dict[str, str]  # the release of each member that users reach, and of each worker that runs
+    packages: dict[str, str]  # by member: the version that its package manager reports
 
 
 @dataclass
@@ -58,27 +60,29 @@ class Run:
     loss_announced: bool = False
 
 
-def read_requests(site: Path) -> list[dict[str, Any]]:
+def read_requests(site: Path, logs: str = "logs") -> list[dict[str, Any]]:
     # The last line may be half written.
-    return [json.loads(line) for log in site.glob("logs/*-requests.log") for line in log.read_text().split("\n")[:-1]]
+    return [json.loads(line) for log in site.glob(f"{logs}/*-requests.log") for line in log.read_text().split("\n")[:-1]]
 
 
 def read_files(site: Path) -> dict[str, object]:
     files: dict[str, object] = {}
     for path in (path for part in ("app", "bin", "data", "etc", "source") for path in site.glob(f"*/{part}/**/*")):
+        if path.relative_to(site).parts[1:3] == STAGED:
+            continue
         status = path.lstat()
         content = str(path.readlink()) if path.is_symlink() else path.is_file() and hashlib.sha256(path.read_bytes()).hexdigest()
         files[str(path.relative_to(site))] = (status.st_uid, status.st_mode, content)
     return files
 
 
-def observe(site: Path, engine: str, sql: Callable[..., list[tuple]], served: dict[str, str]) -> Snapshot:
-    requests = read_requests(site)  # first, so that every acknowledged write is in the rows read next
+def observe(site: Path, engine: str, sql: Callable[..., list[tuple]], served: dict[str, str], packages: dict[str, str]) -> Snapshot:
+    requests = read_requests(site) + read_requests(site, "*/log")  # first, so that every acknowledged write is in the rows read next
     notes = {token: (writer, schema) for token, writer, schema in sql("select token, writer, schema_seen from notes")}
     surroundings = read_files(site) | {name: set(sql(query)) for name, query in CATALOG[engine].items()}
     if engine == "postgres" and sql("select 1 from pg_database where datname = 'audit'"):
         surroundings["audit database"] = sql("select count(*) from changes", database="audit")
-    return Snapshot(requests, notes, {name: set(sql(query)) for name, query in CONTENT.items()}, surroundings, served)
+    return Snapshot(requests, notes, {name: set(sql(query)) for name, query in CONTENT.items()}, surroundings, served, packages)
 
 
 def differences(before: dict[str, Any], after: dict[str, Any]) -> list[str]:
@@ -92,6 +96,8 @@ def not_upgraded(before: Snapshot, now: Snapshot) -> Iterator[str]:
         yield "the rows were not migrated exactly once"
     if now.served != dict.fromkeys(before.served, NEW):
         yield f"users reach {now.served}"
+    if now.packages != dict.fromkeys(before.packages, NEW):
+        yield f"the packages are {now.packages}"
 
 
 def not_as_before(before: Snapshot, now: Snapshot) -> Iterator[str]:
@@ -99,6 +105,8 @@ def not_as_before(before: Snapshot, now: Snapshot) -> Iterator[str]:
         yield f"the database differs in {', '.join(changed)}"
     if now.served != before.served:
         yield f"users reach {now.served}"
+    if now.packages != before.packages:
+        yield f"the packages are {now.packages}"
 
 
 def succeeded(run: Run) -> bool:

@@ -13,6 +13,7 @@ OLD = oracle.Snapshot(
     content={"version": {(1,)}, "items": {(1, "item", 5)}},
     surroundings={},
     served={"n1": "1.0", "n2": "1.0"},
+    packages={"n1": "1.0"},
 )
 NEW = oracle.Snapshot(
     requests=[*OLD.requests, {"token": "b", "error": "503"}, {"token": "c", "schema": 2}],
@@ -20,6 +21,7 @@ NEW = oracle.Snapshot(
     content={"version": {(2,)}, "items": {(1, "item", 500)}},
     surroundings={},
     served={"n1": "2.0", "n2": "2.0"},
+    packages={"n1": "2.0"},
 )
 RESTORED = replace(OLD, requests=NEW.requests)
 GOOD = oracle.Run(2, 0, "completed", OLD, OLD, NEW, "restored", RESTORED, loss_announced=True)
@@ -31,6 +33,11 @@ def cases(site: Path) -> list[tuple[str, dict[str, Any], set[str]]]:
     (site / "n1/data/left").touch()
     (site / "logs").mkdir()
     (site / "logs/user-requests.log").write_text('{"token": "x", "error": "503"}\n{"tok')
+    (site / "staged/n1/app/current.lockkeeper/2.0").mkdir(parents=True)
+    (site / "installed/n1/app/current/plugins").mkdir(parents=True)
+    (site / "worker/w1/log").mkdir(parents=True)
+    (site / "worker/w1/log/worker-requests.log").write_text('{"token": "w", "schema": 1}\n')
+    jobs = oracle.observe(site / "worker", "mariadb", lambda _: [], {}, {}).requests
     return [
         ("good run", {}, set()),
         ("predicted halt", {"trial": 3, "rollout": "halted"}, set()),
@@ -51,6 +58,12 @@ def cases(site: Path) -> list[tuple[str, dict[str, Any], set[str]]]:
         ("old release writes", {"after_rollout": replace(NEW, notes=NEW.notes | {"d": ("1.0", 2)})}, {HARM}),
         ("trial migrates the live database", {"after_trial": replace(OLD, content=NEW.content)}, {HARM}),
         ("trial leaves a file", {"after_trial": replace(OLD, surroundings=oracle.read_files(site))}, {HARM}),
+        ("trial stages a release", {"after_trial": replace(OLD, surroundings=oracle.read_files(site / "staged"))}, set()),
+        ("trial installs in place", {"after_trial": replace(OLD, surroundings=oracle.read_files(site / "installed"))}, {HARM}),
+        ("trial installs the package", {"after_trial": replace(OLD, packages=NEW.packages)}, {HARM}),
+        ("package half installed", {"after_rollout": replace(NEW, packages={"n1": "half-configured 2.0"})}, {GREEN, STATE}),
+        ("rollback keeps the package", {"after_rollback": replace(RESTORED, packages=NEW.packages)}, {STATE}),
+        ("loss of a worker's write", {"after_rollout": replace(NEW, requests=jobs)}, {HARM}),
         ("trial fails a request", {"after_trial": replace(OLD, requests=oracle.read_requests(site))}, {HARM}),
     ]
 

@@ -5,22 +5,25 @@ import sys
 from pathlib import Path
 from typing import Any
 
-from . import application, cluster_file, oracle, restore_points, web
+from . import application, cluster_file, oracle, packages, restore_points, web
 from .application import NEW, OLD
 from .choices import Choices
 from .databases import POOLER_PORT, MariaDB, Postgres
-from .hosts import MEMBERS, OTHER, HarnessError, listens, make_host, make_server, wait_for
+from .hosts import BALANCER, BRIDGE, MEMBERS, OTHER, WITNESS, HarnessError, listens, make_host, make_server, wait_for
 from .lockkeeper import ROLLED_BACK, Lockkeeper
 
 
 class Site:
     def __init__(self, directory: Path, choices: Choices, binary: str) -> None:
         self.directory, self.choices = directory, choices
-        self.server = make_server(directory)
-        self.members = [make_host(self.server, name, address) for name, address in MEMBERS.items()]
+        has_nginx = choices["balancer"] == "nginx"
+        self.server = make_server(directory, BRIDGE if has_nginx else BALANCER)
+        self.nginx = make_host(self.server, WITNESS, BALANCER) if has_nginx else None
+        self.workers = cluster_file.workers(choices)
+        self.members = [make_host(self.server, name, address) for name, address in (MEMBERS | self.workers).items()]
         self.other = make_host(self.server, "other", OTHER)
         self.database = (MariaDB if choices["engine"] == "mariadb" else Postgres)(self.server, choices)
-        self.lockkeeper = Lockkeeper(binary, self.members)
+        self.lockkeeper = Lockkeeper(binary, [*self.members, self.nginx] if self.nginx else self.members)
 
     def cluster_file(self, **changes: str) -> str:
         return cluster_file.text(self.choices | changes, self.database.engine, self.database.port, self.lockkeeper.has_check_to)
@@ -33,7 +36,11 @@ class Site:
         if self.choices["tool"] == "needs-cache":
             self.other.start("cache", "/srv/bin/cache.py")
             wait_for("the cache", lambda: listens(OTHER, application.CACHE_PORT))
-        web.start_balancer(self.server)
+        if self.nginx:
+            web.start_nginx(self.nginx)
+            self.nginx.run(self.lockkeeper.binary, "nginx", "enable", "shop", "--", *web.NGINX)
+        else:
+            web.start_balancer(self.server, by_health_url=self.choices["balancer"] == "health")
         self.lockkeeper.install(self.cluster_file(mistake="none", layout="staged"), self.database.programs)
         self.start_application()
         self.start_other_client()
@@ -44,8 +51,10 @@ class Site:
         engine, port = self.database.engine, self.database.port
         for host in self.members:
             application.install_base(host, application.login(engine, port if self.choices["pooler"] == "none" else POOLER_PORT, "app", "app"))
-            application.install_releases(host, self.choices)
+            if host.name in self.workers:
+                host.write("log/worker-requests.log", "", 0o666)
             host.write("etc/migration.json", application.login(engine, port, "{credential.user}", "{credential.password}", "{credential.database}"))
+        application.install_releases(self.members, self.choices)
         user = "monitor" if self.choices["client"] == "monitor" else "app"
         application.install_base(self.other, application.login(engine, port, user, user))
 
@@ -56,7 +65,7 @@ class Site:
         # Lockkeeper stops only a process that it has started itself.
         elif self.lockkeeper.roll_out("--to", OLD, "--strategy", "rolling") != "completed":
             raise HarnessError("the rolling restart did not start the application")
-        wait_for("the application", lambda: all(listens(address, 8080) for address in MEMBERS.values()))
+        wait_for("the application", lambda: all(listens(address, 8080) for address in (MEMBERS | self.workers).values()))
         wait_for("all members in the balancer", lambda: web.served() == dict.fromkeys(MEMBERS, OLD), 0.5)
         if self.choices["layout"] == "directory":
             for host in self.members:
@@ -78,24 +87,31 @@ class Site:
             self.other.write("stop-client", "")
         self.database.end_prepared_transaction()
         for host in self.members:
-            application.make_current_a_link(host)
+            if self.choices["layout"] == "directory":
+                application.make_current_a_link(host)
             host.run("ln", "-s", cluster_file.CONTROL, cluster_file.MISSING_PROGRAM)
             for verb in ("start", "run"):
                 host.write(f"bin/control {verb}", f"#!/bin/sh\nexec {cluster_file.CONTROL} {verb}\n", 0o755)
         if self.choices["mistake"] == "health-of-balancer":
-            web.answer_health_in_balancer(self.server)
+            if self.nginx:
+                web.answer_health_in_nginx(self.nginx)
+            else:
+                web.answer_health_in_balancer(self.server)
 
     def observe(self) -> oracle.Snapshot:
-        return oracle.observe(self.directory, self.database.engine, self.database.sql, web.served())
+        kind = self.choices["release"]
+        installed = {host.name: packages.installed(host, kind) for host in self.members if kind in packages.KINDS}
+        return oracle.observe(self.directory, self.database.engine, self.database.sql, web.served() | web.working(self.workers), installed)
 
     def play(self) -> dict[str, Any]:
         lockkeeper = self.lockkeeper
         if not lockkeeper.apply_cluster_file(self.cluster_file(), must=self.choices["mistake"] == "none"):
             return {"summary": "cluster file refused", "succeeded": False, "counts": {}}
+        new = f"{NEW}-{packages.REVISION}" if self.choices["release"] in packages.KINDS else NEW
         before = self.observe()
-        check, trial = lockkeeper.predict("check", NEW), lockkeeper.predict("trial", NEW)
+        check, trial = lockkeeper.predict("check", new), lockkeeper.predict("trial", new)
         after_trial = self.observe()
-        rollout = lockkeeper.roll_out("--to", NEW)
+        rollout = lockkeeper.roll_out("--to", new)
         run = oracle.Run(check, trial, rollout, before, after_trial, self.observe())
         summary = f"check {check}, trial {trial}, rollout {rollout}"
         if rollout != "refused" and (lockkeeper.has_rollback or rollout != "completed"):

@@ -1,7 +1,8 @@
 #!/usr/bin/python3 -B
-"""migrate.py LOGIN_FILE: the vendor's migration tool. It does what migration.json says."""
+"""migrate.py LOGIN_FILE: the vendor's migration tool. It does what migration.json says. DB_USER and the like override the file."""
 
 import json
+import os
 import socket
 import sys
 from pathlib import Path
@@ -15,6 +16,7 @@ if migration["cache"]:
         if not cache.recv(100).startswith(b"+OK"):
             sys.exit("ERROR: the cache was not flushed")
 store = Store(sys.argv[1])
+store.login |= {key: type(value)(os.environ.get(f"DB_{key.upper()}", value)) for key, value in store.login.items()}
 for statement in migration["statements"]:
     print(statement, flush=True)
     store.sql(statement)

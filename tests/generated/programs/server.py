@@ -1,7 +1,8 @@
 #!/usr/bin/python3 -B
-"""The application: any GET is a health check, and POST /notes/TOKEN writes a row."""
+"""The application: any GET is a health check, and POST /notes/TOKEN writes a row. A worker also writes rows unasked."""
 
 import json
+import os
 import socketserver
 from pathlib import Path
 
@@ -9,6 +10,7 @@ from store import Store
 
 RELEASE = json.loads(Path(__file__).with_name("release.json").read_text())
 STORE = Store()
+JOBS = Path("/srv/log/worker-requests.log")  # only a worker has it
 
 
 class Handler(socketserver.StreamRequestHandler):
@@ -29,7 +31,18 @@ class Handler(socketserver.StreamRequestHandler):
         self.wfile.write(f"HTTP/1.0 {status}\r\nContent-Length: {len(body)}\r\n\r\n{body}".encode())
 
 
+class Worker(socketserver.TCPServer):
+    def service_actions(self) -> None:
+        entry = {"token": os.urandom(8).hex(), "release": RELEASE["version"]}
+        try:
+            entry["schema"] = STORE.write_note(entry["token"], RELEASE["version"])
+        except Exception as error:
+            entry["error"] = str(error)
+        with JOBS.open("a") as log:
+            log.write(json.dumps(entry) + "\n")
+
+
 for name in RELEASE["opens"]:
     Path(name).open("a").close()
 socketserver.TCPServer.allow_reuse_address = True
-socketserver.TCPServer(("0.0.0.0", 8080), Handler).serve_forever(60)
+(Worker if JOBS.exists() else socketserver.TCPServer)(("0.0.0.0", 8080), Handler).serve_forever(1)
