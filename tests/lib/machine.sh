@@ -12,7 +12,7 @@ for_databases=(postgresql postgresql-client postgresql-15-cron pgbouncer pgbackr
 # A balancer, namespaces and their firewall, clients, a clock that races.
 for_hosts=(haproxy nginx iproute2 nftables curl socat faketime systemd python3-jsonschema)
 # A browser and a proxy for the console, the checker of alert rules, the packer of earlier releases' samples.
-for_end_to_end=(bindfs chromium openssl prometheus python3-aiosmtpd python3-psycopg2 python3-pymysql tinyproxy-bin zstd)
+for_end_to_end=(bindfs chromium openssl prometheus python3-aiosmtpd python3-psycopg2 python3-pymysql rpm tinyproxy-bin zstd)
 # Automatic failover of PostgreSQL.
 for_failover=(patroni python3-etcd python3-psutil etcd-server)
 

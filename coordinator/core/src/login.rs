@@ -22,6 +22,9 @@ pub struct Login {
     pub password: String,
     user_at: Option<Range<usize>>,
     password_at: Option<Range<usize>>,
+    /// And whether a port may stand behind it.
+    host_at: Option<(Range<usize>, bool)>,
+    port_at: Option<Range<usize>>,
     /// Whether it is for a database, and not for a mail server, say.
     is_database: bool,
 }
@@ -43,8 +46,8 @@ impl Login {
             }
             "username" | "user" => (self.user, self.user_at) = (value, Some(at)),
             "password" | "passwd" | "pass" => (self.password, self.password_at) = (value, Some(at)),
-            "hostname" | "host" => self.host = value,
-            "port" => self.port = value.parse().ok(),
+            "hostname" | "host" => (self.host_at, self.host) = (Some((at, value.contains(':'))), value),
+            "port" => (self.port_at, self.port) = (Some(at), value.parse().ok()),
             "dbname" | "database" => (self.database, self.is_database) = (value, true),
             "name" | "db" => self.database = value,
             _ => self.engine = self.engine.or(engine_in(&value)),
@@ -66,6 +69,7 @@ impl Login {
                 let (login, place) = text[rest.clone()].rsplit_once('@').unwrap_or(("", &text[rest.clone()]));
                 let (host, name) = place.split_once('/').unwrap_or((place, ""));
                 (self.engine, self.host, self.database) = (Some(*engine), host.to_owned(), decoded(name));
+                self.host_at = Some((rest.end - place.len()..rest.end - place.len() + host.len(), true));
                 if let Some((user, password)) = login.split_once(':') {
                     self.set("user", text, rest.start..rest.start + user.len());
                     self.set("password", text, rest.start + user.len() + 1..rest.start + login.len());
@@ -204,6 +208,8 @@ pub struct Substitute<'a> {
     pub user: &'a str,
     /// Its password.
     pub password: &'a str,
+    /// `HOST:PORT` of the server, if the application connects to a pooler; else empty.
+    pub server: &'a str,
 }
 
 impl Substitute<'_> {
@@ -212,8 +218,19 @@ impl Substitute<'_> {
         let logins = find(text)
             .into_iter()
             .filter(|login| login.database.is_empty() || login.database == self.database);
-        let places =
-            logins.flat_map(|login| [(login.user_at, self.user), (login.password_at, self.password)]);
+        let (host, port) = self.server.rsplit_once(':').unwrap_or_default();
+        let places = logins.flat_map(|login| {
+            let (host_at, with_port) = login.host_at.unzip();
+            let host = if with_port == Some(true) { self.server } else { host.trim_matches(['[', ']']) };
+            [
+                (login.user_at, self.user),
+                (login.password_at, self.password),
+                (host_at, host),
+                (login.port_at, port),
+            ]
+            .into_iter()
+            .filter(|(_, new)| !new.is_empty())
+        });
         let places: BTreeMap<_, _> =
             places.filter_map(|(at, new)| at.map(|at| (at.start, (at.end, new)))).collect();
         let (mut changed, mut copied) = (String::new(), 0);
@@ -243,7 +260,8 @@ impl Substitute<'_> {
 mod tests {
     use super::*;
 
-    const TEMPORARY: Substitute<'_> = Substitute { database: "shop", user: "lk", password: "new" };
+    const TEMPORARY: Substitute<'_> =
+        Substitute { database: "shop", user: "lk", password: "new", server: "" };
 
     #[test]
     fn the_login_is_found_and_replaced_in_each_format() {
@@ -268,6 +286,8 @@ mod tests {
                 "{form}"
             );
             assert_eq!(TEMPORARY.in_text(&text), Some(with("lk", "new")));
+            let direct = Substitute { server: "primary:5433", ..TEMPORARY }.in_text(&text).unwrap();
+            assert_eq!(find(&direct)[0].server(), ("primary", 5433), "{direct}");
             for (end, _) in text.char_indices() {
                 let _must_not_panic = TEMPORARY.in_text(&text[..end]);
             }

@@ -70,7 +70,7 @@ fn write(args: &Args, proposal: &Proposal) -> Result<(), CliError> {
             "{} exists and differs; nothing was written. Use -o DIRECTORY, or --force to replace it",
             file.display()
         );
-        return Err(CliError::Setup { code: "LK7009", text });
+        return Err(CliError::Setup { code: "LK7307", text });
     }
     fs::create_dir_all(&args.output)
         .map_err(|source| CliError::Write { path: args.output.clone(), source })?;

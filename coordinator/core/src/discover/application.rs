@@ -144,7 +144,12 @@ impl<'a> Application<'a> {
         };
         let address = format!("{}:{port}", if local { "127.0.0.1" } else { "{member.host}" });
         let url = |path| literal(format!("http://{address}{path}"));
-        match self.host.all("http").next() {
+        // An application may answer every path with its start page.
+        let is_page = |body: &str| body.contains("</");
+        let any = self.host.named("http", "/no-such-page");
+        let answers =
+            || self.host.all("http").filter(|(_, body)| any.is_none_or(|any| any != *body && !is_page(body)));
+        match answers().next() {
             Some((path, _)) => draft.set("http", url(path), "it answered with status 200"),
             None => draft.set(
                 "tcp",
@@ -158,8 +163,7 @@ impl<'a> Application<'a> {
                     .split(|c: char| !c.is_ascii_alphanumeric() && !".-+".contains(c))
                     .any(|word| word == version)
         };
-        if let Some((path, _)) = self.host.all("http").find(|(_, body)| version.contains('.') && tells(body))
-        {
+        if let Some((path, _)) = answers().find(|(_, body)| version.contains('.') && tells(body)) {
             draft.set("version", url(path), format!("its answer has the installed version, {version}"));
         }
     }

@@ -85,10 +85,15 @@ impl Application<'_> {
                 variables = tool.login.clone();
             }
             (None, _) => {
-                let program = self
-                    .container
-                    .as_ref()
-                    .map_or_else(|| Some(new(self.program())), |run| run.command.first().cloned());
+                let script = self
+                    .words
+                    .iter()
+                    .skip(1)
+                    .find(|word| [".js", ".py", ".rb", ".php"].iter().any(|end| word.ends_with(end)));
+                let program: Vec<String> = match &self.container {
+                    Some(run) => run.command.iter().take(1).cloned().collect(),
+                    None => self.words.first().into_iter().chain(script).map(|word| new(word)).collect(),
+                };
                 let hint = if is_postgres && !url.is_empty() {
                     format!("; if it takes a URL, write {url} without a login")
                 } else {
@@ -98,6 +103,11 @@ impl Application<'_> {
                     "command",
                     list(program.iter().map(String::as_str).chain(["migrate"])),
                     format!("the vendor's command that migrates the database{hint}"),
+                );
+                draft.suggest(
+                    "until",
+                    literal("http://127.0.0.1:PORT/health"),
+                    "if it migrates when it starts, write its start command above and its health URL here",
                 );
                 variables = is_postgres.then(|| ["PGUSER", "PGPASSWORD"].map(str::to_owned));
             }

@@ -98,7 +98,7 @@ pub(super) fn same_schema(input: &PlanInput<'_>, from: &Version) -> Result<(), R
         )
         .found(if said.is_empty() { "no versions are declared to use the same schema".to_owned() } else { said.join("; ") })
         .allowed("versions listed together in the profile's upgrade_paths.same_schema")
-        .help("plan --strategy offline; or, if the vendor says that both use the same schema, list them together in schema.same (profile generic) or upgrade_paths.same_schema"),
+        .help("plan --strategy offline; or, if the vendor says that both use the same schema, list them together in schema.same (profiles generic and linux) or upgrade_paths.same_schema"),
     ))
 }
 

@@ -27,6 +27,9 @@ fn proposal(program: &str, listing: &str, column: &str) -> Proposal {
         ["link", "/opt/shop/current", "/opt/shop/1.0"],
         ["listening", "", "*:5000"],
         ["listing", "", listing],
+        ["http", "/no-such-page", "<p>1</p>"],
+        ["http", "/health/ready", "<p>2</p>"],
+        ["http", "/health", "ok"],
     ];
     let hosts = [
         host("web1.example", 1, &member),
@@ -88,6 +91,8 @@ fn the_hosts_file_takes_hosts_and_units_from_the_cluster_file_and_spares_the_bal
         let proposal = proposal(program, "manage.py", "django_migrations.id");
         let spec = cluster(&proposal.cluster_file);
         assert_eq!(spec.profile.as_str(), profile);
+        let health = Parameter::Text("http://{member.host}:5000/health".into());
+        assert_eq!(spec.parameters.get("ready.http"), (profile == "linux").then_some(&health));
         assert!(
             cluster(&proposal.cluster_file.replace("# hold", "hold"))
                 .balancers

@@ -109,6 +109,15 @@ impl Kind for Tree<'_> {
         if fs::symlink_metadata(path).map_err(about(path))?.is_symlink() {
             return fail(format!("{path} is a link; use release.kind = \"directories\", or name its target"));
         }
+        let is_source = |word: &&String| {
+            word.starts_with('/')
+                && word.contains(self.release.version.as_str())
+                && !word.contains([' ', '*', '['])
+                && !Path::new(word).starts_with(path)
+        };
+        for source in self.spec.install.iter().filter(is_source) {
+            fs::metadata(source).map_err(about(source))?;
+        }
         let real = fs::canonicalize(path)?;
         match ask(&["findmnt", "--list", "--noheadings", "--output=TARGET"])?
             .lines()

@@ -69,8 +69,9 @@ impl Task {
 }
 
 impl Migration {
-    /// The variables that bring the temporary login's user and password.
-    pub const LOGIN: [&str; 2] = ["LOCKKEEPER_LOGIN_USER", "LOCKKEEPER_LOGIN_PASSWORD"];
+    /// The variables that bring the temporary login's user, password and [server](Substitute::server).
+    pub const LOGIN: [&str; 3] =
+        ["LOCKKEEPER_LOGIN_USER", "LOCKKEEPER_LOGIN_PASSWORD", "LOCKKEEPER_LOGIN_SERVER"];
 
     fn run(&self) -> io::Result<()> {
         if let Some(release) = &self.installs {
@@ -83,9 +84,10 @@ impl Migration {
                 ));
             }
         }
-        let [user, password] =
+        let [user, password, server] =
             Self::LOGIN.map(|name| std::env::var_os(name).unwrap_or_default().to_string_lossy().into_owned());
-        let login = Substitute { database: &self.database, user: &user, password: &password };
+        let login =
+            Substitute { database: &self.database, user: &user, password: &password, server: &server };
         if !self.files.is_empty() {
             // In memory, and gone with the command.
             fs::create_dir_all(&self.scratch)?;

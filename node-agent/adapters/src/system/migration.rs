@@ -68,8 +68,12 @@ impl Place<'_> {
         };
         let database =
             self.targets.databases.get(&step.database).map(|spec| spec.name.clone()).unwrap_or_default();
-        let given = Migration::LOGIN.map(|name| job.env.remove(name).unwrap_or_default());
-        let login = Substitute { database: &database, user: &given[0], password: &given[1] };
+        let mut given = Migration::LOGIN.map(|name| job.env.remove(name).unwrap_or_default());
+        if self.targets.databases.get(&step.database).is_none_or(|spec| spec.access.poolers.is_empty()) {
+            given[2].clear();
+        }
+        let login =
+            Substitute { database: &database, user: &given[0], password: &given[1], server: &given[2] };
         if std::mem::take(&mut job.shell) {
             job.argv.insert(1, "sh".to_owned());
             job.argv.splice(..0, ["/bin/sh", "-c"].map(str::to_owned));

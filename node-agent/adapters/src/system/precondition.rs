@@ -55,7 +55,7 @@ pub(super) fn proof(need: Requirement) -> Proof {
         HostCondition::Link(_) => "link",
         HostCondition::LoginTemplate(_) => "template",
         HostCondition::OwnAddress(_) => "address",
-        HostCondition::Release(_) => "release",
+        HostCondition::Release(_) => "files",
     };
     super::facts::proof(&need.subject, &format!("{what} of {}", need.step), evaluate(&need.condition))
 }

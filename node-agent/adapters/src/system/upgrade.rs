@@ -321,9 +321,11 @@ pub(super) fn tool_job(
         CredentialDelivery::Environment { variables } => command.env.extend(variables.clone()),
         CredentialDelivery::Application { variables, .. } => {
             command.env.extend(variables.clone());
-            let login = crate::release::Migration::LOGIN
-                .into_iter()
-                .zip(["{credential.user}", "{credential.password}"]);
+            let login = crate::release::Migration::LOGIN.into_iter().zip([
+                "{credential.user}",
+                "{credential.password}",
+                "{credential.host}:{credential.port}",
+            ]);
             // SQLite has no logins.
             command.env.extend(
                 login

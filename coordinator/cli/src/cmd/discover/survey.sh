@@ -82,7 +82,7 @@ package() { # FILE
 probe() {
   server=$(next) url=$(next)
   [ -z "$server" ] || getent ahosts -- "$server" | awk '{print $1; exit}' | item resolved
-  [ -z "$url" ] || for path in /health/ready /health /healthz /healthcheck /api/health /api/healthz /server/health /up /version /api/version /api/v1/version /; do
+  [ -z "$url" ] || for path in /no-such-page /health/ready /health /healthz /healthcheck /api/health /api/healthz /server/health /up /version /api/version /api/v1/version /; do
     answer=$(curl -q --silent --globoff --noproxy '*' --max-time 3 --write-out '\n%{http_code}' "$url$path" | tail -c 4096)
     [ "$(say "$answer" | tail -n 1)" != 200 ] || say "$answer" | item http $path
   done

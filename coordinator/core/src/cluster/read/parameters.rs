@@ -29,7 +29,10 @@ pub(super) fn read(top: &Section<'_>, profile: Option<&Profile>) -> (Parameters,
             let fault = Fault::new(FaultCode::MissingParameter, format!("the parameter {key:?} is missing"))
                 .allowed(format!("a {}: {}", decl.kind.word(), decl.about))
                 .help(format!("the profile {} needs it under [parameters]", profile.name));
-            match &table {
+            let group = table.iter().flat_map(Section::entries).find(|(name, _, item)| {
+                key.split('.').next() == Some(name) && item.value().as_table().is_some()
+            });
+            match group.and_then(|(.., item)| item.table()).as_ref().or(table.as_ref()) {
                 Some(table) => table.fault(fault),
                 None => top.document().push(fault),
             }
