@@ -70,6 +70,7 @@ struct State {
     /// When the first request of this round began to wait.
     since: Option<Instant>,
     turn: usize,
+    answers: u64,
 }
 
 struct Gate {
@@ -89,7 +90,7 @@ async fn serve(file: &Path) -> io::Result<()> {
     let report = Report { id: orders.id.clone(), process, port, waiting: 0, figures: HoldFigures::default() };
     let pace = Semaphore::new(orders.hold.pace as usize);
     let gate = Arc::new(Gate {
-        state: Mutex::new(State { orders, report, servers: Vec::new(), since: None, turn: 0 }),
+        state: Mutex::new(State { orders, report, servers: Vec::new(), since: None, turn: 0, answers: 0 }),
         pace,
     });
     let (mut ticks, mut reported, mut last_open) = (interval(POLL), None, Instant::now());
@@ -136,6 +137,15 @@ impl Gate {
         Some(state.report.clone())
     }
 
+    /// New requests bypass the gate, and would starve the held ones at a fixed pace.
+    fn answered(&self) {
+        let mut state = self.state();
+        if state.servers.iter().any(|server| !server.backup) {
+            state.answers += 1;
+            self.pace.add_permits(usize::from(state.answers.is_multiple_of(2)));
+        }
+    }
+
     /// A connection to the next member, or to a backup server.
     async fn connect(&self, backup: bool) -> Option<TcpStream> {
         let addresses = {
@@ -158,6 +168,9 @@ impl Gate {
     /// Waits for a member and for this request's turn. None when the hold is over without one.
     async fn member(&self) -> Option<(TcpStream, Option<SemaphorePermit<'_>>)> {
         let (arrived, budget) = (Instant::now(), Duration::from(self.state().orders.hold.budget));
+        // It joins the queue now, so that the oldest request is released first.
+        let mut turn = std::pin::pin!(self.pace.acquire());
+        let at_once = futures::FutureExt::now_or_never(&mut turn);
         let mut held = false;
         loop {
             {
@@ -174,7 +187,10 @@ impl Gate {
             }
             sleep(POLL).await;
         }
-        let turn = timeout(budget.min(PACE_MAX), self.pace.acquire()).await.ok().and_then(Result::ok);
+        let turn = match at_once {
+            Some(turn) => turn.ok(),
+            None => timeout(budget.min(PACE_MAX), turn).await.ok().and_then(Result::ok),
+        };
         Some((self.connect(false).await?, turn))
     }
 
@@ -209,6 +225,7 @@ impl Gate {
         let down = async {
             let _broken = from_server.peek(&mut [0]).await;
             drop(turn);
+            self.answered();
             let _broken = tokio::io::copy(&mut from_server, &mut to_client).await;
             to_client.shutdown().await
         };
