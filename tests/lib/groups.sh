@@ -24,14 +24,15 @@ declare -A about=(
   [schemas]="schemas of real applications through backup and restore"
   [products]="the profiles of Alfresco, Profisee, Prysm and UWM on their stand-ins"
   [installing]="bare hosts with systemd: setup, the Ansible role, the guide's pages, the update from 0.1.0"
-  [existing-sites]="discover, setup and upgrade on hosts with systemd: MLflow, deb, rpm, podman, workers, reboots"
+  [releases]="discover, setup, upgrade and rollback on hosts with systemd: a deb, an rpm, a podman image"
+  [existing-sites]="the same for MLflow in a virtualenv; rolling upgrades and reboots with a worker"
   [samples]="the sample files of UWM, Prysm and Profisee on their stand-ins; needs pwsh or micromamba"
   [windows]="an agent on Windows, under Wine"
   [packages]="the packages on Debian 11 and 12; with UBUNTU_MIRROR also on Ubuntu 18.04"
 )
 default_groups=(lint unit adapters simulation end-to-end sites patroni)
-other_groups=(agents postgres-versions galera kinto demo mysql mixed-builds clones simulation-long hosts schemas products installing samples
-  windows exhaustive failover packages existing-sites)
+other_groups=(schemas products installing samples windows exhaustive failover packages releases existing-sites agents postgres-versions galera
+  kinto demo mysql mixed-builds clones simulation-long hosts)
 # These have no deadlines, and run beside the others.
 calculating_groups=(lint unit simulation simulation-long exhaustive)
 postgres_versions=(13 16 17 18)
@@ -88,7 +89,9 @@ run_group() {
   # With the program that ships, which is built for old distributions.
   packages) env -u LOCKKEEPER_BIN tests/packages ;;
   sites) each 'tests/sites --self-test' 'tests/sites --jobs 2 --seed 7 --seed 12 --seed 27 --seed 35 --seed 53' ;;
-  mixed-builds | schemas | existing-sites) "tests/$1" ;;
+  releases) tests/existing-sites deb rpm podman ;;
+  existing-sites) tests/existing-sites rolling-nginx rolling-health mlflow ;;
+  mixed-builds | schemas) "tests/$1" ;;
   patroni) tests/failover primary-lost/mid-migration/proxy ;;
   failover) tests/failover --jobs $(($(nproc) * 3)) ;;
   named)

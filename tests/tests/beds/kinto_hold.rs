@@ -50,7 +50,7 @@ fn refused_after(bed: &Bed, meanwhile: impl FnOnce() -> Result<()>) -> Result<u6
     let begin = Instant::now();
     let answer = bed.client.run(WITHIN, &["curl", "-si", &bed.haproxy.url()?])?.ok()?;
     ensure!(answer.starts_with("HTTP/1.1 503"), "{answer}");
-    println!("503 after {:?}", begin.elapsed());
+    eprintln!("503 after {:?}", begin.elapsed());
     Ok(begin.elapsed().as_secs())
 }
 
@@ -60,7 +60,7 @@ fn upgrade(bed: &Bed, site: &Site) -> Result<Vec<String>> {
     let load = Load::of("patient.py", &bed.client, 20, &log)?;
     load.wait_acknowledged(50)?;
     let (answered, failed) = bed.requests()?;
-    println!("before the upgrade: {answered} requests answered, {} failed", failed.len());
+    eprintln!("before the upgrade: {answered} requests answered, {} failed", failed.len());
     site.begin(bed)?;
     site.ends(bed, WITHIN, "completed")?;
     load.wait_acknowledged(30)?;
@@ -77,12 +77,12 @@ fn upgrade(bed: &Bed, site: &Site) -> Result<Vec<String>> {
         .filter_map(|line| Some(line["end"].as_f64()? - line["start"].as_f64()?))
         .fold(0.0, f64::max);
     let (answered, failed) = bed.requests()?;
-    println!(
+    eprintln!(
         "{answered} answered, {} failed, slowest {slowest:.1} s; {lost} of {} writes lost",
         failed.len(),
         written.len()
     );
-    println!("{}", site.operator(bed, &["status"])?);
+    eprintln!("{}", site.operator(bed, &["status"])?);
     ensure!(lost == 0);
     ensure!(bed.postgres.schema_version()? == NEW_SCHEMA);
     Ok(failed)

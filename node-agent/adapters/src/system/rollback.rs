@@ -18,7 +18,7 @@ impl SystemHost {
         let mut facts = RollbackFacts::default();
         let gone = query.directories.iter().filter(|directory| !Path::new(directory).is_dir());
         facts.problems.extend(gone.map(|directory| format!("{directory} is gone")));
-        for release in query.releases.iter().cloned() {
+        for release in query.releases.clone() {
             facts.problems.extend(
                 blocking(move || crate::release::kept(&release)).await.err().map(|failure| failure.text),
             );

@@ -129,7 +129,7 @@ impl Site {
 /// The invariant: every waiting request gets this answer within so many seconds.
 async fn hold_bounded(requests: JoinSet<String>, seconds: u64, answer: &str) -> bool {
     let answers = timeout(Duration::from_secs(seconds), requests.join_all()).await;
-    println!("{answers:?}");
+    eprintln!("{answers:?}");
     answers.is_ok_and(|all| all.iter().all(|found| found.contains(answer)))
 }
 

@@ -98,7 +98,7 @@ impl Proxy {
     pub async fn check(&self, work: &Work) -> Result<usize, String> {
         let prove = Some(work.targets.balancers.clone());
         let proofs = self.host.facts(&FactsQuery { prove, ..FactsQuery::default() }).await.proofs;
-        println!("{proofs:#?}");
+        eprintln!("{proofs:#?}");
         proofs[0].seen.as_ref().map(|_| proofs.len() - 1).map_err(|why| why[..6].to_owned())
     }
 
