@@ -63,6 +63,8 @@ async fn profiles_are_listed_shown_and_checked() {
             "alfresco",
             "alfresco-v2",
             "generic",
+            "keycloak",
+            "linux",
             "profisee",
             "profisee-v2",
             "prysm-chc",
