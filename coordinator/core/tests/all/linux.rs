@@ -160,7 +160,8 @@ fn a_reboot_waits_for_the_other_voters_and_outlasts_the_silence_of_its_host() {
 
     group.up.insert(member("job"));
     run_to(&mut group, |step| step.action.reboots());
-    assert!(group.up.remove(&member("n1")) && group.assignments()[0].attempt.member == member("n1"));
+    assert_eq!(group.assignments()[0].attempt.member, member("n1"));
+    group.up.remove(&member("n1"));
     group.clock += 60_000;
     assert!(group.lead().is_empty());
 

@@ -71,10 +71,16 @@ fn what_may_change_the_schema_is_refused() {
     let spec = cluster(&text());
     let report = plan_by(Strategy::Rolling, &spec, &observed(&spec, "20.6.1", "23"), "26.5.0").err().unwrap();
     assert!(report.has(FaultCode::RollingSchema), "{report}");
-    let spec = cluster(
-        &text().replace("capacity_floor   = 2 ", "capacity_floor   = 1 ").replace(", n3 = \"n3\"", ""),
-    );
-    let report = plan_by(Strategy::Rolling, &spec, &observed(&spec, "20.6.1", "23"), "20.6.2").err().unwrap();
+}
+
+#[test]
+fn a_member_outside_the_balancer_is_included_but_adds_no_capacity() {
+    let with_floor = |floor: &str| {
+        let spec = cluster(&text().replace("capacity_floor   = 2 ", floor).replace(", n3 = \"n3\"", ""));
+        plan_by(Strategy::Rolling, &spec, &observed(&spec, "20.6.1", "23"), "20.6.2")
+    };
+    assert!(with_floor("capacity_floor = 1 ").is_ok());
+    let report = with_floor("capacity_floor = 2 ").err().unwrap();
     assert!(report.has(FaultCode::RollingCapacity), "{report}");
 }
 

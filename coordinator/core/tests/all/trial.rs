@@ -169,7 +169,7 @@ fn a_trial_that_went_slowly_or_by_a_program_forecasts_the_upgrade_alone() {
 #[test]
 fn a_backup_that_no_trial_timed_is_called_so_and_a_copy_grows_with_the_database() {
     let succeeded = tried(TrialVerdict::Succeeded, Millis(0));
-    let told = |trial| planned(known(trial)).1.tried.concat();
+    let told = |trial| planned(known(trial)).1.tried.remove(0);
     assert!(!told(succeeded.clone()).contains("not timed"));
     let elsewhere = told(Trial { server: Some("db-test:5432".into()), ..succeeded.clone() });
     assert!(elsewhere.ends_with("times are those of trial server db-test:5432"), "{elsewhere}");

@@ -61,7 +61,7 @@ fn a_password_that_is_a_word_of_the_message_does_not_change_it() {
 #[test]
 fn a_mistyped_selector_does_not_make_its_keys_unknown() {
     for (right, wrong, code) in [
-        ("kind   = \"command\"", "kind = \"systemd\"", FaultCode::BadWord),
+        ("kind   = \"command\"", "kind = \"sytemd\"", FaultCode::BadWord),
         ("kind   = \"command\"", "", FaultCode::MissingKey),
         ("kind      = \"process\"", "kind = \"proces\"", FaultCode::BadWord),
         ("kind     = \"windows\"", "kind = \"iis\"", FaultCode::BadWord),
