@@ -436,7 +436,8 @@ def check(keep, scratch):
     table.must_be_none("wrong digests", wrong_digests(database, schema))
     table.must_be_none("others during an upgrade", intruders(audit, pairs))
     table.must_be_none("started on a schema that does not fit", misfits(audit, pairs))
-    stale = [r for r in requests if succeeded(r) and (r["sent_at"] > ended_at) != (r["version"] == "2.0")]
+    # A held request is sent before the migration ends, and answered by the new version after it.
+    stale = [r for r in requests if succeeded(r) and (r["done_at"] > ended_at) != (r["version"] == "2.0")]
     table.must_be_none("answers of the wrong version", [f"{r['version']} by {r['member']} for request {r['n']}" for r in stale])
     changed, owed = settings(keep, states, last)
     table.compare("changed", result.get("changed"), len(changed))
