@@ -62,7 +62,6 @@ IMPOSSIBLE: list[Pair] = [
 ]
 FAULTY_TOGETHER: list[Pair] = [
     (("admin", "grants"), ("schema", "dblink")),  # only a superuser can restore the extension
-    (("pooler", "pgbouncer"), ("login", "own-file")),  # the file leads to the pooler, which knows no temporary login
 ]
 
 COVERING_SEEDS = 60
@@ -75,7 +74,7 @@ FIXED: dict[int, Choices] = {
     27: {"release": "in-place", "expected": "from-trial", "balancer": "health"},
     35: {},
     53: {"release": "deb", "login": "own-file", "worker": "one", "balancer": "nginx"},
-    # Otherwise sound sites, for the added faults.
+    # Otherwise sound sites, for the added faults and a login file that names a pooler.
     25: {"release": "rpm", "missing": "n1"},
     52: {"login": "own-file"},
     55: {"expected": "from-trial", "missing": "n2"},

@@ -47,7 +47,11 @@ impl Login {
             "username" | "user" => (self.user, self.user_at) = (value, Some(at)),
             "password" | "passwd" | "pass" => (self.password, self.password_at) = (value, Some(at)),
             "hostname" | "host" => (self.host_at, self.host) = (Some((at, value.contains(':'))), value),
-            "port" => (self.port_at, self.port) = (Some(at), value.parse().ok()),
+            "port" => {
+                // A number has no quotes, so the separator of JSON or PHP may follow it.
+                let port = value.split([',', ';']).next().unwrap_or_default();
+                (self.port_at, self.port) = (Some(at.start..at.start + port.len()), port.parse().ok());
+            }
             "dbname" | "database" => (self.database, self.is_database) = (value, true),
             "name" | "db" => self.database = value,
             _ => self.engine = self.engine.or(engine_in(&value)),
@@ -307,5 +311,14 @@ mod tests {
             find("A=mysql://a:p%40ss@[::1]/shop").iter().map(|l| (l.server(), &*l.password)).next(),
             Some((("::1", 3306), "p@ss"))
         );
+    }
+
+    #[test]
+    fn a_port_ends_before_its_separator() {
+        for end in [",", ";", ", // pooler", ""] {
+            let text = format!("\"db_port\": 6432{end}\n\"db_user\": \"app\",\n\"db_password\": \"old\"\n");
+            let login = find(&text).remove(0);
+            assert_eq!((login.port, &text[login.port_at.unwrap()]), (Some(6432), "6432"));
+        }
     }
 }
