@@ -95,7 +95,9 @@ impl Copies for MariaDb {
 
 impl MariaDb {
     pub(super) async fn size(&self, found: &Found) -> Answer<u64> {
-        let size = found.server.session.value(&format!("{SIZE}{}", sql::literal(&self.spec.name))).await?;
+        let session = &found.server.session;
+        let size =
+            session.value(&(session.flavor().system_views(SIZE) + &sql::literal(&self.spec.name))).await?;
         size.parse().map_err(|_| {
             DatabaseCode::QueryShape.refuse(format!("the database size is not a number: {size}"))
         })

@@ -67,6 +67,11 @@ impl Flavor {
         match self {
             Self::MariaDb => query.to_owned(),
             Self::MySql => query
+                // While a table is rebuilt or dropped, MySQL answers 2^32 - 1 for "unknown".
+                .replace(
+                    "data_length + index_length",
+                    "nullif(data_length, 4294967295) + nullif(index_length, 4294967295)",
+                )
                 .replace("information_schema.innodb_sys_", "information_schema.innodb_")
                 .replace("information_schema.global_status", "performance_schema.global_status")
                 .replace("information_schema.innodb_lock_waits", super::mysql::LOCK_WAITS),

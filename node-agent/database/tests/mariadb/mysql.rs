@@ -108,3 +108,22 @@ async fn only_our_own_scratch_databases_are_dropped() {
     rollout.step(&adapter, "n1", Do::Prove, token(13)).await;
     assert_eq!(bed.databases("lk"), format!("{young},lk_check_theirs,{theirs}"));
 }
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "run by tests/mysql"]
+async fn tables_that_are_being_dropped_take_no_room_from_a_trial() {
+    let bed = Bed::with(&["--log-bin=log", "--server-id=1", "--information-schema-stats-expiry=0"]);
+    let _reader = trial::replica(&bed);
+    let adapter = bed.adapter("n1");
+    let disks = adapter.copier().unwrap().disks().await.unwrap();
+    let tables: String = (0..20).map(|n| format!("create table lk_trial_a.t{n} (n int);")).collect();
+    let churn = format!("create database lk_trial_a; {tables} drop database lk_trial_a;").repeat(5);
+    let mut client = bed.server.client("lockkeeper", "").args(["-e", &churn]).spawn().unwrap();
+    let mut cancelled = None;
+    while client.try_wait().unwrap().is_none() {
+        let asked = tokio::time::timeout(std::time::Duration::from_millis(100), disks.running_out(None));
+        cancelled = cancelled.or(asked.await.ok());
+    }
+    assert!(client.wait().unwrap().success());
+    assert_eq!(cancelled, None);
+}

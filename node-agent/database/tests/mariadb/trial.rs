@@ -224,23 +224,7 @@ async fn a_server_with_a_replica_gives_no_more_than_the_room_that_was_named() {
     assert_eq!(disks.too_small(Some(1_000_000)), None, "the server is this host's");
     assert_eq!(disks.seen[0], std::path::Path::new(&bed.server.sql("", "select @@datadir")));
 
-    let mut reader = tokio::process::Command::new(pick("mariadb-binlog", "mysqlbinlog"));
-    reader.args([
-        "--no-defaults",
-        "--read-from-remote-server",
-        "--stop-never",
-        "--database=none",
-        "--host=127.0.0.1",
-    ]);
-    reader.args(["--user=lockkeeper", &format!("--port={}", bed.server.port), "log.000001"]);
-    let _reader = reader
-        .env("MYSQL_PWD", "lockkeeper-secret")
-        .stdout(std::process::Stdio::null())
-        .kill_on_drop(true)
-        .spawn()
-        .unwrap();
-    let reading = "select count(*) from information_schema.processlist where command = 'Binlog Dump'";
-    wait_for("the log is read", || bed.server.sql("", reading) == "1");
+    let _reader = replica(&bed);
     let disks = copier.disks().await.unwrap();
     assert!(disks.too_small(Some(10_000_000)).unwrap().ends_with("on the server's replicas"));
     // Neither the copy nor its log takes that much alone.
@@ -285,4 +269,26 @@ async fn the_application_gets_the_copy_with_its_own_password_and_changes_are_cou
         [("record", "1"), ("record.tag", pick("int(11)", "int")), ("record.by_tag", "(tag)")]
     );
     assert_eq!(bed.server.sql("appdb", "select count(*) from record"), "500");
+}
+
+/// Reads the binary log as a replica does, until it is dropped.
+pub fn replica(bed: &Bed) -> tokio::process::Child {
+    let mut reader = tokio::process::Command::new(pick("mariadb-binlog", "mysqlbinlog"));
+    reader.args([
+        "--no-defaults",
+        "--read-from-remote-server",
+        "--stop-never",
+        "--database=none",
+        "--host=127.0.0.1",
+    ]);
+    reader.args(["--user=lockkeeper", &format!("--port={}", bed.server.port), "log.000001"]);
+    let reader = reader
+        .env("MYSQL_PWD", "lockkeeper-secret")
+        .stdout(std::process::Stdio::null())
+        .kill_on_drop(true)
+        .spawn()
+        .unwrap();
+    let reading = "select count(*) from information_schema.processlist where command = 'Binlog Dump'";
+    wait_for("the log is read", || bed.server.sql("", reading) == "1");
+    reader
 }
