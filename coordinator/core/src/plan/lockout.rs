@@ -14,6 +14,17 @@ use crate::{
 };
 use serde::{Deserialize, Serialize};
 
+/// The input of a check for writers that the lockout follows. One reading is enough there: the lockout looks again, and then keeps
+/// out whoever connects only now and then.
+pub const LOCKOUT_FOLLOWS: &str = "lockout.follows";
+
+/// Whether a step gets [`LOCKOUT_FOLLOWS`].
+pub(crate) fn follows(plan: &Plan, step: &Step) -> bool {
+    let mut later = plan.steps.iter().filter(|other| other.id > step.id && other.target == step.target);
+    step.action.kind() == ActionKind::ProveNoWriters
+        && later.next().is_some_and(|next| next.action.kind() == ActionKind::ShutDoor)
+}
+
 /// When a plan leaves the database open to the old release.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LockoutGaps {

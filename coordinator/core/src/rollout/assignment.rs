@@ -7,7 +7,7 @@ use super::{
 use crate::{
     cluster::ClientAddress,
     ids::{Attempt, DatabaseName, MemberName, StepId, Token},
-    plan::{Action, Direction, Plan, Step, Target, action::Setting},
+    plan::{Action, Direction, Plan, Step, Target, action::Setting, lockout},
     time::LogTime,
 };
 use std::{
@@ -126,6 +126,9 @@ fn inputs(state: &State, rollout: &Rollout, step: &Step) -> BTreeMap<String, Str
     };
     if matches!(&step.action, Action::Drain(server) if rollout.excluded.has(&server.member)) {
         inputs.insert(super::health_url::MEMBER_EXCLUDED.to_owned(), String::new());
+    }
+    if lockout::follows(&rollout.plan, step) {
+        inputs.insert(lockout::LOCKOUT_FOLLOWS.to_owned(), String::new());
     }
     inputs.extend(rollout.hold_input(step));
     inputs

@@ -8,6 +8,7 @@ use crate::{
     evidence,
 };
 use lockkeeper_agent::host::{Done, Postcheck, Precheck, Work};
+use lockkeeper_core::plan::lockout::LOCKOUT_FOLLOWS;
 
 impl<E: Dialect> LoginAdapter<E>
 where
@@ -82,18 +83,18 @@ where
     async fn prove_no_writers(&self, work: &Work) -> Answer<Done> {
         let found = self.find().await?;
         found.ledger().await?;
-        let reading = self.prove_quiet(&found, None, SAMPLES).await?;
+        let (samples, checks) = if work.inputs.contains_key(LOCKOUT_FOLLOWS) {
+            (1, "before the lockout".to_owned())
+        } else {
+            (SAMPLES, format!("in {SAMPLES} checks {} ms apart", SAMPLE_GAP.as_millis()))
+        };
+        let reading = self.prove_quiet(&found, None, samples).await?;
         let loss = self.loss(work, &found).await?;
         let written = loss.as_ref().map_or(String::new(), |(_, rows)| {
             format!("; rows written since the database was unlocked: {rows}")
         });
-        let mut done = evidence::done(format!(
-            "{}: in {SAMPLES} checks {} ms apart {}{}{written}",
-            self.spec.name,
-            SAMPLE_GAP.as_millis(),
-            E::NOBODY,
-            told(&reading)
-        ));
+        let mut done =
+            evidence::done(format!("{}: {checks} {}{}{written}", self.spec.name, E::NOBODY, told(&reading)));
         done.outputs.extend(loss);
         Ok(done)
     }

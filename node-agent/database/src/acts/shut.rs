@@ -7,7 +7,7 @@ use crate::{
         captured::is_shut,
         ledger::{ActStatus, DoorRow, DoorState, LedgerRows},
         principals::{Sorted, no_leak, no_superusers},
-        sessions::{self, SAMPLES, Sessions, Whom, after_shut},
+        sessions::{self, Sessions, Whom, after_shut},
     },
     evidence,
 };
@@ -112,8 +112,9 @@ where
         act.finish(work, "shut-door", &detail).await?;
         let judge = self.judge(found.login(), &writers, holder.as_deref());
         let session = found.session();
-        // Two readings: a login that had just passed its check is listed a moment later.
-        for seen in sessions::end(session, &self.spec.name, &judge, Whom::AllButHolder, 2).await? {
+        // A login that had just passed its check is listed a moment later.
+        let samples = session.finish_logins(&self.spec.name).await?.min(2);
+        for seen in sessions::end(session, &self.spec.name, &judge, Whom::AllButHolder, samples).await? {
             tracing::info!(database = %self.name, session = %seen, "session ended by the lockout");
         }
         Ok(())
@@ -138,7 +139,8 @@ where
         no_superusers(&sorted)?;
         no_leak(&sorted)?;
         self.shut_everywhere(found, holder.as_deref()).await?;
-        let reading = self.prove_quiet(found, holder.as_deref(), SAMPLES).await.map_err(after_shut)?;
+        let samples = found.session().finish_logins(&self.spec.name).await?;
+        let reading = self.prove_quiet(found, holder.as_deref(), samples).await.map_err(after_shut)?;
         let backup = if rows.granted_in(&work.cluster, work.rollout) {
             "a migration attempt of this rollout was open since the backup".to_owned()
         } else if self.failed_over_since_backup() {
@@ -152,8 +154,8 @@ where
         outputs.extend(self.log_position(found).await.map(|at| (StepValue::LogPosition.of(&self.name), at)));
         Ok(evidence::done_with(
             format!(
-                "database {} locked out with token {} on {}: {}; kept: {kept}; 0 sessions in {SAMPLES} \
-                 checks, 0 prepared transactions{}; {backup}",
+                "database {} locked out with token {} on {}: {}; kept: {kept}; 0 sessions, \
+                 0 prepared transactions{}; {backup}",
                 self.spec.name,
                 work.token,
                 found.place(),

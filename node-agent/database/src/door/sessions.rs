@@ -33,6 +33,12 @@ pub trait Sessions: Sync {
     /// The transactions that are prepared in `database`, for people.
     async fn prepared(&self, database: &str) -> Answer<Vec<String>>;
 
+    /// Waits until every login that was under way is refused or listed. Returns how many readings must agree after that, which is
+    /// one where the server shows such logins.
+    async fn finish_logins(&self, _database: &str) -> Answer<u32> {
+        Ok(SAMPLES)
+    }
+
     /// Refuses when there is one.
     async fn none_prepared(&self, database: &str) -> Answer<()> {
         refuse_prepared(database, &self.prepared(database).await?)

@@ -3,9 +3,12 @@
 use super::session::{Row, Session};
 use crate::{
     Answer, DatabaseCode,
-    door::sessions::{DatabaseSession, Sessions},
+    door::sessions::{DatabaseSession, SAMPLES, Sessions},
+    purpose::STATEMENT_LIMIT,
 };
 use async_trait::async_trait;
+use std::time::Duration;
+use tokio::time::{Instant, sleep};
 
 /// Everything that runs statements in the database `$1`. Helpers of a listed session and the server's own cleaning
 /// are no sessions.
@@ -33,6 +36,13 @@ const PREPARED: &str = "
            || to_char(p.prepared at time zone 'UTC', 'YYYY-MM-DD\"T\"HH24:MI:SS\"Z\"')
     from pg_prepared_xacts p where p.database = $1 order by 1";
 
+/// Processes that are logging in to the database `$1`. Each takes this lock before its privilege to connect is checked, and keeps
+/// it until it is in the session list.
+const LOGGING_IN: &str = "
+    select l.pid::text from pg_locks l join pg_database d on d.oid = l.objid
+    where l.locktype = 'object' and l.classid = 'pg_database'::regclass and d.datname = $1
+      and l.mode = 'RowExclusiveLock' and l.granted and l.pid <> pg_backend_pid()";
+
 #[async_trait]
 impl Sessions for Session {
     async fn inside(&self, database: &str) -> Answer<Vec<DatabaseSession>> {
@@ -45,6 +55,22 @@ impl Sessions for Session {
 
     async fn end(&self, seen: &DatabaseSession) -> Answer<()> {
         self.rows("select pg_terminate_backend($1::text::int)::text", &[&seen.pid]).await.map(drop)
+    }
+
+    async fn finish_logins(&self, database: &str) -> Answer<u32> {
+        let (begin, mut pending) = (Instant::now(), self.column(LOGGING_IN, &[&database]).await?);
+        while !pending.is_empty() {
+            if begin.elapsed() > STATEMENT_LIMIT {
+                let text =
+                    format!("{database}: server processes {} do not finish logging in", pending.join(", "));
+                return Err(DatabaseCode::SessionsRemain.refuse(text));
+            }
+            sleep(Duration::from_millis(10)).await;
+            let now = self.column(LOGGING_IN, &[&database]).await?;
+            pending.retain(|pid| now.contains(pid));
+        }
+        // Older servers also need the time to count the last writes.
+        Ok(if self.version >= 15 { 1 } else { SAMPLES })
     }
 
     async fn prepared(&self, database: &str) -> Answer<Vec<String>> {

@@ -97,3 +97,16 @@ async fn the_session_that_blocks_a_migration_is_named() {
     .await;
     assert!(!monitor.wait().unwrap().success());
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_slow_login_that_passed_its_check_before_the_lockout_is_ended() {
+    let bed = Bed::new();
+    let mut psql = bed.server.psql("app", "appdb");
+    psql.env("PGOPTIONS", "-c post_auth_delay=10").stderr(Stdio::null());
+    let mut late = psql.args(["-c", "select pg_sleep(20); delete from record"]).spawn().unwrap();
+    let logging_in = "select count(*) from pg_locks where classid = 'pg_database'::regclass";
+    wait_for("its login", || bed.server.sql("postgres", logging_in) == "1");
+    Rollout::new("c-1").step(&bed.adapter("n1"), "n1", Do::Shut, token(11)).await;
+    assert!(!late.wait().unwrap().success());
+    assert_eq!(bed.server.sql("appdb", "select count(*) from record"), "500");
+}
