@@ -95,6 +95,10 @@ fn text(catalog: &Description) -> String {
     format!("{EXACT}{}", &hash.to_hex()[..32])
 }
 
+/// From PostgreSQL 18 on, lets this session's copies share their blocks with the original, where the file system can.
+const CLONE_FILES: &str = "
+    select set_config(name, 'clone', false) from pg_settings where name = 'file_copy_method' and 'clone' = any(enumvals)";
+
 /// PostgreSQL before 15 knows no other way.
 fn strategy(version: u32) -> &'static str {
     if version >= 15 { " strategy file_copy" } else { "" }
@@ -189,7 +193,16 @@ impl Postgres {
             strategy(server.version),
             sorted_by(server, from).await?
         );
-        alone_in(server, &other, from, &copy).await?;
+        let clones = !server.column(CLONE_FILES, &[]).await?.is_empty();
+        match alone_in(server, &other, from, &copy).await {
+            // Some kernels and file systems refuse the system call.
+            Err(refusal) if clones && refusal.code == DatabaseCode::Statement => {
+                tracing::warn!(%refusal, "cannot clone the database's files; copying them");
+                server.run("set file_copy_method = copy").await?;
+                alone_in(server, &other, from, &copy).await?;
+            }
+            copied => copied?,
+        }
         for statement in [
             format!("comment on database {name} is {}", sql::literal(mark)),
             format!("revoke connect, temporary on database {name} from public"),
