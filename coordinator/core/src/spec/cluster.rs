@@ -158,6 +158,11 @@ pub struct Hold {
 impl Hold {
     /// The server in HAProxy's backend at which they wait.
     pub const SERVER: &str = "hold";
+
+    /// How long open requests may keep the held ones waiting: `wait`, but no more than a third of the budget.
+    pub fn drain_limit(self, wait: Millis) -> Millis {
+        wait.min(Millis::from_secs(self.budget.0.div_ceil(3_000)))
+    }
 }
 
 /// Ways to work a balancer.

@@ -9,7 +9,7 @@ use lockkeeper_agent::host::Failure;
 use lockkeeper_core::time::{BootTime, Millis};
 
 /// What open sessions get at least once nobody reaches the server any more.
-const LAST_WAIT: Millis = Millis::from_secs(1);
+pub(super) const LAST_WAIT: Millis = Millis::from_secs(1);
 
 /// How long beyond its wait a drain lasts for requests that came late. With [`FORCED_LIMIT`] and [`AGENT_ASKED`] it is below the
 /// margin of the step's deadline.
@@ -39,6 +39,8 @@ const SET_AGAIN_MAX: u32 = 5;
 pub struct Drained {
     /// Sessions ended by force at the named deadline.
     pub forced: u64,
+    /// Sessions ended earlier, because held requests were waiting.
+    pub ended_for_hold: u64,
     /// How often the balancer had lost the setting meanwhile.
     pub set_again: u32,
 }
@@ -125,7 +127,7 @@ pub(super) async fn insist(
 /// when the balancer itself reports maintenance and zero. May be repeated.
 pub async fn drain(balancer: &Balancer, server: &str, wait: Millis) -> Result<Drained, Failure> {
     let wait = match balancer {
-        Balancer::Nginx(nginx) => retire_workers(nginx, server, wait).await?,
+        Balancer::Nginx(nginx) => retire_workers(nginx, server, wait, balancer.poll()).await?,
         _ => wait,
     };
     let mut drained = Drained::default();
@@ -159,7 +161,12 @@ pub async fn drain(balancer: &Balancer, server: &str, wait: Millis) -> Result<Dr
 }
 
 /// Reloads nginx without the server, and waits until its old workers have passed on what they had accepted. Returns the rest of `wait`.
-async fn retire_workers(nginx: &super::Nginx, server: &str, wait: Millis) -> Result<Millis, Failure> {
+async fn retire_workers(
+    nginx: &super::Nginx,
+    server: &str,
+    wait: Millis,
+    poll: std::time::Duration,
+) -> Result<Millis, Failure> {
     nginx.set(server, Admin::Maint).await?;
     let (begin, mut watch) = (clock::boot(), Watch::begin());
     loop {
@@ -168,7 +175,7 @@ async fn retire_workers(nginx: &super::Nginx, server: &str, wait: Millis) -> Res
         if rest.0 == 0 || nginx.undecided().await? == 0 {
             return Ok(rest);
         }
-        tokio::time::sleep(std::time::Duration::from_millis(150)).await;
+        tokio::time::sleep(poll).await;
     }
 }
 

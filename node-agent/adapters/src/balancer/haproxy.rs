@@ -23,6 +23,9 @@ const ANSWER_LIMIT: Duration = Duration::from_secs(3);
 /// The longest answer read, in bytes: a line of `show stat` has about 500, so this is some two thousand servers.
 const ANSWER_MAX: u64 = 1024 * 1024;
 
+/// The longest list of streams, which is about 20,000 of them.
+const STREAMS_MAX: u64 = 32 * ANSWER_MAX;
+
 /// Where the runtime API listens.
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum Socket {
@@ -54,13 +57,22 @@ impl Haproxy {
 
     /// Asks one command.
     async fn ask(&self, command: &str) -> Result<String, Failure> {
+        self.ask_up_to(command, ANSWER_MAX).await
+    }
+
+    /// Every open stream in detail.
+    pub(super) async fn streams(&self) -> Result<String, Failure> {
+        self.ask_up_to("show sess all", STREAMS_MAX).await
+    }
+
+    async fn ask_up_to(&self, command: &str, max: u64) -> Result<String, Failure> {
         let exchange = async {
             match &self.socket {
                 #[cfg(unix)]
-                Socket::Unix(path) => talk(tokio::net::UnixStream::connect(path).await?, command).await,
+                Socket::Unix(path) => talk(tokio::net::UnixStream::connect(path).await?, command, max).await,
                 #[cfg(windows)]
                 Socket::Unix(_) => Err(std::io::ErrorKind::Unsupported.into()),
-                Socket::Tcp(address) => talk(TcpStream::connect(address).await?, command).await,
+                Socket::Tcp(address) => talk(TcpStream::connect(address).await?, command, max).await,
             }
         };
         let unreachable = |why: String| {
@@ -294,13 +306,17 @@ pub(super) fn checked(name: &str) -> Result<&str, Failure> {
         .failure(format!("{name:?} is not a backend's or server's name; allowed: letters, digits, - _ . :")))
 }
 
-async fn talk(mut stream: impl AsyncRead + AsyncWrite + Unpin, command: &str) -> std::io::Result<String> {
+async fn talk(
+    mut stream: impl AsyncRead + AsyncWrite + Unpin,
+    command: &str,
+    max: u64,
+) -> std::io::Result<String> {
     stream.write_all(format!("{command}\n").as_bytes()).await?;
     let mut answer = Vec::new();
-    let mut limited = stream.take(ANSWER_MAX + 1);
+    let mut limited = stream.take(max + 1);
     limited.read_to_end(&mut answer).await?;
-    if u64::try_from(answer.len()).unwrap_or(u64::MAX) > ANSWER_MAX {
-        return Err(std::io::Error::other(format!("an answer of more than {ANSWER_MAX} bytes")));
+    if u64::try_from(answer.len()).unwrap_or(u64::MAX) > max {
+        return Err(std::io::Error::other(format!("an answer of more than {max} bytes")));
     }
     // The last line is empty. Without it the process ended while it answered, and no answer at all would read as "done".
     if answer != b"\n" && !answer.ends_with(b"\n\n") {

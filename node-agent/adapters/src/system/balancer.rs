@@ -323,14 +323,28 @@ pub(super) async fn drain(work: &Work, server: &BalancerServer) -> Result<String
     if matches!(balancer, Balancer::Health(_)) {
         return Ok(String::new());
     }
-    let drained = draining::drain(&balancer, &server.server, server.wait).await?;
-    if let Balancer::Haproxy(haproxy) = &balancer
-        && work.inputs.contains_key(lockkeeper_core::rollout::hold::OPEN)
-        && let Some(hold) = work.targets.balancers.get(&server.balancer).and_then(|spec| spec.hold)
-    {
-        hold::pace(haproxy, &server.server, hold).await?;
-    }
+    let spec = work
+        .targets
+        .balancers
+        .get(&server.balancer)
+        .filter(|_| work.inputs.contains_key(lockkeeper_core::rollout::hold::OPEN));
+    let drained = match spec.and_then(|spec| Some((spec, spec.hold?))) {
+        Some((spec, hold)) => {
+            let drained = Box::pin(hold::drain(&balancer, spec, hold, &server.server, server.wait)).await?;
+            if let Balancer::Haproxy(haproxy) = &balancer {
+                hold::pace(haproxy, &server.server, hold).await?;
+            }
+            drained
+        }
+        None => draining::drain(&balancer, &server.server, server.wait).await?,
+    };
     let mut told = Vec::new();
+    if drained.ended_for_hold > 0 {
+        told.push(format!(
+            "{} open connections were ended, because held requests were waiting",
+            drained.ended_for_hold
+        ));
+    }
     if drained.forced > 0 {
         told.push(format!(
             "drain forced at its deadline: {} sessions were still open after {} and were ended",

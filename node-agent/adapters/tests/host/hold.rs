@@ -65,7 +65,7 @@ impl Site {
     }
 
     fn step(&self, nth: usize, action: fn(BalancerServer) -> Action) -> Work {
-        let work = self.proxy.step(&self.kind, nth, 1000, action);
+        let work = self.proxy.step(&self.kind, nth, 600_000, action);
         let mut balancers = work.targets.balancers.clone();
         for spec in balancers.values_mut() {
             spec.hold = Some(Hold { budget: Millis::from_secs(self.budget), pace: 2 });
@@ -211,4 +211,36 @@ async fn check_finds_each_missing_line() {
     }
     let site = Site::nginx(90).await;
     assert_eq!(site.proxy.check(&site.step(0, on)).await, Ok(1));
+}
+
+#[tokio::test]
+async fn the_last_drain_waits_for_requests_but_not_for_long_lived_connections() {
+    let site = Site::haproxy(&HAPROXY.replace("queue 60s", "queue 305s"), 300, 305).await;
+    site.run(0, on).await;
+    site.run(1, Action::Drain).await;
+    let mut open = Vec::new();
+    for head in ["/socket HTTP/1.1\r\nconnection: upgrade\r\nupgrade: x", "/events HTTP/1.1"] {
+        let mut stream = tokio::net::TcpStream::connect(site.proxy.front).await.unwrap();
+        stream.write_all(format!("GET {head}\r\nhost: x\r\n\r\n").as_bytes()).await.unwrap();
+        stream.read_u8().await.unwrap();
+        open.push(stream);
+    }
+    let slow = site.proxy.slow_request().await;
+    let mut drain = Box::pin(site.run(0, Action::Drain));
+    crate::proxy::still_waits(&mut drain, 4000).await;
+    site.proxy.webs[0].set(Page::ok("done"));
+    timeout(Duration::from_secs(30), drain).await.unwrap();
+    assert_eq!(slow.await.unwrap().unwrap().0, 200);
+}
+
+#[tokio::test]
+async fn a_drain_is_cut_short_only_once_nobody_serves() {
+    for site in [Site::haproxy(HAPROXY, 3, 5).await, Site::nginx(3).await] {
+        site.run(0, on).await;
+        let _slow = site.proxy.slow_request().await;
+        let mut drain = Box::pin(site.run(0, Action::Drain));
+        crate::proxy::still_waits(&mut drain, 4000).await;
+        let both = async { tokio::join!(drain, site.run(1, Action::Drain)) };
+        timeout(Duration::from_secs(30), both).await.unwrap();
+    }
 }

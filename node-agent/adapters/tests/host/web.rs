@@ -89,6 +89,16 @@ async fn answer(mut stream: TcpStream, mut page: watch::Receiver<Page>, served: 
             _ => return,
         }
     }
+    for (path, begun) in [
+        ("/socket", "101 X\r\nconnection: upgrade\r\nupgrade: x"),
+        ("/events", "200 X\r\ntransfer-encoding: chunked"),
+    ] {
+        if head.starts_with(format!("GET {path}").as_bytes()) {
+            let _gone = stream.write_all(format!("HTTP/1.1 {begun}\r\n\r\n").as_bytes()).await;
+            let _closed = stream.read(&mut byte).await;
+            return;
+        }
+    }
     if !head.starts_with(b"GET /check") {
         served.fetch_add(1, Ordering::SeqCst);
         let asked = Instant::now();

@@ -4,7 +4,11 @@
 //! are used up. Nothing has been sent by then. A low `maxconn` on the members paces the release. A frontend's `maxconn` is never set:
 //! 0 there crashes HAProxy 2.6.
 
+mod drain;
 pub mod setup;
+mod streams;
+
+pub use drain::drain;
 
 use super::{Admin, Haproxy, answer::Stat};
 use crate::HostCode;
@@ -47,8 +51,10 @@ impl Saved {
 
     /// The present values of the same settings.
     pub async fn read_again(mut self, haproxy: &Haproxy) -> Result<Self, Failure> {
-        for (server, state) in &mut self.states {
-            *state = haproxy.read(server).await?.admin;
+        let servers: Vec<&str> = self.states.iter().map(|(server, _)| server.as_str()).collect();
+        let readings = haproxy.read_all(&servers).await?;
+        for ((_, state), reading) in self.states.iter_mut().zip(readings) {
+            *state = reading.admin;
         }
         let stat = haproxy.stat().await?;
         for (server, limit) in &mut self.limits {

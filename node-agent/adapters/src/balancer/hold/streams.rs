@@ -1,0 +1,61 @@
+//! Tells long-lived connections from requests in HAProxy's `show sess all`. Whatever is not understood counts as a request.
+
+use std::{collections::HashMap, time::Duration};
+use tokio::time::Instant;
+
+/// A response that has begun and then stays silent for so long is a stream of events.
+const SILENT: Duration = Duration::from_secs(2);
+
+/// For each open stream of one server: its bytes in both directions, and since when those are unchanged.
+#[derive(Default)]
+pub(super) struct Streams(HashMap<String, (u64, Instant)>);
+
+fn values<'a>(stream: &'a str, key: &'a str) -> impl Iterator<Item = &'a str> {
+    stream.split([' ', '\n', ')']).filter_map(move |word| word.strip_prefix(key))
+}
+
+impl Streams {
+    /// Whether the server has open streams, and all are upgraded connections or silent responses.
+    pub(super) fn only_long_lived(&mut self, dump: &str, backend: &str, server: &str, now: Instant) -> bool {
+        let (before, mut all) = (std::mem::take(&mut self.0), true);
+        for stream in dump.split("\n0x") {
+            let value = |key| values(stream, key).next().unwrap_or_default();
+            if (value("backend="), value("server=")) != (backend, server) {
+                continue;
+            }
+            let bytes: u64 = values(stream, "total=").filter_map(|total| total.parse::<u64>().ok()).sum();
+            let since =
+                before.get(value("id=")).filter(|(old, _)| *old == bytes).map_or(now, |(_, since)| *since);
+            self.0.insert(value("id=").to_owned(), (bytes, since));
+            all &= match value("status=") {
+                "101" => true,
+                // With the whole response there, it is the client that is slow.
+                "200" => value("rsp.st=") == "MSG_DATA" && bytes > 0 && now - since >= SILENT,
+                _ => false,
+            };
+        }
+        all && !self.0.is_empty()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_response_is_waited_for_until_it_is_silent() {
+        let (mut streams, begin) = (Streams::default(), Instant::now());
+        let mut at = |second, status: &str, bytes: u64| {
+            let stream = |id, server, status: &str| {
+                format!(
+                    "0x{id}: [x] id={id}\n  backend=app (id=2)\n  server={server} (id=1)\n  status={status} rsp.st=MSG_DATA\n  res=0x1 (total={bytes})\n"
+                )
+            };
+            let dump = stream(1, "n1", "101") + &stream(2, "n2", "-1") + &stream(3, "n1", status);
+            streams.only_long_lived(&dump, "app", "n1", begin + Duration::from_secs(second))
+        };
+        let seen = [at(0, "-1", 5), at(5, "-1", 5), at(6, "200", 9), at(9, "200", 12), at(11, "200", 12)];
+        assert_eq!(seen, [false, false, false, false, true]);
+        assert!(!streams.only_long_lived("Unknown command", "app", "n1", begin));
+    }
+}
