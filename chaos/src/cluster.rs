@@ -86,6 +86,10 @@ impl Shape {
         }
         if self.story == Story::Stay {
             text = text.replace("\"generic\"", "\"staying\"");
+            if self.witness {
+                // Only its steps and their order: the simulated balancer has no waiting requests.
+                text = text.replace("[balancers.front]", "[balancers.front]\nhold = \"30s\"");
+            }
             let stays = "until = [{ tcp = \"127.0.0.1:8888\" }], stays = true, resumes = ";
             profile = PROFILE.replace("\"generic\"", "\"staying\"").replace("resumes = ", stays);
         }

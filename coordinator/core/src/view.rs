@@ -333,7 +333,9 @@ pub fn rollout_view(rollout: &Rollout) -> RolloutView {
     let open = way.iter().copied().filter(|s| !rollout.is_settled(s.id));
     let steps: Vec<StepView> = rollout.plan.every_step().map(|s| step_view(rollout, s)).collect();
     let begun = |s: &&StepView| s.state == "done" || !matches!(s.action.as_str(), "drain" | "maintenance-on");
-    let outage = steps.iter().filter(|s| s.phase == Phase::Outage && !s.undo).filter(begun);
+    let served_until = rollout.served_until().map_or(0, |step| step.0);
+    let outage =
+        steps.iter().filter(|s| s.phase == Phase::Outage && !s.undo && s.id > served_until).filter(begun);
     // Whoever was out before stays out, and ends no outage.
     let stays_out = |target: &str| rollout.owed.get(&OwedKey(target.to_owned())).is_some_and(Owed::was_out);
     let admitted = steps.iter().filter(|s| s.action == "admit" && s.state == "done" && !stays_out(&s.target));

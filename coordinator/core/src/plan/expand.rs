@@ -2,6 +2,7 @@
 
 mod answer;
 mod balancer;
+mod drain_ahead;
 mod first;
 mod owed;
 mod sequence;
@@ -214,19 +215,23 @@ impl<'a> Expansion<'a> {
         let answered = way != Direction::Undo && has(ActionKind::Drain) && self.answer_on(way);
         self.order.begin(if answered { Wait::All } else { stage.wait });
         if steps.first().is_some_and(|s| s.on == On::Each) {
-            let leader = self.starts_first(stage, way);
+            let ahead = if answered { self.drained_ahead(stage, way) } else { BTreeSet::new() };
+            let early = Stage { name: Step::AHEAD.to_owned(), ..stage.clone() };
+            let leaders: BTreeSet<_> = ahead.iter().copied().chain(self.starts_first(stage, way)).collect();
             let mut members: Vec<_> = self.input.cluster.members.iter().collect();
             // Users wait for no worker.
-            members.sort_by_key(|(member, _)| (Some(*member) != leader, scope.of_member(member).is_worker()));
-            for (member, spec) in members {
+            members
+                .sort_by_key(|(member, _)| (!leaders.contains(member), scope.of_member(member).is_worker()));
+            for (nth, (member, spec)) in members.into_iter().enumerate() {
                 if !self.is_for(member) {
                     continue;
                 }
+                let stage = if ahead.contains(member) { &early } else { stage };
                 self.order.enter(Lane::Member(member.clone()));
                 for template in steps.iter().filter(|s| s.members.as_ref().is_none_or(|m| m.hold(spec))) {
                     self.on_member(&Frame { stage, template, way }, member, first.as_ref());
                 }
-                if Some(member) == leader {
+                if nth + 1 == leaders.len() {
                     self.order.end();
                     self.order.begin(Wait::All);
                 }

@@ -48,7 +48,7 @@ pub use observed::{Observed, ObservedDatabase, ObservedMember, PlanInput, Proven
 pub use planner::plan;
 pub use probes::ready_of;
 pub use report::{Glyphs, PlanReport};
-pub(crate) use report::{longest, outage};
+pub(crate) use report::{longest, outage, until_served};
 pub use timings::{Measured, Rehearsed, Slot, TargetRole, Timings, read_timings};
 
 use crate::{
@@ -103,6 +103,11 @@ pub struct Plan {
 }
 
 impl Plan {
+    /// The last step that takes a member out while others still serve. The outage begins after it.
+    pub fn last_ahead(&self) -> Option<crate::ids::StepId> {
+        self.steps.iter().rfind(|step| step.stage == Step::AHEAD).map(|step| step.id)
+    }
+
     /// Every step: the way forward, the way back, the restore; in the order of their numbers.
     pub fn every_step(&self) -> impl Iterator<Item = &Step> {
         self.steps.iter().chain(&self.undo).chain(&self.restore)

@@ -20,7 +20,7 @@ use crate::{
 };
 use serde::Serialize;
 
-pub(crate) use forecast::{longest, outage};
+pub(crate) use forecast::{longest, outage, until_served};
 pub use hold::HoldForecast;
 pub use text::Glyphs;
 pub(super) use text::utc;

@@ -278,7 +278,13 @@ impl Night {
         use crate::{plan::Phase, rollout::StepPhase};
         let Some(rollout) = self.last() else { return };
         let touched = |s: &&crate::plan::Step| rollout.is_tried(s.id);
-        let began = rollout.plan.steps.iter().filter(|s| s.phase == Phase::Outage).any(|s| touched(&s));
+        let served = rollout.served_until();
+        let began = rollout
+            .plan
+            .steps
+            .iter()
+            .filter(|s| s.phase == Phase::Outage && Some(s.id) > served)
+            .any(|s| touched(&s));
         let settles = |s: &&crate::plan::Step| {
             let back = matches!(s.target, crate::plan::Target::Balancer(..)) && s.settles.is_some();
             back && rollout.record(s.id).is_some_and(|r| matches!(r.phase, StepPhase::Done { .. }))

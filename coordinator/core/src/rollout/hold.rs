@@ -2,7 +2,7 @@
 
 use super::{Rollout, StepPhase, state::Owed};
 use crate::{
-    ids::{BalancerName, MemberName, Token},
+    ids::{BalancerName, MemberName, StepId, Token},
     plan::{Action, OwedKey, Step, Target},
     spec::BalancerSpec,
     step::SharedTarget,
@@ -47,6 +47,16 @@ impl Rollout {
     pub(super) fn hold_input(&self, step: &Step) -> Option<(String, String)> {
         let balancer = super::excluded::worked(step).filter(|_| !step.ends_stay)?;
         Some((OPEN.to_owned(), self.hold_at(balancer)?.0))
+    }
+
+    /// The last step during which a member still served. None if the members that were to do so were out already.
+    pub(crate) fn served_until(&self) -> Option<StepId> {
+        let ahead = self.plan.last_ahead()?;
+        let serves = |step: &Step| {
+            let was_out = step.owes.as_ref().and_then(|key| self.owed.get(key)).is_some_and(Owed::was_out);
+            matches!(&step.action, Action::Drain(at) if !was_out && !self.excluded.has(&at.member))
+        };
+        self.plan.steps.iter().filter(|step| step.id > ahead && !step.ends_stay).any(serves).then_some(ahead)
     }
 
     /// The holds that an agent watches. Ending one only reverts settings, so every possible executor may do it.

@@ -126,6 +126,9 @@ pub enum SharedTarget {
 }
 
 impl Step {
+    /// The stage of the members that go out while others still serve. Its phase is the outage's, so the same checks precede it.
+    pub const AHEAD: &str = "before the outage";
+
     /// Whether a command of the profile or a person changes the member's host, so that nobody knows what is there afterwards.
     pub fn may_install(&self) -> bool {
         let changes = match &self.action {

@@ -91,8 +91,22 @@ fn a_plan_compares_its_forecast_with_the_budget_of_a_hold() {
         let (made, report) = plan(&spec, &observed(&spec, "20.6.1", "23"), "26.5.0").unwrap();
         let set = Command::SetCluster { text: String::new(), profile: String::new(), spec: Box::new(spec) };
         assert_eq!((lint(&made).errors(), lockkeeper_core::stored::fields_feature(&set)), (0, 8));
-        assert!(report.hold[0].wait < report.forecast.outage);
+        assert_eq!(report.hold[0].wait, report.forecast.outage);
         report.hold[0].fits
     };
     assert_eq!([fits("2s"), fits("10min")], [false, true]);
+}
+
+#[test]
+fn only_members_above_the_capacity_floor_go_out_ahead_of_a_hold() {
+    for (hold, floor, wanted) in
+        [("", 1, ""), ("hold = '30s'", 2, "front/n3"), ("hold = '30s'", 0, "front/n2 front/n3")]
+    {
+        let mut spec = cluster(&SAMPLE.replace("[balancers.front]", &format!("[balancers.front]\n{hold}")));
+        spec.policy.capacity_floor = floor;
+        let (made, _) = plan(&spec, &observed(&spec, "20.6.1", "23"), "26.5.0").unwrap();
+        let ahead = made.steps.iter().filter(|step| step.stage == lockkeeper_core::plan::Step::AHEAD);
+        assert_eq!(ahead.map(|step| step.target.to_string()).collect::<Vec<_>>().join(" "), wanted);
+        assert_eq!(lint(&made).errors(), 0);
+    }
 }

@@ -180,3 +180,33 @@ fn the_linter_refuses_a_reboot_of_a_running_member() {
         |fault| fault.code == FaultCode::LawRolling && fault.message.starts_with(&format!("step {id} "))
     ));
 }
+
+#[test]
+fn with_a_hold_the_outage_begins_when_the_last_member_is_drained() {
+    let mut group = Group::new(&site(DEB));
+    group.approve_and_start(&group.plan_by(Strategy::Offline, "26.5.0"));
+    let stop = |name| {
+        move |step: &Step| {
+            step.action.kind() == ActionKind::StopService && step.target == Target::Member(member(name))
+        }
+    };
+    let began = |group: &Group| {
+        lockkeeper_core::view::rollout_view(group.state.rollout.as_ref().unwrap()).outage_began
+    };
+    run_to(&mut group, stop("n2"));
+    assert_eq!((group.assignments().len(), began(&group)), (1, None));
+    run_to(&mut group, stop("n1"));
+    assert!(began(&group).is_some());
+}
+
+#[test]
+fn the_forecast_has_the_start_that_a_trial_measured() {
+    let spec = cluster(&site(DEB));
+    let mut seen = observed(&spec, "20.6.1", BEFORE);
+    let way = TrialWay::of(&plan(&spec, &seen, "26.5.0").unwrap().0);
+    let mut trial = Trial { way, ..tried(TrialVerdict::Succeeded, Millis(1)) };
+    trial.report.start_took = Some(Millis(90_000));
+    seen.trials.add(&main(), &trial);
+    let rest = plan(&spec, &seen, "26.5.0").unwrap().1.forecast.outage.0 - trial.whole().0;
+    assert!((90_000..98_000).contains(&rest), "{rest}");
+}

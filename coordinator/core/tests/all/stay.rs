@@ -82,7 +82,8 @@ fn the_plan_tells_that_it_stays_and_how_that_ends() {
     let (plan, report) = planned(&cluster(), &profile());
     assert_eq!(plan.feature(), 5, "older agents would take every step");
     let (_, usual) = planned(&cluster(), &profile().replace("stays = true", "stays = false"));
-    assert_eq!((&report.owed, report.forecast.outage), (&usual.owed, usual.forecast.outage));
+    assert_eq!(report.owed, usual.owed);
+    assert!(report.forecast.outage < usual.forecast.outage);
     assert!(report.forecast.total > usual.forecast.total);
     insta::assert_snapshot!(report.text(Glyphs::Ascii));
 }

@@ -4,10 +4,11 @@ use super::{Expansion, Frame, Made};
 use crate::{
     ids::MemberName,
     plan::{
+        Strategy,
         action::{Action, ActionKind, BalancerServer},
         adopt::For,
         limits,
-        step::{OwedKey, Target, Who},
+        step::{OwedKey, Step, Target, Who},
     },
     spec::BalancerKind,
     time::Millis,
@@ -38,7 +39,13 @@ impl Expansion<'_> {
                 if matches!(spec.kind, BalancerKind::Health { .. } | BalancerKind::Nginx { .. }) {
                     deadline.hard = Millis(deadline.hard.0.saturating_add(limits::NOTICE_MARGIN.0));
                 }
-                estimate = estimate.max(spec.drain_wait);
+                // While requests are held, long-lived connections are not waited for.
+                if spec.hold.is_none()
+                    || frame.stage.name == Step::AHEAD
+                    || self.input.strategy == Strategy::Rolling
+                {
+                    estimate = estimate.max(spec.drain_wait);
+                }
                 Made {
                     owes: key,
                     ..Made::new(Action::Drain(server), target, Who::Executor, (deadline, estimate))

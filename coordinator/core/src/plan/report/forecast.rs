@@ -3,23 +3,36 @@
 use super::Forecast;
 use crate::{
     ids::{MemberName, StepId},
-    plan::{ActionKind, Phase, Plan, Step, Strategy, Target},
+    plan::{Action, ActionKind, Phase, Plan, Step, Strategy, Target},
     time::Millis,
 };
 use std::collections::{BTreeMap, BTreeSet};
 
+/// What an application that has just become ready takes to answer its health check.
+const FIRST_RESPONSE: Millis = Millis(500);
+
 /// Longest paths over the steps' estimates. The first member of the serial run waits for nobody; all others follow
 /// one after another.
 pub(super) fn forecast(plan: &Plan) -> Forecast {
+    forecast_after(plan, plan.last_ahead(), spared_start(split(plan).0))
+}
+
+/// What a maintenance window must have left: from the first drain to the first admission, also if a first start does not stay.
+pub(crate) fn until_served(plan: &Plan) -> Millis {
+    forecast_after(plan, None, 0).outage
+}
+
+fn forecast_after(plan: &Plan, ahead: Option<StepId>, spared: u64) -> Forecast {
     if plan.strategy == Strategy::Rolling {
         return Forecast { outage: Millis(0), total: longest(plan.steps.iter()) };
     }
     let (steps, ending_stay) = split(plan);
     let ends = ends(steps.iter());
     let end = |step: &Step| ends.get(&step.id).copied().unwrap_or(0);
+
     let begin_of_outage = steps
         .iter()
-        .filter(|s| s.phase != Phase::Before)
+        .filter(|s| s.phase != Phase::Before && Some(s.id) > ahead)
         .map(|s| end(s).saturating_sub(s.estimate.0))
         .min()
         .unwrap_or(0);
@@ -50,6 +63,7 @@ pub(super) fn forecast(plan: &Plan) -> Forecast {
     };
     let others: u64 = runs.values().copied().sum::<u64>().saturating_sub(ahead);
     let others = if others_together(plan) { others.min(ahead) } else { others };
+    let first = first.saturating_sub(spared);
     let admitted = if users_wait(plan) { first.saturating_add(others) } else { first };
     Forecast {
         outage: Millis(admitted.saturating_sub(begin_of_outage)),
@@ -73,7 +87,7 @@ pub(super) fn users_wait(plan: &Plan) -> bool {
         && plan.steps.iter().any(|s| s.action.kind() == ActionKind::Admit && s.after_all.is_some())
 }
 
-/// From the first drain to the first admission.
+/// For how long no member serves.
 pub(crate) fn outage(plan: &Plan) -> Millis {
     forecast(plan).outage
 }
@@ -123,4 +137,18 @@ pub(super) fn member_of(step: &Step) -> Option<&MemberName> {
         Target::Member(member) | Target::Balancer(_, member) => Some(member),
         Target::Database(_) | Target::Maintenance(_) => None,
     }
+}
+
+/// What the first member saves where its first start stays in service: it runs already, so its health check only has to settle.
+fn spared_start(steps: &[Step]) -> u64 {
+    if !steps.iter().any(|step| matches!(&step.action, Action::UpgradeDatabase(upgrade) if upgrade.stays())) {
+        return 0;
+    }
+    let spared = |(start, check): (&Step, &Step)| match (&start.action, &check.action) {
+        (Action::StartService(_), Action::Prove(prove)) => {
+            Some((start.estimate.0 + check.estimate.0).saturating_sub(prove.settle.0 + FIRST_RESPONSE.0))
+        }
+        _ => None,
+    };
+    steps.iter().zip(steps.iter().skip(1)).filter_map(spared).min().unwrap_or(0)
 }

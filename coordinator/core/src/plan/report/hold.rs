@@ -2,7 +2,7 @@
 
 use crate::{
     ids::BalancerName,
-    plan::{Action, ActionKind, Plan},
+    plan::{Action, Plan},
     time::Millis,
 };
 use serde::Serialize;
@@ -29,20 +29,13 @@ pub(super) fn forecasts(plan: &Plan) -> Vec<HoldForecast> {
     let forecast = |action: &Action| {
         let Action::MaintenanceOn(on) = action else { return None };
         let spec = plan.targets.balancers.get(&on.balancer)?;
-        let budget = spec.hold?.budget;
-        // Unless it was measured, the estimate of a drain is its limit.
-        let mut quick = plan.clone();
-        for step in &mut quick.steps {
-            if matches!(&step.action, Action::Drain(server) if step.estimate == server.wait) {
-                step.estimate = step.estimate.min(ActionKind::Drain.properties().limits.1);
-            }
-        }
-        let (wait, page) = (super::outage(&quick), spec.maintenance.is_some());
+        let hold = spec.hold?;
+        let (budget, wait, page) = (hold.budget, super::outage(plan), spec.maintenance.is_some());
         Some(HoldForecast {
             balancer: on.balancer.clone(),
             budget,
             wait,
-            drain: spec.drain_wait,
+            drain: hold.drain_limit(spec.drain_wait),
             fits: wait <= budget,
             page,
         })

@@ -150,7 +150,11 @@ fn mark(plan: &Plan, lines: &mut [Line]) {
     // Numbers are dense from 1, so a step's place is its number.
     let step = |id: &StepId| usize::try_from(id.0).ok().and_then(|n| plan.steps.get(n.checked_sub(1)?));
     let any = |line: &Line, test: fn(&Step) -> bool| line.steps.iter().filter_map(step).any(test);
-    if let Some(line) = lines.iter_mut().find(|line| any(line, |s| s.phase == Phase::Outage)) {
+    let ahead = plan.last_ahead();
+    if let Some(line) = lines
+        .iter_mut()
+        .find(|line| line.steps.first() > ahead.as_ref() && any(line, |s| s.phase == Phase::Outage))
+    {
         line.before = Some(Ruler::OutageBegins);
     }
     if let Some(line) = lines.iter_mut().find(|line| any(line, |s| s.irreversible)) {

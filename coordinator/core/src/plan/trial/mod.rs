@@ -3,6 +3,7 @@
 //! Pure: nothing is tried here. Of a plan only that counts which the upgrade of its databases needs.
 
 mod blame;
+mod estimate;
 mod expect;
 mod history;
 mod report;
@@ -376,6 +377,7 @@ pub(super) fn put_on(plan: &mut Plan, trials: &TrialHistory) -> Vec<String> {
     let mut lines = Vec::new();
     for (database, trial) in counting(plan, trials, plan.observed) {
         let database = &database;
+        estimate::put_on(plan, trial);
         let way_back = plan.targets.databases.get(database).map(|spec| spec.way_back.clone());
         // Else the night makes its backup in another way than the trial, or at another speed.
         let alike = way_back.as_ref().is_some_and(WayBack::is_dump)

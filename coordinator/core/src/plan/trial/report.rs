@@ -19,6 +19,9 @@ pub struct TrialReport {
     pub more_changes: u64,
     /// What came of starting the new release; none if it was not started.
     pub start: Option<StartState>,
+    /// From that start until the health check had passed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub start_took: Option<crate::time::Millis>,
     /// What the sandbox or the copy refused.
     pub refused: Vec<String>,
     /// What differs from the rollout, or was not tried.

@@ -8,7 +8,7 @@ use super::{Sight, Wait};
 use crate::rollout::advice::{Advice, Choice, manual};
 use crate::{
     cluster::Window,
-    plan::{Direction, OwedKey, Phase, Step, longest, outage},
+    plan::{Direction, OwedKey, Phase, Step, longest, until_served},
     rollout::{next::Facts, state::Rollout, word::Word},
     time::Millis,
 };
@@ -158,7 +158,7 @@ impl<'a> Budget<'a> {
         };
         let need = forward.saturating_add(back);
         let begins_outage = !self.out && step.phase == Phase::Outage;
-        Millis(if begins_outage { need.max(outage(plan).0) } else { need })
+        Millis(if begins_outage { need.max(until_served(plan).0) } else { need })
     }
 }
 

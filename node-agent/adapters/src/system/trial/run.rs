@@ -440,8 +440,10 @@ impl Run<'_> {
         self.copy.admit_application();
         let (dir, layers) = (self.directory("start", "start of the new release")?, self.layers());
         let logs = blocking(move || Ok(written::Logs::of(layers))).await.map_err(open)?;
+        let began = clock::boot();
         let result =
             self.run(Apart { switches: start.switches.clone(), daemon: true, ..sandbox }, &dir, &job).await?;
+        let took = clock::boot().since(began);
         if let (End::NotStarted(why), Some(argv)) = (&result.end, &self.order.setup.settings.start) {
             self.report(|report| report.start = None);
             return Err(open(HostCode::NotApart.failure(format!("trial.start: {}: {why}", argv.join(" ")))));
@@ -453,6 +455,7 @@ impl Run<'_> {
         );
         let healthy = without_output(result).judge("the new release", &[]);
         self.report(|report| {
+            report.start_took = healthy.is_ok().then_some(took);
             report.start = Some(if healthy.is_ok() { StartState::Healthy } else { StartState::Unhealthy })
         });
         self.judged(&dir, healthy)

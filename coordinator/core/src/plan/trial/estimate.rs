@@ -1,0 +1,39 @@
+//! Estimates for the steps around a migration that a trial has timed.
+//!
+//! Without a trial every estimate is generous, since nothing is known. Their sum would be most of a short outage.
+
+use super::{Trial, upgrades};
+use crate::{
+    plan::{ActionKind, Plan},
+    time::Millis,
+};
+
+/// What a step usually takes that does not depend on the data.
+fn usual(kind: ActionKind, stays: bool) -> Option<Millis> {
+    use ActionKind as K;
+    Some(Millis(match kind {
+        K::MintCredential | K::SwitchRelease => 20,
+        K::Drain | K::ProveNoWriters | K::AdmitHolder | K::OpenDoor => 100,
+        K::CloseGrant if stays => 100,
+        K::ShutDoor => 300,
+        K::StopService | K::Admit => 1_000,
+        _ => return None,
+    }))
+}
+
+/// Replaces the default estimates, and whatever was assumed of a start that the trial has measured.
+pub(super) fn put_on(plan: &mut Plan, trial: &Trial) {
+    let stays = upgrades(plan).any(|upgrade| upgrade.stays());
+    let mut steps = plan.steps.iter_mut().peekable();
+    while let Some(step) = steps.next() {
+        let kind = step.action.kind();
+        if kind == ActionKind::StartService
+            && let Some(took) = trial.report.start_took
+            && let Some(check) = steps.next_if(|next| next.action.kind() == ActionKind::Prove)
+        {
+            (step.estimate, check.estimate) = (Millis(100), took);
+        } else if step.estimate == kind.properties().limits.1 {
+            step.estimate = usual(kind, stays).unwrap_or(step.estimate);
+        }
+    }
+}
