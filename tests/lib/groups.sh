@@ -4,6 +4,7 @@
 declare -A about=(
   [lint]="rustfmt, clippy and ruff"
   [unit]="all that starts no server: core, coordinator, agent, command line, rules of the repository"
+  [raft]="groups of real Raft nodes on loopback, which have time limits"
   [adapters]="databases, balancers, services and files on real servers"
   [simulation]="a quarter of the simulation's seeds, and those that once failed"
   [end-to-end]="about ten whole rollouts: Keycloak, Kinto, MariaDB, a trial, a clone, the console, earlier releases' files"
@@ -15,6 +16,7 @@ declare -A about=(
   [galera]="three MariaDB Galera nodes: lockout on each, nodes that die and rejoin, what check refuses"
   [mysql]="the adapter on MySQL 8.4 and 8.0, and Keycloak on 8.4; needs micromamba"
   [kinto]="the other rollouts of Kinto, and upgrades by hand that the oracle must tell apart"
+  [hold]="Keycloak and Kinto under load while HAProxy or nginx holds the requests"
   [demo]="the demo with every fault; recovery by hand; the boot guard"
   [mixed-builds]="agents replaced by those of a next version during a rollout"
   [clones]="copied hosts, and a rehearsal on them"
@@ -30,9 +32,9 @@ declare -A about=(
   [windows]="an agent on Windows, under Wine"
   [packages]="the packages on Debian 11 and 12; with UBUNTU_MIRROR also on Ubuntu 18.04"
 )
-default_groups=(lint unit adapters simulation end-to-end sites patroni)
+default_groups=(lint unit raft adapters simulation end-to-end sites patroni)
 other_groups=(schemas products installing samples windows exhaustive failover packages releases existing-sites agents postgres-versions galera
-  kinto demo mysql mixed-builds clones simulation-long hosts)
+  kinto demo mysql mixed-builds clones simulation-long hosts hold)
 # These have no deadlines, and run beside the others.
 calculating_groups=(lint unit simulation simulation-long exhaustive)
 postgres_versions=(13 16 17 18)

@@ -35,8 +35,9 @@ build_tests() {
 
 build_simulation() {
   [ ! -s "$work/simulation.tests" ] || return 0
-  restore_dependencies simulation
-  build_programs simulation --package lockkeeper-chaos && save_dependencies simulation
+  # Both profiles compile their dependencies alike.
+  restore_dependencies tests "$target/simulation"
+  build_programs simulation --package lockkeeper-chaos
 }
 
 # run_tests PROFILE GROUP [PATTERN]: the tests of a group, or those of them whose PACKAGE/PROGRAM::TEST matches; program by program.
@@ -49,6 +50,8 @@ run_tests() {
     # A bed keeps a processor busy with its load and its checks as long as it stands: more of them at once cost more in all.
     threads=$RUST_TEST_THREADS
     [ "$name" != tests/beds ] || threads=$(nproc)
+    # Held requests have clients that wait for a minute only.
+    [ "$2" != hold ] || threads=1
     printf '\n     Running %s at %(%T)T\n' "$name"
     (cd "$directory" && CARGO_MANIFEST_DIR=$directory RUST_TEST_THREADS=$threads "$program" --exact "${names[@]}" </dev/null) || code=1
   done < <(cut -f2-4 <<<"$found" | uniq)

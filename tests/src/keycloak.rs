@@ -11,7 +11,7 @@ use crate::bed::{
     network::{Guard, Switch},
     postgres::Postgres,
     process::{Ran, run, wait_for},
-    site::Ground,
+    site::{Ground, Site},
     tools::{self, Share},
 };
 use anyhow::{Context as _, Result};
@@ -115,6 +115,17 @@ impl Keycloak {
         let haproxy = start_nodes(&members, front, &releases, &url)?;
         let (_switch, _guard, _lock) = (switch, guard, lock);
         Ok(Self { haproxy, postgres, members, client, _switch, _guard, _lock, directory })
+    }
+
+    /// Starts the agents, with a balancer that holds requests for a little less than patient clients wait.
+    pub fn with_hold(&mut self) -> Result<Site> {
+        self.haproxy.hold_behind_tls(60)?;
+        let site = Site::beside(self)?;
+        site.put_cluster(
+            self,
+            &self.cluster_file().replace("[balancers.front]", "[balancers.front]\nhold = '55s'"),
+        )?;
+        Ok(site)
     }
 
     /// From here on a migration finds no room for what it writes, once `sets` change sets are through. Keycloak records each.

@@ -11,7 +11,7 @@ use anyhow::{Context, Result, ensure};
 
 use super::host::{Daemon, Host};
 use super::process::wait_for;
-use super::tools;
+use super::{FRONT, tools};
 
 /// The backend's name.
 pub const BACKEND: &str = "app";
@@ -54,6 +54,23 @@ pub struct ServerState {
 }
 
 impl Haproxy {
+    /// Restarts it with a TLS port and the lines that a hold needs.
+    pub fn hold_behind_tls(&mut self, retries: u64) -> Result<()> {
+        let certificate = "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=bed \
+                       -out /etc/haproxy/tls.pem -keyout /etc/haproxy/tls.pem.key";
+        self.host.run(ASK_WITHIN, &certificate.split(' ').collect::<Vec<_>>())?.ok()?;
+        self.restart_with(|text| {
+            let front = format!(
+                " option abortonclose\nfrontend front\n bind {FRONT}:443 ssl crt /etc/haproxy/tls.pem"
+            );
+            text.replace("frontend front", &front)
+                + &format!(
+                    " retries {retries}\n option redispatch 1\n timeout queue {retries}s\n \
+                 server hold 127.0.0.1:1 backup disabled no-check\n"
+                )
+        })
+    }
+
     /// Writes `/etc/haproxy/haproxy.cfg` for members that serve at `port` and answer 200 at `check`, and starts it.
     pub fn start(host: Host, members: &[&Host], port: u16, check: &str) -> Result<Self> {
         Self::start_checking(host, members, port, (check, ""))

@@ -4,7 +4,8 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use anyhow::Result;
+use anyhow::{Result, ensure};
+use serde_json::Value;
 
 use super::host::{Daemon, Host};
 use super::process::wait_for;
@@ -53,4 +54,25 @@ impl Load {
     pub fn stop(self) -> Result<()> {
         self.client.stop()
     }
+}
+
+/// Prints a summary of a client's log and returns its failed requests. An acknowledged write that is not in `rows` is an error.
+pub fn judge(log: &Path, rows: &str) -> Result<Vec<String>> {
+    let lines: Vec<Value> =
+        fs::read_to_string(log)?.lines().map(serde_json::from_str).collect::<Result<_, _>>()?;
+    let written: Vec<&str> = lines.iter().filter_map(|line| line["record"].as_str()).collect();
+    let lost = written.iter().filter(|id| !rows.contains(&format!("\"{id}\""))).count();
+    let slowest = lines
+        .iter()
+        .filter_map(|line| Some(line["end"].as_f64()? - line["start"].as_f64()?))
+        .fold(0.0, f64::max);
+    let answered = lines.iter().filter(|line| line["ok"] == true).count();
+    let failed: Vec<String> = lines.iter().filter(|line| line["ok"] == false).map(Value::to_string).collect();
+    eprintln!(
+        "{answered} answered, {} failed, slowest {slowest:.1} s; {lost} of {} writes lost",
+        failed.len(),
+        written.len()
+    );
+    ensure!(lost == 0 && !written.is_empty(), "{lost} acknowledged writes are lost");
+    Ok(failed)
 }

@@ -1,7 +1,7 @@
 //! The outage of a real Keycloak cluster's upgrade, beside the same steps by a script without any coordination.
 
 use super::{Figure, Samples, keycloak_script};
-use crate::{bed::site::Site, keycloak::Keycloak};
+use crate::keycloak::{Keycloak, NEW};
 use anyhow::{Context as _, Result};
 use std::{num::NonZeroUsize, time::Duration};
 
@@ -9,15 +9,16 @@ use std::{num::NonZeroUsize, time::Duration};
 pub const PAIRS: NonZeroUsize = NonZeroUsize::new(3).unwrap();
 
 /// The parts of the outage, each with the action that ends it.
-const PARTS: [(&str, &str); 9] = [
+const PARTS: [(&str, &str); 10] = [
     ("drain and stop", "stop-service"),
     ("prove that nobody writes", "prove-no-writers"),
+    ("lock the database", "shut-door"),
     ("back up", "backup"),
     ("restore the backup to test it", "prove-backup"),
-    ("shut the door, let the upgrader in", "admit-holder"),
+    ("create the temporary login", "admit-holder"),
     ("first start with its migration", "upgrade-database"),
     ("reopen the door, switch", "switch-release"),
-    ("prove and settle", "prove"),
+    ("health check", "prove"),
     ("admit", "admit"),
 ];
 
@@ -54,9 +55,12 @@ impl Outages {
 /// Both by turns, each on a new cluster.
 pub fn figures(pairs: NonZeroUsize) -> Result<Vec<Figure>> {
     let [mut by_script, mut by_us] = <[Outages; 2]>::default();
+    let mut forecasts = Vec::new();
     for _ in 0..pairs.get() {
         by_script.add(&keycloak_script::ends()?);
-        by_us.add(&rollout()?);
+        let (ends, forecast) = rollout()?;
+        by_us.add(&ends);
+        forecasts.push(forecast);
     }
     let seconds = |samples: &Samples| samples.median().as_secs_f64();
     let figure = |name: &str, samples: &Samples| {
@@ -79,21 +83,28 @@ pub fn figures(pairs: NonZeroUsize) -> Result<Vec<Figure>> {
     let equal = (start + seconds(&by_us.rest)) / (start + seconds(&by_script.rest));
     let note = format!("the rest: {:.2} s against {:.2} s", seconds(&by_us.rest), seconds(&by_script.rest));
     figures.push(Figure::of("  with the script's first start in both", equal, "x").within(1.05).note(note));
-    figures.push(Figure::of("  over that without proofs and door", over(&by_script.bare), "x"));
+    figures.push(Figure::of("  over that without proofs and door", over(&by_script.bare), "x").within(1.15));
+    let error = forecasts.iter().map(|ratio| (ratio - 1.0).abs() * 100.0).fold(0.0, f64::max);
+    figures.push(
+        Figure::of("largest error of the forecast", error, "%")
+            .within(20.0)
+            .note(format!("forecast over outage: {forecasts:.2?}")),
+    );
     Ok(figures)
 }
 
-/// When each of [`PARTS`] ended, from the begin of the first drain, as the log has it.
-fn rollout() -> Result<Vec<Duration>> {
-    let bed = Keycloak::start()?;
-    let mut site = Site::beside(&bed)?;
+/// When each of [`PARTS`] ended, from the beginning of the last drain, as the log has it; and the forecast over the outage.
+fn rollout() -> Result<(Vec<Duration>, f64)> {
+    let mut bed = Keycloak::start()?;
+    let mut site = bed.with_hold()?;
+    site.operator(&bed, &["trial", "--to", NEW])?;
     site.operator(&bed, &["apply", &site.planned(&bed)?, "--yes", "--follow"])?;
     let history = site.json(&bed, 0, &["history", "--json"])?;
     let steps = history["rollouts"][0]["steps"].as_array().context("steps")?;
     let times = |action: &'static str, key: &'static str| {
         steps.iter().filter(move |step| step["action"] == action).filter_map(move |step| step[key].as_u64())
     };
-    let (out, back) = (times("drain", "began").min(), times("admit", "ended").min());
+    let (out, back) = (history["rollouts"][0]["outage_began"].as_u64(), times("admit", "ended").min());
     let (out, back) = out.zip(back).with_context(|| format!("an outage in {history:#}"))?;
     let ended = |(_, action): &(&str, &'static str)| {
         let last = times(action, "ended").filter(|ended| *ended <= back).max();
@@ -102,5 +113,6 @@ fn rollout() -> Result<Vec<Duration>> {
     let ends = PARTS.iter().map(ended).collect::<Result<_>>()?;
     site.stop_agents()?;
     bed.passed();
-    Ok(ends)
+    let forecast = history["rollouts"][0]["forecast_outage"].as_f64().context("a forecast")?;
+    Ok((ends, forecast / (back - out) as f64))
 }

@@ -2,9 +2,13 @@
 
 use anyhow::{Result, ensure};
 use lockkeeper_tests::bed::{
-    Bed, FRONT, NEW_SCHEMA, Options, kinto, load::Load, process::wait_for, site::Site, telemetry,
+    Bed, FRONT, NEW_SCHEMA, Options, kinto,
+    load::{self, Load},
+    process::wait_for,
+    site::Site,
+    telemetry,
 };
-use serde_json::Value;
+
 use std::{
     fs,
     time::{Duration, Instant},
@@ -14,18 +18,7 @@ const WITHIN: Duration = Duration::from_secs(300);
 
 fn start(budget: u64, retries: u64) -> Result<(Bed, Site)> {
     let mut bed = Bed::start(Options { slow_step: Duration::from_millis(100), ..Options::default() })?;
-    let certificate = "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=bed \
-                       -out /etc/haproxy/tls.pem -keyout /etc/haproxy/tls.pem.key";
-    bed.haproxy.host.run(WITHIN, &certificate.split(' ').collect::<Vec<_>>())?.ok()?;
-    bed.haproxy.restart_with(|text| {
-        let front =
-            format!(" option abortonclose\nfrontend front\n bind {FRONT}:443 ssl crt /etc/haproxy/tls.pem");
-        text.replace("frontend front", &front)
-            + &format!(
-                " retries {retries}\n option redispatch 1\n timeout queue {retries}s\n \
-                 server hold 127.0.0.1:1 backup disabled no-check\n"
-            )
-    })?;
+    bed.haproxy.hold_behind_tls(retries)?;
     let site = Site::beside(&bed)?;
     let entry = format!("[balancers.front]\nhold = '{budget}s'");
     site.put_cluster(&bed, &kinto::cluster_file().replace("[balancers.front]", &entry))?;
@@ -68,22 +61,9 @@ fn upgrade(bed: &Bed, site: &Site) -> Result<Vec<String>> {
 
     bed.postgres.rows(&rows)?;
     let rows = fs::read_to_string(rows)?;
-    let lines: Vec<Value> =
-        fs::read_to_string(log)?.lines().map(serde_json::from_str).collect::<Result<_, _>>()?;
-    let written: Vec<&str> = lines.iter().filter_map(|line| line["record"].as_str()).collect();
-    let lost = written.iter().filter(|id| !rows.contains(**id)).count();
-    let slowest = lines
-        .iter()
-        .filter_map(|line| Some(line["end"].as_f64()? - line["start"].as_f64()?))
-        .fold(0.0, f64::max);
-    let (answered, failed) = bed.requests()?;
-    eprintln!(
-        "{answered} answered, {} failed, slowest {slowest:.1} s; {lost} of {} writes lost",
-        failed.len(),
-        written.len()
-    );
+    let failed = load::judge(&log, &rows)?;
     eprintln!("{}", site.operator(bed, &["status"])?);
-    ensure!(lost == 0);
+
     ensure!(bed.postgres.schema_version()? == NEW_SCHEMA);
     Ok(failed)
 }

@@ -6,6 +6,7 @@ mod by_day;
 mod by_hand;
 mod clones;
 mod keycloak;
+mod keycloak_hold;
 mod keycloak_mysql;
 mod kinto;
 mod kinto_adopt;
