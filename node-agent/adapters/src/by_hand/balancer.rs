@@ -2,7 +2,10 @@
 //! the same order.
 
 use super::shell::word;
-use crate::balancer::{HealthUrls, hold::Saved};
+use crate::balancer::{
+    HealthUrls,
+    hold::{HIGH_LIMIT, Saved},
+};
 use lockkeeper_core::{
     cluster::BalancerKind,
     ids::BalancerName,
@@ -158,7 +161,12 @@ pub fn answer(plan: &Plan, server: &MaintenanceServer, wanted: &str) -> Vec<Stri
                 ask(socket, &format!("set maxconn server {backend}/{server} {limit}"))
             };
             let states = saved.states.iter().flat_map(|(server, state)| bring(way, server, state.as_str()));
-            return saved.limits.iter().map(limit).chain(states).collect();
+            // A queue that is left when a limit goes is never served. Each change of the limit releases up to 200 requests.
+            let unlimited = saved.limits.iter().filter(|(_, own)| *own == 0);
+            let emptying = unlimited.map(|(server, _)| {
+                format!("for i in $(seq 50); do {}; done", limit(&(server.clone(), HIGH_LIMIT)))
+            });
+            return emptying.chain(saved.limits.iter().map(limit)).chain(states).collect();
         }
         _ => {}
     }

@@ -110,8 +110,12 @@ impl Site {
 
     /// Ten writes that are waiting when this returns.
     async fn requests(&self) -> JoinSet<String> {
+        self.so_many_requests(10).await
+    }
+
+    async fn so_many_requests(&self, count: usize) -> JoinSet<String> {
         let mut all = JoinSet::new();
-        for _ in 0..10 {
+        for _ in 0..count {
             let mut stream = tokio::net::TcpStream::connect(self.proxy.front).await.unwrap();
             stream.write_all(b"POST / HTTP/1.0\r\ncontent-length: 0\r\n\r\n").await.unwrap();
             all.spawn(async move {
@@ -243,4 +247,32 @@ async fn a_drain_is_cut_short_only_once_nobody_serves() {
         let both = async { tokio::join!(drain, site.run(1, Action::Drain)) };
         timeout(Duration::from_secs(30), both).await.unwrap();
     }
+}
+
+#[tokio::test]
+async fn long_lived_connections_do_not_use_up_the_pace() {
+    for site in [Site::haproxy(HAPROXY, 30, 35).await, Site::nginx(30).await] {
+        let ((open, _), mut streams) = (site.begin().await, Vec::new());
+        for _ in 0..100 {
+            let mut stream = tokio::net::TcpStream::connect(site.proxy.front).await.unwrap();
+            stream.write_all(b"GET /events HTTP/1.1\r\nhost: x\r\n\r\n").await.unwrap();
+            streams.push(stream);
+        }
+        let requests = site.requests().await;
+        site.run(0, Action::Admit).await;
+        assert!(tokio::join!(site.end(&open), hold_bounded(requests, 10, "n1")).1);
+    }
+}
+
+#[tokio::test]
+async fn no_request_is_left_in_the_queue_when_pacing_ends_before_it_is_empty() {
+    let text = HAPROXY.replace("maxconn 200", "maxconn 200\n tune.maxpollevents 10");
+    let site = Site::haproxy(&text, 3, 30).await;
+    let ((open, _), web) = (site.begin().await, &site.proxy.webs[0]);
+    let requests = site.so_many_requests(100).await;
+    web.set(Page { delay: Duration::from_secs(600), ..Page::ok("cold") });
+    site.run(0, Action::Admit).await;
+    site.end(&open).await;
+    web.set(Page::ok("warm"));
+    assert!(hold_bounded(requests, 15, "warm").await);
 }

@@ -48,7 +48,7 @@ impl Web {
         let socket = tokio::net::TcpSocket::new_v4().unwrap();
         socket.set_reuseaddr(true).unwrap();
         socket.bind(address).unwrap();
-        let listener = socket.listen(64).unwrap();
+        let listener = socket.listen(1024).unwrap();
         let address = listener.local_addr().unwrap();
         let ((page, shown), served) = (watch::channel(page), Arc::new(AtomicU64::new(0)));
         let task = tokio::spawn(accept(listener, shown, served.clone()));

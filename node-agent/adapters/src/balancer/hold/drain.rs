@@ -39,8 +39,9 @@ pub async fn drain(
     open.until_answered(limit.max(Instant::now() + drain::LAST_WAIT.into())).await?;
     let forced = drain::insist(balancer, server, None, &mut open.watch).await?.sessions;
     balancer.end_sessions(server).await?;
+    // nginx may repeat a request that was cut, which is then ended again.
     let rest = drain::drain(balancer, server, Millis(0)).await?;
-    Ok(Drained { ended_for_hold: forced, ..rest })
+    Ok(Drained { ended_for_hold: forced, forced: 0, ..rest })
 }
 
 struct OpenRequests<'a> {

@@ -15,7 +15,7 @@ use crate::HostCode;
 use lockkeeper_agent::host::Failure;
 use lockkeeper_core::spec::{BalancerSpec, Hold};
 use serde::{Deserialize, Serialize};
-use std::{fmt, time::Duration};
+use std::{collections::BTreeMap, fmt, time::Duration};
 use tokio::time::{Instant, sleep};
 
 /// Within this time every held request has tried again.
@@ -24,8 +24,15 @@ const RETRY: Duration = Duration::from_millis(1200);
 /// The pace doubles if the queue has not shrunk for so long.
 const STALLED: Duration = Duration::from_secs(2);
 
+/// How often the limits are adjusted while no new long-lived connection is seen.
+const ADJUST_EVERY: Duration = Duration::from_millis(500);
+
 /// The longest paced release; below the deadline of its step.
 pub const PACE_MAX: Duration = Duration::from_secs(30);
+
+/// A `maxconn` that no server reaches, and how long the queues may take to empty under it.
+pub(crate) const HIGH_LIMIT: u64 = 1_000_000;
+const EMPTY_WITHIN: Duration = Duration::from_secs(15);
 
 /// The settings that a hold changes, written as `hold=maint n1=0 n2=100`.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -130,6 +137,7 @@ pub async fn release(haproxy: &Haproxy, saved: &Saved, hold: Hold) -> Result<(),
     haproxy.set(Hold::SERVER, Admin::Maint).await?;
     let begin = Instant::now();
     let (mut pace, mut checked) = (u64::from(hold.pace), (begin, u64::MAX));
+    let (mut adjust_at, mut long_lived) = (begin, BTreeMap::new());
     loop {
         let stat = haproxy.stat().await?;
         let (queued, open) =
@@ -140,22 +148,59 @@ pub async fn release(haproxy: &Haproxy, saved: &Saved, hold: Hold) -> Result<(),
         if all_placed && (queued == 0 || paced.is_empty())
             || begin.elapsed() >= PACE_MAX.min(hold.budget.into())
         {
-            for (server, own) in paced {
-                // HAProxy serves its queue when a limit rises, but not when it is removed.
-                haproxy.limit(server, capped(open + 10_000, *own)).await?;
-                haproxy.limit(server, *own).await?;
-            }
-            return Ok(());
+            return revert_limits(haproxy, &paced).await;
         }
         if checked.0.elapsed() >= STALLED {
             if queued >= checked.1 {
                 pace *= 2;
-                for (server, own) in paced {
-                    haproxy.limit(server, capped(pace, *own)).await?;
-                }
             }
             checked = (Instant::now(), queued);
         }
+        if queued > 0 && Instant::now() >= adjust_at {
+            let dump = haproxy.streams().await.unwrap_or_default();
+            adjust_at = Instant::now() + ADJUST_EVERY;
+            for (server, own) in paced {
+                // Long-lived connections never give their places back. While more of them come, places are added ever faster.
+                let now = streams::answered(&dump, haproxy.backend(), server);
+                let new = now.saturating_sub(long_lived.insert(server, now).unwrap_or(0));
+                if new > 0 {
+                    adjust_at = Instant::now();
+                }
+                haproxy.limit(server, capped(pace + now + new, *own)).await?;
+            }
+        }
         sleep(Duration::from_millis(50)).await;
     }
+}
+
+/// A server without a limit takes nothing from a queue, and new requests line up behind what is left there. So the queues are emptied
+/// under a high limit first; each change of it releases a few hundred requests.
+async fn revert_limits(haproxy: &Haproxy, paced: &[&(String, u64)]) -> Result<(), Failure> {
+    let (begin, servers) = (Instant::now(), Vec::from_iter(paced.iter().map(|(server, _)| server.as_str())));
+    loop {
+        for (server, own) in paced {
+            haproxy.limit(server, capped(HIGH_LIMIT, *own)).await?;
+        }
+        let (readings, stat) = (haproxy.read_all(&servers).await?, haproxy.stat().await?);
+        let has_queue = |server: &str| stat.count(server, "qcur") + stat.count(Stat::BACKEND, "qcur") > 0;
+        if !paced
+            .iter()
+            .zip(&readings)
+            .any(|((server, own), reading)| *own == 0 && reading.is_trusted() && has_queue(server))
+        {
+            break;
+        }
+        if begin.elapsed() >= EMPTY_WITHIN {
+            let text = format!(
+                "backend {} still queues requests; its servers keep maxconn {HIGH_LIMIT}",
+                haproxy.backend()
+            );
+            return Err(HostCode::BalancerReadBack.failure(text));
+        }
+        sleep(Duration::from_millis(10)).await;
+    }
+    for (server, own) in paced {
+        haproxy.limit(server, *own).await?;
+    }
+    Ok(())
 }

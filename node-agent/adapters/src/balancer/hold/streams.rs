@@ -1,6 +1,6 @@
 //! Tells long-lived connections from requests in HAProxy's `show sess all`. Whatever is not understood counts as a request.
 
-use std::{collections::HashMap, time::Duration};
+use std::{collections::BTreeMap, time::Duration};
 use tokio::time::Instant;
 
 /// A response that has begun and then stays silent for so long is a stream of events.
@@ -8,21 +8,32 @@ const SILENT: Duration = Duration::from_secs(2);
 
 /// For each open stream of one server: its bytes in both directions, and since when those are unchanged.
 #[derive(Default)]
-pub(super) struct Streams(HashMap<String, (u64, Instant)>);
+pub(super) struct Streams(BTreeMap<String, (u64, Instant)>);
 
 fn values<'a>(stream: &'a str, key: &'a str) -> impl Iterator<Item = &'a str> {
     stream.split([' ', '\n', ')']).filter_map(move |word| word.strip_prefix(key))
+}
+
+fn of_server<'a>(dump: &'a str, backend: &'a str, server: &'a str) -> impl Iterator<Item = &'a str> {
+    dump.split("\n0x").filter(move |stream| {
+        values(stream, "backend=").next() == Some(backend) && values(stream, "server=").next() == Some(server)
+    })
+}
+
+/// How many of a server's open streams it has begun to answer.
+pub(super) fn answered(dump: &str, backend: &str, server: &str) -> u64 {
+    of_server(dump, backend, server)
+        .filter(|stream| matches!(values(stream, "status=").next(), Some("101" | "200")))
+        .count() as u64
 }
 
 impl Streams {
     /// Whether the server has open streams, and all are upgraded connections or silent responses.
     pub(super) fn only_long_lived(&mut self, dump: &str, backend: &str, server: &str, now: Instant) -> bool {
         let (before, mut all) = (std::mem::take(&mut self.0), true);
-        for stream in dump.split("\n0x") {
+        for stream in of_server(dump, backend, server) {
             let value = |key| values(stream, key).next().unwrap_or_default();
-            if (value("backend="), value("server=")) != (backend, server) {
-                continue;
-            }
+
             let bytes: u64 = values(stream, "total=").filter_map(|total| total.parse::<u64>().ok()).sum();
             let since =
                 before.get(value("id=")).filter(|(old, _)| *old == bytes).map_or(now, |(_, since)| *since);
