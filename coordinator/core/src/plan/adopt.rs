@@ -52,9 +52,11 @@ pub(super) fn new_members(input: &PlanInput<'_>) -> BTreeSet<MemberName> {
 
 /// Servers that were found out of their balancers. They are not ours: nothing of them is owed or undone.
 pub(super) fn found_out(input: &PlanInput<'_>) -> Servers {
-    if !input.adopt {
-        return Servers::new();
-    }
+    if input.adopt { servers_out(input) } else { Servers::new() }
+}
+
+/// Members' servers that do not take traffic, with their states.
+pub(super) fn servers_out(input: &PlanInput<'_>) -> Servers {
     let out = |servers: &BTreeMap<MemberName, String>| -> BTreeMap<MemberName, String> {
         let ours = |member| input.cluster.members.contains_key(member);
         let out = servers.iter().filter(|(member, state)| *state != SERVES && ours(member));

@@ -219,6 +219,9 @@ pub struct BoundFacts {
     /// took them out, so they are neither owed nor put back on the way back.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub out: observed::Servers,
+    /// The same for a plan that holds requests: these cannot serve while the others are drained.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub disabled: observed::Servers,
     /// Members that are excluded: the plan is not about them.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub excluded: BTreeSet<MemberName>,
@@ -284,6 +287,13 @@ pub struct PlanPolicy {
     pub upgraders: BTreeMap<DatabaseName, Vec<MemberName>>,
     /// Candidates of each shared target's executor, in order.
     pub executors: Vec<(SharedTarget, Vec<MemberName>)>,
+}
+
+impl BoundFacts {
+    /// What the planner has used of the balancers' states.
+    pub(crate) fn balancers(&self) -> observed::Servers {
+        self.out.clone().into_iter().chain(self.disabled.clone()).collect()
+    }
 }
 
 impl PlanPolicy {

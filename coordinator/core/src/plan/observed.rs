@@ -110,3 +110,12 @@ pub struct ObservedDatabase {
     /// The schema's version.
     pub schema: String,
 }
+
+impl PlanInput<'_> {
+    /// Whether a balancer holds requests during this plan's outage.
+    pub(super) fn holds(&self) -> bool {
+        !self.adopt
+            && self.strategy == Strategy::Offline
+            && self.cluster.balancers.values().any(|spec| spec.hold.is_some())
+    }
+}

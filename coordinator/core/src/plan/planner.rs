@@ -197,6 +197,7 @@ fn bound(input: &PlanInput<'_>) -> BoundFacts {
         members: members.collect(),
         databases: databases.collect(),
         out: adopt::found_out(input),
+        disabled: if input.holds() { adopt::servers_out(input) } else { Default::default() },
         excluded: observed.excluded.clone(),
         rehearsed: None,
     }

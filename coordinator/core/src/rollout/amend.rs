@@ -52,7 +52,7 @@ pub fn as_planned(rollout: &Rollout, now: &Observed) -> Observed {
         at: rollout.plan.observed,
         members: members.collect(),
         databases: databases.collect(),
-        balancers: bound.out.clone(),
+        balancers: bound.balancers(),
         excluded: bound.excluded.clone(),
         // The first plan was held against it.
         proven: None,

@@ -160,7 +160,7 @@ fn bound_facts(state: &State, plan: &Plan) -> Observed {
         at: plan.observed,
         members: members.collect(),
         databases: databases.collect(),
-        balancers: bound.out.clone(),
+        balancers: bound.balancers(),
         excluded: bound.excluded.clone(),
         proven: proven(state),
         earlier: earlier(state),

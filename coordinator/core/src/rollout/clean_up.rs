@@ -215,6 +215,7 @@ pub fn make(
         adopt: None,
         hops: Vec::new(),
         bound: BoundFacts {
+            disabled: BTreeMap::new(),
             cluster_id: group.cluster.clone(),
             cluster_version: config.version,
             cluster_digest: config.digest.0.clone(),

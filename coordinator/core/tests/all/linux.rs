@@ -18,7 +18,7 @@ use lockkeeper_core::{
         Action, ActionKind, Plan, PlanInput, Step, Strategy, Target,
         trial::{Trial, TrialVerdict, TrialWay},
     },
-    rollout::{Command, Status, authorise::authorise},
+    rollout::{Command, Status, amend::as_planned, authorise::authorise},
     time::Millis,
 };
 
@@ -209,4 +209,19 @@ fn the_forecast_has_the_start_that_a_trial_measured() {
     seen.trials.add(&main(), &trial);
     let rest = plan(&spec, &seen, "26.5.0").unwrap().1.forecast.outage.0 - trial.whole().0;
     assert!((90_000..98_000).contains(&rest), "{rest}");
+}
+
+#[test]
+fn a_disabled_member_is_not_the_one_that_serves_last() {
+    let (spec, mut group) = (cluster(&site(DEB)), Group::new(&site(DEB)));
+    let mut seen = observed(&spec, "20.6.1", BEFORE);
+    let later = seen.clone();
+    seen.balancers
+        .insert(spec.balancers.keys().next().unwrap().clone(), [(member("n1"), "maint".into())].into());
+    let first = group.bound_here(plan(&spec, &seen, "26.5.0").unwrap().0);
+    let ahead = first.steps.iter().rfind(|step| step.stage == Step::AHEAD).unwrap();
+    assert_eq!(ahead.target, Target::Member(member("n1")));
+    group.approve_and_start(&first);
+    let amended = as_planned(group.state.rollout.as_ref().unwrap(), &later);
+    assert_eq!(plan(&spec, &amended, "26.5.0").unwrap().0.steps, first.steps);
 }

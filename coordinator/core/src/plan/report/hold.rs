@@ -50,7 +50,7 @@ impl fmt::Display for HoldForecast {
         if self.fits {
             write!(
                 f,
-                "{balancer}: users wait about {wait}, within the budget of {budget}; slow requests can add {drain}"
+                "{balancer}: users wait about {wait}, within the budget of {budget}; slow requests can add about {drain}"
             )
         } else {
             write!(f, "{balancer}: about {wait} exceeds the budget; users wait {budget}, then get {then}")
