@@ -11,6 +11,10 @@ target=$(cargo metadata --format-version 1 --no-deps | sed 's/.*"target_director
 # shellcheck disable=SC2034
 features=(--package lockkeeper-features --features lockkeeper-features/plant)
 
+# What builds the simulation, beside --profile tests.
+# shellcheck disable=SC2034
+optimised=(--config .cargo/simulation.toml --target-dir "$target/simulation")
+
 # restore_dependencies NAME [DIRECTORY]: fills a profile's build directory (default: target/NAME) from the cache, unless it is
 # there; its last name must be the profile's. Cargo decides as always what is still good. Our own crates are never cached, so no clone runs another one's code.
 restore_dependencies() {
