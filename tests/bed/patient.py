@@ -12,14 +12,19 @@ TLS.check_hostname, TLS.verify_mode = False, ssl.CERT_NONE
 
 
 class User(load.User):
+    seconds = 60
+
     def ask(self, *request: object) -> tuple:
         # As any connection pool does, it sends nothing on a connection that the other side has closed.
-        if self.connection and self.connection.sock and select.select([self.connection.sock], [], [], 0)[0]:
-            self.close()
+        if self.connection and self.connection.sock:
+            readable = select.poll()
+            readable.register(self.connection.sock, select.POLLIN)
+            if readable.poll(0):
+                self.close()
         return super().ask(*request)
 
     def connect(self) -> http.client.HTTPSConnection:
-        return http.client.HTTPSConnection(self.address[0], timeout=60, context=TLS)
+        return http.client.HTTPSConnection(self.address[0], timeout=self.seconds, context=TLS)
 
 
 class Load(load.Load):

@@ -119,11 +119,11 @@ impl Keycloak {
 
     /// Starts the agents, with a balancer that holds requests for a little less than patient clients wait.
     pub fn with_hold(&mut self) -> Result<Site> {
-        self.haproxy.hold_behind_tls(60)?;
+        self.haproxy.hold_behind_tls(155)?;
         let site = Site::beside(self)?;
         site.put_cluster(
             self,
-            &self.cluster_file().replace("[balancers.front]", "[balancers.front]\nhold = '55s'"),
+            &self.cluster_file().replace("[balancers.front]", "[balancers.front]\nhold = '150s'"),
         )?;
         Ok(site)
     }

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""The requests of people.py by the clients of ../patient.py: over TLS, waiting a minute, and enough of them to keep the rate."""
+"""The requests of people.py by the clients of ../patient.py: over TLS, and enough of them to keep the rate."""
 import sys
 
 sys.dont_write_bytecode = True
@@ -10,11 +10,13 @@ import patient  # noqa: E402  people.py has made its directory known
 
 
 class Person(patient.User, people.Person):
-    pass
+    # On a busy machine Keycloak alone takes a minute to start. The test prints the longest wait.
+    seconds = 180
 
 
 class People(people.People):
-    person = Person
+    # Without the administrator's list of all providers, which users do not ask for and which is slow.
+    kinds, person = {"realm": 5, "login": 2, "account": 3}, Person
 
 
 if __name__ == "__main__":

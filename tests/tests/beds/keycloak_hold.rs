@@ -28,6 +28,9 @@ fn under_load(bed: &Keycloak, name: &str, work: impl FnOnce() -> Result<()>) -> 
 fn upgrade(meanwhile: impl FnOnce(&Keycloak, &mut Site) -> Result<()>) -> Result<()> {
     let mut bed = Keycloak::start()?;
     let mut site = bed.with_hold()?;
+    for host in &bed.members {
+        std::fs::write(host.directory().join("etc/keycloak.yield"), "")?;
+    }
     under_load(&bed, "baseline", || Ok(()))?;
     let failed = under_load(&bed, "upgrade", || {
         site.begin(&bed)?;
@@ -35,7 +38,7 @@ fn upgrade(meanwhile: impl FnOnce(&Keycloak, &mut Site) -> Result<()>) -> Result
         site.ends(&bed, WITHIN, "completed")
     })?;
     eprintln!("{}", site.operator(&bed, &["status"])?);
-    ensure!(failed.is_empty(), "{failed:#?}");
+    ensure!(failed.is_empty(), "{:#?}", &failed[..failed.len().min(10)]);
     ensure!(bed.accounts_and_versions()?.1 == [NEW; 3]);
     let hold = &site.json(&bed, 0, &["status", "--json"])?["rollout"]["hold"];
     ensure!(hold["held"].as_u64() > Some(20) && hold["failed"] == 0, "{hold}");
