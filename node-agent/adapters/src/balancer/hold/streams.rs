@@ -59,7 +59,7 @@ mod tests {
         let mut at = |second, status: &str, bytes: u64| {
             let stream = |id, server, status: &str| {
                 format!(
-                    "0x{id}: [x] id={id}\n  backend=app (id=2)\n  server={server} (id=1)\n  status={status} rsp.st=MSG_DATA\n  res=0x1 (total={bytes})\n"
+                    "0x{id}: [x] id={id}\n  backend=app (id=2)\n  server={server} (id=1)\n  status={status} rsp.st=MSG_DATA\n  res=0x1 (pipe=0 total={bytes})\n"
                 )
             };
             let dump = stream(1, "n1", "101") + &stream(2, "n2", "-1") + &stream(3, "n1", status);
