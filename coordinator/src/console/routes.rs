@@ -18,6 +18,7 @@ use lockkeeper_core::{
     identity::Right,
     observe::OutputQuery,
     page::{LOOKS, dialog::Ask},
+    time::Millis,
 };
 use lockkeeper_proto::{port::Group as _, transport::PeerInfo};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
@@ -26,6 +27,10 @@ use std::convert::Infallible;
 
 /// The largest request: a plan file, as over gRPC.
 const BODY_MAX: usize = crate::limits::ENVELOPE_MAX;
+
+/// How much is read of a request without a valid pass, and for how long.
+const UNAUTHORISED_BODY_MAX: usize = 16 * 1024;
+const UNAUTHORISED_WAIT: Millis = Millis::from_secs(2);
 
 /// How long a browser remembers that it may ask this agent from another one's page, in seconds.
 const ASKED_FOR: &str = "600";
@@ -135,9 +140,19 @@ fn refused(why: &str) -> Response {
     json(StatusCode::CONFLICT, &json!({ "refused": why }))
 }
 
+/// Reads a short body first: leaving it unread resets the HTTP/2 stream, and some clients then discard the response.
+async fn turn_away(console: &Console, body: Body) -> Response {
+    tokio::select! {
+        biased;
+        _read = to_bytes(body, UNAUTHORISED_BODY_MAX) => {}
+        () = console.api.clock.sleep(UNAUTHORISED_WAIT) => {}
+    }
+    nobody()
+}
+
 /// What a plan file says.
 async fn plan(State(console): State<Console>, headers: HeaderMap, body: Body) -> Response {
-    let Some(pass) = console.by_header(&headers) else { return nobody() };
+    let Some(pass) = console.by_header(&headers) else { return turn_away(&console, body).await };
     let text = to_bytes(body, BODY_MAX).await.ok().and_then(|body| String::from_utf8(body.into()).ok());
     let Some(text) = text else { return refused("this is no plan file") };
     match console.api.explain(&pass.actor(console.api.me.as_str()), &text).await {
@@ -153,7 +168,7 @@ async fn call<Q: DeserializeOwned, A: Serialize, F: Future<Output = Result<A, St
     body: Body,
     serve: impl FnOnce(Api, Pass, Q) -> F,
 ) -> Response {
-    let Some(pass) = console.by_header(&headers) else { return nobody() };
+    let Some(pass) = console.by_header(&headers) else { return turn_away(&console, body).await };
     let Ok(body) = to_bytes(body, BODY_MAX).await else { return refused("the request is too large") };
     let request = match serde_json::from_slice(&body) {
         Ok(request) => request,

@@ -106,7 +106,10 @@ fn rights_follow_the_log_and_single_credentials_end() -> Result<()> {
     let of_root = done(group, "root", "console --json")?;
     ensure!(resume(group, &of_root)?.contains("LK3002"));
     done(group, "admin", "operator revoke uid:0 --reason posted")?;
-    ensure!(resume(group, &of_root)?.ends_with(" 401"));
+    // The refusal may be ready before the body has arrived.
+    for _ in 0..30 {
+        ensure!(resume(group, &of_root)?.ends_with(" 401"));
+    }
     let audit = done(group, "admin", "audit show --json")?;
     let count =
         |what: &str| audit["entries"].as_array().into_iter().flatten().filter(|e| e["what"] == what).count();
