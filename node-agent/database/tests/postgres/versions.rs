@@ -103,7 +103,7 @@ async fn follow_the_advice(bed: &Bed) {
     for _ in 0..3 {
         let Some(failure) = blocked(&bed.adapter("n1")).await.into_iter().next() else { return };
         assert_eq!(failure.code, "LK5217", "{failure}");
-        bed.server.sql("postgres", failure.text.split_once("; run: ").expect(&failure.text).1);
+        bed.server.sql("postgres", failure.text.split_once(" run: ").expect(&failure.text).1);
     }
     panic!("the advice does not help");
 }
