@@ -101,6 +101,14 @@ fn members_that_are_stopped_by_different_steps_are_restarted_each_by_its_own() {
 }
 
 #[test]
+fn a_hold_does_not_shorten_the_drain_that_ends_a_stay() {
+    let holding = cluster().replace("[balancers.front]", "[balancers.front]\nhold = '30s'");
+    let (plan, _) = planned(&holding, &profile());
+    let drains = plan.steps.iter().filter(|step| step.ends_stay && step.action.kind() == ActionKind::Drain);
+    assert_eq!(drains.map(|step| step.estimate.0).collect::<Vec<_>>(), [60_000; 3]);
+}
+
+#[test]
 fn such_a_plan_can_be_simulated() {
     let outcome = record::Night::outcome(&planned(&cluster(), &profile()).0, FaultKind::ALL[0], 1).unwrap();
     assert_eq!(outcome.ending, Ending::Completed);

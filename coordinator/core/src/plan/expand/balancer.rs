@@ -4,11 +4,10 @@ use super::{Expansion, Frame, Made};
 use crate::{
     ids::MemberName,
     plan::{
-        Strategy,
         action::{Action, ActionKind, BalancerServer},
         adopt::For,
         limits,
-        step::{OwedKey, Step, Target, Who},
+        step::{OwedKey, Phase, Step, Target, Who},
     },
     spec::BalancerKind,
     time::Millis,
@@ -40,10 +39,8 @@ impl Expansion<'_> {
                     deadline.hard = Millis(deadline.hard.0.saturating_add(limits::NOTICE_MARGIN.0));
                 }
                 // While requests are held, long-lived connections are not waited for.
-                if spec.hold.is_none()
-                    || frame.stage.name == Step::AHEAD
-                    || self.input.strategy == Strategy::Rolling
-                {
+                let others_serve = frame.stage.name == Step::AHEAD || frame.stage.phase == Some(Phase::After);
+                if spec.hold.is_none() || !self.input.holds() || others_serve {
                     estimate = estimate.max(spec.drain_wait);
                 }
                 Made {
