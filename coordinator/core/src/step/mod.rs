@@ -129,6 +129,14 @@ impl Step {
     /// The stage of the members that go out while others still serve. Its phase is the outage's, so the same checks precede it.
     pub const AHEAD: &str = "before the outage";
 
+    /// The database that this step migrates by a first start that then stays in service.
+    pub fn begins_stay(&self) -> Option<&DatabaseName> {
+        match &self.action {
+            Action::UpgradeDatabase(upgrade) if upgrade.stays() => Some(&upgrade.database),
+            _ => None,
+        }
+    }
+
     /// Whether a command of the profile or a person changes the member's host, so that nobody knows what is there afterwards.
     pub fn may_install(&self) -> bool {
         let changes = match &self.action {

@@ -4,10 +4,10 @@ use super::{Expansion, Frame, Made};
 use crate::{
     ids::DatabaseName,
     plan::{
-        action::{Action, ActionKind},
+        action::ActionKind,
         order::Lane,
         stay,
-        step::{Direction, Phase, Target, Who},
+        step::{Direction, Phase, Step, Target, Who},
     },
     profile::model::{On, Stage, StepTemplate, Wait},
 };
@@ -17,10 +17,7 @@ const STAGE: &str = "restart the upgrader";
 impl Expansion<'_> {
     /// The database whose first start stays.
     fn staying(&self) -> Option<DatabaseName> {
-        self.steps.iter().find_map(|step| match &step.action {
-            Action::UpgradeDatabase(upgrade) if upgrade.stays() => Some(upgrade.database.clone()),
-            _ => None,
-        })
+        self.steps.iter().find_map(Step::begins_stay).cloned()
     }
 
     /// Behind everything else the upgrader is restarted as its service, and the login of its first start is taken away.

@@ -22,7 +22,7 @@ pub(crate) fn until_served(plan: &Plan) -> Millis {
     forecast_after(plan, None, 0).outage
 }
 
-fn forecast_after(plan: &Plan, ahead: Option<StepId>, spared: u64) -> Forecast {
+fn forecast_after(plan: &Plan, served_until: Option<StepId>, spared: u64) -> Forecast {
     if plan.strategy == Strategy::Rolling {
         return Forecast { outage: Millis(0), total: longest(plan.steps.iter()) };
     }
@@ -32,7 +32,7 @@ fn forecast_after(plan: &Plan, ahead: Option<StepId>, spared: u64) -> Forecast {
 
     let begin_of_outage = steps
         .iter()
-        .filter(|s| s.phase != Phase::Before && Some(s.id) > ahead)
+        .filter(|s| s.phase != Phase::Before && Some(s.id) > served_until)
         .map(|s| end(s).saturating_sub(s.estimate.0))
         .min()
         .unwrap_or(0);
@@ -141,7 +141,7 @@ pub(super) fn member_of(step: &Step) -> Option<&MemberName> {
 
 /// What the first member saves where its first start stays in service: it runs already, so its health check only has to settle.
 fn spared_start(steps: &[Step]) -> u64 {
-    if !steps.iter().any(|step| matches!(&step.action, Action::UpgradeDatabase(upgrade) if upgrade.stays())) {
+    if !steps.iter().any(|step| step.begins_stay().is_some()) {
         return 0;
     }
     let spared = |(start, check): (&Step, &Step)| match (&start.action, &check.action) {

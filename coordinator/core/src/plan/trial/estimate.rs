@@ -2,7 +2,7 @@
 //!
 //! Without a trial every estimate is generous, since nothing is known. Their sum would be most of a short outage.
 
-use super::{Trial, upgrades};
+use super::Trial;
 use crate::{
     plan::{ActionKind, Plan},
     time::Millis,
@@ -23,7 +23,7 @@ fn usual(kind: ActionKind, stays: bool) -> Option<Millis> {
 
 /// Replaces the default estimates, and whatever was assumed of a start that the trial has measured.
 pub(super) fn put_on(plan: &mut Plan, trial: &Trial) {
-    let stays = upgrades(plan).any(|upgrade| upgrade.stays());
+    let stays = plan.steps.iter().any(|step| step.begins_stay().is_some());
     let mut steps = plan.steps.iter_mut().peekable();
     while let Some(step) = steps.next() {
         let kind = step.action.kind();
