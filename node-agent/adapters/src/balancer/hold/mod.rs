@@ -158,10 +158,11 @@ pub async fn release(haproxy: &Haproxy, saved: &Saved, hold: Hold) -> Result<(),
         }
         if queued > 0 && Instant::now() >= adjust_at {
             let dump = haproxy.streams().await.unwrap_or_default();
+            let answered = streams::answered(&dump, haproxy.backend());
             adjust_at = Instant::now() + ADJUST_EVERY;
             for (server, own) in paced {
                 // Long-lived connections never give their places back. While more of them come, places are added ever faster.
-                let now = streams::answered(&dump, haproxy.backend(), server);
+                let now = answered.get(server.as_str()).copied().unwrap_or(0);
                 let new = now.saturating_sub(long_lived.insert(server, now).unwrap_or(0));
                 if new > 0 {
                     adjust_at = Instant::now();

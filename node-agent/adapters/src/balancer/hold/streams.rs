@@ -14,24 +14,29 @@ fn values<'a>(stream: &'a str, key: &'a str) -> impl Iterator<Item = &'a str> {
     stream.split([' ', '\n', ')']).filter_map(move |word| word.strip_prefix(key))
 }
 
-fn of_server<'a>(dump: &'a str, backend: &'a str, server: &'a str) -> impl Iterator<Item = &'a str> {
-    dump.split("\n0x").filter(move |stream| {
-        values(stream, "backend=").next() == Some(backend) && values(stream, "server=").next() == Some(server)
-    })
+/// A backend's streams, each with its server.
+fn of_backend<'a>(dump: &'a str, backend: &'a str) -> impl Iterator<Item = (&'a str, &'a str)> {
+    dump.split("\n0x")
+        .filter(move |stream| values(stream, "backend=").next() == Some(backend))
+        .filter_map(|stream| Some((values(stream, "server=").next()?, stream)))
 }
 
-/// How many of a server's open streams it has begun to answer.
-pub(super) fn answered(dump: &str, backend: &str, server: &str) -> u64 {
-    of_server(dump, backend, server)
-        .filter(|stream| matches!(values(stream, "status=").next(), Some("101" | "200")))
-        .count() as u64
+/// How many of its open streams each server has begun to answer.
+pub(super) fn answered<'a>(dump: &'a str, backend: &'a str) -> BTreeMap<&'a str, u64> {
+    let mut counts = BTreeMap::new();
+    for (server, stream) in of_backend(dump, backend) {
+        if matches!(values(stream, "status=").next(), Some("101" | "200")) {
+            *counts.entry(server).or_default() += 1;
+        }
+    }
+    counts
 }
 
 impl Streams {
     /// Whether the server has open streams, and all are upgraded connections or silent responses.
     pub(super) fn only_long_lived(&mut self, dump: &str, backend: &str, server: &str, now: Instant) -> bool {
         let (before, mut all) = (std::mem::take(&mut self.0), true);
-        for stream in of_server(dump, backend, server) {
+        for (_, stream) in of_backend(dump, backend).filter(|(name, _)| *name == server) {
             let value = |key| values(stream, key).next().unwrap_or_default();
 
             let bytes: u64 = values(stream, "total=").filter_map(|total| total.parse::<u64>().ok()).sum();
