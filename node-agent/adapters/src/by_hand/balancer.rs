@@ -10,7 +10,7 @@ use lockkeeper_core::{
     cluster::BalancerKind,
     ids::BalancerName,
     plan::{
-        Plan,
+        Targets,
         action::{BalancerServer, MaintenanceServer},
     },
 };
@@ -25,8 +25,8 @@ struct Way<'p> {
 }
 
 /// How a balancer is worked, or the line that says why nobody knows.
-fn way<'p>(plan: &'p Plan, balancer: &'p BalancerName) -> Result<Way<'p>, String> {
-    let spec = plan.targets.balancers.get(balancer);
+fn way<'p>(targets: &'p Targets, balancer: &'p BalancerName) -> Result<Way<'p>, String> {
+    let spec = targets.balancers.get(balancer);
     spec.map(|spec| Way { name: balancer.as_str(), kind: &spec.kind })
         .ok_or_else(|| format!("# balancer {balancer} is not among the plan's targets"))
 }
@@ -97,8 +97,8 @@ fn strange(way: Way<'_>, server: &str, captured: &str) -> Vec<String> {
 }
 
 /// Out: drain, look until nobody is left, maintenance.
-pub fn drain(plan: &Plan, server: &BalancerServer) -> Vec<String> {
-    way(plan, &server.balancer).map_or_else(|line| vec![line], |way| out(way, &server.server))
+pub fn drain(targets: &Targets, server: &BalancerServer) -> Vec<String> {
+    way(targets, &server.balancer).map_or_else(|line| vec![line], |way| out(way, &server.server))
 }
 
 fn out(way: Way<'_>, server: &str) -> Vec<String> {
@@ -117,9 +117,9 @@ fn out(way: Way<'_>, server: &str) -> Vec<String> {
 }
 
 /// Back to the captured state.
-pub fn admit(plan: &Plan, server: &BalancerServer, captured: Option<&str>) -> Vec<String> {
+pub fn admit(targets: &Targets, server: &BalancerServer, captured: Option<&str>) -> Vec<String> {
     let wanted = captured.unwrap_or("ready");
-    way(plan, &server.balancer).map_or_else(|line| vec![line], |way| back(way, &server.server, wanted))
+    way(targets, &server.balancer).map_or_else(|line| vec![line], |way| back(way, &server.server, wanted))
 }
 
 fn back(way: Way<'_>, server: &str, wanted: &str) -> Vec<String> {
@@ -145,8 +145,8 @@ fn back(way: Way<'_>, server: &str, wanted: &str) -> Vec<String> {
 }
 
 /// The maintenance answer on (`ready`), or back to the captured state.
-pub fn answer(plan: &Plan, server: &MaintenanceServer, wanted: &str) -> Vec<String> {
-    let way = match way(plan, &server.balancer) {
+pub fn answer(targets: &Targets, server: &MaintenanceServer, wanted: &str) -> Vec<String> {
+    let way = match way(targets, &server.balancer) {
         Ok(way) => way,
         Err(line) => return vec![line],
     };

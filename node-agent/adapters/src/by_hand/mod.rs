@@ -9,6 +9,7 @@ mod release;
 mod service;
 mod setting;
 
+pub use balancer::answer as maintenance;
 pub use database::{holder_out, restore};
 
 use crate::exec::UNIT_MARK;
@@ -40,10 +41,12 @@ pub fn act(plan: &Plan, action: &Action, captured: Option<&str>) -> Vec<String> 
     match action {
         Action::StageRelease(stage) => release::stage(stage),
         Action::SwitchRelease(switch) => release::switch(switch, captured),
-        Action::Drain(server) => balancer::drain(plan, server),
-        Action::Admit(server) => balancer::admit(plan, server, captured),
-        Action::MaintenanceOn(server) => balancer::answer(plan, server, "ready"),
-        Action::MaintenanceOff(server) => balancer::answer(plan, server, captured.unwrap_or("maint")),
+        Action::Drain(server) => balancer::drain(&plan.targets, server),
+        Action::Admit(server) => balancer::admit(&plan.targets, server, captured),
+        Action::MaintenanceOn(server) => balancer::answer(&plan.targets, server, "ready"),
+        Action::MaintenanceOff(server) => {
+            balancer::answer(&plan.targets, server, captured.unwrap_or("maint"))
+        }
         Action::StopService(service) => service::stop(plan, service),
         Action::StartService(service) => service::start(plan, service, captured),
         Action::ProveNoWriters(act) => database::sessions(plan, &act.database),

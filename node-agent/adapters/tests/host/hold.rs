@@ -5,7 +5,7 @@ use crate::{
     support::{carry_out, targets, wait_for},
     web::Page,
 };
-use lockkeeper_adapters::system::HoldWatch;
+use lockkeeper_adapters::{by_hand, system::HoldWatch};
 use lockkeeper_agent::host::{Host as _, Precheck, Work};
 use lockkeeper_core::{
     plan::{
@@ -106,6 +106,13 @@ impl Site {
         let mut done = carry_out(&self.proxy.host, &work).await.unwrap();
         assert_eq!(done.read_back, work.captured);
         serde_json::from_str(&done.outputs.pop_first().unwrap().1).unwrap()
+    }
+
+    async fn end_by_hand(&self, open: &OpenHold) {
+        let server = MaintenanceServer { balancer: open.balancer.clone(), server: "sorry".into() };
+        let lines = by_hand::maintenance(&self.step(0, off).targets, &server, &open.captured).join("\n");
+        let typed = tokio::process::Command::new("sh").args(["-ec", &lines]).output().await.unwrap();
+        assert!(typed.status.success(), "{typed:?}");
     }
 
     /// Ten writes that are waiting when this returns.
@@ -267,12 +274,18 @@ async fn long_lived_connections_do_not_use_up_the_pace() {
 #[tokio::test]
 async fn no_request_is_left_in_the_queue_when_pacing_ends_before_it_is_empty() {
     let text = HAPROXY.replace("maxconn 200", "maxconn 200\n tune.maxpollevents 10");
-    let site = Site::haproxy(&text, 3, 30).await;
-    let ((open, _), web) = (site.begin().await, &site.proxy.webs[0]);
-    let requests = site.so_many_requests(100).await;
-    web.set(Page { delay: Duration::from_secs(600), ..Page::ok("cold") });
-    site.run(0, Action::Admit).await;
-    site.end(&open).await;
-    web.set(Page::ok("warm"));
-    assert!(hold_bounded(requests, 15, "warm").await);
+    for by_hand in [false, true] {
+        let site = Site::haproxy(&text, 3, 30).await;
+        let ((open, _), web) = (site.begin().await, &site.proxy.webs[0]);
+        let requests = site.so_many_requests(100).await;
+        web.set(Page { delay: Duration::from_secs(600), ..Page::ok("cold") });
+        site.run(0, Action::Admit).await;
+        if by_hand {
+            site.end_by_hand(&open).await;
+        } else {
+            site.end(&open).await;
+        }
+        web.set(Page::ok("warm"));
+        assert!(hold_bounded(requests, 15, "warm").await);
+    }
 }
