@@ -197,17 +197,7 @@ impl Bed {
 
     /// How many requests the client has an answer to, and those that failed.
     pub fn requests(&self) -> Result<(usize, Vec<String>)> {
-        let mut answered = 0;
-        let mut failed = Vec::new();
-        for line in fs::read_to_string(self.path().join("client.jsonl"))?.lines() {
-            let entry: serde_json::Value = serde_json::from_str(line)?;
-            match entry["ok"].as_bool() {
-                Some(true) => answered += 1,
-                Some(false) => failed.push(line.to_owned()),
-                None => {}
-            }
-        }
-        Ok((answered, failed))
+        Ok(load::outcomes(&load::entries(&self.path().join("client.jsonl"))?))
     }
 
     /// Collects what the oracle reads, into `evidence/` below [`Bed::path`]. `since` is the database's clock when the

@@ -56,18 +56,27 @@ impl Load {
     }
 }
 
+/// Reads a client's log.
+pub(super) fn entries(log: &Path) -> Result<Vec<Value>> {
+    Ok(fs::read_to_string(log)?.lines().map(serde_json::from_str).collect::<Result<_, _>>()?)
+}
+
+/// How many requests succeeded, and those that failed.
+pub(super) fn outcomes(entries: &[Value]) -> (usize, Vec<String>) {
+    let ended = |ok: bool| entries.iter().filter(move |entry| entry["ok"] == ok);
+    (ended(true).count(), ended(false).map(Value::to_string).collect())
+}
+
 /// Prints a summary of a client's log and returns its failed requests. An acknowledged write that is not in `rows` is an error.
 pub fn judge(log: &Path, rows: &str) -> Result<Vec<String>> {
-    let lines: Vec<Value> =
-        fs::read_to_string(log)?.lines().map(serde_json::from_str).collect::<Result<_, _>>()?;
+    let lines = entries(log)?;
     let written: Vec<&str> = lines.iter().filter_map(|line| line["record"].as_str()).collect();
     let lost = written.iter().filter(|id| !rows.contains(&format!("\"{id}\""))).count();
     let slowest = lines
         .iter()
         .filter_map(|line| Some(line["end"].as_f64()? - line["start"].as_f64()?))
         .fold(0.0, f64::max);
-    let answered = lines.iter().filter(|line| line["ok"] == true).count();
-    let failed: Vec<String> = lines.iter().filter(|line| line["ok"] == false).map(Value::to_string).collect();
+    let (answered, failed) = outcomes(&lines);
     eprintln!(
         "{answered} answered, {} failed, slowest {slowest:.1} s; {lost} of {} writes lost",
         failed.len(),
