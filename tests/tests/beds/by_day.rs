@@ -107,7 +107,7 @@ const PLANTS: [Plant; 17] = [
     },
     Plant {
         what: "no room for the backup",
-        told: &["LK2069", "main", "room"],
+        told: &["LK2069", "main", "LK5224"],
         make: |bed| {
             for member in &bed.members {
                 let mount = ["mount", "-t", "tmpfs", "-o", "size=64k", "full", BACKUPS];
