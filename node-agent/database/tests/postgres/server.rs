@@ -147,6 +147,30 @@ impl Server {
         );
     }
 
+    /// Restarts as on a kernel that cannot clone files. Returns a file that appears when the server tries.
+    pub fn restart_without_cloning(&self) -> PathBuf {
+        let [source, library, tried, log] =
+            ["refuse.c", "refuse.so", "tried", "log"].map(|name| self.dir.path().join(name));
+        let refuse = format!(
+            "long copy_file_range() {{ creat(\"{}\", 0600); errno = ENOSYS; return -1; }}",
+            text(&tried)
+        );
+        std::fs::write(&source, format!("#include <errno.h>\n#include <fcntl.h>\n{refuse}\n")).unwrap();
+        assert!(
+            Command::new("cc")
+                .args(["-shared", "-fPIC", "-o"])
+                .args([&library, &source])
+                .status()
+                .unwrap()
+                .success()
+        );
+        let mut restart = of_postgres(&bin().join("pg_ctl"));
+        restart.args(["-D", text(&self.data()), "-l", text(&log), "-w", "-t", "120", "restart"]);
+        let output = restart.env("LD_PRELOAD", library).current_dir("/").output().unwrap();
+        assert!(output.status.success(), "{output:?}");
+        tried
+    }
+
     /// A copy of the files of a stopped server, started elsewhere: what a clone of the host would be.
     pub fn copy_of(original: &Server) -> Self {
         let dir = tempfile::Builder::new().prefix("lkpg").tempdir_in("/tmp").unwrap();

@@ -98,6 +98,18 @@ async fn copy_without_a_superuser() {
     with_every_feature(WayBack::Copy, false).await;
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn files_are_copied_where_the_kernel_refuses_to_clone_them() {
+    let mut bed = Bed::new();
+    bed.spec.way_back = WayBack::Copy;
+    let tried = bed.server.restart_without_cloning();
+    all_the_way(&bed).await;
+    // It takes version 18, built with copy_file_range. Debian's is; conda-forge's is not.
+    let methods =
+        bed.server.sql("postgres", "select enumvals from pg_settings where name = 'file_copy_method'");
+    assert_eq!(tried.exists(), methods.contains("clone"));
+}
+
 /// Runs the statements that the refusals of `check` print, until it has none.
 async fn follow_the_advice(bed: &Bed) {
     for _ in 0..3 {
