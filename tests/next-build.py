@@ -17,7 +17,7 @@ EDITS = {
         ("    /// The leader says that every node knows a feature.", "    /// Next.\n    NextNote,\n    /// The leader says that every node knows a feature."),
         ("            TrustCommand::CaFinish => CommandKind::CaFinish,", "            TrustCommand::CaFinish => CommandKind::CaFinish,\n            TrustCommand::NextNote => CommandKind::NextNote,"),
         ("            TrustCommand::CaRotate { .. } | TrustCommand::CaAdvance", "            TrustCommand::NextNote => 9,\n            TrustCommand::CaRotate { .. } | TrustCommand::CaAdvance"),
-        ("        // Never during a rollout: what", "        if self.trust.next_notes == 0 {\n            commands.push(TrustCommand::NextNote);\n        }\n        // Never during a rollout: what"),
+        ("        commands.extend(self.pending_floor());", "        if self.trust.next_notes == 0 {\n            commands.push(TrustCommand::NextNote);\n        }\n        commands.extend(self.pending_floor());"),
     ],
     CORE + "rollout/kind.rs": [
         ("    CaFinish,\n    RaiseFloor,", "    CaFinish,\n    NextNote,\n    RaiseFloor,"),
