@@ -140,17 +140,25 @@ impl Server {
 
     /// Ends and begins again, with the settings that take that.
     pub fn restart(&self) {
+        self.restart_with(&[]);
+    }
+
+    fn restart_with(&self, environment: &[(&str, &Path)]) {
         let log = self.dir.path().join("log");
-        as_postgres(
-            "pg_ctl",
-            &["-D", text(&self.data()), "-l", text(&log), "-m", "fast", "-w", "-t", "120", "restart"],
-        );
+        let output = of_postgres(&bin().join("pg_ctl"))
+            .args(["-D", text(&self.data()), "-l", text(&log), "-m", "fast", "-w", "-t", "120", "restart"])
+            .envs(environment.iter().copied())
+            .current_dir("/")
+            .stdin(Stdio::null())
+            .output()
+            .expect("runuser is missing");
+        assert!(output.status.success(), "{output:?}");
     }
 
     /// Restarts as on a kernel that cannot clone files. Returns a file that appears when the server tries.
     pub fn restart_without_cloning(&self) -> PathBuf {
-        let [source, library, tried, log] =
-            ["refuse.c", "refuse.so", "tried", "log"].map(|name| self.dir.path().join(name));
+        let [source, library, tried] =
+            ["refuse.c", "refuse.so", "tried"].map(|name| self.dir.path().join(name));
         let refuse = format!(
             "long copy_file_range() {{ creat(\"{}\", 0600); errno = ENOSYS; return -1; }}",
             text(&tried)
@@ -164,10 +172,7 @@ impl Server {
                 .unwrap()
                 .success()
         );
-        let mut restart = of_postgres(&bin().join("pg_ctl"));
-        restart.args(["-D", text(&self.data()), "-l", text(&log), "-w", "-t", "120", "restart"]);
-        let output = restart.env("LD_PRELOAD", library).current_dir("/").output().unwrap();
-        assert!(output.status.success(), "{output:?}");
+        self.restart_with(&[("LD_PRELOAD", &library)]);
         tried
     }
 
