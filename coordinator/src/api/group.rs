@@ -94,7 +94,8 @@ impl Group for GroupApi {
     }
 
     async fn beat(&self, request: Request<GroupBeatRequest>) -> Result<Response<GroupBeatReply>, Status> {
-        let member = self.peer(&request)?.0;
+        let (member, speaking) = self.peer(&request)?;
+        self.0.turn.heartbeat(&member, &speaking.instance, self.0.clock.boot());
         let beat = request.into_inner();
         self.0.guests.welcome(beat.guests_until_ms);
         let leading = self.0.group.consensus().leadership().borrow().leading;

@@ -48,7 +48,7 @@ impl Api {
         let sights = self.sightings.sights().into_iter();
         let heard = sights.filter(|(_, sight)| sight.last_seen.is_some_and(|at| now.since(at) < HEARD));
         let heard = heard.map(|(name, _)| name).collect();
-        let away = self.turn.away(now, |name| self.incumbents.speaker(name).map(|known| known.instance));
+        let away = self.turn.away(now);
         let rollout = self
             .group
             .follow()

@@ -10,6 +10,9 @@ use std::sync::{Mutex, PoisonError};
 /// A turn that nobody used ends after it: whoever was let go changed its mind. systemd gives an agent 30 s to stop.
 const UNUSED: Millis = Millis::from_secs(60);
 
+/// A new start is back once its heartbeats span this long. Its first calls come while it is starting, and it may still fail.
+const RUNS_FOR: Millis = Millis(500);
+
 /// The one turn there is.
 #[derive(Debug, Default)]
 pub struct Turn(Mutex<Option<Away>>);
@@ -17,31 +20,40 @@ pub struct Turn(Mutex<Option<Away>>);
 #[derive(Debug, Clone)]
 struct Away {
     name: MemberName,
-    /// The running that was let go. Another one under this name: it is back.
+    /// The running that was let go.
     instance: Instance,
     at: BootTime,
+    /// The latest other start under this name, and its first heartbeat.
+    successor: Option<(Instance, BootTime)>,
 }
 
 impl Turn {
-    /// Who was let go and is not back; `running` tells which running is heard under a name.
-    pub fn away(
-        &self,
-        now: BootTime,
-        running: impl FnOnce(&MemberName) -> Option<Instance>,
-    ) -> Option<MemberName> {
+    /// Who was let go and is not back.
+    pub fn away(&self, now: BootTime) -> Option<MemberName> {
+        let turn = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        turn.as_ref().filter(|away| now.since(away.at) < UNUSED).map(|away| away.name.clone())
+    }
+
+    /// Ends the turn if this heartbeat shows that its agent is back.
+    pub fn heartbeat(&self, name: &MemberName, instance: &Instance, now: BootTime) {
         let mut turn = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let away = turn.clone()?;
-        let back = running(&away.name).is_some_and(|heard| heard != away.instance);
-        if back || now.since(away.at) >= UNUSED {
-            *turn = None;
-            return None;
+        let Some(away) = turn.as_mut().filter(|away| away.name == *name && away.instance != *instance) else {
+            return;
+        };
+        match &away.successor {
+            Some((known, first)) if known == instance => {
+                if now.since(*first) >= RUNS_FOR {
+                    *turn = None;
+                }
+            }
+            _ => away.successor = Some((instance.clone(), now)),
         }
-        Some(away.name)
     }
 
     /// Lets this one go.
     pub fn give(&self, name: MemberName, instance: Instance, at: BootTime) {
-        *self.0.lock().unwrap_or_else(PoisonError::into_inner) = Some(Away { name, instance, at });
+        *self.0.lock().unwrap_or_else(PoisonError::into_inner) =
+            Some(Away { name, instance, at, successor: None });
     }
 }
 
@@ -49,18 +61,29 @@ impl Turn {
 mod tests {
     use super::*;
 
+    /// Whether n1, whose start `b/1` was let go at 0, is away at `now` after these heartbeats.
+    fn is_away(heartbeats: &[(&str, &str, u64)], now: u64) -> bool {
+        let (turn, name) = (Turn::default(), |text| MemberName::new(text).unwrap());
+        turn.give(name("n1"), Instance::told("b/1"), BootTime(0));
+        for (member, start, at) in heartbeats {
+            turn.heartbeat(&name(member), &Instance::told(start), BootTime(*at));
+        }
+        turn.away(BootTime(now)) == Some(name("n1"))
+    }
+
     #[test]
     fn a_turn_ends_when_its_agent_is_back_or_never_went() {
-        let (turn, name) = (Turn::default(), MemberName::new("n1").unwrap());
-        let (old, new) = (Instance::told("b/1"), Instance::told("b/2"));
-        let away = |at, running: &Instance| turn.away(BootTime(at), |_| Some(running.clone()));
-        assert_eq!(away(0, &old), None);
-        turn.give(name.clone(), old.clone(), BootTime(0));
-        assert_eq!(away(1, &old), Some(name.clone()));
-        assert_eq!(away(2, &new), None);
-        assert_eq!(away(3, &old), None, "it stays ended");
-        turn.give(name.clone(), new.clone(), BootTime(10));
-        assert_eq!(away(10 + UNUSED.0 - 1, &new), Some(name));
-        assert_eq!(away(10 + UNUSED.0, &new), None);
+        assert_eq!(Turn::default().away(BootTime(0)), None);
+        assert!(!is_away(&[("n1", "b/2", 100), ("n1", "b/2", 1_100)], 1_100));
+        let stayed = [("n1", "b/1", 100), ("n1", "b/1", 1_100)];
+        assert!(is_away(&stayed, UNUSED.0 - 1));
+        assert!(!is_away(&stayed, UNUSED.0));
+    }
+
+    #[test]
+    fn an_agent_that_is_starting_or_keeps_crashing_is_not_back() {
+        assert!(is_away(&[("n1", "b/2", 100), ("n1", "b/2", 120)], 5_000));
+        assert!(is_away(&[("n1", "b/2", 100), ("n1", "b/3", 2_100), ("n1", "b/4", 4_100)], 5_000));
+        assert!(is_away(&[("n2", "b/2", 100), ("n2", "b/2", 1_100)], 5_000));
     }
 }
