@@ -80,11 +80,13 @@ impl MetricsSource {
         put("rollout_steps_done", "Steps that are done or not needed", of(|r| r.done.into()));
         put("rollout_left_seconds", "Estimated duration of the remaining steps", of(|r| r.forecast / 1000));
         let now = self.clock.wall_ms();
+        let ended = view.state.history.iter().max_by_key(|rollout| (rollout.generation, rollout.id));
+        let latest = shown.or_else(|| ended.map(|ended| rollout_view(ended)));
         put("outage_seconds", "Outage of the last rollout, while it lasts and after it", {
-            shown.as_ref().and_then(|r| lockkeeper_core::view::picture::outage_ms(r, now)).unwrap_or(0) / 1000
+            latest.as_ref().and_then(|r| lockkeeper_core::view::picture::outage_ms(r, now)).unwrap_or(0)
+                / 1000
         });
-        let last = view.state.history.iter().max_by_key(|rollout| (rollout.generation, rollout.id));
-        if let Some(hold) = rollout.or(last.map(|last| &**last)).and_then(|rollout| rollout.hold_figures()) {
+        if let Some(hold) = latest.and_then(|latest| latest.hold) {
             put("hold_requests", "Requests that were held in the latest rollout", hold.held);
             put(
                 "hold_longest_wait_seconds",

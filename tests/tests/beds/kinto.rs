@@ -87,6 +87,11 @@ fn kinto_is_upgraded_once_and_nobody_notices_outside_the_outage() -> Result<()> 
     load.wait_acknowledged(50)?;
     load.stop()?;
     judge(&mut bed, &site, &since, &status)?;
+    let at = |key: &str| status["rollout"][key].as_u64().with_context(|| key.to_owned());
+    let outage = (at("outage_ended")? - at("outage_began")?) / 1000;
+    ensure!(outage > 0, "{status}");
+    let ended = ["lockkeeper_rollout_steps 0", &format!("lockkeeper_outage_seconds {outage}")];
+    telemetry::metrics(&bed.members[0].host, &ended)?;
     site.tell_all(&bed)?;
     site.stop_agents()?;
     let told = telemetry::logged(&bed.members[0].host, &status["rollout"])?;
