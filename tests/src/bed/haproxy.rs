@@ -66,6 +66,7 @@ impl Haproxy {
             text.replace("frontend front", &front)
                 + &format!(
                     " retries {retries}\n option redispatch 1\n timeout queue {retries}s\n \
+                 http-after-response set-header Retry-After 30 if {{ status 503 }}\n \
                  server hold 127.0.0.1:1 backup disabled no-check\n"
                 )
         })

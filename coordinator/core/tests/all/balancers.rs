@@ -98,6 +98,23 @@ fn a_plan_compares_its_forecast_with_the_budget_of_a_hold() {
 }
 
 #[test]
+fn a_plan_does_not_know_whether_nginx_has_a_maintenance_page() {
+    let page = |kind: Option<BalancerKind>, maintenance: Option<&str>| {
+        let mut spec = cluster(&SAMPLE.replace("[balancers.front]", "[balancers.front]\nhold = '2s'"));
+        let front = spec.balancers.values_mut().next().unwrap();
+        front.kind = kind.unwrap_or_else(|| front.kind.clone());
+        front.maintenance = maintenance.map(Into::into);
+        let (_, report) = plan(&spec, &observed(&spec, "20.6.1", "23"), "26.5.0").unwrap();
+        serde_json::to_value(&report.hold[0]).unwrap()["page"].as_bool()
+    };
+    let nginx = BalancerKind::Nginx { upstream: "app".into(), command: Vec::new() };
+    assert_eq!(
+        [page(None, None), page(None, Some("sorry")), page(Some(nginx), None)],
+        [Some(false), Some(true), None]
+    );
+}
+
+#[test]
 fn only_members_above_the_capacity_floor_go_out_ahead_of_a_hold() {
     for (hold, floor, wanted) in
         [("", 1, ""), ("hold = '30s'", 2, "front/n3"), ("hold = '30s'", 0, "front/n2 front/n3")]

@@ -225,6 +225,19 @@ async fn check_finds_each_missing_line() {
 }
 
 #[tokio::test]
+async fn check_warns_if_users_would_get_503_without_retry_after() {
+    let without = HAPROXY.replace("http-after-response", "# http-after-response");
+    for (text, page, warnings) in [(HAPROXY, None, 0), (&without, Some("sorry"), 0), (&without, None, 1)] {
+        let site = Site::haproxy(text, 30, 35).await;
+        let work = site.step(0, on);
+        let mut balancers = work.targets.balancers.clone();
+        balancers.values_mut().for_each(|spec| spec.maintenance = page.map(Into::into));
+        let work = Work { targets: Arc::new(targets(balancers)), ..work };
+        assert_eq!(site.proxy.check(&work).await, Ok(warnings), "{page:?}");
+    }
+}
+
+#[tokio::test]
 async fn the_last_drain_waits_for_requests_but_not_for_long_lived_connections() {
     let site = Site::haproxy(&HAPROXY.replace("queue 60s", "queue 305s"), 300, 305).await;
     site.run(0, on).await;

@@ -3,6 +3,7 @@
 use crate::{
     ids::BalancerName,
     plan::{Action, Plan},
+    spec::BalancerKind,
     time::Millis,
 };
 use serde::Serialize;
@@ -21,8 +22,8 @@ pub struct HoldForecast {
     pub drain: Millis,
     /// Whether `wait` is within the budget.
     pub fits: bool,
-    /// Whether a maintenance page follows the hold.
-    pub page: bool,
+    /// Whether a maintenance page follows the hold. Unknown for nginx, where only its own files name a `backup` server.
+    pub page: Option<bool>,
 }
 
 pub(super) fn forecasts(plan: &Plan) -> Vec<HoldForecast> {
@@ -30,7 +31,8 @@ pub(super) fn forecasts(plan: &Plan) -> Vec<HoldForecast> {
         let Action::MaintenanceOn(on) = action else { return None };
         let spec = plan.targets.balancers.get(&on.balancer)?;
         let hold = spec.hold?;
-        let (budget, wait, page) = (hold.budget, super::outage(plan), spec.maintenance.is_some());
+        let (budget, wait) = (hold.budget, super::outage(plan));
+        let page = (!matches!(spec.kind, BalancerKind::Nginx { .. })).then_some(spec.maintenance.is_some());
         Some(HoldForecast {
             balancer: on.balancer.clone(),
             budget,
@@ -46,7 +48,11 @@ pub(super) fn forecasts(plan: &Plan) -> Vec<HoldForecast> {
 impl fmt::Display for HoldForecast {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { balancer, budget, wait, drain, .. } = self;
-        let then = if self.page { "the maintenance page" } else { "503" };
+        let then = match self.page {
+            Some(true) => "the maintenance page",
+            Some(false) => "503",
+            None => "the upstream's backup server, or 503 if it has none",
+        };
         if self.fits {
             write!(
                 f,

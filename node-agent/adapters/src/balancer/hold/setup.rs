@@ -8,6 +8,7 @@ use lockkeeper_agent::host::Failure;
 use lockkeeper_core::spec::{BalancerSpec, Hold};
 
 const SERVER_LINE: &str = "server hold 127.0.0.1:1 backup disabled";
+const RETRY_AFTER_LINE: &str = "`http-after-response set-header Retry-After 30 if { status 503 }`";
 
 /// Fails with the lines that are missing. Otherwise returns what was verified, and warnings.
 pub async fn check(
@@ -34,11 +35,18 @@ pub async fn check(
         None if !missing.is_empty() => missing.extend(unseen.iter().cloned()),
         None => {}
     }
+    let lacks_retry_after =
+        spec.maintenance.is_none() && !configuration.as_deref().is_some_and(names_retry_after);
     if !missing.is_empty() {
+        missing.extend(lacks_retry_after.then(|| RETRY_AFTER_LINE.to_owned()));
         let text = format!("to hold requests, backend {} needs: {}", haproxy.backend(), missing.join(", "));
         return Err(HostCode::HoldSetup.failure(text));
     }
     let mut warnings = settings.as_ref().map(|settings| settings.warnings(seconds)).unwrap_or_default();
+    if lacks_retry_after && settings.is_some() {
+        warnings
+            .push(format!("no line adds Retry-After to the 503 that ends a hold; write {RETRY_AFTER_LINE}"));
+    }
     let needed = stat.count(Stat::BACKEND, "rate") * seconds;
     if let Some(limit) = haproxy.info("Maxconn").await?.parse().ok().filter(|limit: &u64| *limit < needed) {
         warnings.push(format!(
@@ -53,6 +61,13 @@ pub async fn check(
         ),
     };
     Ok((seen, warnings))
+}
+
+/// Any section counts, because a frontend can add the header too.
+fn names_retry_after(configuration: &str) -> bool {
+    let mut words =
+        configuration.lines().flat_map(|line| line.split('#').take(1)).flat_map(str::split_whitespace);
+    words.any(|word| word.eq_ignore_ascii_case("retry-after"))
 }
 
 /// The lines that apply to a backend, with single spaces.
