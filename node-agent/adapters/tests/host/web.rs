@@ -10,7 +10,7 @@ use std::{
 };
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
-    net::{TcpListener, TcpStream},
+    net::{TcpListener, TcpSocket, TcpStream},
     sync::watch,
     task::JoinHandle,
     time::Instant,
@@ -41,14 +41,13 @@ pub struct Web {
 
 impl Web {
     pub async fn start(page: Page) -> Self {
-        Self::at("127.0.0.1:0".parse().unwrap(), page).await
+        // Bound until the tests end, so that nobody else is given the port while the server is stopped.
+        let reserved = Box::leak(Box::new(bound("127.0.0.1:0".parse().unwrap())));
+        Self::at(reserved.local_addr().unwrap(), page).await
     }
 
     pub async fn at(address: SocketAddr, page: Page) -> Self {
-        let socket = tokio::net::TcpSocket::new_v4().unwrap();
-        socket.set_reuseaddr(true).unwrap();
-        socket.bind(address).unwrap();
-        let listener = socket.listen(1024).unwrap();
+        let listener = bound(address).listen(1024).unwrap();
         let address = listener.local_addr().unwrap();
         let ((page, shown), served) = (watch::channel(page), Arc::new(AtomicU64::new(0)));
         let task = tokio::spawn(accept(listener, shown, served.clone()));
@@ -69,6 +68,13 @@ impl Web {
         self.task.abort();
         let _cancelled = self.task.await;
     }
+}
+
+fn bound(address: SocketAddr) -> TcpSocket {
+    let socket = TcpSocket::new_v4().unwrap();
+    socket.set_reuseaddr(true).unwrap();
+    socket.bind(address).unwrap();
+    socket
 }
 
 async fn accept(listener: TcpListener, page: watch::Receiver<Page>, served: Arc<AtomicU64>) {
