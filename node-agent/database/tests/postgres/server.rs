@@ -51,8 +51,13 @@ pub fn of_postgres(path: &Path) -> Command {
 
 /// Runs a program of the server as its own user, since it refuses to run as root.
 fn as_postgres(program: &str, arguments: &[&str]) {
+    as_postgres_with(&[], program, arguments);
+}
+
+fn as_postgres_with(environment: &[(&str, &Path)], program: &str, arguments: &[&str]) {
     let output = of_postgres(&bin().join(program))
         .args(arguments)
+        .envs(environment.iter().copied())
         .current_dir("/")
         .stdin(Stdio::null())
         .output()
@@ -145,14 +150,11 @@ impl Server {
 
     fn restart_with(&self, environment: &[(&str, &Path)]) {
         let log = self.dir.path().join("log");
-        let output = of_postgres(&bin().join("pg_ctl"))
-            .args(["-D", text(&self.data()), "-l", text(&log), "-m", "fast", "-w", "-t", "120", "restart"])
-            .envs(environment.iter().copied())
-            .current_dir("/")
-            .stdin(Stdio::null())
-            .output()
-            .expect("runuser is missing");
-        assert!(output.status.success(), "{output:?}");
+        as_postgres_with(
+            environment,
+            "pg_ctl",
+            &["-D", text(&self.data()), "-l", text(&log), "-m", "fast", "-w", "-t", "120", "restart"],
+        );
     }
 
     /// Restarts as on a kernel that cannot clone files. Returns a file that appears when the server tries.
