@@ -75,6 +75,8 @@ mod tests {
     fn a_turn_ends_when_its_agent_is_back_or_never_went() {
         assert_eq!(Turn::default().away(BootTime(0)), None);
         assert!(!is_away(&[("n1", "b/2", 100), ("n1", "b/2", 1_100)], 1_100));
+        let late = [("n1", "b/2", 100), ("n1", "b/2", 1_100), ("n1", "b/1", 1_200)];
+        assert!(!is_away(&late, 1_300), "it stays ended");
         let stayed = [("n1", "b/1", 100), ("n1", "b/1", 1_100)];
         assert!(is_away(&stayed, UNUSED.0 - 1));
         assert!(!is_away(&stayed, UNUSED.0));
