@@ -76,7 +76,7 @@ def help_lines(path: tuple[str, ...] = ()) -> list[str]:
             if found:
                 last = found[1]
                 lines.append(f"argument {name} {last}")
-        elif section in ("Options", "Connection") or section.endswith("options"):
+        elif section in ("Options", "Connection", "Without agents") or section.endswith("options"):
             found = re.match(r"\s{2,6}(?:(-\w), )?(--[a-z-]+)(?:[ =]([<\[].*?[>\]]\S*))?(?:  |$)", line)
             if found:
                 short, last, value = found[1], found[2], found[3]
@@ -213,7 +213,7 @@ def offline(root: Path, expected: dict[str, str], views: Views) -> None:
     )
 
 
-def live(root: Path, which: str, views: Views) -> None:
+def live(root: Path, which: str, views: Views, steps: int) -> None:
     """Starts the three agents on what they stored, and asks them everything. `which`: completed or halted."""
     done, halted = root / which, which == "halted"
     shutil.rmtree(root / "run", ignore_errors=True)
@@ -248,8 +248,8 @@ def live(root: Path, which: str, views: Views) -> None:
         rollout = status.get("rollout") or {}
         say(
             rollout.get("state") == which
-            and rollout.get("done") == (29 if halted else 30)
-            and rollout.get("total") == 30,
+            and rollout.get("done") == (steps - 1 if halted else steps)
+            and rollout.get("total") == steps,
             f"{which}: the rollout is known",
             f"{rollout.get('state')}, {rollout.get('done')} of {rollout.get('total')}",
         )
@@ -310,8 +310,8 @@ def look(name: str) -> Views:
         root = root / name
         expected = json.loads((root / "expected.json").read_text())
         offline(root, expected, views)
-        live(root, "completed", views)
-        live(root, "halted", views)
+        live(root, "completed", views, expected.get("steps", 30))
+        live(root, "halted", views, expected.get("steps", 30))
     finally:
         shutil.rmtree(root if root.name.startswith("lk-compat-") else root.parent, ignore_errors=True)
     return views
