@@ -4,6 +4,9 @@
 //! Knows nothing of Lockkeeper. Whatever needs a whole concept of its own on one of them, such as services or process groups,
 //! is told apart where it is used.
 
+#[cfg_attr(unix, path = "handle/unix.rs")]
+#[cfg_attr(windows, path = "handle/windows.rs")]
+pub mod handle;
 pub mod process_table;
 #[cfg(unix)]
 mod unix;

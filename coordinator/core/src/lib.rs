@@ -31,6 +31,7 @@ pub mod spec;
 pub mod step;
 pub mod stored;
 pub mod time;
+pub mod tree;
 pub mod version;
 pub mod view;
 pub mod wording;

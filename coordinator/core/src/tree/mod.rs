@@ -1,0 +1,124 @@
+//! Recorded trees of files, the change between two of them, and how such a change is merged into a third.
+//!
+//! Hosts store these types in a binary form, so a new field needs a new format there.
+
+mod merge;
+pub mod name;
+mod release;
+
+pub use merge::{Merged, merge, removes_all_below};
+pub use release::release_change;
+
+use serde::{Deserialize, Serialize};
+use std::{collections::BTreeMap, time::Duration};
+
+/// A path below a tree's root, with `/` between its parts. The root's is empty. A directory sorts before what it holds.
+pub type Name = Vec<u8>;
+
+/// What was found at each path.
+pub type Tree = BTreeMap<Name, Entry>;
+
+/// The paths that change, and the directories above them.
+pub type Change = BTreeMap<Name, Edit>;
+
+/// What a path holds.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum Content {
+    /// A directory.
+    Directory,
+    /// A file, by its BLAKE3 hash.
+    File([u8; 32]),
+    /// A symbolic link, by its target.
+    Link(Vec<u8>),
+    /// A socket, pipe or device.
+    Special,
+}
+
+/// One file, directory or link.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Entry {
+    /// What it holds.
+    pub content: Content,
+    /// Its user's number.
+    pub owner: u32,
+    /// Its group's number.
+    pub group: u32,
+    /// Permission bits.
+    pub mode: u32,
+    /// Extended attributes, which include ACLs and capabilities.
+    pub attributes: BTreeMap<Vec<u8>, Vec<u8>>,
+    /// A file's modification time. It is kept because caches depend on it, and never decides whose a file is.
+    pub modified: Duration,
+}
+
+impl Entry {
+    /// Whether it is a directory.
+    pub fn is_directory(&self) -> bool {
+        self.content == Content::Directory
+    }
+}
+
+/// One path before and after a change; none where it does not exist.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Edit {
+    /// Before.
+    pub old: Option<Entry>,
+    /// After.
+    pub new: Option<Entry>,
+}
+
+/// What an entry holds, if there is one.
+pub fn content(entry: Option<&Entry>) -> Option<&Content> {
+    entry.map(|entry| &entry.content)
+}
+
+impl Edit {
+    /// Whether it holds something else afterwards.
+    pub fn changes_content(&self) -> bool {
+        content(self.old.as_ref()) != content(self.new.as_ref())
+    }
+
+    /// Whether the entry itself comes or goes. Otherwise at most its owner and permissions change.
+    pub fn replaces(&self) -> bool {
+        let [old, new] = [&self.old, &self.new].map(|entry| entry.as_ref().map(|entry| entry.modified));
+        self.changes_content() || old != new
+    }
+
+    /// The file or link that it puts in.
+    pub fn incoming(&self) -> Option<&Entry> {
+        self.new.as_ref().filter(|new| self.replaces() && !new.is_directory())
+    }
+
+    /// Whether the site's `live` entry is neither of its two different sides.
+    pub fn conflicts_with(&self, live: Option<&Entry>) -> bool {
+        self.changes_content()
+            && [&self.old, &self.new].iter().all(|side| content(side.as_ref()) != content(live))
+    }
+}
+
+/// The change that leads from one tree to another.
+pub fn diff(old: &Tree, new: &Tree) -> Change {
+    let mut change = Change::new();
+    for path in old.keys().chain(new.keys()).filter(|path| old.get(*path) != new.get(*path)) {
+        for path in name::upwards(path) {
+            if change.contains_key(path) {
+                break;
+            }
+            change.insert(path.to_vec(), Edit { old: old.get(path).cloned(), new: new.get(path).cloned() });
+        }
+    }
+    change
+}
+
+/// The change that takes this one back.
+pub fn inverse(change: Change) -> Change {
+    change.into_iter().map(|(path, Edit { old, new })| (path, Edit { old: new, new: old })).collect()
+}
+
+/// Puts an entry at a path, or removes what is there.
+pub fn set(tree: &mut Tree, path: &[u8], entry: Option<Entry>) {
+    match entry {
+        Some(entry) => tree.insert(path.to_vec(), entry),
+        None => tree.remove(path),
+    };
+}
