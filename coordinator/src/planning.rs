@@ -8,7 +8,7 @@ use lockkeeper_core::{
     fault::Report,
     ids::{BalancerName, DatabaseName, Digest, MemberName},
     lint::lint,
-    observe::{FactsQuery, ForeignLocks, HostFacts, first_difference},
+    observe::{FactsQuery, ForeignLocks, HostFacts, StagingQuery, first_difference},
     plan::{
         self, Observed, ObservedDatabase, ObservedMember, Plan, PlanInput, PlanReport, Strategy, Timings,
         trial::TrialHistory,
@@ -107,6 +107,15 @@ pub async fn trials(api: &Api, state: &State) -> Looks {
 /// The log's trials with those that hosts told.
 pub fn known_trials(state: &State, looks: &Looks) -> TrialHistory {
     state.trials.clone().with(looks.values().flatten().filter_map(|facts| facts.trials.as_ref()))
+}
+
+/// Whether the member of a passed trial no longer has the release that it tried.
+pub async fn changed_since_trial(api: &Api, state: &State, plan: &Plan, trials: &TrialHistory) -> bool {
+    let Some(trial) = trials.vouching(plan) else { return false };
+    let staging = StagingQuery::of(plan, &trial.on, trials).filter(|query| query.tried.is_some());
+    let query = FactsQuery { staging: staging.map(Box::new), ..FactsQuery::default() };
+    query.staging.is_some()
+        && ask(api, state, &trial.on, &query).await.is_ok_and(|facts| facts.changed_since_trial)
 }
 
 /// Somebody whom a balancer of the active rollout answers.

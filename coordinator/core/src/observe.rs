@@ -2,6 +2,7 @@
 //!
 //! Knows nothing about how a host looks.
 
+mod files;
 mod foreign;
 mod health;
 mod output;
@@ -9,6 +10,7 @@ mod replication;
 mod rollback;
 mod servers;
 
+pub use files::{FileFacts, StagingQuery};
 pub use foreign::{ForeignLock, ForeignLocks, Life, Tool, Writer};
 pub use health::{ExpectedService, Health, HealthQuery, HealthState};
 pub use output::{OutputPart, OutputQuery};
@@ -39,6 +41,9 @@ pub struct FactsQuery {
     /// What steps will need of this host.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub requires: Vec<Requirement>,
+    /// Whether a plan's release is still the one that was tried; with `prove` also what it would do to the site's files.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub staging: Option<Box<StagingQuery>>,
     /// What an attempt has printed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub output: Option<OutputQuery>,
@@ -150,6 +155,9 @@ pub struct HostFacts {
     /// What the attempt has printed, if that was asked and it ran a command here.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub output: Option<Result<OutputPart, String>>,
+    /// Whether the release was found to differ from [`StagingQuery::tried`].
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub changed_since_trial: bool,
     /// The answer about a rollback, if that was asked.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rollback: Option<RollbackFacts>,

@@ -252,6 +252,12 @@ impl Api {
             observed.trials = Default::default();
         }
         let mut made = planning::made(group, &config, &profile, &observed, wish);
+        if let (Ok((plan, _)), None) = (&made, wish.amends)
+            && planning::changed_since_trial(self, state, plan, &observed.trials).await
+        {
+            observed.trials = observed.trials.without(&lockkeeper_core::plan::trial::TrialWay::of(plan));
+            made = planning::made(group, &config, &profile, &observed, wish);
+        }
         if let (Ok((plan, report)), None) = (&mut made, wish.amends) {
             self.sightings.refresh().await;
             let sightings = self.sightings.view(self.clock.boot());

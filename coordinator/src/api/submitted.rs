@@ -42,7 +42,9 @@ impl Api {
             planning::look(self, state, &config, &profile, None).await
         } else if config.spec.window.is_some()
             || profile.schema.as_ref().is_some_and(|schema| schema.from_trial)
-            || !profile.has_release_directories(&config.spec)
+            // A release that is not staged yet is expected to be the trial's.
+            || plan.bound.members.values().any(|member| member.release.is_empty())
+                && plan.bound.members.keys().filter_map(|member| plan.stage_of(member)).any(|stage| !stage.tree.is_empty())
         {
             planning::trials(self, state).await
         } else {

@@ -9,7 +9,7 @@ use crate::{
 use lockkeeper_core::{
     cluster::ClusterSpec,
     ids::{DatabaseName, MemberName},
-    observe::{APPLICATION, FactsQuery, HostFacts},
+    observe::{APPLICATION, FactsQuery, HostFacts, StagingQuery},
     preflight::{
         self, Addresses, Looks, Needs,
         questions::{application, balancers_of, for_older_agent, is_executor, own_query, query, trying},
@@ -54,6 +54,9 @@ impl Preflight<'_> {
             }
             let installed = heard.get(member).and_then(|heard| heard.app_version.as_deref());
             let mut asked = trying(spec, profile, &self.needs, (member, installed), read)?;
+            let starting = self.plan.filter(|_| state.rollout.is_none());
+            asked.staging =
+                starting.and_then(|plan| StagingQuery::of(plan, member, &state.trials)).map(Box::new);
             // The health URL of an excluded member may be gone with its host.
             for balancer in asked.prove.iter_mut().flat_map(BTreeMap::values_mut) {
                 if matches!(balancer.kind, lockkeeper_core::spec::BalancerKind::Health { .. }) {

@@ -9,7 +9,7 @@ use crate::{api::Api, limits, planning};
 use lockkeeper_core::{
     fault::Report,
     ids::DatabaseName,
-    plan::{Plan, check_fresh},
+    plan::{Plan, check_fresh, trial::TrialWay},
     preflight::{self, Finding, Looks, Needs, gate},
     profile::Profile,
     rollout::{State, state::Config},
@@ -72,10 +72,16 @@ impl<'a> Preflight<'a> {
 
     /// What the known trials have against the plan.
     pub(crate) fn trials(&self, looks: &Looks) -> Vec<Finding> {
-        let known = planning::known_trials(self.state, looks);
-        self.plan
-            .map(|plan| gate::trials(plan, &known, self.now(), self.config.spec.policy.trial))
-            .unwrap_or_default()
+        let Some(plan) = self.plan else { return Vec::new() };
+        let mut known = planning::known_trials(self.state, looks);
+        // The hosts were asked about the trial in the log, which a newer one may have replaced.
+        if looks.values().flatten().any(|facts| facts.changed_since_trial)
+            && known.vouching(plan).map(|trial| trial.began)
+                == self.state.trials.vouching(plan).map(|trial| trial.began)
+        {
+            known = known.without(&TrialWay::of(plan));
+        }
+        gate::trials(plan, &known, self.now(), self.config.spec.policy.trial)
     }
 
     /// Whether a finding would stop the rollout.

@@ -83,6 +83,10 @@ pub enum HostCode {
     NotStaged,
     /// The installed release is incomplete, or cannot be replaced.
     NotInstalled,
+    /// The site and the release have changed the same file.
+    FilesConflict,
+    /// The release in use holds paths that the new one lacks.
+    FilesLeft,
     /// A schema that is relied on does not read what the new version brings.
     SchemaNotFinished,
     /// A probe answered something else than expected.
@@ -159,6 +163,8 @@ impl HostCode {
         HostCode::OldChanged,
         HostCode::NotStaged,
         HostCode::NotInstalled,
+        HostCode::FilesConflict,
+        HostCode::FilesLeft,
         HostCode::ProbeFailed,
         HostCode::ProbeInvalid,
         HostCode::LogForbidden,
@@ -218,6 +224,8 @@ impl HostCode {
             HostCode::OldChanged => "LK5306",
             HostCode::NotStaged => "LK5307",
             HostCode::NotInstalled => "LK5308",
+            HostCode::FilesConflict => "LK5309",
+            HostCode::FilesLeft => "LK5310",
             HostCode::ProbeFailed => "LK5351",
             HostCode::ProbeInvalid => "LK5352",
             HostCode::LogForbidden => "LK5354",

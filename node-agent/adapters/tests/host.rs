@@ -31,10 +31,14 @@ mod probes;
 mod program;
 #[path = "host/proxy.rs"]
 mod proxy;
+#[path = "host/release_files.rs"]
+mod release_files;
 #[path = "host/replication.rs"]
 mod replication;
 #[path = "host/service.rs"]
 mod service;
+#[path = "host/site_files.rs"]
+mod site_files;
 #[path = "host/stay.rs"]
 mod stay;
 #[path = "host/steps.rs"]

@@ -14,9 +14,10 @@ use crate::{
 };
 use lockkeeper_core::{
     ids::{LogIndex, RolloutId},
+    step::release::NOTE,
     view::{RolloutView, StatusView},
 };
-use std::time::Duration;
+use std::{collections::BTreeSet, time::Duration};
 use tokio::time::Instant;
 
 /// How often the clocks on a live screen move.
@@ -152,6 +153,10 @@ impl Shown {
             }
             Format::Live => {}
         }
+        let earlier = self.last.as_ref().map(|(view, _)| notes(view)).unwrap_or_default();
+        for (_, note) in notes(&view).difference(&earlier) {
+            self.note(note);
+        }
         self.last = Some((view, Instant::now()));
         self.tick(scene);
         if end.is_some() {
@@ -195,6 +200,19 @@ impl Shown {
             (Some(_), Format::Json) | (None, _) => Ok(()),
         }
     }
+}
+
+/// What finished steps have to say about the site's files, by step.
+fn notes(view: &StatusView) -> BTreeSet<(u32, String)> {
+    let Some(rollout) = &view.rollout else { return BTreeSet::new() };
+    let done = rollout.steps.iter().filter(|step| step.state == "done" && step.undo == rollout.goes_back);
+    done.flat_map(|step| {
+        let member = step.member.as_deref().unwrap_or_default();
+        step.text
+            .lines()
+            .filter_map(move |line| Some((step.id, format!("{member}: {}", line.strip_prefix(NOTE)?))))
+    })
+    .collect()
 }
 
 /// How following ends with this state, if it ends.

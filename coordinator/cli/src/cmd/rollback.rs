@@ -98,7 +98,7 @@ pub async fn run(scene: &Scene, args: Args) -> Result<Exit, CliError> {
     for _ in 0..REQUESTS_MAX {
         let id = reply::request_id();
         let ask = async |client: OperatorClient| {
-            client.rollback(id.clone(), view.rollout.0, args.reason.clone(), view.loses_data).await
+            client.rollback(id.clone(), view.rollout.0, args.reason.clone(), view.loses_rows()).await
         };
         let applied = match reply::applied(scene, session.change("roll back", ask).await?, Exit::Error) {
             Ok(applied) => applied,

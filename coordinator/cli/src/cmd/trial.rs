@@ -89,7 +89,9 @@ in a sandbox that reaches only the copy and discards file changes. The copy is d
 Blocking preflight findings are listed too. The next plan takes its downtime forecast from the
 trial.
 
-Changes: only the log, which keeps the result. The server reads the whole database twice and holds a
+Changes: the log, which keeps the result, and Lockkeeper's own copy of the new release. What an
+  install command writes outside that copy is discarded.
+  The server reads the whole database twice and holds a
   copy, unless the cluster file names a trial_server and a standby for that. The trial is cancelled
   before it fills a disk of its host, and once it has used 90% of --disk-space.
 Ctrl-C: cancels the trial and removes the copy.

@@ -53,8 +53,8 @@ pub struct Args {
 }
 
 const HELP: &str = "\
-Changes: before you confirm, only the trial's temporary copy of the database, which adds load to its
-  server. Afterwards, everything in the plan; an offline upgrade causes downtime.
+Changes: before you confirm, only the trial's copies of the release and of the database, which adds
+  load to its server. Afterwards, everything in the plan; an offline upgrade causes downtime.
 Ctrl-C: cancels a trial, leaves a submitted plan waiting, and never stops a rollout.
 Exit codes: 0 the cluster has this version; 1 error, or not confirmed;
   3 a check or the trial failed, or approvals are missing with --no-wait; 4 rejected, withdrawn or

@@ -15,10 +15,18 @@ pub fn text(view: &RollbackView, moment: &Moment) -> String {
         view.from, view.to, view.rollout, view.state
     )];
     lines.push(String::from(match view.method {
-        Method::Abort => "This rollout has migrated no database. Its temporary changes are reverted; no data is lost.",
-        Method::SwitchBack => "One member after another returns to the old release. The database stays as it is; no data is lost.",
-        Method::Restore if view.begun && view.backups.is_empty() => "The backup is restored already. Failed steps are tried again; nothing more is lost.",
-        Method::Restore => "All members will be stopped; the application is down until the backup is restored.",
+        Method::Abort => {
+            "This rollout has migrated no database. Its temporary changes are reverted; no data is lost."
+        }
+        Method::SwitchBack => {
+            "One member after another returns to the old release. The database stays as it is."
+        }
+        Method::Restore if view.begun && view.backups.is_empty() => {
+            "The backup is restored already. Failed steps are tried again; no more rows are lost."
+        }
+        Method::Restore => {
+            "All members will be stopped; the application is down until the backup is restored."
+        }
     }));
     for (database, backup) in &view.backups {
         lines.push(format!(
@@ -29,7 +37,7 @@ pub fn text(view: &RollbackView, moment: &Moment) -> String {
             if backup.keeps_newer { "kept" } else { "OVERWRITTEN" }
         ));
         lines.push(match backup.lost.rows {
-            Some(0) if !view.loses_data => "  It has been locked since; no data is lost.".to_owned(),
+            Some(0) if !view.loses_rows() => "  It has been locked since; no rows are lost.".to_owned(),
             Some(rows) => format!(
                 "  LOST: everything written since. The server has counted {rows} row changes, not yet the latest."
             ),
@@ -53,6 +61,7 @@ pub fn text(view: &RollbackView, moment: &Moment) -> String {
                 .map(|more| format!("  and in {} more tables", more + 1)),
         );
     }
+    lines.extend(view.about_files());
     if view.cluster_file_changed {
         lines.push(
             "The cluster file has changed since. The rollback runs the commands of the upgrade's plan."

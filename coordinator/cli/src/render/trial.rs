@@ -85,6 +85,7 @@ fn report(report: &TrialReport, output: &str) -> Vec<String> {
         lines.push("the new release started on the copy and passed its health check".to_owned());
     }
     lines.extend(report.refused.iter().map(|what| format!("refused by the sandbox: {what}")));
+    lines.extend(report.written.as_ref().and_then(|written| written.summary()));
     lines.extend(report.notes.iter().map(|note| format!("note: {note}")));
     let changes = report.changes.iter().take(CHANGES_SHOWN);
     lines.extend(changes.map(|one| {

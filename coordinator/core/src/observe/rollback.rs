@@ -12,6 +12,15 @@ pub struct RollbackQuery {
     /// Releases of other kinds that must still be installable.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub releases: Vec<crate::step::release::Release>,
+    /// The switch back to the old release's directory.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub switch: Option<crate::step::action::SwitchRelease>,
+    /// Which rollout is taken back.
+    #[serde(default)]
+    pub rollout: Option<crate::ids::RolloutId>,
+    /// Whether this host has migrated a database in it.
+    #[serde(default)]
+    pub migrated: bool,
     /// The databases whose backups this host has taken.
     pub databases: BTreeMap<DatabaseName, DatabaseSpec>,
     /// What the rollout's steps have noted.
@@ -25,6 +34,9 @@ pub struct RollbackFacts {
     pub problems: Vec<String>,
     /// By database what has been written since the upgrade.
     pub written: BTreeMap<DatabaseName, WrittenRows>,
+    /// What becomes of files. Agents older than 0.4.0 do not say.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub files: Option<super::FileFacts>,
 }
 
 /// Rows that were inserted, updated or deleted, by the server's counters.

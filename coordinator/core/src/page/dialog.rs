@@ -162,7 +162,7 @@ pub fn rollback(visitor: &Visitor<'_>, view: &RollbackView, clock: Clock<'_>) ->
     {
         choices.push(("Approve".to_owned(), Ask::ApproveRollback { rollout, reason: String::new() }));
     }
-    let ask = Ask::Rollback { rollout, accept_loss: view.loses_data, reason: String::new() };
+    let ask = Ask::Rollback { rollout, accept_loss: view.loses_rows(), reason: String::new() };
     match visitor.may(Right::Operate).then(|| visitor.try_rollback(rollout)) {
         Some(Ok(_)) if !view.problems.is_empty() => {
             notes.push("Fix the problems first, or run: lockkeeper rollback --anyway".to_owned())
@@ -179,7 +179,7 @@ pub fn rollback(visitor: &Visitor<'_>, view: &RollbackView, clock: Clock<'_>) ->
     let method = match view.method {
         Method::Abort => "No database was migrated. The temporary changes are reverted; no data is lost.",
         Method::SwitchBack => {
-            "One member after another returns to the old release. The database stays as it is; no data is lost."
+            "One member after another returns to the old release. The database stays as it is."
         }
         Method::Restore => {
             "This stops all members. The application will be down until the backup is restored."
@@ -187,7 +187,8 @@ pub fn rollback(visitor: &Visitor<'_>, view: &RollbackView, clock: Clock<'_>) ->
     };
     let body = el("div")
         .put(paragraph(method))
-        .all(view.backups.iter().map(|(database, one)| backup(database, one, view.loses_data, clock)))
+        .all(view.backups.iter().map(|(database, one)| backup(database, one, view.loses_rows(), clock)))
+        .all(view.about_files().into_iter().map(|line| says("p", line).class("said")))
         .all(view.problems.iter().map(|problem| says("p", format!("Problem: {problem}")).class("said bad")))
         .all(notes.into_iter().map(paragraph));
     let field = if choices.is_empty() { "" } else { "Reason (optional)" };
@@ -207,7 +208,7 @@ fn backup(database: &DatabaseName, backup: &BackupView, loses_data: bool, clock:
         .text(format!(". The newer database will be {newer}."));
     let loss = match backup.lost.rows {
         Some(0) if !loses_data => {
-            says("b", "The database has been locked since; no data is lost.").class("good")
+            says("b", "The database has been locked since; no rows are lost.").class("good")
         }
         Some(rows) => says(
             "b",

@@ -174,6 +174,7 @@ fn trial(database: &DatabaseName, trial: &Trial, clock: Clock<'_>) -> Option<Ele
             .then(|| "the new release started on the copy and passed its health check".to_owned()),
     );
     notes.extend(report.errors.iter().chain(&report.notes).cloned());
+    notes.extend(report.written.as_ref().and_then(|written| written.summary()));
     notes.extend(report.refused.iter().map(|what| format!("refused by the sandbox: {what}")));
     let changes = report.changes.iter().map(|one| {
         el("li")

@@ -74,6 +74,7 @@ impl<'a> Build<'a> {
             })),
             ActionKind::SwitchRelease if release.is_some() => Ok(Action::SwitchRelease(SwitchRelease {
                 link: String::new(),
+                data: Vec::new(),
                 directory: stored,
                 version,
                 release,
@@ -83,11 +84,12 @@ impl<'a> Build<'a> {
                 directory: scope.release_directory()?,
                 version,
                 tree: self.tree.map(|digest| digest.0.clone()).unwrap_or_default(),
-                own: scope.list(&self.input.profile.release.own)?,
+                own: scope.uncompared()?,
                 release: None,
             })),
             ActionKind::SwitchRelease => Ok(Action::SwitchRelease(SwitchRelease {
                 link: scope.release_link()?,
+                data: scope.data()?,
                 directory: scope.release_directory()?,
                 version,
                 release: None,

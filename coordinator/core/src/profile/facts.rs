@@ -101,7 +101,7 @@ impl Profile {
 
     /// Paths in a release that each member has for itself.
     pub fn release_own(&self, spec: &ClusterSpec) -> Result<Vec<String>, Unfilled> {
-        Scope::new(self, spec).list(&self.release.own)
+        Scope::new(self, spec).uncompared()
     }
 
     /// Where a release lies on this member.

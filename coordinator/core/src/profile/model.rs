@@ -58,6 +58,8 @@ pub struct Profile {
     pub restore: Vec<Stage>,
     /// Whether its text has names that agents before 0.3.0 cannot read.
     pub(crate) uses_new_names: bool,
+    /// Whether it has the key `release.data`, which agents before 0.4.0 refuse.
+    pub(crate) names_data: bool,
     /// For each parameter what may stand in it, from all the places it is used at.
     pub(crate) uses: BTreeMap<String, Place>,
 }

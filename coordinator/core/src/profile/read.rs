@@ -124,6 +124,7 @@ fn profile(top: &Section<'_>, text: &str) -> Option<Profile> {
             || needs_sysadmin.is_some()
             || has_new_keys
             || text.contains("{credential.server}"),
+        names_data: has("release", &["data"]),
         uses: context.uses.into_inner(),
     })
 }
@@ -160,7 +161,7 @@ fn release(top: &Section<'_>, context: &Context) -> Option<ReleaseLayout> {
     let list = |key, place| table.get(key).and_then(|item| context.list(&item, place)).unwrap_or_default();
     let [path, image, variable] =
         ["path", "image", "variable"].map(|key| context.text_or(&table, key, "", Place::PLAIN));
-    let [packages, files] = ["packages", "files"].map(|key| list(key, Place::PLAIN));
+    let [packages, files, data] = ["packages", "files", "data"].map(|key| list(key, Place::PLAIN));
     let install = list("install", member.with_versions());
     let migration = list("migration", member.with_versions().with_runtime(RuntimeUse::Arguments));
     let each = context.text_or(&table, "each", "{version}", Place::PLAIN.of_member().with_versions());
@@ -184,6 +185,7 @@ fn release(top: &Section<'_>, context: &Context) -> Option<ReleaseLayout> {
         link,
         source,
         own: own?,
+        data,
         kind,
         path,
         install,

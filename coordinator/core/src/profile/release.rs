@@ -30,6 +30,8 @@ pub struct ReleaseLayout {
     pub source: Template,
     /// Paths in a release that each member has for itself; they are not compared.
     pub own: Vec<Template>,
+    /// Paths in an installation that are the site's.
+    pub data: Vec<Template>,
     /// `directories`, `in-place`, `deb`, `rpm`, `podman` or `docker`.
     pub kind: Template,
     /// See [`InPlace::path`].
@@ -56,6 +58,19 @@ impl Profile {
 }
 
 impl Scope<'_> {
+    /// The site's paths in an installation, none of them inside another.
+    pub(crate) fn data(&self) -> Result<Vec<String>, Unfilled> {
+        let paths = self.list(&self.profile.release.data)?.into_iter().map(relative);
+        let paths = paths.collect::<Result<std::collections::BTreeSet<_>, _>>()?;
+        let is_outermost = |path: &&String| !paths.iter().any(|top| path.starts_with(&format!("{top}/")));
+        Ok(paths.iter().filter(is_outermost).cloned().collect())
+    }
+
+    /// The paths in a release directory that are not compared between members.
+    pub(crate) fn uncompared(&self) -> Result<Vec<String>, Unfilled> {
+        Ok([self.list(&self.profile.release.own)?, self.data()?].concat())
+    }
+
     /// The change to `version` on this member; none for directories behind a link.
     pub(crate) fn release(
         &self,
@@ -73,17 +88,26 @@ impl Scope<'_> {
                 migration: self.list(&layout.migration)?,
             })
         };
+        let data = self.data()?;
         let kind = match self.text(&layout.kind)?.as_str() {
             DIRECTORIES => return Ok(None),
             "in-place" => ReleaseKind::InPlace(InPlace {
                 path: absolute(self.text(&layout.path)?)?,
                 install: filled(self.list(&layout.install)?, "release.install")?,
+                data,
+                own: self.list(&layout.own)?,
                 version: match self.declared_version()? {
                     Some(VersionQuery::File(file)) => vec!["cat".to_owned(), file],
                     Some(VersionQuery::Command(command)) => command.argv,
                     _ => return Err(Unfilled::Parameter("version.command".to_owned())),
                 },
             }),
+            other if !data.is_empty() => {
+                return Err(Unfilled::NotA(
+                    other.to_owned(),
+                    "a kind that takes release.data: directories or in-place",
+                ));
+            }
             "deb" => ReleaseKind::Deb(packages()?),
             "rpm" => ReleaseKind::Rpm(packages()?),
             engine @ ("podman" | "docker") => ReleaseKind::Image(Image {
@@ -103,7 +127,7 @@ impl Scope<'_> {
             }
         };
         let store = match &kind {
-            // On the same file system, so that a switch is two renames.
+            // On the same file system, so that a switch only renames.
             ReleaseKind::InPlace(tree) => format!("{}.lockkeeper", tree.path),
             _ => format!("{STORE}/{}", self.spec.cluster),
         };
@@ -120,6 +144,17 @@ fn absolute(path: String) -> Result<String, Unfilled> {
         bare if bare.starts_with('/') && !bare.ends_with('.') => Ok(bare.to_owned()),
         _ => Err(Unfilled::NotA(path, "an absolute path")),
     }
+}
+
+fn relative(path: String) -> Result<String, Unfilled> {
+    let bare = path.trim_start_matches("./").trim_end_matches('/');
+    if bare.split('/').any(|part| matches!(part, "" | "." | "..") || part.contains('*')) {
+        return Err(Unfilled::NotA(
+            path,
+            "a path for release.data: relative to the installation, without .. or *",
+        ));
+    }
+    Ok(bare.to_owned())
 }
 
 /// Neither an option nor a pattern to the programs that get it.

@@ -57,7 +57,7 @@ pub fn as_planned(rollout: &Rollout, now: &Observed) -> Observed {
         // The first plan was held against it.
         proven: None,
         earlier: now.earlier.clone(),
-        trials: now.trials.clone(),
+        trials: now.trials.clone().expected_by(&rollout.plan),
         lockout_gaps: LockoutGaps::of(&rollout.plan),
         nothing_ahead: !rollout.plan.steps.iter().any(|step| step.action.is_copy_ahead()),
     }

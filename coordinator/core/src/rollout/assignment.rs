@@ -131,6 +131,7 @@ fn inputs(state: &State, rollout: &Rollout, step: &Step) -> BTreeMap<String, Str
         inputs.insert(lockout::LOCKOUT_FOLLOWS.to_owned(), String::new());
     }
     inputs.extend(rollout.hold_input(step));
+    inputs.extend(super::files::inputs(state, rollout, step));
     inputs
 }
 

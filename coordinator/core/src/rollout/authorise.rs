@@ -119,10 +119,11 @@ fn expected(
         };
         plan::plan(&input).map(|(plan, _)| plan)
     };
+    let at_planning = || now.trials.ended_by(plan.observed).expected_by(request);
     let mut expected = derive(now.trials.clone())?;
     // A trial that has ended since does not void the plan by what it lets a new one expect.
     if expected.steps.iter().zip(&plan.steps).any(|(ours, theirs)| ours.action != theirs.action) {
-        expected = derive(now.trials.ended_by(plan.observed))?;
+        expected = derive(at_planning())?;
     }
     if plan.bound.rehearsed.is_some() && amended.is_none() {
         take_timings(&mut expected, plan);
@@ -130,7 +131,7 @@ fn expected(
         // Without a window a forecast decides nothing, and each trial changes it.
         expected.steps.iter_mut().zip(&plan.steps).for_each(|(ours, theirs)| ours.estimate = theirs.estimate);
     } else if expected.steps != plan.steps {
-        expected = derive(now.trials.ended_by(plan.observed))?;
+        expected = derive(at_planning())?;
     }
     expected.hash = plan::hash(&expected);
     Ok(expected)

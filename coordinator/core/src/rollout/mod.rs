@@ -13,6 +13,7 @@ mod blocked;
 pub mod clean_up;
 pub mod command;
 pub mod excluded;
+pub mod files;
 mod halt;
 pub mod health;
 pub mod health_url;

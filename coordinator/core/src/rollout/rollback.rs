@@ -9,8 +9,8 @@ use super::{
 };
 use crate::{
     cluster::ClusterSpec,
-    ids::{Digest, MemberName, PlanHash},
-    plan::{ActionKind, Direction, PlanPolicy, Step, Strategy, Target},
+    ids::{DatabaseName, Digest, MemberName, PlanHash},
+    plan::{ActionKind, Direction, PlanPolicy, Step, StepValue, Strategy, Target},
     time::LogTime,
     version::Version,
 };
@@ -70,6 +70,11 @@ impl Rollout {
     pub fn is_migrating(&self) -> bool {
         let assigned = |step: &Step| matches!(self.phase(step.id), Some(StepPhase::Assigned { .. }));
         self.plan.steps.iter().any(|step| step.grant.is_some() && assigned(step))
+    }
+
+    /// Whether users could write to a database since its backup.
+    pub fn was_opened(&self, database: &DatabaseName) -> bool {
+        self.is_exposed(database) || self.outputs.contains_key(&StepValue::OpenedMark.of(database))
     }
 
     fn has_tried(&self, kind: ActionKind) -> bool {

@@ -33,6 +33,9 @@ pub fn untold_trials(state: &State, me: &MemberName, ended: &TrialHistory) -> Ve
         if state.floor() < super::health::OBSERVED_FEATURE {
             trial.report = Default::default();
         }
+        if state.floor() < super::files::FILES_FEATURE {
+            trial.report.written = None;
+        }
         let told = &mut trial.end.as_mut()?.told;
         told.truncate(told.floor_char_boundary(TEXT_MAX));
         let kept = with(state, database, &trial).ok()?.has(database, &trial);

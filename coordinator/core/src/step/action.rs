@@ -128,6 +128,9 @@ pub struct SwitchRelease {
     pub directory: String,
     /// The release.
     pub version: Version,
+    /// Paths in a release directory that are the site's, and move to the one in use.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub data: Vec<String>,
     /// A release of another kind than directories, which has no link.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub release: Option<Box<Release>>,

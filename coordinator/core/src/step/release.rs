@@ -6,6 +6,9 @@ use serde::{Deserialize, Serialize};
 /// The output by which the first member to stage a release tells the others its digest.
 pub const STAGED_DIGEST: &str = "staged-release";
 
+/// Begins each line of a step's result that people are shown unasked.
+pub const NOTE: &str = "note: ";
+
 /// The change from one version to another on one member.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Release {
@@ -42,6 +45,12 @@ pub struct InPlace {
     pub install: Vec<String>,
     /// Prints the version of what is at `path`.
     pub version: Vec<String>,
+    /// Paths in it that are the site's. They are neither copied nor changed.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub data: Vec<String>,
+    /// Paths that `install` writes differently on each member; they are not compared with the trial's.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub own: Vec<String>,
 }
 
 /// See [`ReleaseKind::Deb`] and [`ReleaseKind::Rpm`].

@@ -6,6 +6,7 @@
 
 use crate::rollout::{
     Command, Rejection, State,
+    files::FILES_FEATURE,
     trust::{FEATURE, FEATURE_BASE},
 };
 use serde::Deserialize;
@@ -59,11 +60,17 @@ const NEW_NAMES_FEATURE: u32 = 8;
 /// A site's own profile is stored as text, which every agent parses. A built-in one is stored by name.
 fn profile_feature(command: &Command) -> u32 {
     let Command::SetCluster { profile, spec, .. } = command else { return FEATURE_BASE };
+    if profile.is_empty() && spec.parameters.contains_key("release.data") {
+        return FILES_FEATURE;
+    }
     if profile.is_empty() && crate::profile::is_new(&spec.profile) {
         return NEW_NAMES_FEATURE;
     }
-    let new = crate::profile::read_profile("profile", profile).is_ok_and(|profile| profile.uses_new_names);
-    if new { NEW_NAMES_FEATURE } else { FEATURE_BASE }
+    match crate::profile::read_profile("profile", profile) {
+        Ok(profile) if profile.names_data => FILES_FEATURE,
+        Ok(profile) if profile.uses_new_names => NEW_NAMES_FEATURE,
+        _ => FEATURE_BASE,
+    }
 }
 
 /// Released fields with values that only 0.3.0 can act on: no schema query, or a named instance of SQL Server.

@@ -4,13 +4,14 @@ use crate::{
     cluster::WayBack,
     identity::Right,
     ids::{DatabaseName, MemberName, RolloutId},
-    observe::{HostFacts, RollbackQuery, WrittenRows},
-    plan::{Action, Direction, StepValue, Who},
+    observe::{FileFacts, HostFacts, RollbackQuery, WrittenRows},
+    plan::{Action, Direction, Who},
     rollout::{
         Rollout, State, StepPhase, Stop,
         rollback::{Method, approval_subject},
     },
     time::LogTime,
+    tree::name::listed,
     version::Version,
 };
 use serde::{Deserialize, Serialize};
@@ -33,8 +34,14 @@ pub struct RollbackView {
     pub method: Method,
     /// The backups that are restored.
     pub backups: BTreeMap<DatabaseName, BackupView>,
-    /// Whether a database has been open since its backup, so that data may be lost.
+    /// Whether data may be lost: a database has been open since its backup, or files of the site are set aside.
     pub loses_data: bool,
+    /// Whether that is so only because of files.
+    #[serde(default)]
+    pub only_files: bool,
+    /// What becomes of each member's files. Empty if the members were not asked.
+    #[serde(default)]
+    pub files: BTreeMap<MemberName, FileFacts>,
     /// Whether the rollout goes back already.
     pub begun: bool,
     /// Whether a migration has to end first.
@@ -47,6 +54,39 @@ pub struct RollbackView {
     pub problems: Vec<String>,
     /// Whether another cluster file is in force than the one whose commands it runs.
     pub cluster_file_changed: bool,
+}
+
+impl RollbackView {
+    /// Whether writes to a database may be lost.
+    pub const fn loses_rows(&self) -> bool {
+        self.loses_data && !self.only_files
+    }
+
+    /// What becomes of files, a sentence each. Only this says of a switch or a restore that no data is lost.
+    pub fn about_files(&self) -> Vec<String> {
+        let mut lines = Vec::new();
+        for (member, files) in &self.files {
+            for (paths, what) in [
+                (&files.put_back, "Files that the migration wrote are put back"),
+                (
+                    &files.set_aside,
+                    "SET ASIDE: the old release will not see these changes; the files are kept",
+                ),
+            ] {
+                lines.extend((!paths.is_empty()).then(|| format!("{what} on {member}: {}.", listed(paths))));
+            }
+            lines.extend((files.more > 0).then(|| format!("{member} has {} further paths.", files.more)));
+            lines
+                .extend(files.unknown.iter().map(|why| format!("Not known about files on {member}: {why}.")));
+        }
+        let all_stay =
+            self.files.values().all(|files| files.set_aside.is_empty() && files.unknown.is_empty());
+        if all_stay && !self.files.is_empty() {
+            let loss = if self.loses_data { "" } else { "; no data is lost" };
+            lines.push(format!("The site's own files stay as they are{loss}."));
+        }
+        lines
+    }
 }
 
 /// One backup.
@@ -90,6 +130,9 @@ pub fn rollback_query(state: &State, rollout: &Rollout, member: &MemberName) -> 
     let outputs = if databases.is_empty() { BTreeMap::new() } else { rollout.outputs.clone() };
     (needed && !rollout.excluded.has(member)).then(|| RollbackQuery {
         releases: releases.clone().filter_map(|switch| switch.release.as_deref().cloned()).collect(),
+        switch: releases.clone().find(|switch| switch.release.is_none()).cloned(),
+        rollout: Some(rollout.id),
+        migrated: rollout.grants.values().any(|grant| grant.member == *member),
         directories: releases
             .filter(|switch| switch.release.is_none())
             .map(|switch| switch.directory.clone())
@@ -100,6 +143,29 @@ pub fn rollback_query(state: &State, rollout: &Rollout, member: &MemberName) -> 
     })
 }
 
+fn files(
+    rollout: &Rollout,
+    answers: &BTreeMap<MemberName, Result<HostFacts, String>>,
+) -> BTreeMap<MemberName, FileFacts> {
+    let members = answers.iter().filter(|(member, _)| rollout.plan.bound.members.contains_key(*member));
+    let files = members.map(|(member, answer)| {
+        let told = answer.as_ref().ok().and_then(|facts| facts.rollback.as_ref()?.files.clone());
+        (member.clone(), told.unwrap_or_else(|| FileFacts::unknown("its agent did not report on them")))
+    });
+    let mut files: BTreeMap<_, _> = files.collect();
+    for step in &rollout.plan.steps {
+        if let Action::CopyFiles(copy) = &step.action
+            && !copy.ahead
+            && let Some(keeper) = rollout.keeper(&copy.database)
+            && rollout.was_opened(&copy.database)
+            && !files.is_empty()
+        {
+            files.entry(keeper.clone()).or_default().set_aside.push(copy.to.clone());
+        }
+    }
+    files
+}
+
 /// `answers` are those to [`rollback_query`], with each member's installed version.
 pub fn rollback(
     state: &State,
@@ -108,9 +174,7 @@ pub fn rollback(
 ) -> RollbackView {
     let (plan, method) = (&rollout.plan, rollout.rollback_method());
     let ended = if let Some(Stop::Ended { at }) = rollout.stop { Some(at) } else { None };
-    let opened = |database: &DatabaseName| {
-        rollout.is_exposed(database) || rollout.outputs.contains_key(&StepValue::OpenedMark.of(database))
-    };
+    let opened = |database: &DatabaseName| rollout.was_opened(database);
     let backups = plan.steps.iter().filter(|_| method == Method::Restore).filter_map(|step| {
         let (Action::Backup(backup), StepPhase::Done { member, began, .. }) =
             (&step.action, rollout.phase(step.id)?)
@@ -160,6 +224,9 @@ pub fn rollback(
             }
         }
     }
+    let files = files(rollout, answers);
+    let loses_rows = backups.keys().any(opened);
+    let loses_files = files.values().any(|files| !files.set_aside.is_empty());
     let (subject, policy) = approval_subject(state, rollout);
     let signed = state.approvals.get(&subject).into_iter().flatten().map(|approval| &approval.actor);
     let signed = signed
@@ -171,7 +238,9 @@ pub fn rollback(
         from: plan.to.clone(),
         to: plan.from.clone(),
         method,
-        loses_data: backups.keys().any(opened),
+        loses_data: loses_rows || loses_files,
+        only_files: loses_files && !loses_rows,
+        files,
         backups,
         begun: ended.is_none() && rollout.way() != Direction::Forward,
         migrating: method == Method::Restore && rollout.is_migrating(),

@@ -86,6 +86,9 @@ fn an_incomplete_release_is_refused_with_the_file() {
         (r#"kind = "deb""#, FaultCode::MissingParameter),
         (r#"kind = "deb", packages = ["--purge"]"#, FaultCode::Unfilled),
         (r#"kind = "in-place", path = "/", install = ["get"]"#, FaultCode::Unfilled),
+        (r#"kind = "deb", packages = ["shop"], data = ["media"]"#, FaultCode::Unfilled),
+        (r#"kind = "in-place", path = "/opt/a", install = ["get"], data = ["../b"]"#, FaultCode::Unfilled),
+        (r#"kind = "directories", directory = "/opt/a", data = ["/opt/a/media"]"#, FaultCode::Unfilled),
         (r#"kind = "podman", image = "shop:1", files = ["/etc/shop"]"#, FaultCode::Unfilled),
     ] {
         assert!(read_cluster("", &site(release), &catalog("")).unwrap_err().has(code), "{release}");
@@ -224,4 +227,37 @@ fn a_disabled_member_is_not_the_one_that_serves_last() {
     group.approve_and_start(&first);
     let amended = as_planned(group.state.rollout.as_ref().unwrap(), &later);
     assert_eq!(plan(&spec, &amended, "26.5.0").unwrap().0.steps, first.steps);
+}
+
+#[test]
+fn a_plan_asks_for_the_tried_release_unless_it_was_made_without_that_trial() {
+    for release in [DEB, r#"kind = "directories", directory = "/opt/shop", source = "/srv/{version}""#] {
+        let spec = cluster(&site(release));
+        let mut seen = observed(&spec, "20.6.1", BEFORE);
+        let without = plan(&spec, &seen, "26.5.0").unwrap().0;
+        let mut trial = Trial { way: TrialWay::of(&without), ..tried(TrialVerdict::Succeeded, Millis(1)) };
+        trial.report.release = "tried".into();
+        seen.trials.add(&main(), &trial);
+        let with = plan(&spec, &seen, "26.5.0").unwrap().0;
+        for (made, tree) in [(without, ""), (with, "tried")] {
+            assert_eq!(made.stage_of(&member("job")).unwrap().tree, tree);
+            assert_eq!(seen.trials.unexpected(&made).is_some(), tree.is_empty());
+            let mut again = seen.clone();
+            again.trials = again.trials.expected_by(&made);
+            assert_eq!(plan(&spec, &again, "26.5.0").unwrap().0, made);
+        }
+    }
+}
+
+#[test]
+fn data_paths_reach_the_switch_and_wait_for_agents_that_know_them() {
+    for (data, feature) in [("", 8), (r#", data = ["./media/", "media/big"]"#, 9)] {
+        let text = site(&format!(r#"kind = "directories", directory = "/opt/shop"{data}"#));
+        let plan = Group::new(&text).plan_by(Strategy::Offline, "20.6.2");
+        let paths = &plan.link_switch_of(&member("n1")).unwrap().data;
+        assert_eq!(*paths, Vec::from_iter((feature == 9).then_some("media")));
+        assert_eq!(plan.stage_of(&member("n1")).unwrap().own, *paths);
+        let set = Command::SetCluster { spec: cluster(&text).into(), profile: String::new(), text };
+        assert_eq!(lockkeeper_core::stored::fields_feature(&set), feature);
+    }
 }

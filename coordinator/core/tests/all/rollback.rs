@@ -189,3 +189,26 @@ fn without_a_balancer_the_day_before_a_rollback_is_no_outage() {
     assert_eq!(ends(&mut group), "restored");
     assert_eq!(outage_ms(&rollout_view(group.state.history.back().unwrap()), group.clock), Some(700));
 }
+
+#[test]
+fn no_loss_is_promised_only_if_every_member_has_established_it_for_its_files() {
+    use lockkeeper_core::{
+        observe::{FileFacts, HostFacts, RollbackFacts},
+        view::rollback::rollback,
+    };
+    let (group, _) = completed(Strategy::Rolling);
+    for (files, loses, promised) in [
+        (Some(FileFacts::default()), false, true),
+        (Some(FileFacts { set_aside: vec!["/opt/upload".into()], ..FileFacts::default() }), true, false),
+        (Some(FileFacts::unknown("no record")), false, false),
+        (None, false, false),
+    ] {
+        let answers = [("n1", Some(FileFacts::default())), ("n2", files)].map(|(name, files)| {
+            let rollback = Some(RollbackFacts { files, ..RollbackFacts::default() });
+            (crate::common::member(name), Ok(HostFacts { rollback, ..HostFacts::default() }))
+        });
+        let view = rollback(&group.state, &group.state.history[0], &answers.into());
+        assert_eq!((view.loses_data, view.loses_rows()), (loses, false));
+        assert_eq!(view.about_files().concat().contains("no data is lost"), promised);
+    }
+}

@@ -34,7 +34,7 @@ fn a_field_waits_until_every_agent_knows_it() {
         (6, database(|d| d.access.poolers = ["127.0.0.9".parse().unwrap()].into())),
         (6, database(|d| d.access.application = "app".into())),
         (6, database(|d| d.access.upgrade_connections = Some(5))),
-        (FEATURE, database(|d| d.accept_differences = vec!["x".into()])),
+        (8, database(|d| d.accept_differences = vec!["x".into()])),
     ] {
         let mut group = Group::new(SAMPLE);
         group.learn(2);

@@ -18,6 +18,9 @@ fn released_profiles_keep_their_digests() {
     for (name, digest) in [
         ("alfresco", "3633ed4dd8bad6cc"),
         ("generic", "ce5ce692f7321d7d"),
+        ("linux", "0f645211130fbc68"),
+        ("keycloak", "7c5e01dc9706cc28"),
+        ("alfresco-v2", "8cf8c0fc959f2cdf"),
         ("profisee", "fc126fcbc40b9b89"),
         ("prysm-chc", "1a436ec3d2716f74"),
         ("uwm", "2cb615d562f7f775"),

@@ -45,12 +45,17 @@ pub fn switch(switch: &SwitchRelease, captured: Option<&str>) -> Vec<String> {
         return vec![format!("rm {}   # there was no link before", word(&switch.link))];
     }
     let beside = format!("{}.by-hand", switch.link);
-    vec![format!(
+    let data = switch.data.iter().map(|path| {
+        let [old, new] = [&switch.link, &switch.directory].map(|release| word(&format!("{release}/{path}")));
+        format!("test ! -e {old} || test {old} -ef {new} || ln -sT \"$(readlink -f {old})\" {new}   # if this fails, move {new} away")
+    });
+    data.chain([format!(
         "ln -sfn {} {beside} && mv -T {beside} {}",
         word(target),
         word(&switch.link),
         beside = word(&beside)
-    )]
+    )])
+    .collect()
 }
 
 /// The program does it without an agent or a quorum.

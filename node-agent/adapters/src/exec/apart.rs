@@ -42,6 +42,12 @@ pub struct Apart {
     pub own_ports: Vec<u16>,
     /// The command may end well and leave the application running.
     pub daemon: bool,
+    /// The command has the host's network; only its files and processes are its own.
+    #[serde(default)]
+    pub online: bool,
+    /// The release directory that gets links to the site's data inside.
+    #[serde(default)]
+    pub shares_data: Option<SwitchRelease>,
 }
 
 /// Beside [`PLACE`], a line for each connection or name that the sandbox refused.
@@ -54,7 +60,7 @@ pub const HIDDEN: &str = "hidden";
 pub const LOWER: &str = "lower";
 
 /// Exists only in a sandbox.
-pub(super) const MARK: &str = "/.lockkeeper-trial";
+pub(crate) const MARK: &str = "/.lockkeeper-trial";
 
 /// Whether this process runs in one.
 pub fn is_inside() -> bool {
@@ -93,7 +99,7 @@ impl Apart {
         let mut unshare = Command::new("unshare");
         lead_group(&mut unshare);
         let mut child = unshare
-            .args(UNSHARE)
+            .args(UNSHARE.iter().filter(|option| !(self.online && **option == "--net")))
             .arg(program)
             .args(["step-runner", "--apart"])
             .arg(dir)

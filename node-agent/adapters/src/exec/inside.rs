@@ -10,6 +10,7 @@ use super::{
     apart::{Apart, HIDDEN, LOWER, MARK, PLACE},
     spool::read_json,
 };
+use crate::release::directories::{data, link};
 use std::{
     collections::{BTreeMap, BTreeSet},
     fs,
@@ -52,19 +53,20 @@ pub(super) fn enter(dir: &Path) -> io::Result<Apart> {
     let apart: Apart = read_json(&dir.join(PLACE))
         .map_err(io::Error::other)?
         .ok_or_else(|| io::Error::other("the sandbox configuration is missing"))?;
-    // Every address leads to this network.
-    run("ip", &["link", "set", "lo", "up"])?;
-    run("ip", &["route", "add", "local", "0.0.0.0/0", "dev", "lo"])?;
-    let _without_ipv6_nobody_uses_it = run("ip", &["-6", "route", "add", "local", "::/0", "dev", "lo"]);
+    if !apart.online {
+        own_network()?;
+    }
     let root = dir.join("root");
     let mounts = mounts(&fs::read("/proc/self/mountinfo")?);
     let layers =
         Layers { dir, root: &root, kept: apart.layers.clone().unwrap_or_else(|| dir.join("layers")) };
-    // A unit may have the right to listen there.
-    let _older_kernel = fs::write("/proc/sys/net/ipv4/ip_unprivileged_port_start", "0");
     fs::create_dir_all(&root)?;
     layers.above(Path::new("/"))?;
-    for mount in mounts.iter().filter(|mount| !is_apart(&mount.at, dir)) {
+    // A layer can be mounted only once, and these get theirs as copies.
+    let shown_again: Vec<PathBuf> =
+        apart.copies.iter().filter(|(from, to)| from == to).map(|(_, to)| resolved(to)).collect();
+    let comes_later = |at: &Path| shown_again.iter().any(|top| at.starts_with(top));
+    for mount in mounts.iter().filter(|mount| !is_apart(&mount.at, dir) && !comes_later(&mount.at)) {
         layers.mount(mount)?;
     }
     layers.kernels()?;
@@ -77,18 +79,33 @@ pub(super) fn enter(dir: &Path) -> io::Result<Apart> {
             io::Error::other(format!("showing {} at {}: {error}", from.display(), to.display()))
         })?;
     }
-    names(&layers, &apart)?;
+    if !apart.online {
+        names(&layers, &apart)?;
+    }
     // Whatever serves users on this host comes first: for the processor, and for the memory that is there.
     rustix::process::nice(super::priority::NICE)?;
     fs::write("/proc/self/oom_score_adj", FIRST_TO_GO)?;
     chroot(&root)?;
     std::env::set_current_dir("/")?;
     fs::write(MARK, "")?;
+    if let Some(switch) = &apart.shares_data {
+        data::share(switch, Path::new(&switch.directory))?;
+    }
     for switch in &apart.switches {
-        crate::files::switch::switch(Path::new(&switch.link), &switch.directory)
+        link::switch(Path::new(&switch.link), &switch.directory)
             .map_err(|failure| io::Error::other(failure.text))?;
     }
     Ok(apart)
+}
+
+fn own_network() -> io::Result<()> {
+    // Every address leads to this network.
+    run("ip", &["link", "set", "lo", "up"])?;
+    run("ip", &["route", "add", "local", "0.0.0.0/0", "dev", "lo"])?;
+    let _without_ipv6_nobody_uses_it = run("ip", &["-6", "route", "add", "local", "::/0", "dev", "lo"]);
+    // A unit may have the right to listen there.
+    let _older_kernel = fs::write("/proc/sys/net/ipv4/ip_unprivileged_port_start", "0");
+    Ok(())
 }
 
 /// Whether a mount is made anew, or is of this very place.
@@ -254,6 +271,9 @@ fn run(program: &str, words: &[&str]) -> io::Result<()> {
 pub(super) async fn serve(dir: &Path, apart: &Apart) -> io::Result<JoinSet<()>> {
     let relay = Apart::socket(dir);
     let mut doors = JoinSet::new();
+    if apart.online {
+        return Ok(doors);
+    }
     refusals::watch(dir, apart)?;
     let ports: BTreeSet<u16> =
         apart.servers.iter().filter(|(host, _)| !host.starts_with('/')).map(|(_, port)| *port).collect();

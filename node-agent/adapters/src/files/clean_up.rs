@@ -2,8 +2,8 @@
 //!
 //! It is renamed first, so that half of it is never taken for the whole; what an earlier life left half removed is removed.
 
-use super::{failed, mark, stage::sync};
-use crate::probe::unused;
+use super::{failed, mark, write::sync};
+use crate::{probe::unused, release::directories::retire};
 use lockkeeper_agent::host::Failure;
 use lockkeeper_core::{
     ids::ClusterId,
@@ -58,6 +58,12 @@ pub fn look(cluster: &ClusterId, step: &CleanUp) -> Result<Found, Failure> {
         Some(link) => Some(format!("{link} points into it")),
         None => unused::user(directory).map_err(failed("checking which processes use", directory))?,
     };
+    let user = match (user, &step.holds) {
+        (None, Leftover::Release { .. }) => {
+            retire::still_needed(directory).map_err(failed("reading", directory))?
+        }
+        (user, _) => user,
+    };
     Ok(user.map_or(Found::Whole, Found::Other))
 }
 
@@ -81,12 +87,18 @@ pub fn remove(cluster: &ClusterId, step: &CleanUp) -> Result<(), Failure> {
     match look(cluster, step)? {
         Found::Gone | Found::Other(_) => return Ok(()),
         Found::Half => {}
+        Found::Whole
+            if matches!(step.holds, Leftover::Release { .. })
+                && retire::keep_site_files(directory)
+                    .map_err(failed("keeping the site's files of", directory))? => {}
         Found::Whole => {
             mark::gone(fs::remove_dir_all(&going), "removing the leftover", &going)?;
             platform::rename(directory, &going).map_err(failed("renaming", directory))?;
             sync(parent)?;
         }
     }
+    let record = retire::record_file(directory);
+    mark::gone(fs::remove_file(&record), "removing", &record)?;
     mark::remove(directory)?;
     mark::gone(fs::remove_dir_all(&going), "removing", &going)?;
     sync(parent)

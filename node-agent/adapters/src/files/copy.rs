@@ -8,8 +8,8 @@ use super::{
     failed, mark,
     mirror::{Mirror, Original},
     seal,
-    stage::{place, sync},
     tree::tree_hash,
+    write::{place, sync},
 };
 use crate::code::HostCode;
 use lockkeeper_agent::host::Failure;

@@ -16,7 +16,7 @@ fn note(directory: &Path) -> PathBuf {
 }
 
 /// A name beside a directory that nobody takes for a release.
-pub(super) fn hidden(directory: &Path, word: &str) -> PathBuf {
+pub(crate) fn hidden(directory: &Path, word: &str) -> PathBuf {
     let name = directory.file_name().unwrap_or_default().to_string_lossy().into_owned();
     directory.with_file_name(format!(".{name}.{word}"))
 }
@@ -30,7 +30,7 @@ fn identity(directory: &Path) -> Option<String> {
 }
 
 /// Notes what `directory` will be, once `made` is renamed to it.
-pub(super) fn write(directory: &Path, made: &Path, what: &str) -> Result<(), Failure> {
+pub(crate) fn write(directory: &Path, made: &Path, what: &str) -> Result<(), Failure> {
     let text = format!("{what}\n{}\n", identity(made).unwrap_or_default());
     fs::write(note(directory), text).map_err(failed("writing", &note(directory)))
 }

@@ -7,8 +7,8 @@
 use super::{
     failed, mark,
     seal::{self, CopiedFile, Cursor, Seal, Writer},
-    stage::{copy_entry, give_away_directories, lead_to, make_private},
     tree::{Content, inside, metadata, walk},
+    write::{copy_entry, give_away_directories, lead_to, make_private},
 };
 use crate::code::HostCode;
 use lockkeeper_agent::host::Failure;

@@ -6,8 +6,8 @@
 
 use super::{
     failed,
-    stage::sync,
     tree::{Content, TreeHasher, entries, inside, metadata},
+    write::sync,
 };
 use crate::{clock, code::HostCode};
 use lockkeeper_agent::host::Failure;

@@ -47,7 +47,7 @@ pub fn release_hash(root: &Path, own: &[String]) -> Result<String, Failure> {
 }
 
 /// Whether a release has this hash, also if it was made when Python's byte code counted.
-pub(super) fn is_release(root: &Path, own: &[String], hash: &str, expected: &str) -> Result<bool, Failure> {
+pub(crate) fn is_release(root: &Path, own: &[String], hash: &str, expected: &str) -> Result<bool, Failure> {
     let with_byte_code =
         || hashed(root, limited(root, walk(root).filter_entry(|entry| !is_written(entry))), own);
     Ok(hash == expected || with_byte_code()? == expected)
@@ -101,7 +101,7 @@ pub(super) fn entries(root: &Path) -> impl Iterator<Item = Result<DirEntry, Fail
 }
 
 /// The same of a release, at most [`ENTRIES_MAX`], without what its server writes.
-pub(super) fn release_entries(root: &Path) -> impl Iterator<Item = Result<DirEntry, Failure>> {
+pub(crate) fn release_entries(root: &Path) -> impl Iterator<Item = Result<DirEntry, Failure>> {
     let byte_code = |entry: &DirEntry| entry.file_type().is_dir() && entry.file_name() == BYTE_CODE;
     limited(root, walk(root).filter_entry(move |entry| !is_written(entry) && !byte_code(entry)))
 }
@@ -122,7 +122,7 @@ fn limited(
 /// Whether a servlet container made this directory: its own ones stand beside `webapps`, and what it unpacked has its mark and
 /// stands beside its archive, which is compared. Without the mark a person or an installer unpacked it, and may have patched it.
 /// The names alone say nothing: a library may have a `work` too.
-fn is_written(entry: &DirEntry) -> bool {
+pub(crate) fn is_written(entry: &DirEntry) -> bool {
     let path = entry.path();
     let own = matches!(entry.file_name().to_str(), Some("logs" | "temp" | "work"));
     let mut archive = path.as_os_str().to_owned();
@@ -132,12 +132,12 @@ fn is_written(entry: &DirEntry) -> bool {
 }
 
 /// An entry's path below `root`.
-pub(super) fn inside<'e>(root: &Path, entry: &'e DirEntry) -> &'e Path {
+pub(crate) fn inside<'e>(root: &Path, entry: &'e DirEntry) -> &'e Path {
     entry.path().strip_prefix(root).unwrap_or(entry.path())
 }
 
 /// Of the entry itself, not of what a link leads to.
-pub(super) fn metadata(entry: &DirEntry) -> Result<Metadata, Failure> {
+pub(crate) fn metadata(entry: &DirEntry) -> Result<Metadata, Failure> {
     entry.metadata().map_err(|e| failed("inspecting", entry.path())(e.into()))
 }
 

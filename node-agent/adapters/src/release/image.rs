@@ -4,6 +4,7 @@
 use super::{DIGEST, Kind, about, digest, fail, stored, write_like};
 use crate::exec::blocking::{ask, run};
 use lockkeeper_core::{
+    observe::FileFacts,
     step::release::{Image, Release},
     version::Version,
 };
@@ -84,6 +85,15 @@ impl Kind for Tagged<'_> {
 
     fn is_reusable(&self) -> bool {
         self.kept().and_then(|()| self.keep_old()).is_ok()
+    }
+
+    fn is_unchanged(&self) -> bool {
+        self.kept().is_ok()
+    }
+
+    /// Only the tag changes, and volumes stay.
+    fn preview(&self) -> io::Result<FileFacts> {
+        Ok(FileFacts::default())
     }
 
     fn switch(&self) -> io::Result<()> {

@@ -1,26 +1,38 @@
-//! Releases in place, in packages and in images, behind one interface. All of it blocks.
+//! Every kind of release, and the site's files in and around it. All but [`version`] blocks.
 //!
-//! What changes a host runs as a [`Task`] in a process of its own: it has its own mounts, outlives the agent, and works the same
+//! The agent itself works on [`directories`]. Releases in place, in packages and in images share one interface, and what
+//! changes a host runs as a [`Task`] in a process of its own: it has its own mounts, outlives the agent, and works the same
 //! in a trial's sandbox. A rollback is a switch to the version that staging has kept.
 
 mod deb;
+pub mod directories;
 mod image;
 mod in_place;
+mod migration_files;
 mod packages;
+mod record;
 mod rpm;
 mod skipped;
+mod store;
 mod task;
+mod tree;
+pub mod version;
 
-pub(crate) use in_place::saved_tree;
+pub(crate) use in_place::{Installation, is_same_build};
+pub use migration_files::MigrationFiles;
+pub(crate) use store::lock;
 pub use task::{Migration, Task};
 
 use crate::HostCode;
 use lockkeeper_agent::host::Failure;
 use lockkeeper_core::{
-    step::release::{Release, ReleaseKind},
+    observe::FileFacts,
+    step::{
+        action::StageRelease,
+        release::{Release, ReleaseKind},
+    },
     version::Version,
 };
-use lockkeeper_platform::fs::{DirBuilderExt, MetadataExt};
 use std::{
     fs, io,
     path::{Path, PathBuf},
@@ -28,8 +40,9 @@ use std::{
 
 /// In a version's directory: what identifies it. Written last, so staging has finished if it is there.
 const DIGEST: &str = "digest";
-/// In the store: the version before the last switch, which a rollback may still need.
-const PREVIOUS: &str = "previous";
+
+/// Tells a task's lines for people from the output of the commands that it runs.
+pub(crate) const TASK_NOTE: &str = "lockkeeper: note: ";
 
 /// One kind of release.
 trait Kind {
@@ -45,11 +58,23 @@ trait Kind {
     fn is_reusable(&self) -> bool;
     /// Installs the version, from any state that an interrupted switch may leave.
     fn switch(&self) -> io::Result<()>;
+    /// Whether what was staged, and what it was made from, are still the same. Changes nothing.
+    fn is_unchanged(&self) -> bool;
+    /// What the switch would do to the site's files. Changes nothing.
+    fn preview(&self) -> io::Result<FileFacts>;
+    /// Brings an interrupted switch to a state from which the next can begin. Returns whether there was one.
+    fn recover(&self) -> io::Result<bool> {
+        Ok(false)
+    }
+    /// Removes a version's directory from the store.
+    fn discard(&self, directory: &Path) -> io::Result<()> {
+        remove(directory)
+    }
 }
 
 fn kind(release: &Release) -> Box<dyn Kind + '_> {
     match &release.kind {
-        ReleaseKind::InPlace(spec) => Box::new(in_place::Tree { release, spec }),
+        ReleaseKind::InPlace(spec) => Box::new(Installation { release, spec }),
         ReleaseKind::Deb(spec) => Box::new(packages::Packaged { release, spec, manager: &deb::Dpkg }),
         ReleaseKind::Rpm(spec) => Box::new(packages::Packaged { release, spec, manager: &rpm::Rpm }),
         ReleaseKind::Image(spec) => Box::new(image::Tagged { release, spec }),
@@ -77,6 +102,29 @@ pub fn digest(release: &Release) -> Option<String> {
     fs::read_to_string(stored(release, &release.version).join(DIGEST)).ok()
 }
 
+/// Whether staging would now give the release that had this digest in a trial.
+pub fn is_as_tried(step: &StageRelease, tried: &str) -> bool {
+    match &step.release {
+        Some(release) => {
+            digest(release).is_some_and(|digest| digest == tried) && kind(release).is_unchanged()
+        }
+        None => crate::files::tree::release_hash(directories::stage::content(step), &step.own)
+            .is_ok_and(|hash| hash == tried),
+    }
+}
+
+/// What a switch to the release would do to the site's files.
+pub fn files(release: &Release) -> io::Result<FileFacts> {
+    if is_installed(release) { Ok(FileFacts::default()) } else { kind(release).preview() }
+}
+
+/// Tells people something from within a task.
+fn note(text: &str) {
+    use io::Write as _;
+    // The install command may not have ended its line.
+    let _nobody_reads = writeln!(io::stdout(), "\n{TASK_NOTE}{text}");
+}
+
 fn is_installed(release: &Release) -> bool {
     kind(release).installed().is_ok_and(|version| version == release.version.as_str())
 }
@@ -85,50 +133,40 @@ fn stored(release: &Release, version: &Version) -> PathBuf {
     Path::new(&release.store).join(version.as_str())
 }
 
-fn lock(release: &Release) -> io::Result<fs::File> {
-    // It may lie in a directory of the application's user, and what is in it gets deleted.
-    if fs::symlink_metadata(&release.store)
-        .is_ok_and(|found| !found.is_dir() || found.uid() != lockkeeper_platform::process::user())
-    {
-        return fail(format!("{} is a link, or belongs to another user; move it away", release.store));
-    }
-    for version in [&release.version, &release.replaces] {
-        fs::DirBuilder::new().recursive(true).mode(0o700).create(stored(release, version))?;
-    }
-    let lock = fs::File::open(&release.store)?;
-    lock.lock()?;
-    Ok(lock)
-}
-
 /// A version can be published twice, so what was staged before is used only if it is the `expected` one.
 fn stage(release: &Release, expected: &str) -> io::Result<()> {
     let (_lock, kind) = (lock(release)?, kind(release));
-    if digest(release).is_some_and(|digest| digest == expected) && kind.is_reusable() {
+    kind.recover()?;
+    // The directory of an installed version holds what its rollback needs.
+    if digest(release)
+        .is_some_and(|digest| (digest == expected && kind.is_reusable()) || is_installed(release))
+    {
         return Ok(());
     }
     kind.check()?;
-    let previous = fs::read_to_string(Path::new(&release.store).join(PREVIOUS)).unwrap_or_default();
-    for entry in fs::read_dir(&release.store)? {
-        let path = entry?.path();
-        let is = |version: &str| path.file_name().is_some_and(|name| name == version);
-        if path.is_dir() && !is(release.replaces.as_str()) && (!is(&previous) || is(release.version.as_str()))
-        {
-            remove(&path)?;
-        }
+    let build = || {
+        store::prune(release, kind.as_ref())?;
+        let directory = stored(release, &release.version);
+        fs::create_dir_all(&directory)?;
+        let digest = kind.stage().inspect_err(|_| drop(remove(&directory)))?;
+        fs::write(directory.join(DIGEST), &digest).map(|()| digest)
+    };
+    let digest = build()?;
+    if let ReleaseKind::InPlace(spec) = &release.kind {
+        Installation { release, spec }.compare(&digest, expected, build)?;
     }
-    let directory = stored(release, &release.version);
-    fs::create_dir_all(&directory)?;
-    let digest = kind.stage().inspect_err(|_| drop(remove(&directory)))?;
-    fs::write(directory.join(DIGEST), digest)?;
     crate::exec::blocking::run(&["sync", "--file-system", &release.store])
 }
 
 fn switch(release: &Release) -> io::Result<()> {
     if !is_installed(release) {
         let (_lock, kind) = (lock(release)?, kind(release));
-        kind.kept()?;
-        fs::write(Path::new(&release.store).join(PREVIOUS), release.replaces.as_str())?;
-        kind.switch()?;
+        let was_interrupted = kind.recover()?;
+        if !(was_interrupted && is_installed(release)) {
+            kind.kept()?;
+            kind.switch()?;
+        }
+        fs::write(Path::new(&release.store).join(store::PREVIOUS), release.replaces.as_str())?;
         expect_version(release)?;
     }
     if Path::new("/run/systemd/system").is_dir() && !crate::exec::apart::is_inside() {

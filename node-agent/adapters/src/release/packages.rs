@@ -178,6 +178,16 @@ impl Kind for Packaged<'_> {
             && self.manager.simulate(&self.spec.names, &self.files(&self.release.version)).is_ok()
     }
 
+    fn is_unchanged(&self) -> bool {
+        self.is_reusable()
+    }
+
+    fn preview(&self) -> io::Result<lockkeeper_core::observe::FileFacts> {
+        Ok(lockkeeper_core::observe::FileFacts::unknown(
+            "the package manager decides about configuration files",
+        ))
+    }
+
     fn switch(&self) -> io::Result<()> {
         let (names, files) = (&self.spec.names, self.files(&self.release.version));
         fs::write(self.unfinished(), "")?;

@@ -1,12 +1,13 @@
 //! What `step-runner --release` is told to do.
 
-use super::{about, fail, write_like};
+use super::{MigrationFiles, about, fail, write_like};
 use crate::exec::{
     Job,
     blocking::{replace_process, run},
 };
 use lockkeeper_core::{
     login::Substitute,
+    plan::trial::WrittenFiles,
     step::{action::OnAgentLoss, release::Release},
     time::Millis,
 };
@@ -25,7 +26,7 @@ pub enum Task {
     /// Switch to a release.
     Switch(Box<Release>),
     /// Become the migration command.
-    Migrate(Migration),
+    Migrate(Box<Migration>),
 }
 
 /// See [`Task::Migrate`].
@@ -33,6 +34,9 @@ pub enum Task {
 pub struct Migration {
     /// Switched to first.
     pub installs: Option<Box<Release>>,
+    /// Saved next.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub saves: Option<(MigrationFiles, WrittenFiles)>,
     /// The command sees these files with the login of [`Migration::LOGIN`]. Everybody else sees them as they are.
     pub files: Vec<String>,
     /// The database whose login is replaced.
@@ -83,6 +87,11 @@ impl Migration {
                     release.version
                 ));
             }
+        }
+        if let Some((files, written)) = &self.saves {
+            files.save(written, self.installs.as_deref()).or_else(|error| {
+                fail(format!("the migration was not started, because the files that it writes could not be saved: {error}"))
+            })?;
         }
         let [user, password, server] =
             Self::LOGIN.map(|name| std::env::var_os(name).unwrap_or_default().to_string_lossy().into_owned());

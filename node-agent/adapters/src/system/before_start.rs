@@ -2,7 +2,7 @@
 //! unlike a host it keeps nothing in order: an agent may work on the same files meanwhile.
 
 use super::{Settings, engines::Engines};
-use crate::files::version::version;
+use crate::release::version::version;
 use futures::future::join_all;
 use lockkeeper_agent::host::{FactsQuery, Failure};
 use lockkeeper_core::ids::DatabaseName;

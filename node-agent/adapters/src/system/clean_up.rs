@@ -7,6 +7,7 @@ use crate::{
 };
 use lockkeeper_agent::host::{Done, Failure, Postcheck, Precheck, Work};
 use lockkeeper_core::plan::action::{CleanUp, Leftover};
+use lockkeeper_core::step::release::NOTE;
 use lockkeeper_database::backup::set::BackupSet;
 use std::path::Path;
 
@@ -41,9 +42,12 @@ impl SystemHost {
         {
             self.engines.of(&work.targets, database)?.forget_set(work, &set).await?;
         }
+        let kept = crate::release::directories::retire::kept_in(Path::new(&step.directory));
         let (cluster, step) = (work.cluster.clone(), step.clone());
         blocking(move || clean_up::remove(&cluster, &step)).await?;
-        Ok(String::new())
+        let note =
+            || format!("{NOTE}files that did not come with the release are kept in {}", kept.display());
+        Ok(if kept.exists() { note() } else { String::new() })
     }
 
     pub(super) async fn prove_removed(&self, work: &Work, step: &CleanUp) -> Result<Postcheck, Failure> {

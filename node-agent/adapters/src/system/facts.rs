@@ -7,13 +7,12 @@ use super::{
     looking::{Looking, Overdue, to_its_end},
     precondition,
     setting::printed,
+    site_files::look_at_staging,
 };
 use crate::{
-    files::{
-        tree::{release_files, release_hash},
-        version::version,
-    },
+    files::tree::{release_files, release_hash},
     isolation::{CHECKED, Isolation, check},
+    release::version::version,
     template::Values,
 };
 use futures::{
@@ -30,7 +29,7 @@ use lockkeeper_agent::{
 use lockkeeper_core::{
     cluster::{BalancerSpec, DatabaseSpec},
     ids::{BalancerName, DatabaseName, SettingName},
-    observe::{APPLICATION, ForeignLocks, Late},
+    observe::{APPLICATION, ForeignLocks, Late, StagingQuery},
     plan::action::CommandSpec,
     time::Millis,
 };
@@ -64,6 +63,8 @@ pub(super) struct SlowWork {
     acts: Overdue<(DatabaseName, DatabaseSpec, bool), Acts>,
     /// By directory and the paths in it that do not count.
     releases: Overdue<(PathBuf, Vec<String>), Result<String, Failure>>,
+    /// By release, and whether a check asks.
+    staging: Overdue<(Box<StagingQuery>, bool), (bool, Option<Proof>)>,
 }
 
 impl Default for SlowWork {
@@ -73,6 +74,7 @@ impl Default for SlowWork {
             acts: Overdue::new(|acts| acts.iter().all(|(_, seen)| seen.is_ok())),
             // Whoever is told that releases differ changes one.
             releases: Overdue::new(|_| false),
+            staging: Overdue::new(|_| false),
         }
     }
 }
@@ -133,6 +135,7 @@ impl SystemHost {
             isolation,
             machine,
             application,
+            staging,
             (),
         ) = tokio::join!(
             looking.at("", "what its steps need", required(query)),
@@ -144,6 +147,7 @@ impl SystemHost {
             looking.at("", "its firewall", isolation),
             looking.at("", "its machine", machine),
             looking.at("", "its application", application),
+            self.staging(query, &looking),
             release(query, &looking, &self.slow, (&mut facts.release, &mut facts.files)),
         );
         facts.version = installed.flatten().map(|seen| seen.map_err(|f| f.to_string()));
@@ -160,8 +164,25 @@ impl SystemHost {
         facts.proofs.extend(proven);
         facts.proofs.extend(application.flatten());
         facts.proofs.extend(required.into_iter().flatten());
+        facts.changed_since_trial = staging.0;
+        facts.proofs.extend(staging.1);
         facts.late = looking.late();
         facts
+    }
+
+    /// See [`look_at_staging`].
+    async fn staging(&self, query: &FactsQuery, looking: &Looking) -> (bool, Option<Proof>) {
+        let Some(staging) = query.staging.clone() else { return Default::default() };
+        let member = query.prove.is_some().then(|| self.settings.member.to_string());
+        let question = (staging.clone(), member.is_some());
+        let look = async {
+            blocking(move || Ok(look_at_staging(&staging, member.as_deref()))).await.unwrap_or_default()
+        };
+        looking
+            .at_slow(("", "the site's files"), &self.slow.staging, question, look)
+            .await
+            .flatten()
+            .unwrap_or_default()
     }
 
     async fn machine(&self, query: &FactsQuery) -> lockkeeper_core::observe::MachineFacts {

@@ -1,35 +1,53 @@
 //! StageRelease and SwitchRelease as steps, for the kinds of [`crate::release`].
 
-use super::{SystemHost, blocking};
+use super::{
+    SystemHost, blocking,
+    site_files::{as_notes, warning},
+};
 use crate::{
     HostCode,
-    exec::RunResult,
-    release::{self, Task},
+    exec::{End, RunResult, unit::Known},
+    release::{self, TASK_NOTE, Task},
 };
 use lockkeeper_agent::host::{Failure, Postcheck, Precheck, Unit, Work};
+use lockkeeper_core::rollout::files::TRIED_LATER;
 use lockkeeper_core::step::{
     Action,
+    action::StageRelease,
     release::{Release, STAGED_DIGEST},
 };
 
 /// The digest that the trial had, else that of the member which staged first; and whose it is.
 fn expected<'a>(work: &'a Work, tried: &'a str) -> Option<(&'a str, &'static str)> {
-    match tried {
+    match work.inputs.get(TRIED_LATER).filter(|_| tried.is_empty()).map_or(tried, String::as_str) {
         "" => work.inputs.get(STAGED_DIGEST).map(|digest| (digest.as_str(), "on the first member")),
         tried => Some((tried, "in the trial")),
     }
 }
 
-pub(super) fn staging(work: &Work, release: &Release, tried: &str) -> Task {
-    Task::Stage(Box::new(release.clone()), expected(work, tried).unwrap_or_default().0.to_owned())
+/// The task of a step; none if it needs none.
+pub(super) fn task(work: &Work) -> Option<Task> {
+    match &work.action {
+        Action::StageRelease(step) => Some(Task::Stage(
+            step.release.clone()?,
+            expected(work, &step.tree).unwrap_or_default().0.to_owned(),
+        )),
+        Action::SwitchRelease(step) => step.release.clone().map(Task::Switch),
+        _ => None,
+    }
 }
 
-pub(super) fn ended(work: &Work, result: &RunResult) -> Result<String, Failure> {
+/// What a task has printed for people.
+pub(super) fn notes(result: &RunResult) -> String {
+    as_notes(result.stdout.lines().filter_map(|line| Some(line.strip_prefix(TASK_NOTE)?.to_owned())))
+}
+
+fn ended(work: &Work, result: &RunResult) -> Result<String, Failure> {
     let (what, code) = match work.action {
         Action::StageRelease(_) => ("staging", HostCode::NotStaged),
         _ => ("the installation", HostCode::NotInstalled),
     };
-    result.judge(what, &[]).map(|()| String::new()).map_err(|failure| code.failure(failure.text))
+    result.judge(what, &[]).map(|()| notes(result)).map_err(|failure| code.failure(failure.text))
 }
 
 impl SystemHost {
@@ -45,14 +63,37 @@ impl SystemHost {
         started: &(dyn Fn(Unit) + Send + Sync),
     ) -> Result<(), Failure> {
         let (attempt, job) = (self.attempt(work), task.job(&self.settings.program));
-        attempt.noting(async { ended(work, &self.units.run(&attempt.name, job, started).await?) }).await
+        let effect = async {
+            // They were saved with the new release installed.
+            let notes = self.settle_migration_files(work).await?;
+            Ok((notes + &ended(work, &self.units.run(&attempt.name, job, started).await?)?)
+                .trim_end()
+                .to_owned())
+        };
+        attempt.noting(effect).await
     }
 
-    pub(super) fn prove_fetched(
+    /// Waits for the task of an agent that has restarted. If it died too, as in a power failure, it runs again.
+    pub(super) async fn resume(&self, work: &Work, task: Task) -> Result<(), Failure> {
+        let name = self.attempt(work).name;
+        if let Known::Begun(unit) = self.units.known(&name)? {
+            let was_cut_off = match self.units.wait(&unit).await {
+                Ok(result) => matches!(result.end, End::Signalled(_) | End::Killed),
+                Err(failure) => failure.code == HostCode::UnitDied.as_str(),
+            };
+            if was_cut_off {
+                self.units.forget(&name)?;
+            }
+        }
+        // The unit keeps its name, by which its processes are found.
+        self.install(work, task, &|_| ()).await
+    }
+
+    pub(super) async fn prove_fetched(
         &self,
         work: &Work,
+        step: &StageRelease,
         release: &Release,
-        tried: &str,
     ) -> Result<Postcheck, Failure> {
         let version = &release.version;
         let Some(digest) = release::digest(release) else {
@@ -60,14 +101,20 @@ impl SystemHost {
                 HostCode::NotStaged.failure(format!("{version} is not in {}", release.store)),
             ));
         };
-        let mut done = self.attempt(work).done(format!("release {version} is staged: {digest}"))?;
+        let differs = |other: &str| {
+            if release.kind.is_compared() { other != digest } else { !release::is_same_build(other, &digest) }
+        };
+        if let Some((other, whose)) = expected(work, &step.tree).filter(|(other, _)| differs(other)) {
+            let text = format!(
+                "release {version} has digest {digest} here, and {other} {whose}; if this one is right, abort and run a new trial"
+            );
+            return Ok(Postcheck::Refuted(HostCode::ReleaseDiffers.failure(text)));
+        }
+        let step = step.clone();
+        let notes =
+            as_notes(blocking(move || Ok(warning(&step, None).map(|warning| warning.to_string()))).await?);
+        let mut done = self.attempt(work).done(format!("{notes}release {version} is staged: {digest}"))?;
         if release.kind.is_compared() {
-            if let Some((other, whose)) = expected(work, tried).filter(|(other, _)| *other != digest) {
-                let text = format!(
-                    "release {version} has digest {digest} here, and {other} {whose}; if this one is right, abort and run a new trial"
-                );
-                return Ok(Postcheck::Refuted(HostCode::ReleaseDiffers.failure(text)));
-            }
             done.outputs.insert(STAGED_DIGEST.to_owned(), digest);
         }
         Ok(Postcheck::Proven(done))

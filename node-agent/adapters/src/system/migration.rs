@@ -8,13 +8,13 @@ use super::{
 use crate::{
     HostCode,
     exec::Job,
-    release::{Migration, Task},
+    release::{Migration, MigrationFiles, Task},
 };
 use lockkeeper_agent::host::Failure;
 use lockkeeper_core::{
     container::ContainerRun,
     login::Substitute,
-    plan::Targets,
+    plan::{Targets, trial::WrittenFiles},
     step::{
         action::{CredentialDelivery, UpgradeDatabase},
         release::ReleaseKind,
@@ -31,6 +31,8 @@ pub(super) struct Place<'a> {
     pub targets: &'a Targets,
     /// See [`Migration::scratch`].
     pub scratch: PathBuf,
+    /// See [`Migration::saves`].
+    pub saves: Option<(MigrationFiles, WrittenFiles)>,
     /// In a trial, what stands in for the container.
     pub image: Option<&'a UnpackedImage>,
 }
@@ -125,8 +127,15 @@ impl Place<'_> {
         }
         job.env.extend(Migration::LOGIN.map(str::to_owned).into_iter().zip(given));
         let scratch = self.scratch.display().to_string();
-        let task =
-            Task::Migrate(Migration { installs, files, database, scratch, argv: job.argv, dir: job.dir });
+        let task = Task::Migrate(Box::new(Migration {
+            installs,
+            saves: self.saves.clone(),
+            files,
+            database,
+            scratch,
+            argv: job.argv,
+            dir: job.dir,
+        }));
         Ok(Job { argv: task.argv(self.program), dir: String::new(), ..job })
     }
 }

@@ -34,6 +34,7 @@ mod run;
 mod service;
 mod serving;
 mod setting;
+mod site_files;
 mod stay;
 mod timed;
 mod trial;
@@ -180,7 +181,10 @@ impl Host for SystemHost {
                 looked(self.look_installed(work))
             }
             Action::Run(_) if work.action.reboots() => looked(self.look_rebooted(work).await),
-            Action::StageRelease(step) => looked(release::look_staged(step).await),
+            Action::StageRelease(step) => looked(release::look_staged(work, step).await),
+            Action::SwitchRelease(_) if self.has_files_to_put_back(work) => {
+                Precheck::Ready { captured: String::new() }
+            }
             Action::SwitchRelease(step) => looked(release::look_switched(work, step)),
             Action::Drain(server) => balancer::looked(balancer::look_drained(work, server).await),
             Action::Admit(server) => balancer::looked(balancer::look_admitted(work, server).await),
@@ -229,15 +233,10 @@ impl Host for SystemHost {
         self.mark_effect(work).await?;
         let attempt = self.attempt(work);
         match &work.action {
-            Action::StageRelease(StageRelease { release: Some(release), tree, .. }) => {
-                self.install(work, install::staging(work, release, tree), started).await
-            }
-            Action::SwitchRelease(SwitchRelease { release: Some(release), .. }) => {
-                self.install(work, crate::release::Task::Switch(release.clone()), started).await
-            }
+            _ if let Some(task) = install::task(work) => self.install(work, task, started).await,
             Action::Run(step) if work.action.reboots() => self.reboot(work, &step.command).await,
-            Action::StageRelease(step) => attempt.noting(release::stage(step)).await,
-            Action::SwitchRelease(step) => attempt.noting(release::switch(work, step)).await,
+            Action::StageRelease(step) => attempt.noting(release::stage(work, step)).await,
+            Action::SwitchRelease(step) => attempt.noting(self.switch_link(work, step)).await,
             Action::Drain(server) => attempt.noting(balancer::drain(work, server)).await,
             Action::Admit(server) => attempt.noting(balancer::admit(work, server)).await,
             Action::MaintenanceOn(server) if let Some(spec) = hold::spec(work, server) => {
@@ -254,7 +253,10 @@ impl Host for SystemHost {
             }
             Action::KeepSetting(_) => Ok(()),
             Action::StopService(action) => attempt.noting(self.stop_service(work, action, started)).await,
-            Action::StartService(action) => attempt.noting(self.start_service(work, action, started)).await,
+            Action::StartService(action) => {
+                self.settle_migration_files(work).await?;
+                attempt.noting(self.start_service(work, action, started)).await
+            }
             Action::Prove(step) => self.begin_proof(work, &step.probes),
             // All of it is the look afterwards.
             Action::JudgeSchema(_) => Ok(()),
@@ -278,6 +280,9 @@ impl Host for SystemHost {
     }
 
     async fn adopt(&self, work: &Work, unit: &Unit) -> Result<(), Failure> {
+        if let Some(task) = install::task(work) {
+            return self.resume(work, task).await;
+        }
         let ended = self.units.wait(unit);
         if let Action::UpgradeDatabase(step) = &work.action {
             return self.attempt(work).noting(self.watched(work, step, ended)).await;
@@ -292,7 +297,6 @@ impl Host for SystemHost {
                     Action::ChangeSetting(step) | Action::RestoreSetting(step) => {
                         self.ended(work, &step.write, &result)
                     }
-                    Action::StageRelease(_) | Action::SwitchRelease(_) => install::ended(work, &result),
                     Action::Run(step) => self.ended(work, &step.command, &result),
                     _ => Err(HostCode::SpoolDamaged.failure(format!(
                         "{} never runs in a unit, but one was recorded",
@@ -327,8 +331,8 @@ impl Host for SystemHost {
 
     async fn postcheck(&self, work: &Work) -> Postcheck {
         match &work.action {
-            Action::StageRelease(StageRelease { release: Some(release), tree, .. }) => {
-                proven(self.prove_fetched(work, release, tree))
+            Action::StageRelease(step @ StageRelease { release: Some(release), .. }) => {
+                proven(self.prove_fetched(work, step, release).await)
             }
             Action::SwitchRelease(SwitchRelease { release: Some(release), .. }) => {
                 proven(self.prove_installed(work, release).await)

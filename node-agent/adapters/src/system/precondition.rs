@@ -1,7 +1,7 @@
 //! Evaluates what steps need of this host: for the preflight checks, and again when the step begins.
 
 use super::{login_file, machine};
-use crate::{HostCode, exec, files::switch};
+use crate::{HostCode, exec, release::directories::link};
 use lockkeeper_agent::host::{Failure, Proof, Work};
 use lockkeeper_core::{
     observe::Requirement,
@@ -23,9 +23,7 @@ fn evaluate(condition: &HostCondition) -> Result<String, Failure> {
         HostCondition::Directory(path) | HostCondition::File(path) => std::fs::metadata(path)
             .map(|_| format!("{path} is there"))
             .map_err(|error| unmet(code::MISSING, format!("{path}: {error}"))),
-        HostCondition::Link(path) => {
-            switch::target(Path::new(path)).map(|_| format!("{path} can be switched"))
-        }
+        HostCondition::Link(path) => link::target(Path::new(path)).map(|_| format!("{path} can be switched")),
         HostCondition::Release(release) => crate::release::check(release)
             .map(|()| format!("nothing is known against staging {}", release.version)),
         HostCondition::LoginTemplate(path) => login_file::try_out(path),

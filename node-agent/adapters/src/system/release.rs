@@ -1,15 +1,19 @@
-//! StageRelease and SwitchRelease as steps.
+//! StageRelease and SwitchRelease as steps, for release directories.
 
-use super::{SystemHost, blocking, reading_back};
+use super::{
+    SystemHost, blocking, reading_back,
+    site_files::{as_notes, on_files, warning},
+};
 use crate::{
     HostCode,
-    files::{
+    release::directories::{
+        data, link, site_files,
         stage::{self, Staged},
-        switch as link,
     },
 };
 use lockkeeper_agent::host::{Done, Failure, Postcheck, Precheck, Work};
 use lockkeeper_core::plan::action::{StageRelease, SwitchRelease};
+use lockkeeper_core::rollout::files::{GOES_BACK, LATER_SWITCH, TRIED_LATER};
 use std::{
     path::{Path, PathBuf},
     time::Duration,
@@ -18,19 +22,35 @@ use std::{
 /// How long a way back looks for changes of the release that it goes back to, before it goes on without the answer.
 const LOOK_MAX: Duration = Duration::from_secs(15);
 
-async fn look(step: &StageRelease) -> Result<Staged, Failure> {
-    let step = step.clone();
+fn later_switch(work: &Work) -> Option<SwitchRelease> {
+    serde_json::from_str(work.inputs.get(LATER_SWITCH)?).ok()
+}
+
+/// With the hash of a trial that came after the plan.
+fn as_tried(work: &Work, step: &StageRelease) -> StageRelease {
+    let tree = work.inputs.get(TRIED_LATER).filter(|_| step.tree.is_empty()).unwrap_or(&step.tree).clone();
+    StageRelease { tree, ..step.clone() }
+}
+
+async fn look(work: &Work, step: &StageRelease) -> Result<Staged, Failure> {
+    let step = as_tried(work, step);
     blocking(move || stage::look(&step)).await
 }
 
-fn staged(step: &StageRelease, hash: &str) -> String {
-    format!("{} holds release {} with tree hash {hash}", step.directory, step.version)
+async fn staged(work: &Work, step: &StageRelease, hash: &str) -> Result<String, Failure> {
+    let (owned, switch) = (step.clone(), later_switch(work));
+    let left =
+        blocking(move || Ok(warning(&owned, switch.as_ref()).map(|warning| warning.to_string()))).await?;
+    Ok(format!("{}{} holds release {} with tree hash {hash}", as_notes(left), step.directory, step.version))
 }
 
-pub(super) async fn look_staged(step: &StageRelease) -> Result<Precheck, Failure> {
-    Ok(match look(step).await? {
+pub(super) async fn look_staged(work: &Work, step: &StageRelease) -> Result<Precheck, Failure> {
+    Ok(match look(work, step).await? {
+        Staged::Same(_) if later_switch(work).is_some_and(|switch| !data::is_shared(&switch)) => {
+            Precheck::Ready { captured: String::new() }
+        }
         Staged::Same(hash) => {
-            Precheck::AlreadyDone(Done { evidence: staged(step, &hash), ..Done::default() })
+            Precheck::AlreadyDone(Done { evidence: staged(work, step, &hash).await?, ..Done::default() })
         }
         Staged::Absent if step.source.is_empty() => Precheck::Mismatch {
             expected: format!("{} staged by the operator", step.directory),
@@ -44,10 +64,18 @@ pub(super) async fn look_staged(step: &StageRelease) -> Result<Precheck, Failure
     })
 }
 
-pub(super) async fn stage(step: &StageRelease) -> Result<String, Failure> {
-    let owned = step.clone();
+pub(super) async fn stage(work: &Work, step: &StageRelease) -> Result<String, Failure> {
+    let owned = as_tried(work, step);
     blocking(move || stage::stage(&owned)).await?;
-    Ok(format!("copied from {}", step.source))
+    let notes = match later_switch(work) {
+        Some(switch) => as_notes(on_files(move || data::share(&switch, Path::new(&switch.directory))).await?),
+        None => String::new(),
+    };
+    Ok(if step.source.is_empty() {
+        notes.trim_end().to_owned()
+    } else {
+        format!("{notes}copied from {}", step.source)
+    })
 }
 
 /// What the link shall say: the captured target when the step gives it back, else the plan's directory.
@@ -92,7 +120,7 @@ pub(super) fn look_switched(work: &Work, step: &SwitchRelease) -> Result<Prechec
     Ok(Precheck::Ready { captured: link::target(path)?.unwrap_or_default() })
 }
 
-pub(super) async fn switch(work: &Work, step: &SwitchRelease) -> Result<String, Failure> {
+async fn switch(work: &Work, step: &SwitchRelease) -> Result<String, Failure> {
     let mut told = format!("before: {}", evidence(step)?);
     let (path, wanted) = (PathBuf::from(&step.link), wanted(work, step));
     if work.captured.is_some() && !wanted.is_empty() {
@@ -108,15 +136,35 @@ pub(super) async fn switch(work: &Work, step: &SwitchRelease) -> Result<String, 
     }
     match wanted {
         "" => link::unlink(&path)?,
-        directory => link::switch(&path, directory)?,
+        directory => {
+            let (step, place) = (step.clone(), link::place(&path, directory));
+            told.insert_str(0, &as_notes(on_files(move || data::bring(&step, &place)).await?));
+            link::switch(&path, directory)?;
+        }
     }
     Ok(told)
 }
 
 impl SystemHost {
+    /// The migration wrote to data directories where the old release has them, so its files are settled while they are there.
+    pub(super) async fn switch_link(&self, work: &Work, step: &SwitchRelease) -> Result<String, Failure> {
+        if work.inputs.contains_key(GOES_BACK) {
+            let told = switch(work, step).await?;
+            return Ok(self.settle_migration_files(work).await? + &told);
+        }
+        self.settle_migration_files(work).await?;
+        let (data_dir, new) = (self.settings.data_dir.clone(), step.clone());
+        if let Err(failure) = on_files(move || site_files::record(&data_dir, &new)).await {
+            tracing::warn!(%failure, "the release could not be recorded, so a rollback cannot tell what changes in it");
+        }
+        switch(work, step).await
+    }
+
     pub(super) async fn prove_staged(&self, work: &Work, step: &StageRelease) -> Result<Postcheck, Failure> {
-        Ok(match look(step).await? {
-            Staged::Same(hash) => Postcheck::Proven(self.attempt(work).done(staged(step, &hash))?),
+        Ok(match look(work, step).await? {
+            Staged::Same(hash) => {
+                Postcheck::Proven(self.attempt(work).done(staged(work, step, &hash).await?)?)
+            }
             Staged::Absent => Postcheck::Refuted(
                 HostCode::ReleaseDiffers
                     .failure(format!("{} does not exist after it was staged", step.directory)),

@@ -1,10 +1,13 @@
 //! Whether this host still has what a rollback needs, and what that would lose. Changes nothing.
 
-use super::{SystemHost, blocking};
+use super::{
+    SystemHost, blocking,
+    site_files::{on_files, rollback_preview},
+};
 use lockkeeper_agent::host::Failure;
 use lockkeeper_core::{
     ids::DatabaseName,
-    observe::{RollbackFacts, RollbackQuery},
+    observe::{FileFacts, RollbackFacts, RollbackQuery},
     plan::StepValue,
 };
 use lockkeeper_database::backup::set::BackupSet;
@@ -12,6 +15,9 @@ use std::path::{Path, PathBuf};
 
 /// A backup up to this size is read whole. Of a larger one only the sizes are compared; the restore reads it before it changes anything.
 const READ_UP_TO: u64 = 1 << 30;
+
+/// Leaves time for the backups, without which no rollback starts.
+const FILES_WITHIN: std::time::Duration = std::time::Duration::from_secs(15);
 
 impl SystemHost {
     pub(super) async fn before_rollback(&self, query: &RollbackQuery) -> RollbackFacts {
@@ -23,6 +29,12 @@ impl SystemHost {
                 blocking(move || crate::release::kept(&release)).await.err().map(|failure| failure.text),
             );
         }
+        let (data_dir, asked) = (self.settings.data_dir.clone(), query.clone());
+        let files = on_files(move || rollback_preview(&data_dir, &asked));
+        facts.files = Some(match tokio::time::timeout(FILES_WITHIN, files).await {
+            Ok(files) => files.unwrap_or_else(|failure| FileFacts::unknown(failure.text)),
+            Err(_) => FileFacts::unknown("they could not be compared in time"),
+        });
         let engines = self.engines.for_one_look();
         for (name, spec) in &query.databases {
             let usable = async {

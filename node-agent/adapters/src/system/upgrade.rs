@@ -112,6 +112,7 @@ impl SystemHost {
         let command = with_dialog(&step.command, &step.by_hand);
         // That of an earlier grant would keep its ports.
         self.end_first_start().await?;
+        let saves = self.save_migration_files(work, step).await?;
         if let Some(until) = step.until.as_ref().filter(|until| until.stays) {
             self.note_stay(work, until, self.credential_file(work))?;
         }
@@ -120,6 +121,7 @@ impl SystemHost {
             program: &self.settings.program,
             targets: &work.targets,
             scratch: attempt.file("login"),
+            saves,
             image: None,
         };
         let job = place.prepared(step, job).await?;
@@ -136,6 +138,9 @@ impl SystemHost {
         let told = self.beside_the_door(work, step, tool).await;
         if told.is_err() {
             self.give_up_stay(work).await;
+        }
+        if let Err(failure) = self.settle_migration_files(work).await {
+            tracing::warn!(%failure, "the migration's files could not be recorded; the next step tries again");
         }
         told
     }
@@ -158,7 +163,10 @@ impl SystemHost {
         if !step.stays() {
             self.forget_credential(work);
         }
-        let told = self.upgraded(work, step, &result?).await;
+        let result = result?;
+        // Those of the switch before it.
+        let notes = if step.installs.is_some() { super::install::notes(&result) } else { String::new() };
+        let told = self.upgraded(work, step, &result).await.map(|told| notes + &told);
         let Some(breach) = breach else { return told };
         let breach = Failure::from(breach);
         let told = told.unwrap_or_else(|failure| failure.to_string());

@@ -45,7 +45,7 @@ async fn staged() -> (TempDir, SystemHost, PathBuf, Work) {
     };
     carry_out(&host, &work(Action::StageRelease(stage))).await.unwrap();
     // It was in use, and has grown.
-    fs::write(directory.join("bin/app.cache"), "grown").unwrap();
+    fs::write(directory.join("bin/app.log"), "grown").unwrap();
     let gone = remove(&directory, Leftover::Release { version: version() });
     (root, host, directory, gone)
 }
@@ -146,4 +146,22 @@ async fn a_backup_set_goes_only_if_its_manifest_says_the_same() {
     stays(&host, &remove(&set, of(2)), &set, "not the directory that Lockkeeper created").await;
     carry_out(&host, &again(&remove(&set, of(1)))).await.unwrap();
     assert!(!set.exists());
+}
+
+#[tokio::test]
+async fn files_of_the_site_outlast_their_release() {
+    let (root, host, directory, work) = staged().await;
+    fs::write(directory.join("bin/app.cache"), "grown").unwrap();
+    fs::rename(root.path().join("source/bin"), directory.join("uploads")).unwrap();
+    let next = directory.with_file_name("2.0");
+    fs::create_dir(&next).unwrap();
+    symlink(directory.join("uploads"), next.join("uploads")).unwrap();
+    stays(&host, &work, &directory, "2.0/uploads").await;
+    fs::remove_dir_all(next).unwrap();
+    carry_out(&host, &work).await.unwrap();
+    let mut kept = fs::read_dir(directory.with_file_name(".1.0.lockkeeper-site-files")).unwrap();
+    let files =
+        lockkeeper_adapters::files::tree::release_files(&kept.next().unwrap().unwrap().path(), &[]).unwrap();
+    assert_eq!(Vec::from_iter(files.keys()), ["bin/app.cache", "uploads/app"]);
+    assert!(!directory.exists());
 }

@@ -1,9 +1,9 @@
 //! Releases on a real file system: one hash for equal trees, another for any difference, and nothing overwritten.
 
 use super::support::{carry_out, give_away, host, owner, work};
-use lockkeeper_adapters::files::{
-    stage::Staged,
-    tree::{release_files, release_hash, tree_hash},
+use lockkeeper_adapters::{
+    files::tree::{release_files, release_hash, tree_hash},
+    release::directories::stage::Staged,
 };
 use lockkeeper_agent::host::{Host, Precheck, Work};
 use lockkeeper_core::{
@@ -105,7 +105,7 @@ proptest! {
         let root = tempfile::tempdir().unwrap();
         let (source, target) = (root.path().join("source"), root.path().join("releases/2.0"));
         build(&source, &tree);
-        lockkeeper_adapters::files::stage::stage(&step(&source, &target, "")).unwrap();
+        lockkeeper_adapters::release::directories::stage::stage(&step(&source, &target, "")).unwrap();
         prop_assert_eq!(tree_hash(&source).unwrap(), tree_hash(&target).unwrap());
     }
 }
@@ -230,7 +230,7 @@ fn byte_code_is_no_part_of_a_release_and_an_older_hash_of_it_holds() {
     let older = "2c94bca606bc9876abc25f53713fd8264f0487560c1d521abde781a8086e5c2a";
     for (tree, staged) in [(clean.as_str(), true), (older, true), (&"0".repeat(64), false)] {
         let staged_by_hand = StageRelease { source: String::new(), ..step(&release, &release, tree) };
-        let seen = lockkeeper_adapters::files::stage::look(&staged_by_hand).unwrap();
+        let seen = lockkeeper_adapters::release::directories::stage::look(&staged_by_hand).unwrap();
         assert_eq!(matches!(seen, Staged::Same(_)), staged, "{tree}: {seen:?}");
     }
     put("lib/__pycache__.py", "a module");
@@ -298,6 +298,7 @@ async fn switching_captures_the_old_target_and_gives_it_back() {
     symlink("1.0", &link).unwrap();
     let new = root.path().join("2.0").display().to_string();
     let switch = SwitchRelease {
+        data: Vec::new(),
         link: link.display().to_string(),
         directory: new.clone(),
         version: Version::new("2.0").unwrap(),
@@ -338,6 +339,7 @@ async fn a_release_that_was_changed_out_of_use_is_told_on_the_way_back() {
     let host = host(root.path());
     let switch = |version: &str, step| {
         let switch = SwitchRelease {
+            data: Vec::new(),
             link: link.display().to_string(),
             directory: root.path().join("opt").join(version).display().to_string(),
             version: Version::new(version).unwrap(),

@@ -36,6 +36,8 @@ impl Site {
             install: ["sh", "-c", install, &file].map(String::from).into(),
             version: vec!["cat".into(), file],
             path: path.clone(),
+            data: vec![],
+            own: vec![],
         };
         let release = Release {
             kind: ReleaseKind::InPlace(tree),
@@ -45,7 +47,13 @@ impl Site {
         };
         let (version, release, directory) = (release.version.clone(), Some(Box::new(release)), String::new());
         let action = match install {
-            "" => Action::SwitchRelease(SwitchRelease { link: String::new(), directory, version, release }),
+            "" => Action::SwitchRelease(SwitchRelease {
+                link: String::new(),
+                data: vec![],
+                directory,
+                version,
+                release,
+            }),
             _ => Action::StageRelease(StageRelease {
                 source: String::new(),
                 tree: String::new(),

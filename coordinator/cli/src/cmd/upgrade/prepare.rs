@@ -10,7 +10,7 @@ use crate::{
 use lockkeeper_core::{
     plan::{
         Plan, Strategy,
-        trial::{Tried, against, order},
+        trial::{TrialWay, Tried, against, order},
     },
     preflight::{Finding, FindingVerdict, gate},
     spec::trial::TrialSettings,
@@ -106,7 +106,11 @@ impl Upgrade<'_> {
             return Ok(false);
         }
         let known = self.ask_trial(OperatorTrialRequest::default()).await?;
-        let history = known.earlier.with([&known.trials]);
+        let mut history = known.earlier.with([&known.trials]);
+        if history.unexpected(plan).is_some_and(|trial| trial.precedes(plan)) {
+            out::say("The last trial no longer counts: its release has been changed or rolled back since.");
+            history = history.without(&TrialWay::of(plan));
+        }
         let now = LogTime(Moment::system().now);
         if against(plan, &history, now, true).is_empty() {
             out::say("Skipped: a recent trial of this upgrade passed; `lockkeeper trial` shows it.");

@@ -1,19 +1,18 @@
 //! What a trial that passed lets a plan expect: the same release, and the same schema version.
 
-use super::{TrialHistory, TrialVerdict, counting};
+use super::{TrialHistory, counting};
 use crate::plan::{Action, Plan};
 
 /// `schemas`: the profile takes the version after a migration from the trial.
 pub(in crate::plan) fn expect(plan: &mut Plan, trials: &TrialHistory, schemas: bool) {
+    let tried = trials.vouching(plan).map(|trial| trial.report.release.clone()).unwrap_or_default();
     for (database, trial) in counting(plan, trials, plan.observed) {
-        if trial.end.as_ref().is_none_or(|end| end.verdict != TrialVerdict::Succeeded) {
+        if !trial.passed() {
             continue;
         }
         for step in &mut plan.steps {
             match (&mut step.action, &trial.report.schema) {
-                (Action::StageRelease(stage), _) if stage.release.is_some() => {
-                    stage.tree.clone_from(&trial.report.release)
-                }
+                (Action::StageRelease(stage), _) if stage.tree.is_empty() => stage.tree.clone_from(&tried),
                 (Action::UpgradeDatabase(upgrade), Some((before, after)))
                     if schemas && upgrade.database == database =>
                 {

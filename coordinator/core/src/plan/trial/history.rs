@@ -65,6 +65,15 @@ impl TrialHistory {
         ended
     }
 
+    /// Without the trials of one upgrade that have ended, because its release has changed since.
+    #[must_use]
+    pub fn without(mut self, way: &TrialWay) -> Self {
+        for trials in self.0.values_mut() {
+            trials.retain(|trial| trial.end.is_none() || trial.way != *way);
+        }
+        self
+    }
+
     /// Forgets the trials of all other databases.
     pub fn retain(&mut self, is_kept: impl Fn(&DatabaseName) -> bool) {
         self.0.retain(|database, _| is_kept(database));

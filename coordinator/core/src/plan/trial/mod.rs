@@ -8,10 +8,11 @@ mod expect;
 mod history;
 mod report;
 mod setup;
+mod tried;
 
 pub(super) use expect::expect;
 pub use history::{TRIALS_KEPT, TrialHistory};
-pub use report::{Outline, SchemaChange, StartState, TableOutline, TrialReport, changes};
+pub use report::{Outline, SchemaChange, StartState, TableOutline, TrialReport, WrittenFiles, changes};
 pub use setup::{TrialSetup, TrialStart};
 
 use super::{

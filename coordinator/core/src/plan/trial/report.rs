@@ -8,6 +8,9 @@ const CHANGES_MAX: usize = 200;
 const LINES_MAX: usize = 12;
 const TEXT_MAX: usize = 400;
 
+/// Bytes of paths that it keeps. They must also fit into one argument of a command.
+const PATH_BYTES_MAX: usize = 48 << 10;
+
 /// See the module.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TrialReport {
@@ -31,6 +34,39 @@ pub struct TrialReport {
     /// The schema version before and after the migration.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub schema: Option<(String, String)>,
+    /// The files that the migration wrote; none if it did not finish.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub written: Option<WrittenFiles>,
+}
+
+/// What a migration created, changed or removed, without logs and temporary files.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct WrittenFiles {
+    /// Absolute paths. A directory stands for all that is in it.
+    pub paths: Vec<String>,
+    /// Whether these are all.
+    pub complete: bool,
+}
+
+impl WrittenFiles {
+    /// As many of the paths as the log keeps.
+    pub fn of(mut paths: Vec<String>) -> Self {
+        let (all, mut bytes) = (paths.len(), 0);
+        paths.retain(|path| {
+            bytes += path.len();
+            bytes <= PATH_BYTES_MAX && !path.contains(char::REPLACEMENT_CHARACTER)
+        });
+        Self { complete: paths.len() == all, paths }
+    }
+
+    /// One sentence; none if nothing was written.
+    pub fn summary(&self) -> Option<String> {
+        let rest = if self.complete { "" } else { "; it writes others too, which cannot all be listed" };
+        (!self.paths.is_empty() || !self.complete).then(|| {
+            let paths = crate::tree::name::listed(&self.paths);
+            format!("the migration writes files, which a rollback puts back: {paths}{rest}")
+        })
+    }
 }
 
 /// See [`TrialReport::start`].

@@ -26,6 +26,9 @@ pub struct TrialSetup {
     pub settings: TrialSettings,
     /// Links that are switched before the migration.
     pub switches: Vec<SwitchRelease>,
+    /// The switch to the new release's directory, wherever the plan has it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub directory: Option<SwitchRelease>,
     /// Directories that the plan copies before the migration, as (from, to). The sandbox shows each original at its copy's place.
     #[serde(default)]
     pub copies: Vec<(String, String)>,
@@ -83,6 +86,7 @@ impl TrialSetup {
             settings,
             release,
             switches: switches(before),
+            directory: plan.link_switch_of(member).cloned(),
             copies: copies(before),
             omitted: omitted(before),
             start: Some(start),

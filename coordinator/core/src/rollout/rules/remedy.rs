@@ -2,7 +2,7 @@
 
 use crate::{
     ids::MemberName,
-    plan::{ActionKind, Direction, Step, StepValue},
+    plan::{ActionKind, Direction, Step},
     rollout::{
         advice::{Advice, Choice, manual},
         apply::may_exclude,
@@ -51,10 +51,13 @@ pub(in crate::rollout) fn rollback(rollout: &Rollout) -> Option<Advice> {
     if !restores && (plan.adopt.is_some() || plan.from == plan.to) {
         return Some(Choice::Abort.into());
     }
-    let opened = plan.targets.databases.keys().any(|name| {
-        rollout.is_exposed(name) || rollout.outputs.contains_key(&StepValue::OpenedMark.of(name))
-    });
-    let loss = if restores && opened { "shows first what data would be lost" } else { "no data is lost" };
+    let opened = plan.targets.databases.keys().any(|name| rollout.was_opened(name));
+    let loss = match method {
+        Method::Abort => "no data is lost",
+        Method::Restore if opened => "shows first what data would be lost",
+        // Only the hosts can tell about files.
+        Method::Restore | Method::SwitchBack => "no rows are lost",
+    };
     Some(Advice { effect: format!("return to {}; {loss}", plan.from), ..Choice::Rollback { method }.into() })
 }
 

@@ -1,8 +1,10 @@
 //! An upgrade that is tried by day: the live database is copied, and the vendor's tool upgrades the copy in a place where it reaches
 //! nothing else. One trial at a time, in the background; whoever looks at this host is told how far it is.
 
+mod changes;
 mod image;
 mod local;
+mod release;
 mod run;
 mod written;
 

@@ -1,8 +1,9 @@
 //! What runs in the sandbox once the copy is there: the migration, then the new release. Each command finds the files that those
 //! before it have written.
 
-use super::image::{self, UnpackedImage};
 use super::{Tries, open, written};
+use super::{changes::Layers, image::UnpackedImage};
+use crate::system::{migration::Place, unit};
 use crate::{
     HostCode, clock,
     exec::{
@@ -10,7 +11,6 @@ use crate::{
         apart::{Apart, HIDDEN, REFUSED},
         transcript,
     },
-    files::stage,
     system::{
         blocking,
         run::what,
@@ -18,18 +18,14 @@ use crate::{
     },
     template::Values,
 };
-use crate::{
-    exec::direct,
-    release::{self, Task},
-    system::{migration::Place, unit},
-};
 use lockkeeper_agent::host::Failure;
-use lockkeeper_core::step::release::{Release, ReleaseKind};
 use lockkeeper_core::{
     ids::{DatabaseName, MemberName},
     plan::{
-        action::{CommandSpec, OnAgentLoss, Probe, ServiceSpec, StageRelease, Until, UpgradeDatabase},
-        trial::{StartState, TrialOrder, TrialPart, TrialReport, TrialStart, TrialVerdict, changes},
+        action::{CommandSpec, OnAgentLoss, Probe, ServiceSpec, Until, UpgradeDatabase},
+        trial::{
+            StartState, TrialOrder, TrialPart, TrialReport, TrialStart, TrialVerdict, WrittenFiles, changes,
+        },
     },
     step::endpoint,
     time::Millis,
@@ -53,7 +49,7 @@ const FAILURE_MARKS: [(&str, &str); 2] =
 /// For a stop command that finds nothing running, and only removes a pid file or a lock.
 const STOP_WITHIN: Millis = Millis::from_secs(15);
 
-type Outcome<T> = Result<T, (TrialVerdict, Failure)>;
+pub(super) type Outcome<T> = Result<T, (TrialVerdict, Failure)>;
 
 pub(super) struct Run<'a> {
     pub tries: &'a Tries,
@@ -65,8 +61,8 @@ pub(super) struct Run<'a> {
 }
 
 /// The directory of one command. Its output is kept when this is dropped, also by a trial that is broken off.
-struct CommandDir {
-    path: PathBuf,
+pub(super) struct CommandDir {
+    pub path: PathBuf,
     title: String,
     kept: PathBuf,
 }
@@ -87,7 +83,7 @@ impl Drop for CommandDir {
     }
 }
 
-fn append(file: &Path, text: &str) {
+pub(super) fn append(file: &Path, text: &str) {
     if let Err(error) = fs::File::options()
         .create(true)
         .append(true)
@@ -103,10 +99,8 @@ impl Run<'_> {
     /// Answers what was seen of the schema.
     pub(super) async fn all(&self) -> Outcome<String> {
         self.report(|report| report.notes = self.copy.differences());
-        let mut sandbox = self.sandbox().await?;
-        if let Some(release) = self.order.release.as_ref().and_then(|stage| stage.release.as_ref()) {
-            self.fetch(release, &mut sandbox).await?;
-        }
+        let mut sandbox = self.sandbox();
+        self.stage(&mut sandbox).await?;
         let before = self.copy.outline().await;
         let mut catalog = None;
         if self.order.setup.local {
@@ -114,6 +108,9 @@ impl Run<'_> {
             catalog = self.catalog().await;
         }
         let (began, mut told) = (clock::boot(), Vec::new());
+        self.install(&sandbox).await?;
+        let layers = self.layers();
+        let installed = blocking(move || Ok(Layers::read(&layers))).await.map_err(open)?;
         for (nth, step) in
             self.order.upgrades.iter().filter(|step| step.database == *self.database).enumerate()
         {
@@ -123,8 +120,13 @@ impl Run<'_> {
             trial.took.insert(TrialPart::UpgradeDatabase, clock::boot().since(began));
         }
         let (after, layers) = (self.copy.outline().await, self.layers());
-        let of_root = blocking(move || Ok(written::owned_by_root(&layers))).await.map_err(open)?;
+        let ignored = self.not_the_sites(&sandbox);
+        let read = move || {
+            Ok((written::owned_by_root(&layers), Layers::read(&layers).written_since(&installed, &ignored)))
+        };
+        let (of_root, files) = blocking(read).await.map_err(open)?;
         self.report(|report| {
+            report.written = Some(WrittenFiles::of(files));
             match (before, after) {
                 (Ok(before), Ok(after)) => report.changes = changes(&before, &after),
                 (Err(refusal), _) | (_, Err(refusal)) => {
@@ -160,7 +162,7 @@ impl Run<'_> {
         self.copy.value(lockkeeper_database::fingerprint::or_default(engine, "")).await.ok()
     }
 
-    fn report<T>(&self, change: impl FnOnce(&mut TrialReport) -> T) -> Option<T> {
+    pub(super) fn report<T>(&self, change: impl FnOnce(&mut TrialReport) -> T) -> Option<T> {
         let mut known = self.tries.known();
         let report = &mut known.get_mut(self.database)?.report;
         let answer = change(report);
@@ -172,79 +174,23 @@ impl Run<'_> {
         self.report(|report| report.notes.insert(0, format!("the new release was not started: {why}")));
     }
 
-    fn layers(&self) -> PathBuf {
+    pub(super) fn layers(&self) -> PathBuf {
         self.tries.place.join("layers")
     }
 
-    async fn sandbox(&self) -> Outcome<Apart> {
+    fn sandbox(&self) -> Apart {
         let (setup, mut servers) = (&self.order.setup, self.copy.servers());
         servers.extend(setup.settings.database_ports.iter().map(|port| ("127.0.0.1".to_owned(), *port)));
-        let staged = match &self.order.release {
-            Some(stage) if stage.release.is_none() => self.staged(stage).await.map_err(open)?,
-            _ => None,
-        };
-        Ok(Apart {
+        Apart {
             servers,
-            seen_at: Vec::from_iter(staged),
+            shares_data: setup.directory.clone(),
             copies: setup.copies.iter().map(|(from, to)| (from.into(), to.into())).collect(),
             layers: Some(self.layers()),
             switches: setup.switches.clone(),
             hosts: setup.settings.hosts.clone(),
             services: setup.settings.services.clone(),
             ..Apart::default()
-        })
-    }
-
-    /// Where the plan brings the release at night, it is brought beside now, and seen in its place by the tool alone.
-    async fn staged(&self, release: &StageRelease) -> Result<Option<(PathBuf, PathBuf)>, Failure> {
-        let at = PathBuf::from(&release.directory);
-        if at.read_dir().is_ok_and(|mut entries| entries.next().is_some()) {
-            return Ok(None);
         }
-        let beside = self.tries.place.join("release");
-        let directory = beside.display().to_string();
-        let step = StageRelease { directory, ..release.clone() };
-        blocking(move || stage::stage(&step)).await?;
-        Ok(Some((beside, at)))
-    }
-
-    /// Stages a release of another kind as the rollout would, which then finds it there.
-    async fn fetch(&self, new: &Release, sandbox: &mut Apart) -> Outcome<()> {
-        let job = Task::Stage(Box::new(new.clone()), String::new()).job(&self.tries.program);
-        let result = direct::run(&job).await.map_err(open)?;
-        append(
-            &self.tries.output(),
-            &format!(
-                "== staging\n{}\n",
-                transcript::masked(format!("{}{}", result.stdout, result.stderr).as_bytes())
-            ),
-        );
-        result.judge("staging", &[]).map_err(|failure| {
-            (TrialVerdict::Failed, HostCode::NotStaged.failure(transcript::masked(failure.text.as_bytes())))
-        })?;
-        self.report(|report| report.release = release::digest(new).unwrap_or_default());
-        match &new.kind {
-            // Not every kernel can rename a directory in the sandbox.
-            ReleaseKind::InPlace(tree) if Path::new(&tree.path).is_dir() => {
-                sandbox.copies.push((release::saved_tree(new), tree.path.clone().into()))
-            }
-            ReleaseKind::Image(spec) => {
-                let unpacked =
-                    UnpackedImage::unpack(spec, &new.version, self.tries.place.join("image")).await;
-                let unpacked = unpacked.map_err(|why| open(HostCode::NotApart.failure(why)))?;
-                sandbox
-                    .seen_at
-                    .push((self.image.get_or_init(|| unpacked).directory.clone(), image::ROOT.into()));
-                self.report(|report| {
-                    report.notes.push(format!(
-                        "the image ran without {}, so its network and limits were not tested",
-                        spec.engine
-                    ))
-                });
-            }
-            ReleaseKind::InPlace(_) | ReleaseKind::Deb(_) | ReleaseKind::Rpm(_) => {}
-        }
-        Ok(())
     }
 
     /// A release may bring no migration. That is believed only if nothing has changed and it runs.
@@ -280,14 +226,14 @@ impl Run<'_> {
         verdict.unwrap_or(Ok(()))
     }
 
-    fn directory(&self, name: &str, title: &str) -> Outcome<CommandDir> {
+    pub(super) fn directory(&self, name: &str, title: &str) -> Outcome<CommandDir> {
         let path = self.tries.place.join(name);
         make_private_dir(&path)
             .map_err(|error| open(HostCode::Files.failure(format!("{}: {error}", path.display()))))?;
         Ok(CommandDir { path, title: format!("{}: {title}", self.database), kept: self.tries.output() })
     }
 
-    async fn run(&self, mut sandbox: Apart, dir: &CommandDir, job: &Job) -> Outcome<RunResult> {
+    pub(super) async fn run(&self, mut sandbox: Apart, dir: &CommandDir, job: &Job) -> Outcome<RunResult> {
         for (host, port) in
             job.until.iter().flat_map(|until| &until.probes).filter_map(Probe::address).map(endpoint)
         {
@@ -304,7 +250,7 @@ impl Run<'_> {
     }
 
     /// Gives a command's failure its verdict.
-    fn judged<T>(&self, dir: &CommandDir, result: Result<T, Failure>) -> Outcome<T> {
+    pub(super) fn judged<T>(&self, dir: &CommandDir, result: Result<T, Failure>) -> Outcome<T> {
         let mut refused: Vec<String> = self.copy.refused().into_iter().chain(dir.lines(REFUSED)).collect();
         let failure = match result {
             Ok(passed) => {
@@ -331,6 +277,7 @@ impl Run<'_> {
             program: &self.tries.program,
             targets: &self.order.targets,
             scratch: dir.path.join("login"),
+            saves: None,
             image: self.image.get(),
         };
         let job = place.prepared(step, job).await.map_err(|failure| (TrialVerdict::Failed, failure))?;
@@ -463,7 +410,7 @@ impl Run<'_> {
 }
 
 /// The report has its error lines.
-fn without_output(result: RunResult) -> RunResult {
+pub(super) fn without_output(result: RunResult) -> RunResult {
     RunResult { stdout: String::new(), stderr: String::new(), ..result }
 }
 

@@ -15,12 +15,17 @@ const LOG_MAX: u64 = 256 << 10;
 
 /// Each file and directory: where the sandbox saw it, where it is, and what it is.
 fn entries(layers: &Path) -> impl Iterator<Item = (PathBuf, PathBuf, fs::Metadata)> {
+    all_entries(layers).filter(|(.., found)| found.is_file() || found.is_dir())
+}
+
+/// With links, and the marks of what was removed.
+pub(super) fn all_entries(layers: &Path) -> impl Iterator<Item = (PathBuf, PathBuf, fs::Metadata)> {
     let layers = fs::read_dir(layers).into_iter().flatten().flatten().filter_map(|layer| {
         Some((fs::read_link(layer.path().join(LOWER)).ok()?, layer.path().join("upper")))
     });
     layers.flat_map(|(lower, upper)| {
         walkdir::WalkDir::new(&upper).min_depth(1).into_iter().flatten().filter_map(move |entry| {
-            let found = entry.metadata().ok().filter(|found| found.is_file() || found.is_dir())?;
+            let found = entry.metadata().ok()?;
             Some((lower.join(entry.path().strip_prefix(&upper).ok()?), entry.into_path(), found))
         })
     })

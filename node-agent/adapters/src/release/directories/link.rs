@@ -1,11 +1,11 @@
 //! The link that names the release in use, replaced in one rename; whatever it named before is kept.
 
-use super::{
-    failed,
-    stage::sync,
-    tree::{metadata, release_entries},
-};
 use crate::code::HostCode;
+use crate::files::{
+    failed,
+    tree::{metadata, release_entries},
+    write::sync,
+};
 use lockkeeper_agent::host::Failure;
 use lockkeeper_platform::fs::{MetadataExt as _, remove_link, replace_link, symlink};
 use std::{

@@ -1,9 +1,10 @@
 //! What version of the application is installed, as a file, a link or a command says it.
 
-use super::{failed, switch};
+use super::directories::link;
 use crate::{
     code::HostCode,
     exec::{Job, direct},
+    files::failed,
 };
 use lockkeeper_agent::host::{Failure, VersionQuery};
 use lockkeeper_core::decode;
@@ -26,7 +27,7 @@ pub async fn version(query: &VersionQuery) -> Result<String, Failure> {
             line(&text, &path.display().to_string())
         }
         VersionQuery::Link(link) => {
-            let target = switch::target(Path::new(link))?
+            let target = link::target(Path::new(link))?
                 .ok_or_else(|| HostCode::Files.failure(format!("{link} does not exist")))?;
             let last = Path::new(&target).file_name().map(|n| n.to_string_lossy().into_owned());
             last.ok_or_else(|| {

@@ -1,0 +1,69 @@
+//! What a switch would do to the site's files on one host.
+
+use crate::{
+    ids::MemberName,
+    plan::{
+        Plan,
+        action::{StageRelease, SwitchRelease},
+        trial::TrialHistory,
+    },
+};
+use serde::{Deserialize, Serialize};
+
+/// How many paths each list of [`FileFacts`] holds.
+const PATHS_MAX: usize = 200;
+
+/// Asks a member about the release of a plan.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct StagingQuery {
+    /// How it is staged.
+    pub stage: StageRelease,
+    /// How the link is switched, if releases are directories.
+    pub switch: Option<SwitchRelease>,
+    /// The digest that a passed trial on this member had.
+    pub tried: Option<String>,
+}
+
+impl StagingQuery {
+    /// None if the member stages nothing.
+    pub fn of(plan: &Plan, member: &MemberName, trials: &TrialHistory) -> Option<Self> {
+        // A directory that was there at planning has been hashed already.
+        let hashed = plan.bound.members.get(member).is_some_and(|bound| !bound.release.is_empty());
+        let tried = trials.vouching(plan).filter(|trial| trial.on == *member && !hashed);
+        Some(Self {
+            stage: plan.stage_of(member)?.clone(),
+            switch: plan.link_switch_of(member).cloned(),
+            tried: tried.map(|trial| trial.report.release.clone()),
+        })
+    }
+}
+
+/// What a rollback would do to files.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct FileFacts {
+    /// Written by the migration. They return to their state at the backup.
+    pub put_back: Vec<String>,
+    /// Changed by the site since the upgrade, in a way that the old release will not see. They stay on the host.
+    pub set_aside: Vec<String>,
+    /// How many paths the two lists leave out.
+    pub more: usize,
+    /// What could not be established, and why.
+    pub unknown: Vec<String>,
+}
+
+impl FileFacts {
+    /// Nothing is known, for this reason.
+    pub fn unknown(why: impl Into<String>) -> Self {
+        Self { unknown: vec![why.into()], ..Self::default() }
+    }
+
+    /// Cuts the lists to what an answer holds.
+    pub fn shorten(&mut self) {
+        for paths in [&mut self.put_back, &mut self.set_aside] {
+            paths.sort();
+            paths.dedup();
+            self.more += paths.len().saturating_sub(PATHS_MAX);
+            paths.truncate(PATHS_MAX);
+        }
+    }
+}

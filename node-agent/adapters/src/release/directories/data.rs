@@ -1,0 +1,90 @@
+//! The site's paths in a release directory. They exist once, and the other releases have links to them.
+//!
+//! Staging makes the link, so the migration sees them. The switch swaps link and data in one step, so both releases reach them
+//! at every moment. What cannot be renamed, such as a mount, stays where it is.
+
+use crate::{
+    files::mark,
+    release::{
+        store::place_in,
+        tree::{Root, Writer},
+    },
+};
+use lockkeeper_core::{step::action::SwitchRelease, tree::name};
+use lockkeeper_platform::{fs as platform, handle};
+use std::{
+    fs, io,
+    path::{Path, PathBuf},
+};
+
+/// The declared paths that the release in use has and `directory` does not reach, with where they really are.
+fn unshared<'a>(switch: &'a SwitchRelease, directory: &Path) -> Vec<(&'a str, PathBuf)> {
+    let paths = switch
+        .data
+        .iter()
+        .filter_map(|path| Some((path.as_str(), Path::new(&switch.link).join(path).canonicalize().ok()?)));
+    paths
+        .filter(|(path, real)| platform::file_id(&directory.join(path)).ok() != platform::file_id(real).ok())
+        .collect()
+}
+
+pub(crate) fn is_shared(switch: &SwitchRelease) -> bool {
+    unshared(switch, Path::new(&switch.directory)).is_empty()
+}
+
+/// Lets a release reach the data of the one in use. Returns what people should know.
+pub(crate) fn share(switch: &SwitchRelease, directory: &Path) -> io::Result<Vec<String>> {
+    let mut notes = Vec::new();
+    for (path, real) in unshared(switch, directory) {
+        let directory = directory.canonicalize()?;
+        let (old, mut new) = (Root::at(fs::canonicalize(&switch.link)?)?, Writer::at(&directory)?);
+        let (is_there, path) = (directory.join(path).exists(), path.as_bytes());
+        for above in name::upwards(path).skip(1).collect::<Vec<_>>().into_iter().rev() {
+            if let (false, Some(original)) = (new.root.has(above)?, old.open(above)?) {
+                new.copy(above, &original)?;
+            }
+        }
+        // A sandbox may be unable to rename it, and keeps the host's.
+        if !is_there || crate::exec::apart::is_inside() {
+            new.remove(path)?;
+        } else if new.root.is_directory(path)? {
+            new.remove_if_empty(path)?;
+        }
+        if new.root.has(path)? {
+            let mut aside = Writer::at(&place_in(&mark::hidden(&directory, "lockkeeper-replaced"), "data"))?;
+            aside.take(path, &mut new).and_then(|()| aside.flush())?;
+            notes.push(format!(
+                "{} is the site's; what the release had there is in {}",
+                new.root.show(path),
+                aside.root.show(path)
+            ));
+        }
+        platform::symlink(real, new.place(path)?.path())?;
+        new.flush()?;
+    }
+    Ok(notes)
+}
+
+/// Moves the data to a release, before the link is switched to it.
+pub(crate) fn bring(switch: &SwitchRelease, directory: &Path) -> io::Result<Vec<String>> {
+    let notes = share(switch, directory)?;
+    for path in switch.data.iter().filter(|_| Path::new(&switch.link).exists()) {
+        let directory = directory.canonicalize()?;
+        let (mut old, mut new) = (Writer::at(&fs::canonicalize(&switch.link)?)?, Writer::at(&directory)?);
+        let (home, path) = (directory.join(path), path.as_bytes());
+        let is_link = |root: &Root| io::Result::Ok(root.metadata(path)?.map(|found| found.is_symlink()));
+        let is_mounted = old.root.mounts()?.iter().any(|mount| name::is_within(mount, &[path.to_vec()]));
+        if (is_link(&old.root)?, is_link(&new.root)?) != (Some(false), Some(true)) || is_mounted {
+            continue;
+        }
+        // Until the swap this link leads nowhere, and `share` repairs it.
+        new.remove(path)?;
+        let (from, to) = (old.place(path)?, new.place(path)?);
+        platform::symlink(home, to.path())?;
+        if handle::swap(&from.path(), &to.path()).is_err() {
+            share(switch, &directory)?;
+        }
+        new.flush().and_then(|()| old.flush())?;
+    }
+    Ok(notes)
+}

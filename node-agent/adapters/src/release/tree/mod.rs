@@ -1,0 +1,137 @@
+//! Reads and changes trees of files for [`lockkeeper_core::tree`].
+//!
+//! The application's account may own such a tree, and the agent is root. So each path is opened part by part, and no link below
+//! the root is ever followed.
+
+mod exchange;
+mod read;
+mod write;
+
+pub(super) use exchange::Exchange;
+pub(super) use read::{Scan, Stamp, Stamps};
+pub(super) use write::Writer;
+
+use super::fail;
+use lockkeeper_core::tree::{Name, name};
+use lockkeeper_platform::{
+    ffi::OsStrExt as _,
+    handle::{Handle, path_of},
+};
+use std::{
+    fs, io,
+    path::{Path, PathBuf},
+};
+
+/// The top of a tree: a directory, a single file, or nothing yet.
+pub(super) struct Root {
+    path: PathBuf,
+    parent: Handle,
+    name: Name,
+}
+
+/// A name in a directory that is held open.
+pub(super) struct Place {
+    directory: Handle,
+    name: Name,
+}
+
+impl Place {
+    /// For calls that do not follow a link in the last part, such as rename.
+    pub(super) fn path(&self) -> PathBuf {
+        self.directory.path().join(path_of(&self.name))
+    }
+
+    fn open(&self) -> io::Result<Handle> {
+        self.directory.child(&self.name)?.ok_or_else(|| io::ErrorKind::NotFound.into())
+    }
+}
+
+/// A path as a tree has it. An absolute one belongs to the tree at `/`.
+pub(super) fn name_of(path: &Path) -> Name {
+    path.strip_prefix("/").unwrap_or(path).as_os_str().as_bytes().to_vec()
+}
+
+impl Root {
+    /// The directory above it must exist.
+    pub(super) fn at(path: impl AsRef<Path>) -> io::Result<Self> {
+        let path = path.as_ref();
+        let parent = Handle::directory(path.parent().unwrap_or(path))
+            .map_err(super::about(&path.to_string_lossy()))?;
+        Ok(Self {
+            path: path.to_owned(),
+            parent,
+            name: path.file_name().map_or(b".".to_vec(), |name| name.as_bytes().to_vec()),
+        })
+    }
+
+    /// The whole path, for people.
+    pub(super) fn show(&self, path: &[u8]) -> String {
+        if path.is_empty() {
+            self.path.display().to_string()
+        } else {
+            self.path.join(path_of(path)).display().to_string()
+        }
+    }
+
+    pub(super) fn show_all<'a>(&self, paths: impl IntoIterator<Item = &'a Name>) -> Vec<String> {
+        paths.into_iter().map(|path| self.show(path)).collect()
+    }
+
+    /// Names the path in an error.
+    fn about<'a>(&'a self, path: &'a [u8]) -> impl Fn(io::Error) -> io::Error + 'a {
+        move |error| io::Error::new(error.kind(), format!("{}: {error}", self.show(path)))
+    }
+
+    /// None if it does not exist.
+    pub(super) fn open(&self, path: &[u8]) -> io::Result<Option<Handle>> {
+        let mut found = self.parent.child(&self.name)?;
+        for part in path.split(|byte| *byte == b'/').filter(|part| !part.is_empty()) {
+            let Some(directory) = found else { break };
+            found = directory.child(part).map_err(self.about(path))?;
+        }
+        Ok(found)
+    }
+
+    pub(super) fn metadata(&self, path: &[u8]) -> io::Result<Option<fs::Metadata>> {
+        self.open(path)?.map(|found| found.metadata()).transpose()
+    }
+
+    pub(super) fn has(&self, path: &[u8]) -> io::Result<bool> {
+        Ok(self.open(path)?.is_some())
+    }
+
+    pub(super) fn is_directory(&self, path: &[u8]) -> io::Result<bool> {
+        Ok(self.metadata(path)?.is_some_and(|found| found.is_dir()))
+    }
+
+    /// Fails unless the directory above it exists.
+    pub(super) fn place(&self, path: &[u8]) -> io::Result<Place> {
+        let (directory, name) = match name::split(path) {
+            Some((directory, name)) => (self.open(directory)?, name),
+            None => (self.parent.child(b".")?, self.name.as_slice()),
+        };
+        match directory {
+            Some(directory) if directory.metadata()?.is_dir() => Ok(Place { directory, name: name.to_vec() }),
+            _ => fail(format!("{} is not in a directory", self.show(path))),
+        }
+    }
+
+    /// The mount points below the root.
+    pub(super) fn mounts(&self) -> io::Result<Vec<Name>> {
+        let real = fs::canonicalize(&self.path).map_err(self.about(b""))?;
+        let below =
+            mount_points()?.into_iter().filter_map(|mount| Some(name_of(mount.strip_prefix(&real).ok()?)));
+        Ok(below.filter(|path| !path.is_empty()).collect())
+    }
+}
+
+#[cfg(unix)]
+pub(super) fn mount_points() -> io::Result<Vec<PathBuf>> {
+    let table = fs::read("/proc/self/mountinfo")?;
+    Ok(crate::mountinfo::parse(&String::from_utf8_lossy(&table)).map(|mount| mount.mount_point).collect())
+}
+
+#[cfg(windows)]
+pub(super) fn mount_points() -> io::Result<Vec<PathBuf>> {
+    Ok(Vec::new())
+}

@@ -1,0 +1,143 @@
+//! The site's files in steps and checks: what a release would replace or leave behind, and what a migration has written.
+
+use super::{SystemHost, blocking, facts::proof};
+use crate::{
+    HostCode,
+    release::{
+        self, MigrationFiles,
+        directories::{site_files, stage},
+    },
+};
+use lockkeeper_agent::host::{Failure, Proof, Work};
+use lockkeeper_core::{
+    observe::{FileFacts, RollbackQuery, StagingQuery},
+    plan::trial::WrittenFiles,
+    rollout::files::{GOES_BACK, MIGRATION_WRITES},
+    step::{
+        action::{StageRelease, SwitchRelease, UpgradeDatabase},
+        release::NOTE,
+    },
+    tree::name::listed,
+};
+use std::{io, path::Path};
+
+/// Runs blocking work on files.
+pub(super) async fn on_files<T: Send + 'static>(
+    work: impl FnOnce() -> io::Result<T> + Send + 'static,
+) -> Result<T, Failure> {
+    blocking(move || work().map_err(|error| HostCode::Files.failure(error.to_string()))).await
+}
+
+/// Lines for a step's result.
+pub(super) fn as_notes(notes: impl IntoIterator<Item = String>) -> String {
+    notes.into_iter().map(|note| format!("{NOTE}{note}\n")).collect()
+}
+
+/// What the switch would do to the site's files, if people should know. Blocks.
+pub(super) fn warning(step: &StageRelease, switch: Option<&SwitchRelease>) -> Option<Failure> {
+    let (code, paths, what) = match &step.release {
+        Some(release) => (
+            HostCode::FilesConflict,
+            release::files(release).map(|files| files.set_aside),
+            format!(
+                "{} replaces changes of the site, whose versions will be kept in {}/site-files",
+                step.version, release.store
+            ),
+        ),
+        None => (
+            HostCode::FilesLeft,
+            site_files::only_in_old(switch?, stage::content(step)),
+            format!(
+                "{} lacks these paths of the release in use; name those of the site as release.data",
+                step.version
+            ),
+        ),
+    };
+    match paths {
+        Ok(paths) if paths.is_empty() => None,
+        Ok(paths) => Some(code.failure(format!("{what}: {}", listed(&paths)))),
+        Err(error) => Some(
+            code.failure(format!("the site's files could not be compared with {}: {error}", step.version)),
+        ),
+    }
+}
+
+/// Whether the release differs from the one that was tried, and the warning of a check. Blocks.
+pub(super) fn look_at_staging(query: &StagingQuery, checked_member: Option<&str>) -> (bool, Option<Proof>) {
+    let changed = query.tried.as_ref().is_some_and(|tried| !release::is_as_tried(&query.stage, tried));
+    let warning = checked_member.and_then(|member| {
+        let warning = warning(&query.stage, query.switch.as_ref())?;
+        Some(Proof { warns: true, ..proof(member, "compare its files", Ok(warning.to_string())) })
+    });
+    (changed, warning)
+}
+
+/// What a rollback would do to this host's files. Blocks.
+pub(super) fn rollback_preview(data_dir: &Path, query: &RollbackQuery) -> io::Result<FileFacts> {
+    let mut facts = match (query.releases.first(), &query.switch) {
+        (Some(release), _) => release::files(release)?,
+        (None, Some(switch)) => site_files::changed_in_use(data_dir, switch)?,
+        (None, None) => FileFacts::unknown("the product's own installer puts the old release back"),
+    };
+    let migrations = query.rollout.map(|rollout| MigrationFiles::all(data_dir, rollout)).unwrap_or_default();
+    let (mut written, mut complete) = (FileFacts::default(), !(query.migrated && migrations.is_empty()));
+    for migration in &migrations {
+        complete &= migration.preview(&mut written)?;
+    }
+    // The switch back will find those as it left them.
+    written.put_back.sort();
+    facts.set_aside.retain(|path| written.put_back.binary_search(path).is_err());
+    facts.set_aside.extend(written.set_aside);
+    facts.put_back = written.put_back;
+    facts.unknown.extend((!complete).then(|| "no trial has listed all that the migration writes".to_owned()));
+    facts.shorten();
+    Ok(facts)
+}
+
+impl SystemHost {
+    fn migration_files(&self, work: &Work) -> Vec<MigrationFiles> {
+        MigrationFiles::all(&self.settings.data_dir, work.rollout)
+    }
+
+    /// Saves the files that a migration will write. If it installs its release first, that has to wait: returns what to save then.
+    pub(super) async fn save_migration_files(
+        &self,
+        work: &Work,
+        step: &UpgradeDatabase,
+    ) -> Result<Option<(MigrationFiles, WrittenFiles)>, Failure> {
+        let written: Option<WrittenFiles> =
+            work.inputs.get(MIGRATION_WRITES).and_then(|json| serde_json::from_str(json).ok());
+        let (installs, resumes) = (step.installs.is_some(), step.resumes);
+        if !installs && (written.is_none() || cfg!(windows)) {
+            return Ok(None);
+        }
+        let (files, written) = (
+            MigrationFiles::new(&self.settings.data_dir, work.rollout, work.step),
+            written.unwrap_or_default(),
+        );
+        on_files(move || {
+            // Such a tool runs again only on a database that is as in the backup.
+            if !resumes {
+                files.put_back()?;
+            }
+            if installs { Ok(Some((files, written))) } else { files.save(&written, None).map(|()| None) }
+        })
+        .await
+    }
+
+    pub(super) fn has_files_to_put_back(&self, work: &Work) -> bool {
+        work.inputs.contains_key(GOES_BACK) && !self.migration_files(work).is_empty()
+    }
+
+    /// Records what migrations have written, before the application can write too. In a rollback, puts it back.
+    pub(super) async fn settle_migration_files(&self, work: &Work) -> Result<String, Failure> {
+        let (goes_back, mut notes) = (work.inputs.contains_key(GOES_BACK), Vec::new());
+        for files in self.migration_files(work) {
+            notes.extend(
+                on_files(move || if goes_back { files.put_back() } else { files.finish().map(|()| None) })
+                    .await?,
+            );
+        }
+        Ok(as_notes(notes))
+    }
+}

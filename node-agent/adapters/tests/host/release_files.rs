@@ -1,0 +1,274 @@
+//! The site's files around whole steps: data in release directories, what a migration writes, and what a trial vouches for.
+
+use crate::{
+    support::{carry_out, cut_off, work},
+    upgrade::{Bed, TOOL, environment},
+};
+use lockkeeper_agent::host::{FactsQuery, Host, HostFacts, Precheck, Work};
+use lockkeeper_core::{
+    ids::StepId,
+    observe::{FileFacts, RollbackQuery, StagingQuery},
+    rollout::files::{GOES_BACK, LATER_SWITCH, MIGRATION_WRITES},
+    step::{
+        Action,
+        action::{StageRelease, SwitchRelease},
+        release::Release,
+    },
+};
+use serde_json::{from_value, json};
+use std::{cell::Cell, process::Command};
+
+/// Versions 1.0 and 2.0 behind `current`, or with `install` in place at `app`.
+struct Site {
+    bed: Bed,
+    install: &'static str,
+    data: Vec<String>,
+    steps: Cell<u32>,
+}
+
+impl Site {
+    async fn new(install: &'static str, data: &[&str]) -> Self {
+        let data = data.iter().map(ToString::to_string).collect();
+        let site = Self { bed: Bed::granted().await, install, data, steps: Cell::new(100) };
+        site.sh("for v in 1.0 2.0; do mkdir $v; echo $v >$v/VERSION; echo >$v/lib-$v.jar; done; ln -s 1.0 current; cp -r 1.0 app");
+        site
+    }
+
+    fn path(&self, name: &str) -> String {
+        self.bed.root.path().join(name).display().to_string()
+    }
+
+    fn sh(&self, script: &str) -> String {
+        let ran = Command::new("sh").args(["-ec", script]).current_dir(self.path("")).output().unwrap();
+        assert!(ran.status.success(), "{script}: {ran:?}");
+        String::from_utf8_lossy(&ran.stdout).split_whitespace().collect::<Vec<_>>().join(" ")
+    }
+
+    fn release(&self, to: &str) -> Option<Box<Release>> {
+        let install = ["sh", "-ec", &self.install.replace("$D/", &self.path(""))];
+        let kind = json!({ "in-place": { "path": self.path("app"), "install": install, "version": ["cat", "VERSION"] } });
+        let from = if to == "1.0" { "2.0" } else { "1.0" };
+        let release = json!({ "kind": kind, "store": self.path("store"), "version": to, "replaces": from });
+        from_value(release).ok().filter(|_| !self.install.is_empty())
+    }
+
+    fn switch(&self, to: &str) -> SwitchRelease {
+        let (link, directory) = (self.path("current"), self.path(to));
+        SwitchRelease {
+            link,
+            directory,
+            version: to.parse().unwrap(),
+            data: self.data.clone(),
+            release: self.release(to),
+        }
+    }
+
+    fn staging(&self, tried: &str) -> StageRelease {
+        let SwitchRelease { directory, version, data, release, .. } = self.switch("2.0");
+        StageRelease { source: String::new(), directory, version, tree: tried.into(), own: data, release }
+    }
+
+    fn work(&self, action: Action, input: (&str, String)) -> Work {
+        let step = StepId(self.steps.replace(self.steps.get() + 1));
+        Work { step, inputs: [(input.0.to_owned(), input.1)].into(), ..work(action) }
+    }
+
+    /// The code of its failure, if it fails.
+    async fn stage(&self, tried: &str) -> Option<String> {
+        let step = self.work(
+            Action::StageRelease(self.staging(tried)),
+            (LATER_SWITCH, json!(self.switch("2.0")).to_string()),
+        );
+        carry_out(&self.bed.host(), &step).await.err().map(|failure| failure.code)
+    }
+
+    async fn go(&self, to: &str) {
+        let step = self.work(
+            Action::SwitchRelease(self.switch(to)),
+            (if to == "1.0" { GOES_BACK } else { "" }, String::new()),
+        );
+        carry_out(&self.bed.host(), &step).await.unwrap();
+    }
+
+    async fn migrate(&self, script: &str, listed: Option<&[&str]>) -> bool {
+        let mut work = self.bed.upgrade(&format!("cd $D; {script}; {TOOL}"), environment());
+        let Action::UpgradeDatabase(step) = &mut work.action else { panic!() };
+        step.installs = self.release("2.0");
+        let written = listed.map(|paths| json!({ "paths": self.paths(paths), "complete": true }));
+        work.inputs.extend(written.map(|written| (MIGRATION_WRITES.to_owned(), written.to_string())));
+        carry_out(&self.bed.host(), &work).await.is_ok()
+    }
+
+    fn paths(&self, names: &[&str]) -> Vec<String> {
+        names.iter().map(|name| self.path(name)).collect()
+    }
+
+    async fn preview(&self, migrated: bool) -> FileFacts {
+        let releases = Vec::from_iter(self.release("1.0").map(|release| *release));
+        let (switch, rollout) = (Some(self.switch("1.0")), Some(self.bed.rollout));
+        let rollback =
+            Some(RollbackQuery { releases, switch, rollout, migrated, ..RollbackQuery::default() });
+        self.bed
+            .host()
+            .facts(&FactsQuery { rollback, ..FactsQuery::default() })
+            .await
+            .rollback
+            .unwrap()
+            .files
+            .unwrap()
+    }
+
+    async fn check(&self, tried: &str) -> HostFacts {
+        let staging = StagingQuery {
+            stage: self.staging(""),
+            switch: Some(self.switch("2.0")),
+            tried: Some(tried.into()),
+        };
+        let query =
+            FactsQuery { staging: Some(Box::new(staging)), prove: Some([].into()), ..FactsQuery::default() };
+        self.bed.host().facts(&query).await
+    }
+
+    /// The code and the paths of each warning.
+    async fn warnings(&self) -> Vec<String> {
+        let texts = self
+            .check("")
+            .await
+            .proofs
+            .into_iter()
+            .filter(|proof| proof.warns)
+            .map(|proof| proof.seen.unwrap());
+        texts.map(|text| format!("{} {}", &text[..6], text.rsplit(": ").next().unwrap())).collect()
+    }
+}
+
+const FROM_SOURCE: &str = "cp -r $D/2.0/. .";
+
+#[tokio::test]
+async fn what_only_one_release_directory_holds_is_named_in_both_directions() {
+    let site = Site::new("", &[]).await;
+    site.sh("mkdir 1.0/empty 1.0/logs; touch 1.0/logs/today 1.0/key 2.0/key");
+    assert_eq!(site.warnings().await, [""; 0]);
+    site.sh("mkdir 1.0/uploads 1.0/plugins 2.0/plugins; touch 1.0/uploads/contract 1.0/plugins/calendar");
+    assert_eq!(site.warnings().await, ["LK5310 uploads, plugins/calendar"]);
+    site.go("2.0").await;
+    assert_eq!(site.preview(false).await, FileFacts::default());
+    site.sh("mv 1.0/uploads 2.0; rm 2.0/key");
+    assert_eq!(site.preview(false).await.set_aside, site.paths(&["2.0/key", "2.0/uploads/contract"]));
+}
+
+#[tokio::test]
+async fn declared_data_follows_the_release_in_use_without_being_copied() {
+    let site = Site::new("", &["var/uploads", "plugins", "shared", "absent"]).await;
+    site.sh("mkdir -p 1.0/var/uploads 1.0/plugins 2.0/plugins away; ln -s ../away 1.0/shared; echo shipped >2.0/plugins/theirs");
+    let files = "var/uploads/a plugins/b shared/c";
+    let inodes = site.sh(&format!("cd 1.0; echo old | tee {files} >/dev/null; stat -c %i {files}"));
+    assert_eq!((site.warnings().await.len(), site.stage("").await), (0, None));
+    assert!(site.migrate("echo new >2.0/var/uploads/format", Some(&["1.0/var/uploads/format"])).await);
+    for (version, uploads) in [("2.0", "2.0 a format"), ("1.0", "1.0 2.0 a")] {
+        assert_eq!(site.preview(true).await.put_back, site.paths(&["1.0/var/uploads/format"]));
+        site.go(version).await;
+        assert_eq!(site.sh(&format!("cd current; touch var/uploads/{version}; ls var/uploads")), uploads);
+        assert_eq!(
+            site.sh(&format!("cd current; test ! -L plugins; test -L shared; stat -c %i {files}")),
+            inodes
+        );
+        assert_eq!(site.preview(true).await.set_aside, [""; 0]);
+    }
+    assert_eq!(site.sh("cat .2.0.lockkeeper-replaced/*/plugins/theirs"), "shipped");
+}
+
+#[tokio::test]
+async fn a_rollback_puts_back_what_the_migration_wrote_and_keeps_what_came_later() {
+    for (install, end) in [("", "true"), ("", "exit 1"), (FROM_SOURCE, "true")] {
+        let site = Site::new(install, &[]).await;
+        site.sh(
+            "mkdir var; cd var; echo 1 | tee version settings gone; chown 7:8 version; chmod 640 version",
+        );
+        site.stage("").await;
+        let script =
+            format!("cd var; rm version gone; mkdir new; echo 2 | tee version settings new/index; {end}");
+        let migrated =
+            site.migrate(&script, Some(&["var/gone", "var/new", "var/settings", "var/version"])).await;
+        assert_eq!(migrated, end == "true");
+        if migrated {
+            site.go("2.0").await;
+        }
+        site.sh("echo edited >var/settings; touch var/new/upload");
+        let (put_back, set_aside) =
+            (site.paths(&["var/gone", "var/new/index", "var/version"]), site.paths(&["var/settings"]));
+        assert_eq!(site.preview(true).await, FileFacts { put_back, set_aside, ..FileFacts::default() });
+        site.go("1.0").await;
+        assert_eq!(
+            site.sh("cd var; cat version settings gone; stat -c %u:%g:%a version; ls new"),
+            "1 1 1 7:8:640 upload"
+        );
+        assert_eq!(site.sh("find agent/site-files -type f -exec cat {} +"), "edited");
+    }
+}
+
+#[tokio::test]
+async fn without_a_trial_the_installation_is_put_back_and_the_rest_is_unknown() {
+    let site = Site::new(FROM_SOURCE, &[]).await;
+    site.sh("echo 1 >app/early");
+    site.stage("").await;
+    site.sh("echo 1 >app/late");
+    assert!(site.migrate("cd app; echo 2 | tee early late new", None).await);
+    site.sh("touch app/upload");
+    let preview = site.preview(true).await;
+    assert_eq!(
+        (preview.put_back, preview.unknown.len()),
+        (site.paths(&["app/early", "app/late", "app/new"]), 1)
+    );
+    site.go("1.0").await;
+    assert_eq!(site.sh("cd app; cat early late; LC_ALL=C ls"), "1 1 VERSION early late lib-1.0.jar upload");
+}
+
+#[tokio::test]
+async fn a_conflict_is_named_before_each_switch() {
+    let site = Site::new(FROM_SOURCE, &[]).await;
+    site.sh("echo 1 >1.0/settings; echo 2 >2.0/settings; echo edited >app/settings");
+    site.stage("").await;
+    assert_eq!(site.warnings().await, [format!("LK5309 {}", site.path("app/settings"))]);
+    site.go("2.0").await;
+    assert_eq!(site.preview(false).await, FileFacts::default());
+    site.sh("echo again >app/settings");
+    assert_eq!(site.preview(false).await.set_aside, site.paths(&["app/settings"]));
+}
+
+#[tokio::test]
+async fn a_trial_vouches_only_for_the_build_that_it_had() {
+    for (install, change, is_seen, code) in [
+        (FROM_SOURCE, "touch app/upload", false, None),
+        (FROM_SOURCE, "echo truncated >2.0/lib-2.0.jar", true, Some("LK5303")),
+        (FROM_SOURCE, "echo changed >store/2.0/tree/lib-2.0.jar", true, None),
+        // No source can be told from these commands, as with a download.
+        ("cp -r ../2.0/. .", "rm -r store", true, None),
+        ("cp -r ../2.0/. .", "rm -r store; echo truncated >2.0/lib-2.0.jar", true, Some("LK5303")),
+        ("cp -r ../2.0/. .; date +%N >built", "rm -r store", true, None),
+    ] {
+        let site = Site::new(install, &[]).await;
+        site.stage("").await;
+        let tried = site.sh(&format!("cat store/2.0/digest; {change}"));
+        assert_eq!(site.check(&tried).await.changed_since_trial, is_seen, "{change}");
+        assert_eq!(site.stage(&tried).await.as_deref(), code, "{install}, {change}");
+        site.go("2.0").await;
+        site.go("1.0").await;
+        assert!(site.check(&tried).await.changed_since_trial);
+    }
+}
+
+#[tokio::test]
+async fn a_switch_that_died_with_its_agent_is_resumed() {
+    let site = Site::new(FROM_SOURCE, &[]).await;
+    site.stage("").await;
+    let mut switch = json!(site.switch("2.0"));
+    let once = "if [ ! -e ../begun ]; then echo >../begun; sleep 3; fi; cat VERSION";
+    switch["release"]["kind"]["in-place"]["version"] = json!(["sh", "-c", once]);
+    let step = site.work(Action::SwitchRelease(from_value(switch).unwrap()), Default::default());
+    cut_off(&site.bed.host(), &step, site.path("begun").as_ref()).await;
+    let Precheck::Running(unit) = site.bed.host().precheck(&step).await else { panic!("it runs") };
+    site.sh(&format!("kill -9 {0} $(pgrep -s {0})", unit.pid));
+    carry_out(&site.bed.host(), &step).await.unwrap();
+    assert_eq!(site.sh("cat app/VERSION"), "2.0");
+}
