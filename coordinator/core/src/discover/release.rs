@@ -5,7 +5,7 @@ use super::{
     draft::{Draft, list, literal},
     survey::Survey,
 };
-use crate::{container::ContainerRun, step::release::package_version};
+use crate::{container::ContainerRun, step::release::shared_version};
 use std::collections::BTreeSet;
 
 impl Application<'_> {
@@ -31,7 +31,7 @@ impl Application<'_> {
                         "a directory on each member with the old and the new package; no repository has it",
                     );
                 }
-                return package_version(versions.first().unwrap_or(&""));
+                return shared_version(versions).unwrap_or_default();
             }
         }
         draft.set("kind", literal("in-place"), "ExecStart leads through no link, package or image");

@@ -56,7 +56,7 @@ pub struct InPlace {
 /// See [`ReleaseKind::Deb`] and [`ReleaseKind::Rpm`].
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Packages {
-    /// The application's packages, which share one version.
+    /// The application's packages, which have a [`shared_version`].
     pub names: Vec<String>,
     /// A directory of package files; empty: the host's repositories.
     pub source: String,
@@ -121,6 +121,21 @@ impl Image {
 /// A package's version as a [`Version`] can hold it: without the epoch, `-` for `~` and `+` for `^`.
 pub fn package_version(text: &str) -> String {
     text.split_once(':').map_or(text, |(_, rest)| rest).trim().replace('~', "-").replace('^', "+")
+}
+
+/// Splits off the number of a binary rebuild, Debian's `+b1`. It is 0 for the first build.
+pub fn split_rebuild(version: &str) -> (&str, u32) {
+    version
+        .rsplit_once("+b")
+        .and_then(|(base, number)| Some((base, number.parse().ok()?)))
+        .unwrap_or((version, 0))
+}
+
+/// The version of a release whose packages have these: that of the latest rebuild. None if they differ in more than that.
+pub fn shared_version<'a>(versions: impl IntoIterator<Item = &'a str>) -> Option<String> {
+    let versions: Vec<String> = versions.into_iter().map(package_version).collect();
+    let latest = versions.iter().max_by_key(|version| split_rebuild(version).1)?;
+    versions.iter().all(|version| split_rebuild(version).0 == split_rebuild(latest).0).then(|| latest.clone())
 }
 
 /// The version in a line such as `tool, version 2.22.4`. A single word, or a line that begins with a number, is taken whole.

@@ -69,7 +69,8 @@ package() { # FILE
     owner=${owner%%:*}
     source=$(dpkg-query -W -f '${source:Package} ${Version}' "$owner")
     dpkg-query -W -f '${db:Status-Status} ${source:Package} ${Version} ${Package}\n' |
-      awk -v source="$source" '$1 == "installed" && $2 " " $3 == source {print $4, $3}' | item deb "$1"
+      awk -v source="$source" 'function base(version) {sub(/[+]b[0-9]+$/, "", version); return version}
+        $1 == "installed" && base($2 " " $3) == base(source) {print $4, $3}' | item deb "$1"
     dpkg-query --control-show "$owner" postinst | item script "$1"
     apt-cache -o Dir::Cache::pkgcache= -o Dir::Cache::srcpkgcache= madison "$owner" | item offered "$1"
   elif [ -d "$(rpm --eval '%{_dbpath}')" ] && source=$(rpm -qf --qf '%{SOURCERPM}' "$1"); then
