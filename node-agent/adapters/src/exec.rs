@@ -37,6 +37,7 @@ mod startable;
 mod starting;
 mod tail;
 mod through;
+pub(crate) mod traced;
 pub(crate) mod transcript;
 pub mod unit;
 

@@ -6,7 +6,7 @@ use std::{collections::BTreeMap, io, process::Command};
 /// The limit of a question. Other commands have that of their step.
 const ASK_WITHIN: [&str; 3] = ["timeout", "--kill-after=2", "30"];
 
-fn clean(argv: &[&str]) -> io::Result<Command> {
+pub(super) fn clean(argv: &[&str]) -> io::Result<Command> {
     let argv: Vec<String> = argv.iter().map(|word| (*word).to_owned()).collect();
     let mut command = command(&argv, false, &BTreeMap::new(), "")?;
     command.envs(std::env::var_os(UNIT_MARK).map(|mark| (UNIT_MARK, mark)));
@@ -27,6 +27,20 @@ pub(crate) fn ask(argv: &[&str]) -> io::Result<String> {
         ended.status,
         [out, err].join("\n").trim()
     )))
+}
+
+/// Whether a command that changes nothing succeeded, and both its outputs. For slow ones, and those whose failure is an answer.
+pub(crate) fn report(argv: &[&str]) -> io::Result<(bool, String)> {
+    let ended =
+        clean(&[&["timeout", "--kill-after=2", "600"], argv].concat())?.env("LC_ALL", "C.UTF-8").output()?;
+    let text = String::from_utf8_lossy(&[ended.stdout, ended.stderr].concat()).into_owned();
+    match ended.status.code() {
+        // These are the statuses of `timeout` itself.
+        None | Some(124..=127 | 137) => {
+            Err(io::Error::other(format!("{} failed ({}): {text}", argv.join(" "), ended.status)))
+        }
+        Some(code) => Ok((code == 0, text)),
+    }
 }
 
 /// Runs a command whose output is this process's.

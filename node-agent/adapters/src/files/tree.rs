@@ -41,6 +41,17 @@ pub fn tree_hash(root: &Path) -> Result<String, Failure> {
     Ok(hasher.finish())
 }
 
+/// What [`tree_hash`] would be if `root` held only these files.
+pub(crate) fn files_hash(root: &Path, mut names: Vec<String>) -> Result<String, Failure> {
+    names.sort();
+    names.dedup();
+    let mut hasher = TreeHasher::new();
+    for name in names {
+        hasher.add(Path::new(&name), &Content::of_file(&root.join(&name))?);
+    }
+    Ok(hasher.finish())
+}
+
 /// The hash by which members' releases are compared. `own` are paths in it that each member has for itself.
 pub fn release_hash(root: &Path, own: &[String]) -> Result<String, Failure> {
     hashed(root, release_entries(root), own)

@@ -4,15 +4,12 @@
 //! changes a host runs as a [`Task`] in a process of its own: it has its own mounts, outlives the agent, and works the same
 //! in a trial's sandbox. A rollback is a switch to the version that staging has kept.
 
-mod deb;
 pub mod directories;
 mod image;
 mod in_place;
 mod migration_files;
 mod packages;
 mod record;
-mod rpm;
-mod skipped;
 mod store;
 mod task;
 mod tree;
@@ -75,8 +72,8 @@ trait Kind {
 fn kind(release: &Release) -> Box<dyn Kind + '_> {
     match &release.kind {
         ReleaseKind::InPlace(spec) => Box::new(Installation { release, spec }),
-        ReleaseKind::Deb(spec) => Box::new(packages::Packaged { release, spec, manager: &deb::Dpkg }),
-        ReleaseKind::Rpm(spec) => Box::new(packages::Packaged { release, spec, manager: &rpm::Rpm }),
+        ReleaseKind::Deb(spec) => Box::new(packages::Packaged::deb(release, spec)),
+        ReleaseKind::Rpm(spec) => Box::new(packages::Packaged::rpm(release, spec)),
         ReleaseKind::Image(spec) => Box::new(image::Tagged { release, spec }),
     }
 }
