@@ -11,6 +11,8 @@ for_databases=(postgresql postgresql-client postgresql-15-cron pgbouncer pgbackr
   python3 python3-venv libpython3.11 maven openjdk-17-jre-headless procps galera-arbitrator-4)
 # A balancer, namespaces and their firewall, clients, a clock that races, crashes and power failures.
 for_hosts=(haproxy nginx iproute2 nftables curl socat faketime systemd python3-jsonschema strace e2fsprogs)
+# Package managers, their repositories, and the attributes that packages set.
+for_packages=(acl attr createrepo-c dnf dnf-plugins-core dpkg-dev gpg gpg-agent libcap2-bin rpm)
 # A browser and a proxy for the console, the checker of alert rules, the packer of earlier releases' samples.
 for_end_to_end=(bindfs chromium openssl prometheus python3-aiosmtpd python3-psycopg2 python3-pymysql rpm tinyproxy-bin zstd)
 # Automatic failover of PostgreSQL.
