@@ -9,7 +9,7 @@ use crate::{
     error::CliError,
     exit::Exit,
     out,
-    render::{changes, halt, live::Live, moment::Moment, picture, status},
+    render::{changes, halt, live::Live, moment::Moment, picture, status, visible},
     watch::{Update, Watch},
 };
 use lockkeeper_core::{
@@ -83,7 +83,12 @@ pub async fn outcome(
     format: Format,
 ) -> Result<(Exit, Option<RolloutView>), CliError> {
     let mut watch = Watch::start(session, from);
-    let mut shown = Shown { format, live: (format == Format::Live).then(Live::start), last: None };
+    let mut shown = Shown {
+        format,
+        live: (format == Format::Live).then(Live::start),
+        last: None,
+        noted: BTreeSet::new(),
+    };
     let mut tick = tokio::time::interval(TICK);
     let interrupt = tokio::signal::ctrl_c();
     tokio::pin!(interrupt);
@@ -120,6 +125,8 @@ struct Shown {
     live: Option<Live>,
     /// The last view of the rollout, and when it came.
     last: Option<(StatusView, Instant)>,
+    /// The [`notes`] that have been printed.
+    noted: BTreeSet<(u32, String)>,
 }
 
 impl Shown {
@@ -153,9 +160,10 @@ impl Shown {
             }
             Format::Live => {}
         }
-        let earlier = self.last.as_ref().map(|(view, _)| notes(view)).unwrap_or_default();
-        for (_, note) in notes(&view).difference(&earlier) {
-            self.note(note);
+        for note in notes(json) {
+            if self.noted.insert(note.clone()) {
+                self.note(&visible::line(&note.1));
+            }
         }
         self.last = Some((view, Instant::now()));
         self.tick(scene);
@@ -203,8 +211,11 @@ impl Shown {
 }
 
 /// What finished steps have to say about the site's files, by step.
-fn notes(view: &StatusView) -> BTreeSet<(u32, String)> {
-    let Some(rollout) = &view.rollout else { return BTreeSet::new() };
+fn notes(json: &str) -> Vec<(u32, String)> {
+    // The view that is shown has its lines joined.
+    let view =
+        json.contains(NOTE).then(|| serde_json::from_slice::<StatusView>(json.as_bytes()).ok()).flatten();
+    let Some(rollout) = view.and_then(|view| view.rollout) else { return Vec::new() };
     let done = rollout.steps.iter().filter(|step| step.state == "done" && step.undo == rollout.goes_back);
     done.flat_map(|step| {
         let member = step.member.as_deref().unwrap_or_default();

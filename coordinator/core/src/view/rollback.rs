@@ -68,10 +68,7 @@ impl RollbackView {
         for (member, files) in &self.files {
             for (paths, what) in [
                 (&files.put_back, "Files that the migration wrote are put back"),
-                (
-                    &files.set_aside,
-                    "SET ASIDE: the old release will not see these changes; the files are kept",
-                ),
+                (&files.set_aside, "SET ASIDE, not deleted: the old release will not see these changes"),
             ] {
                 lines.extend((!paths.is_empty()).then(|| format!("{what} on {member}: {}.", listed(paths))));
             }

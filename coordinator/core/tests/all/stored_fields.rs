@@ -8,7 +8,7 @@ use lockkeeper_core::{
     cluster::{ClusterSpec, DatabaseSpec},
     identity::Role,
     plan::Action,
-    rollout::{Command, Rejection, trust::FEATURE},
+    rollout::{Command, Rejection},
     stored::check_readable,
 };
 

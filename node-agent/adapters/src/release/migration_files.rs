@@ -6,6 +6,7 @@ use super::{
     store::{SITE_FILES, place_in},
     tree::{Exchange, Root, Scan, Stamps, Writer, name_of},
 };
+use crate::files::wildcard;
 use lockkeeper_core::{
     ids::{RolloutId, StepId},
     observe::FileFacts,
@@ -38,7 +39,7 @@ pub struct MigrationFiles {
 #[derive(Default, Serialize, Deserialize)]
 struct Before {
     /// From the trial.
-    listed: Vec<Name>,
+    listed: BTreeSet<Name>,
     complete: bool,
     /// Watched as a whole if the list is not complete, with the staged copy that has most of its files already.
     installation: Option<(Name, PathBuf)>,
@@ -68,8 +69,7 @@ impl Before {
 }
 
 /// This member may have a link on the way where the trial's has none.
-fn resolved(path: &str) -> Name {
-    let path = Path::new(path);
+fn resolved(path: &Path) -> Name {
     let real = path.parent().and_then(|parent| Some(parent.canonicalize().ok()?.join(path.file_name()?)));
     name_of(real.as_deref().unwrap_or(path))
 }
@@ -122,7 +122,13 @@ impl MigrationFiles {
             return Ok(());
         }
         [SAVED, "rolled-back"].iter().try_for_each(|left| remove(&self.directory.join(left)))?;
-        let listed = written.paths.iter().map(|path| resolved(path)).collect();
+        let mut listed = BTreeSet::new();
+        for path in written.paths.iter().map(Path::new) {
+            listed.insert(resolved(path));
+            if path.file_stem().is_some_and(|stem| stem == "*") {
+                listed.extend(wildcard::files(path)?.iter().map(|file| resolved(file)));
+            }
+        }
         let (mut before, mut copied) =
             (Before { listed, complete: written.complete, ..Before::default() }, Scan::default());
         if let Some(release @ Release { kind: ReleaseKind::InPlace(spec), .. }) =
@@ -130,7 +136,7 @@ impl MigrationFiles {
             && let installation = (Installation { release, spec })
             && let Some(switched) = installation.switched()?
         {
-            let top = resolved(&spec.path);
+            let top = resolved(Path::new(&spec.path));
             let replaced = switched
                 .change
                 .into_iter()
@@ -154,13 +160,22 @@ impl MigrationFiles {
     }
 
     fn undo(&self, before: &Before) -> io::Result<Change> {
-        match record::read(&self.directory.join(UNDO))? {
-            Some(undo) => Ok(undo),
-            None => Ok(tree::diff(
-                &before.scan(&Root::at("/")?, before.found.stamps.clone())?.tree,
-                &before.found.tree,
-            )),
+        if let Some(undo) = record::read(&self.directory.join(UNDO))? {
+            return Ok(undo);
         }
+        let (root, began) = (Root::at("/")?, self.directory.join(BEFORE).metadata()?.modified()?);
+        let mut undo = tree::diff(&before.scan(&root, before.found.stamps.clone())?.tree, &before.found.tree);
+        let saved: BTreeSet<&Content> = before.found.tree.values().map(|entry| &entry.content).collect();
+        for (path, edit) in undo.iter_mut().filter(|(_, edit)| edit.new.is_none()) {
+            // An older file was moved here from a place that was not watched. It is the site's, so its removal is a conflict.
+            let is_older = root
+                .metadata(path)?
+                .is_some_and(|found| found.created().is_ok_and(|created| created < began));
+            if let Some(moved) = edit.old.as_mut().filter(|old| is_older && !saved.contains(&old.content)) {
+                moved.content = Content::Special;
+            }
+        }
+        Ok(undo)
     }
 
     /// Records what the migration has changed, unless that has been done.
@@ -191,7 +206,13 @@ impl MigrationFiles {
             let merged = Root::at("/")?.merged(&self.undo(&self.before()?)?, &[], Stamps::new())?;
             let (incoming, aside) =
                 (self.directory.join(SAVED), place_in(&self.site_files, "changed-after-migration"));
-            note = Exchange { live: "/".into(), incoming, outgoing, aside, merged }.run(&self.directory)?;
+            note = Exchange { live: "/".into(), incoming, outgoing: outgoing.clone(), aside, merged }
+                .run(&self.directory)?;
+        }
+        // They may have been made of files that no trial has seen.
+        if outgoing.exists() {
+            record::make_directory(&self.site_files)?;
+            record::rename(&outgoing, &place_in(&self.site_files, "written-by-migration"))?;
         }
         remove(&self.directory.join(BEFORE))?;
         Ok(note)

@@ -37,6 +37,8 @@ use std::{
 
 /// In a version's directory: what identifies it. Written last, so staging has finished if it is there.
 const DIGEST: &str = "digest";
+/// Beside it: what people are told about the staged release, also when it is reused.
+const NOTES: &str = "notes";
 
 /// Tells a task's lines for people from the output of the commands that it runs.
 pub(crate) const TASK_NOTE: &str = "lockkeeper: note: ";
@@ -130,8 +132,17 @@ fn stored(release: &Release, version: &Version) -> PathBuf {
     Path::new(&release.store).join(version.as_str())
 }
 
-/// A version can be published twice, so what was staged before is used only if it is the `expected` one.
 fn stage(release: &Release, expected: &str) -> io::Result<()> {
+    build_or_reuse(release, expected)?;
+    fs::read_to_string(stored(release, &release.version).join(NOTES))
+        .unwrap_or_default()
+        .lines()
+        .for_each(note);
+    Ok(())
+}
+
+/// A version can be published twice, so what was staged before is used only if it is the `expected` one.
+fn build_or_reuse(release: &Release, expected: &str) -> io::Result<()> {
     let (_lock, kind) = (lock(release)?, kind(release));
     kind.recover()?;
     // The directory of an installed version holds what its rollback needs.

@@ -20,7 +20,7 @@ async fn found(work: &Work, step: &CleanUp) -> Result<Found, Failure> {
 fn over(step: &CleanUp, found: &Found) -> Option<String> {
     match found {
         Found::Gone => Some(format!("{} no longer exists", step.directory)),
-        Found::Other(why) => Some(format!("{} is kept: {why}", step.directory)),
+        Found::Other(why) => Some(format!("{NOTE}{} is kept: {why}", step.directory)),
         Found::Whole | Found::Half => None,
     }
 }

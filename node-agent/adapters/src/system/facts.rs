@@ -7,7 +7,7 @@ use super::{
     looking::{Looking, Overdue, to_its_end},
     precondition,
     setting::printed,
-    site_files::look_at_staging,
+    site_files::{StagingFacts, look_at_staging},
 };
 use crate::{
     files::tree::{release_files, release_hash},
@@ -64,7 +64,7 @@ pub(super) struct SlowWork {
     /// By directory and the paths in it that do not count.
     releases: Overdue<(PathBuf, Vec<String>), Result<String, Failure>>,
     /// By release, and whether a check asks.
-    staging: Overdue<(Box<StagingQuery>, bool), (bool, Option<Proof>)>,
+    staging: Overdue<(Box<StagingQuery>, bool), StagingFacts>,
 }
 
 impl Default for SlowWork {
@@ -170,8 +170,7 @@ impl SystemHost {
         facts
     }
 
-    /// See [`look_at_staging`].
-    async fn staging(&self, query: &FactsQuery, looking: &Looking) -> (bool, Option<Proof>) {
+    async fn staging(&self, query: &FactsQuery, looking: &Looking) -> StagingFacts {
         let Some(staging) = query.staging.clone() else { return Default::default() };
         let member = query.prove.is_some().then(|| self.settings.member.to_string());
         let question = (staging.clone(), member.is_some());

@@ -62,14 +62,20 @@ pub(super) fn warning(step: &StageRelease, switch: Option<&SwitchRelease>) -> Op
     }
 }
 
-/// Whether the release differs from the one that was tried, and the warning of a check. Blocks.
-pub(super) fn look_at_staging(query: &StagingQuery, checked_member: Option<&str>) -> (bool, Option<Proof>) {
+/// Whether the release differs from the one that was tried, and the warnings of a check.
+pub(super) type StagingFacts = (bool, Vec<Proof>);
+
+/// Blocks.
+pub(super) fn look_at_staging(query: &StagingQuery, checked_member: Option<&str>) -> StagingFacts {
     let changed = query.tried.as_ref().is_some_and(|tried| !release::is_as_tried(&query.stage, tried));
-    let warning = checked_member.and_then(|member| {
-        let warning = warning(&query.stage, query.switch.as_ref())?;
-        Some(Proof { warns: true, ..proof(member, "compare its files", Ok(warning.to_string())) })
-    });
-    (changed, warning)
+    let Some(member) = checked_member else { return (changed, Vec::new()) };
+    let warnings =
+        warning(&query.stage, query.switch.as_ref()).into_iter().chain(stage::unlike_source(&query.stage));
+    let as_proof = |warning: Failure| Proof {
+        warns: true,
+        ..proof(member, "compare its files", Ok(warning.to_string()))
+    };
+    (changed, warnings.map(as_proof).collect())
 }
 
 /// What a rollback would do to this host's files. Blocks.

@@ -23,13 +23,15 @@ struct Site {
     bed: Bed,
     install: &'static str,
     data: Vec<String>,
+    source: String,
     steps: Cell<u32>,
 }
 
 impl Site {
     async fn new(install: &'static str, data: &[&str]) -> Self {
         let data = data.iter().map(ToString::to_string).collect();
-        let site = Self { bed: Bed::granted().await, install, data, steps: Cell::new(100) };
+        let site =
+            Self { bed: Bed::granted().await, install, data, source: String::new(), steps: Cell::new(100) };
         site.sh("for v in 1.0 2.0; do mkdir $v; echo $v >$v/VERSION; echo >$v/lib-$v.jar; done; ln -s 1.0 current; cp -r 1.0 app");
         site
     }
@@ -65,7 +67,14 @@ impl Site {
 
     fn staging(&self, tried: &str) -> StageRelease {
         let SwitchRelease { directory, version, data, release, .. } = self.switch("2.0");
-        StageRelease { source: String::new(), directory, version, tree: tried.into(), own: data, release }
+        StageRelease {
+            source: self.source.clone(),
+            directory,
+            version,
+            tree: tried.into(),
+            own: data,
+            release,
+        }
     }
 
     fn work(&self, action: Action, input: (&str, String)) -> Work {
@@ -203,7 +212,7 @@ async fn a_rollback_puts_back_what_the_migration_wrote_and_keeps_what_came_later
             site.sh("cd var; cat version settings gone; stat -c %u:%g:%a version; ls new"),
             "1 1 1 7:8:640 upload"
         );
-        assert_eq!(site.sh("find agent/site-files -type f -exec cat {} +"), "edited");
+        assert_eq!(site.sh("find agent/site-files/*-changed-* -type f -exec cat {} +"), "edited");
     }
 }
 
@@ -271,4 +280,41 @@ async fn a_switch_that_died_with_its_agent_is_resumed() {
     site.sh(&format!("kill -9 {0} $(pgrep -s {0})", unit.pid));
     carry_out(&site.bed.host(), &step).await.unwrap();
     assert_eq!(site.sh("cat app/VERSION"), "2.0");
+}
+
+#[tokio::test]
+async fn uploads_that_only_the_real_migration_moved_return_or_are_named() {
+    let site = Site::new("", &[]).await;
+    site.sh("mkdir media; echo a >media/late.pdf; echo b >media/late.png; sleep .02");
+    assert!(site.migrate("cd media; mkdir v2; mv late.* v2", Some(&["media/*.pdf", "media/v2"])).await);
+    assert_eq!(site.preview(true).await.set_aside, site.paths(&["media/v2/late.png"]));
+    site.go("1.0").await;
+    assert_eq!(site.sh("cat media/*; find agent/site-files/*-changed-* -type f -exec cat {} +"), "a b");
+}
+
+#[tokio::test]
+async fn a_declared_file_that_the_migration_replaces_is_used_by_the_new_release_only() {
+    let site = Site::new("", &["settings"]).await;
+    site.sh("echo 1.0 >1.0/settings");
+    site.stage("").await;
+    assert!(site.migrate("sed -i s/1/2/ 2.0/settings", Some(&[])).await);
+    for version in ["2.0", "1.0"] {
+        site.go(version).await;
+        assert_eq!(site.sh("cat current/settings"), version);
+    }
+}
+
+#[tokio::test]
+async fn a_changed_source_voids_the_trial_or_is_named() {
+    let mut site = Site::new("", &[]).await;
+    site.source = site.path("source");
+    site.sh("mv 2.0 source");
+    let tried = lockkeeper_adapters::files::tree::release_hash(site.source.as_ref(), &[]).unwrap();
+    assert!(!site.check(&tried).await.changed_since_trial);
+    site.sh("echo rebuilt >source/lib-2.0.jar");
+    assert!(site.check(&tried).await.changed_since_trial);
+    assert_eq!((site.stage(&tried).await.as_deref(), site.stage("").await), (Some("LK5303"), None));
+    assert_eq!(site.warnings().await, [""; 0]);
+    site.sh("echo again >source/lib-2.0.jar");
+    assert!(site.warnings().await[0].starts_with("LK5303"));
 }

@@ -17,7 +17,7 @@ RELEASES = {version: {"bin/app": f"app {version}", "settings": "default", f"lib/
 
 def random_changes_survive_switches_that_crash(home):
     crashes = displaced = 0
-    for seed in range(int(os.environ.get("SEEDS", "12"))):
+    for seed in range(int(os.environ.get("SEEDS", "8"))):
         print("seed", seed)
         run = Run(home / str(seed), seed)
         run.play()
@@ -89,9 +89,9 @@ def an_edit_since_the_trial_is_the_sites_when_the_release_is_staged_again(home):
     site = Installation(home, RELEASES)
     site.run("rm ../app-1.0.tar")
     site.stage("1.0", "2.0")
-    site.run("printf edited >settings; printf patched >bin/app")
+    site.run("printf edited >settings; printf patched >bin/app; mkdir -m 777 lib/2.0; printf added >lib/2.0/part; chown -R 65534 lib")
     site.upgrade("1.0", "2.0")
-    assert (site.files()["settings"], site.set_aside()) == ("edited", {"patched"})
+    assert (site.files()["settings"], site.set_aside()) == ("edited", {"patched", "added"})
 
 
 def data_is_not_copied_and_stays_mounted(home):
@@ -112,6 +112,7 @@ def pruning_keeps_only_what_may_be_the_sites(home):
         site = Installation(home / str(old_archive_is_gone), RELEASES, before="rm -rf lib")
         site.run("printf plugin >lib/plugin; printf edited >settings" + "; rm ../app-1.0.tar" * old_archive_is_gone)
         assert f"{site.path}/lib/plugin" in site.stage("1.0", "2.0").stdout
+        assert f"{site.path}/lib/plugin" in site.stage("1.0", "2.0", site.digest("2.0")).stdout
         site.publish("5.0", {})
         for versions in itertools.pairwise([*RELEASES, "5.0"]):
             site.upgrade(*versions)

@@ -73,7 +73,7 @@ pub(super) fn text(report: &PlanReport, glyphs: Glyphs) -> String {
     say(String::new());
     match (report.strategy, report.adopts.is_empty()) {
         (_, _) if report.clean_up => {
-            say("rollback: none; these directories are deleted for good, with everything in them".to_owned());
+            say("rollback: none; these directories are deleted for good, except for the site's files in a release".to_owned());
             say(format!("approving this makes the upgrade to {} final", report.to));
         }
         (Strategy::Offline, true) => {

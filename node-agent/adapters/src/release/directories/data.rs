@@ -28,6 +28,12 @@ fn unshared<'a>(switch: &'a SwitchRelease, directory: &Path) -> Vec<(&'a str, Pa
         .collect()
 }
 
+/// The declared files of which `directory` has its own, because a migration has replaced the link when it edited them.
+pub(super) fn parted<'a>(switch: &'a SwitchRelease, directory: &Path) -> Vec<&'a str> {
+    let paths = unshared(switch, directory).into_iter().map(|(path, _)| path);
+    paths.filter(|path| directory.join(path).symlink_metadata().is_ok_and(|found| found.is_file())).collect()
+}
+
 pub(crate) fn is_shared(switch: &SwitchRelease) -> bool {
     unshared(switch, Path::new(&switch.directory)).is_empty()
 }
@@ -67,7 +73,13 @@ pub(crate) fn share(switch: &SwitchRelease, directory: &Path) -> io::Result<Vec<
 
 /// Moves the data to a release, before the link is switched to it.
 pub(crate) fn bring(switch: &SwitchRelease, directory: &Path) -> io::Result<Vec<String>> {
-    let notes = share(switch, directory)?;
+    let parted = parted(switch, directory);
+    let shared = switch.data.iter().filter(|path| !parted.contains(&path.as_str())).cloned().collect();
+    let switch = &SwitchRelease { data: shared, ..switch.clone() };
+    let mut notes = share(switch, directory)?;
+    notes.extend(parted.iter().map(|path| {
+        format!("each release has its own {path}; the one in {} is used now", directory.display())
+    }));
     for path in switch.data.iter().filter(|_| Path::new(&switch.link).exists()) {
         let directory = directory.canonicalize()?;
         let (mut old, mut new) = (Writer::at(&fs::canonicalize(&switch.link)?)?, Writer::at(&directory)?);

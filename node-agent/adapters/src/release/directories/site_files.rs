@@ -106,6 +106,7 @@ pub(crate) fn changed_in_use(data_dir: &Path, back: &SwitchRelease) -> io::Resul
     };
     let now = files(&in_use, &back.data)?;
     let changed = now.keys().chain(then.keys()).filter(|path| now.get(*path) != then.get(*path));
+    let changed = changed.map(String::as_str).chain(super::data::parted(back, Path::new(&back.directory)));
     Ok(FileFacts {
         set_aside: changed.map(|path| in_use.join(path).display().to_string()).collect(),
         ..FileFacts::default()

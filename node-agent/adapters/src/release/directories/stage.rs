@@ -67,6 +67,20 @@ pub(crate) fn content(step: &StageRelease) -> &Path {
     Path::new(if is_copied { &step.source } else { &step.directory })
 }
 
+/// A warning if the directory is there already, and its source holds something else.
+pub(crate) fn unlike_source(step: &StageRelease) -> Option<Failure> {
+    let (source, directory) = (Path::new(&step.source), Path::new(&step.directory));
+    if !source.is_dir() || content(step) == source {
+        return None;
+    }
+    (release_hash(source, &step.own).ok()? != release_hash(directory, &step.own).ok()?).then(|| {
+        HostCode::ReleaseDiffers.failure(format!(
+            "{} differs from its source {}; move it away to have the source copied again",
+            step.directory, step.source
+        ))
+    })
+}
+
 fn is_absent(directory: &Path) -> Result<bool, Failure> {
     match fs::symlink_metadata(directory) {
         Err(e) if e.kind() == io::ErrorKind::NotFound => Ok(true),

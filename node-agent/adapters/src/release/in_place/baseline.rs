@@ -67,9 +67,9 @@ impl Installation<'_> {
         .concat();
 
         run(&["mount", "--bind", &empty.to_string_lossy(), path])?;
-        let is_old = run(&with(&confined, &arguments))
-            .and_then(|()| self.installed())
-            .is_ok_and(|version| version == old);
+        // It may fail at a write elsewhere, after it has unpacked the release.
+        let _version_decides = run(&with(&confined, &arguments));
+        let is_old = self.installed().is_ok_and(|version| version == old);
         run(&["umount", "--lazy", path])?;
         let mut found = Scan::default();
         if is_old {

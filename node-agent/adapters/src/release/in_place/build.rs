@@ -4,7 +4,7 @@ use super::{Installation, version_dir::Staged};
 use crate::{
     exec::{apart, blocking::run},
     release::{
-        expect_version, fail, note,
+        NOTES, expect_version, fail,
         tree::{Root, Scan, Writer},
         with,
     },
@@ -32,20 +32,21 @@ impl Installation<'_> {
         let began = fs::metadata(&directory.0)?.modified()?;
         self.install()?;
 
-        let mut installed = Scan::default();
+        let (mut installed, mut notes) = (Scan::default(), Vec::new());
         installed.add_tree(&copy.root, b"", &|_| false)?;
         installed.tree.retain(|_, entry| entry.content != Content::Special);
         let mut written = tree::diff(&copied.tree, &installed.tree);
-        self.check_data(&written, &data, &live, &copy.root)?;
+        self.check_data(&written, &data, &live, &copy.root, &mut notes)?;
         written.retain(|path, _| !name::is_within(path, &data));
-        let mut base = self.old_version().first_seen(&copied.tree)?;
-        // It tells nothing about entries that are still the same.
-        base.retain(|path, entry| copied.tree.get(path) != Some(entry));
-        base.extend(shipped.clone());
-        let mut change = tree::release_change(&base, &copied.tree, &installed.tree);
+        let mut change = release_change(
+            &shipped,
+            &self.old_version().first_seen(&copied.tree)?,
+            &copied.tree,
+            &installed.tree,
+        );
         change.retain(|path, _| !name::is_within(path, &data));
         let digest = self.digest(&change, &copy.root, &inputs)?;
-        self.name_unknown(&change, &shipped, &live);
+        self.name_unknown(&change, &shipped, &live, &mut notes);
 
         let mut disposable: std::collections::BTreeSet<_> =
             shipped.values().map(|entry| entry.content.clone()).collect();
@@ -59,7 +60,14 @@ impl Installation<'_> {
             }
         }
         disposable.extend(shipped.values().map(|entry| entry.content.clone()));
-        keep_site_changes(&mut change, (&live, &copied.tree), (&mut copy, &installed.tree), &data)?;
+        keep_site_changes(
+            &mut change,
+            (&live, &copied.tree),
+            (&mut copy, &installed.tree),
+            &data,
+            &mut notes,
+        )?;
+        fs::write(directory.0.join(NOTES), notes.join("\n"))?;
 
         run(&["sync", "--file-system", &self.release.store])?;
         directory.record_staged(&Staged {
@@ -103,18 +111,18 @@ impl Installation<'_> {
     }
 
     /// Names the files that the command replaces or removes, and that no release is known to have brought.
-    fn name_unknown(&self, change: &Change, shipped: &Tree, live: &Root) {
+    fn name_unknown(&self, change: &Change, shipped: &Tree, live: &Root, notes: &mut Vec<String>) {
         let replaced = change.iter().filter(|(_, edit)| {
             edit.changes_content() && edit.old.as_ref().is_some_and(|old| !old.is_directory())
         });
         let mut unknown: Vec<&Name> = replaced
             .map(|(path, _)| path)
-            .filter(|path| !(path.is_empty() || shipped.contains_key(*path) || name::is_by_product(path)))
+            .filter(|path| !(shipped.contains_key(*path) || name::is_by_product(path)))
             .collect();
         // Settings and uploads lie nearer to the top than libraries do.
         unknown.sort_by_key(|path| name::upwards(path).count());
         if !unknown.is_empty() {
-            note(&format!(
+            notes.push(format!(
                 "the install command replaces or removes files that may be the site's; the switch moves them to {}: {}",
                 self.new_version().tree(1).display(),
                 name::listed(&live.show_all(unknown))
@@ -123,7 +131,14 @@ impl Installation<'_> {
     }
 
     /// What the command has written into data is not installed. Where nobody has asked for that, the release would be incomplete.
-    fn check_data(&self, written: &Change, data: &[Name], live: &Root, copy: &Root) -> io::Result<()> {
+    fn check_data(
+        &self,
+        written: &Change,
+        data: &[Name],
+        live: &Root,
+        copy: &Root,
+        notes: &mut Vec<String>,
+    ) -> io::Result<()> {
         let (declared, mut unused) = (self.declared_data(), Vec::new());
         for (path, edit) in
             written.iter().filter(|(_, edit)| edit.changes_content() && edit.incoming().is_some())
@@ -148,13 +163,26 @@ impl Installation<'_> {
             }
         }
         if !unused.is_empty() {
-            note(&format!(
+            notes.push(format!(
                 "the release's versions are not installed, because of release.data: {}",
                 name::listed(&unused)
             ));
         }
         Ok(())
     }
+}
+
+/// Paths that no release is known to have brought are the site's if they differ from the `first` staging's.
+fn release_change(shipped: &Tree, first: &Tree, copied: &Tree, installed: &Tree) -> Change {
+    let edited = first.iter().filter(|(path, entry)| copied.get(*path) != Some(entry));
+    let base: Tree = edited.chain(shipped).map(|(path, entry)| (path.clone(), entry.clone())).collect();
+    let mut change = tree::release_change(&base, copied, installed);
+    for (path, edit) in
+        change.iter_mut().filter(|(_, edit)| edit.changes_content() && edit.incoming().is_some())
+    {
+        edit.old.take_if(|_| !first.contains_key(path) && !shipped.contains_key(path));
+    }
+    change
 }
 
 /// Whether an entry was created after a moment. An archive's file is, even if it equals the one that it replaces.
@@ -189,6 +217,7 @@ fn keep_site_changes(
     (live, copied): (&Root, &Tree),
     (copy, installed): (&mut Writer, &Tree),
     data: &[Name],
+    notes: &mut Vec<String>,
 ) -> io::Result<()> {
     let (mut merged, mut kept) = (copied.clone(), Vec::new());
     for (path, edit) in tree::merge(change, copied, data).change {
@@ -209,7 +238,7 @@ fn keep_site_changes(
         }
     }
     if !kept.is_empty() {
-        note(&format!(
+        notes.push(format!(
             "the site's changes stay, because the release has the same files as the last one: {}",
             name::listed(&kept)
         ));

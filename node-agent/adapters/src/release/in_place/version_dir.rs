@@ -94,11 +94,11 @@ impl VersionDir {
         record::write(&self.0.join(COPIED), copied)
     }
 
-    /// The installation at the first staging that began from this version; empty if that is `now`.
+    /// The installation at the first staging that began from this version, which may be `now`.
     /// What has changed since is the site's work.
     pub(super) fn first_seen(&self, now: &Tree) -> io::Result<Tree> {
         let file = self.0.join(FIRST_SEEN);
-        record::read(&file)?.map_or_else(|| record::write(&file, now).map(|()| Tree::new()), Ok)
+        record::read(&file)?.map_or_else(|| record::write(&file, now).map(|()| now.clone()), Ok)
     }
 
     /// The next switch, if it leads here from `other`, or `back` there.

@@ -15,7 +15,7 @@ use super::{
 };
 use crate::{
     exec::{blocking::run, traced},
-    release::{Kind as _, remove, stored, with},
+    release::{remove, stored, with},
 };
 use lockkeeper_core::{step::release::Release, version::Version};
 use lockkeeper_platform::fs::sync_directory;

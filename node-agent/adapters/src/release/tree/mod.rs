@@ -18,20 +18,24 @@ use lockkeeper_platform::{
     handle::{Handle, path_of},
 };
 use std::{
+    cell::RefCell,
     fs, io,
     path::{Path, PathBuf},
+    rc::Rc,
 };
 
 /// The top of a tree: a directory, a single file, or nothing yet.
 pub(super) struct Root {
     path: PathBuf,
-    parent: Handle,
+    parent: Rc<Handle>,
     name: Name,
+    /// The directory of the last path that was used, because the next is usually beside it.
+    last: RefCell<Option<(Name, Rc<Handle>)>>,
 }
 
 /// A name in a directory that is held open.
 pub(super) struct Place {
-    directory: Handle,
+    directory: Rc<Handle>,
     name: Name,
 }
 
@@ -59,7 +63,8 @@ impl Root {
             .map_err(super::about(&path.to_string_lossy()))?;
         Ok(Self {
             path: path.to_owned(),
-            parent,
+            parent: Rc::new(parent),
+            last: RefCell::default(),
             name: path.file_name().map_or(b".".to_vec(), |name| name.as_bytes().to_vec()),
         })
     }
@@ -82,14 +87,34 @@ impl Root {
         move |error| io::Error::new(error.kind(), format!("{}: {error}", self.show(path)))
     }
 
+    /// None unless a directory is above the path.
+    fn find(&self, path: &[u8]) -> io::Result<Option<Place>> {
+        let last = self.last.take();
+        let Some((above, name)) = name::split(path) else {
+            return Ok(Some(Place { directory: self.parent.clone(), name: self.name.clone() }));
+        };
+        let directory = match last {
+            Some((known, directory)) if known == above => directory,
+            _ => {
+                let mut found = self.parent.child(&self.name)?;
+                for part in above.split(|byte| *byte == b'/').filter(|part| !part.is_empty()) {
+                    let Some(directory) = found else { break };
+                    found = directory.child(part).map_err(self.about(path))?;
+                }
+                match found {
+                    Some(found) if found.metadata()?.is_dir() => Rc::new(found),
+                    _ => return Ok(None),
+                }
+            }
+        };
+        self.last.replace(Some((above.to_vec(), directory.clone())));
+        Ok(Some(Place { directory, name: name.to_vec() }))
+    }
+
     /// None if it does not exist.
     pub(super) fn open(&self, path: &[u8]) -> io::Result<Option<Handle>> {
-        let mut found = self.parent.child(&self.name)?;
-        for part in path.split(|byte| *byte == b'/').filter(|part| !part.is_empty()) {
-            let Some(directory) = found else { break };
-            found = directory.child(part).map_err(self.about(path))?;
-        }
-        Ok(found)
+        self.find(path)?
+            .map_or(Ok(None), |place| place.directory.child(&place.name).map_err(self.about(path)))
     }
 
     pub(super) fn metadata(&self, path: &[u8]) -> io::Result<Option<fs::Metadata>> {
@@ -106,14 +131,7 @@ impl Root {
 
     /// Fails unless the directory above it exists.
     pub(super) fn place(&self, path: &[u8]) -> io::Result<Place> {
-        let (directory, name) = match name::split(path) {
-            Some((directory, name)) => (self.open(directory)?, name),
-            None => (self.parent.child(b".")?, self.name.as_slice()),
-        };
-        match directory {
-            Some(directory) if directory.metadata()?.is_dir() => Ok(Place { directory, name: name.to_vec() }),
-            _ => fail(format!("{} is not in a directory", self.show(path))),
-        }
+        self.find(path)?.map_or_else(|| fail(format!("{} is not in a directory", self.show(path))), Ok)
     }
 
     /// The mount points below the root.

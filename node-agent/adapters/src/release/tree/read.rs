@@ -161,6 +161,9 @@ impl Root {
     ) -> io::Result<Merged> {
         let (mut live, is_data) = (Scan::knowing(known), |path: &[u8]| name::is_within(path, data));
         for (path, edit) in change.iter().filter(|(path, _)| !is_data(path)) {
+            if name::is_byte_code(path) && live.tree.contains_key(path) {
+                continue;
+            }
             if tree::removes_all_below(change, path) {
                 live.add_tree(self, path, &is_data)?;
             } else if edit.new.is_some() {

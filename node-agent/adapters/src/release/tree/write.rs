@@ -15,6 +15,9 @@ use std::{
 /// The name of a copy until it is whole.
 const PARTIAL: &[u8] = b".lockkeeper-partial";
 
+/// With more paths, flushing their whole file system is faster, although that includes what others have written.
+const ONE_BY_ONE_MAX: usize = 200;
+
 /// Changes a tree, and remembers what has to be flushed for that to survive a power failure.
 pub(in crate::release) struct Writer {
     pub root: Root,
@@ -170,8 +173,19 @@ impl Writer {
 
     /// Makes all changes so far durable.
     pub(in crate::release) fn flush(&mut self) -> io::Result<()> {
-        for path in std::mem::take(&mut self.unflushed) {
-            self.root.open(&path)?.as_ref().map_or(Ok(()), flush).map_err(self.root.about(&path))?;
+        let (paths, mut file_systems) = (std::mem::take(&mut self.unflushed), BTreeSet::new());
+        for path in &paths {
+            let Some(handle) = self.root.open(path)? else { continue };
+            let found = handle.metadata()?;
+            if file_systems.contains(&found.dev()) {
+                continue;
+            }
+            if paths.len() > ONE_BY_ONE_MAX && found.is_dir() {
+                crate::exec::blocking::run(&["sync", "--file-system", &self.root.show(path)])?;
+                file_systems.insert(found.dev());
+            } else {
+                flush(&handle).map_err(self.root.about(path))?;
+            }
         }
         flush(&self.root.parent)
     }

@@ -24,7 +24,9 @@ enum Seen {
     Passed,
     /// Another directory.
     Made,
-    /// A file, a link or the mark of a removal, with the time of its last change.
+    /// The mark of a removal.
+    Removed,
+    /// A file or link, with the time of its last change.
     Written(i64, i64),
 }
 
@@ -44,6 +46,7 @@ impl Layers {
             lasting
                 .map(|(path, kept, found)| {
                     let seen = match found.is_dir() {
+                        false if !found.is_file() && !found.is_symlink() => Seen::Removed,
                         false => Seen::Written(found.ctime(), found.ctime_nsec()),
                         true if path.is_dir() && !is_replaced(&kept) => Seen::Passed,
                         true => Seen::Made,
@@ -95,6 +98,9 @@ impl Layers {
         // So is one of which every entry was written: it will have more by then.
         let directories: BTreeSet<PathBuf> =
             written.iter().flat_map(|path| path.ancestors().skip(1)).map(Path::to_owned).collect();
+        let removed: BTreeSet<PathBuf> =
+            written.iter().filter(|path| self.0.get(*path) == Some(&Seen::Removed)).cloned().collect();
+        let above_removed: BTreeSet<&Path> = removed.iter().flat_map(|path| path.ancestors()).collect();
         let mut small = BTreeSet::new();
         for directory in directories.into_iter().rev().filter(|directory| directory.components().count() > 2)
         {
@@ -103,10 +109,28 @@ impl Layers {
             match entries.try_fold(0, |count, path| {
                 (written.contains(&path) || small.contains(&path)).then_some(count + 1)
             }) {
-                Some(1 | 2) => small.insert(directory),
-                Some(3..) => written.insert(directory),
+                Some(1 | 2) if !above_removed.contains(directory.as_path()) => small.insert(directory),
+                Some(1..) => written.insert(directory),
                 _ => false,
             };
+        }
+        // The same holds for files of one type that were mostly moved or converted.
+        let types: BTreeSet<_> = removed
+            .iter()
+            .filter(|path| path.is_file())
+            .filter_map(|path| Some((path.parent()?, path.extension()?)))
+            .collect();
+        for (directory, ending) in types {
+            let entries = fs::read_dir(directory).into_iter().flatten().flatten().map(|entry| entry.path());
+            let alike: Vec<PathBuf> =
+                entries.filter(|path| path.extension() == Some(ending) && path.is_file()).collect();
+            // Users have gone on uploading since the migration ran.
+            if 2 * alike.iter().filter(|path| written.contains(*path)).count() > alike.len() {
+                for path in &alike {
+                    written.remove(path);
+                }
+                written.insert(directory.join("*").with_extension(ending));
+            }
         }
         let is_topmost = |path: &&PathBuf| !path.ancestors().skip(1).any(|above| written.contains(above));
         written.iter().filter(is_topmost).map(|path| path.display().to_string()).collect()
@@ -121,7 +145,7 @@ mod tests {
     fn a_directory_is_listed_whole_only_if_it_is_new_or_wholly_rewritten() {
         let host = tempfile::tempdir().unwrap();
         let at = |path: &str| host.path().join(path);
-        for file in ["state/version", "state/other", "index/a", "index/b", "index/c"] {
+        for file in ["state/version", "state/other", "state/a.pdf", "index/a", "index/b", "index/c"] {
             fs::create_dir_all(at(file).parent().unwrap()).unwrap();
             fs::write(at(file), "").unwrap();
         }
@@ -138,11 +162,16 @@ mod tests {
             "2.0/x",
         ]));
         after.0.extend(
-            [("state", Seen::Passed), ("new", Seen::Made), ("out", Seen::Made)]
-                .map(|(path, seen)| (at(path), seen)),
+            [
+                ("state", Seen::Passed),
+                ("state/a.pdf", Seen::Removed),
+                ("new", Seen::Made),
+                ("out", Seen::Made),
+            ]
+            .map(|(path, seen)| (at(path), seen)),
         );
-        let expected =
-            ["index", "new", "removed", "state/version"].map(|path| at(path).display().to_string());
+        let expected = ["index", "new", "removed", "state/*.pdf", "state/version"]
+            .map(|path| at(path).display().to_string());
         assert_eq!(after.written_since(&before, &[at("2.0")]), expected);
     }
 }

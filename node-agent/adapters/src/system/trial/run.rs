@@ -148,7 +148,7 @@ impl Run<'_> {
             return Err(open(HostCode::NotApart.failure("the command reported success, but no change was seen in the copy; check that it belongs to the new release and uses this database")));
         }
         match &self.order.setup.start {
-            Some(Ok(start)) => self.start(sandbox, start).await?,
+            Some(Ok(start)) => self.start(Apart { shares_data: None, ..sandbox }, start).await?,
             Some(Err(why)) => self.not_started(why),
             None => {}
         }
