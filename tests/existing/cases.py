@@ -5,13 +5,8 @@ from functools import partial
 
 from . import packaging
 from .hosts import Host
-from .site import Site, Users
-
-ROLLBACK = "lockkeeper rollback --reason test --yes --follow"
-
-
-def serve(members: list[Host], version: str, path: str = "/") -> None:
-    assert [member.wait(f"curl -sf 127.0.0.1:5000{path}") for member in members] == [version] * len(members)
+from .site import ROLLBACK, Site, Users, serve
+from .wagtail import wagtail
 
 
 def shipped(kind: str, site: Site) -> None:
@@ -188,4 +183,6 @@ CASES = {
     **{kind: partial(shipped, kind) for kind in ["deb", "rpm", "podman"]},
     **{f"rolling-{kind}": partial(rolling, kind) for kind in ["nginx", "health"]},
     "mlflow": mlflow,
+    "wagtail": partial(wagtail, mounted=False),
+    "wagtail-mounted": partial(wagtail, mounted=True),
 }

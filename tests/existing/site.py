@@ -15,6 +15,11 @@ from typing import Any
 from .hosts import NET, Host, shell
 
 PASSWORD = "of-the-application"
+ROLLBACK = "lockkeeper rollback --reason test --yes --follow"
+
+
+def serve(members: list[Host], version: str, path: str = "/") -> None:
+    assert [member.wait(f"curl -sf 127.0.0.1:5000{path}") for member in members] == [version] * len(members)
 
 
 class Site:
@@ -103,22 +108,27 @@ class Site:
 class Users:
     """Writes five times a second, on a new connection each time, and never retries."""
 
+    PAUSE, STORED = 0.2, "200"
+
     def __init__(self, balancer: Host, path: str = "/") -> None:
         self.address, self.path, self.over = balancer.address, path, threading.Event()
         self.acknowledged: set[str] = set()
         self.failed: list[str] = []
         self.thread = threading.Thread(target=self.write)
 
+    def send(self, connection: http.client.HTTPConnection, name: str) -> str:
+        connection.request("POST", self.path, json.dumps({"name": name}), {"Content-Type": "application/json"})
+        return str(connection.getresponse().status)
+
     def write(self) -> None:
-        while not self.over.wait(0.2):
+        while not self.over.wait(self.PAUSE):
             name, connection = uuid.uuid4().hex, http.client.HTTPConnection(self.address, timeout=60)
             try:
-                connection.request("POST", self.path, json.dumps({"name": name}), {"Content-Type": "application/json"})
-                status = str(connection.getresponse().status)
+                status = self.send(connection, name)
             except (OSError, http.client.HTTPException) as error:
                 status = repr(error)
             connection.close()
-            if status == "200":
+            if status == self.STORED:
                 self.acknowledged.add(name)
             else:
                 self.failed.append(status)
