@@ -4,6 +4,7 @@ import json
 from functools import partial
 
 from . import packaging
+from .files import files
 from .hosts import Host
 from .site import ROLLBACK, Site, Users, serve
 from .wagtail import wagtail
@@ -182,6 +183,7 @@ def bare(site: Site) -> None:
 CASES = {
     **{kind: partial(shipped, kind) for kind in ["deb", "rpm", "podman"]},
     **{f"rolling-{kind}": partial(rolling, kind) for kind in ["nginx", "health"]},
+    "files": files,
     "mlflow": mlflow,
     "wagtail": partial(wagtail, mounted=False),
     "wagtail-mounted": partial(wagtail, mounted=True),
