@@ -10,12 +10,12 @@ import time
 from pathlib import Path
 
 from installation import OWNER, Installation, sh, tree, write
-from model import CALLS, Run
+from model import CALLS, VERSIONS, Run
 
-RELEASES = {version: {"bin/app": f"app {version}", "settings": "default", f"lib/{version}/part": version} for version in ["1.0", "2.0", "3.0", "4.0"]}
+RELEASES = {version: {"bin/app": f"app {version}", "settings": "default", f"lib/{version}/part": version} for version in VERSIONS}
 
 
-def random_changes_survive_switches_that_crash(home):
+def random_changes_survive_switches_that_crash(home: Path) -> None:
     crashes = displaced = 0
     for seed in range(int(os.environ.get("SEEDS", "8"))):
         print("seed", seed)
@@ -26,7 +26,7 @@ def random_changes_survive_switches_that_crash(home):
     assert crashes and displaced
 
 
-def a_switch_goes_either_way_after_a_crash_at_any_call(home):
+def a_switch_goes_either_way_after_a_crash_at_any_call(home: Path) -> None:
     releases = {"1.0": RELEASES["1.0"] | {"a": "file", "b/c": "in a directory"}, "2.0": RELEASES["2.0"] | {"a/c": "in a directory", "b": "-> a"}}
     site, points = Installation(home, releases, before="rm -rf lib a b"), 0
     site.stage("1.0", "2.0")
@@ -49,7 +49,7 @@ def a_switch_goes_either_way_after_a_crash_at_any_call(home):
     assert (trees["2.0"]["bin/app"][:2], trees["2.0"]["upload"][0]) == (("app 2.0", 0o700), "x\n")
 
 
-def a_power_failure_loses_nothing(home):
+def a_power_failure_loses_nothing(home: Path) -> None:
     for nth in itertools.count(1, 2):
         sh("truncate -s 16M image; mkfs.ext4 -qF image; mkdir -p disk; mount -o loop,commit=600 image disk", home)
         site = Installation(home / "disk", RELEASES)
@@ -70,9 +70,10 @@ def a_power_failure_loses_nothing(home):
     assert nth > 5
 
 
-def changes_after_staging_and_after_the_upgrade_stay(home):
+def changes_after_staging_and_after_the_upgrade_stay(home: Path) -> None:
     site = Installation(home, RELEASES)
-    site.run("mkdir data; echo x >revoked.key; echo x >secret; printf own >../settings; printf x >../invoice; touch -d 2001-01-01 ../settings ../invoice")
+    site.run("mkdir data; echo x >revoked.key; echo x >secret")
+    site.run("printf own >../settings; printf x >../invoice; touch -d 2001-01-01 ../settings ../invoice")
     site.stage("1.0", "2.0")
     site.run("mv ../invoice data; cp -p ../settings .; rm revoked.key; chmod 600 secret")
     before = tree(site.path)
@@ -85,7 +86,7 @@ def changes_after_staging_and_after_the_upgrade_stay(home):
     assert after.pop("data/upload")[0] == "y" and after == before
 
 
-def an_edit_since_the_trial_is_the_sites_when_the_release_is_staged_again(home):
+def an_edit_since_the_trial_is_the_sites_when_the_release_is_staged_again(home: Path) -> None:
     site = Installation(home, RELEASES)
     site.run("rm ../app-1.0.tar")
     site.stage("1.0", "2.0")
@@ -94,7 +95,7 @@ def an_edit_since_the_trial_is_the_sites_when_the_release_is_staged_again(home):
     assert (site.files()["settings"], site.set_aside()) == ("edited", {"patched", "added"})
 
 
-def data_is_not_copied_and_stays_mounted(home):
+def data_is_not_copied_and_stays_mounted(home: Path) -> None:
     site = Installation(home, {version: files | {"uploads/big": version} for version, files in RELEASES.items()}, "rm -rf ./*", data=["uploads"])
     site.run(f"truncate -s 1T uploads/big; install -d -o {OWNER} var 'var/a share'; mount -t tmpfs tmpfs var/a*; echo x >'var/a share/file'")
     look = "stat -c '%d %i %s %z' uploads/big var/*/file"
@@ -107,7 +108,7 @@ def data_is_not_copied_and_stays_mounted(home):
     assert site.stage("1.0", "2.0", check=False).returncode == 1
 
 
-def pruning_keeps_only_what_may_be_the_sites(home):
+def pruning_keeps_only_what_may_be_the_sites(home: Path) -> None:
     for old_archive_is_gone in [False, True]:
         site = Installation(home / str(old_archive_is_gone), RELEASES, before="rm -rf lib")
         site.run("printf plugin >lib/plugin; printf edited >settings" + "; rm ../app-1.0.tar" * old_archive_is_gone)
@@ -120,7 +121,7 @@ def pruning_keeps_only_what_may_be_the_sites(home):
         assert site.set_aside() == {"plugin", *["edited", "app 1.0", "1.0"] * old_archive_is_gone}
 
 
-def no_link_of_the_application_is_followed(home):
+def no_link_of_the_application_is_followed(home: Path) -> None:
     site = Installation(home, RELEASES)
     write(home / "private/app", "of root")
     before = tree(home / "private")
@@ -132,14 +133,14 @@ def no_link_of_the_application_is_followed(home):
     assert site.set_aside() == {"-> ../private"}
 
 
-def unpacking_the_old_release_changes_nothing_else(home):
+def unpacking_the_old_release_changes_nothing_else(home: Path) -> None:
     site = Installation(home, RELEASES, before=f"touch {home}/ran-{{version}} || :")
     site.run("chown -R 0:0 .; printf edited >settings")
     site.upgrade("1.0", "2.0")
     assert ([path.name for path in home.glob("ran-*")], site.files()["settings"]) == (["ran-2.0"], "edited")
 
 
-def generated_files_of_two_versions_do_not_mix(home):
+def generated_files_of_two_versions_do_not_mix(home: Path) -> None:
     site = Installation(home, RELEASES, before="rm -rf lib unpacked")
     start = f"""v=$(cat VERSION); mkdir -p unpacked/META-INF lib/$v/__pycache__
         echo $v | tee unpacked/META-INF/war-tracker unpacked/$v.jar lib/$v/__pycache__/part.pyc; chown -R {OWNER} ."""
@@ -151,7 +152,7 @@ def generated_files_of_two_versions_do_not_mix(home):
     assert tree(site.path) == before
 
 
-def a_failed_switch_leaves_the_old_release_whole(home):
+def a_failed_switch_leaves_the_old_release_whole(home: Path) -> None:
     sh("truncate -s 16M image; mkfs.ext4 -qF image; mkdir disk; mount -o loop image disk", home)
     site = Installation(home / "disk", RELEASES)
     before = tree(site.path)
@@ -161,7 +162,7 @@ def a_failed_switch_leaves_the_old_release_whole(home):
         assert site.switch("1.0", "2.0", check=False).returncode == 1 and tree(site.path) == before
 
 
-def stores_of_release_0_3_0_are_switched_and_never_pruned(home):
+def stores_of_release_0_3_0_are_switched_and_never_pruned(home: Path) -> None:
     stage = """s=../'my app.lockkeeper'; mkdir -p "$s"/{1.0,2.0}; printf old >revoked; sleep .02; touch "$s/2.0/copying"; cp -a . "$s/2.0/tree"
         sleep .02; touch "$s/2.0/installing"; sleep .02; (cd "$s/2.0/tree"; rm -r lib; tar -xf ../../../app-2.0.tar); echo build >"$s/2.0/digest" """
     staged = Installation(home / "staged", RELEASES)
@@ -170,7 +171,8 @@ def stores_of_release_0_3_0_are_switched_and_never_pruned(home):
         staged.switch(old, new)
         assert staged.files() == RELEASES[new] | {"VERSION": new, "upload": "x"}
 
-    switch = """; sleep .02; cd ..; s='my app.lockkeeper'; printf 1.0 >"$s/previous"; mv 'my app' "$s/1.0/tree"; mv "$s/2.0/tree" 'my app'; sleep .02"""
+    switch = """; sleep .02; cd ..; s='my app.lockkeeper'; printf 1.0 >"$s/previous"
+        mv 'my app' "$s/1.0/tree"; mv "$s/2.0/tree" 'my app'; sleep .02"""
     upgraded = Installation(home / "upgraded", RELEASES)
     upgraded.run(stage + switch)
     upgraded.run("printf x >upload")
@@ -181,7 +183,7 @@ def stores_of_release_0_3_0_are_switched_and_never_pruned(home):
     assert "left by an earlier rollback" in upgraded.set_aside()
 
 
-def benchmark(home):
+def benchmark(home: Path) -> None:
     """Not a test: the time of a switch with 20,000 and with 200,000 files in a data directory, on the disk of TMPDIR."""
     sh(f"umount {home}")
     sites, times = {count: Installation(home / str(count), RELEASES, data=["media"]) for count in [20_000, 200_000]}, {}

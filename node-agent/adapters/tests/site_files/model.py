@@ -5,6 +5,8 @@ import os
 import random
 import shutil
 import struct
+from collections.abc import Callable
+from pathlib import Path
 
 from installation import OWNER, Installation, state, tree, write
 
@@ -15,17 +17,17 @@ CALLS = ["/^rename", "/^rename", "fsync", "/^mkdir", "/chmod", "/chown", "/^(unl
 AS_SHIPPED = (0o644, (OWNER, OWNER), {})
 
 
-def acl(user):
+def acl(user: int) -> bytes:
     entries = [(0x01, 6, -1), (0x02, 6, user), (0x04, 4, -1), (0x10, 6, -1), (0x20, 0, -1)]
     return struct.pack("<I", 2) + b"".join(struct.pack("<HHi", *entry) for entry in entries)
 
 
-def content(files, path):
+def content(files: dict, path: str) -> str | None:
     return files.get(path, [None])[0]
 
 
 class Run:
-    def __init__(self, home, seed):
+    def __init__(self, home: Path, seed: int) -> None:
         self.random, self.counter, self.displaced, self.crashes = random.Random(seed), itertools.count(), set(), 0
         self.releases, files = {}, {}
         for version in VERSIONS:
@@ -36,13 +38,13 @@ class Run:
         for old, new in itertools.pairwise(["1.0", *VERSIONS]):
             (home / f"dropped-{new}").write_bytes(b"\0".join(map(os.fsencode, self.releases[old].keys() - self.releases[new].keys())))
 
-    def name(self):
+    def name(self) -> str:
         return self.random.choice(DIRECTORIES) + self.random.choice(NAMES)
 
-    def files(self):
+    def files(self) -> dict:
         return {path: found for path, found in tree(self.site.path).items() if found[0] is not None}
 
-    def change_something(self):
+    def change_something(self) -> None:
         root, text = self.site.path, f"of the site: {next(self.counter)}"
         regular = [root / path for path in sorted(self.files()) if path != "VERSION" and not (root / path).is_symlink()]
         other = root / self.name()
@@ -79,16 +81,16 @@ class Run:
             write(first, text)
             os.link(first, f"{first} again")
 
-    def change(self):
+    def change(self) -> None:
         for _ in range(self.random.randrange(6)):
             self.change_something()
 
-    def crashing(self, task, *versions):
+    def crashing(self, task: Callable, *versions: str) -> None:
         for _ in range(self.random.randrange(3)):
             self.crashes += task(*versions, crash=(self.random.choice(CALLS), self.random.randint(1, 9))).returncode != 0
         task(*versions)
 
-    def switch(self, old, new, wanted):
+    def switch(self, old: str, new: str, wanted: dict) -> tuple:
         """`wanted` has the content that the switch must give each path that it concerns. All others must stay as they are."""
         before, root = self.files(), self.site.path
         inodes = {path: (root / path).lstat().st_ino for path in before if "linked" in path}
@@ -109,7 +111,7 @@ class Run:
         assert inodes == {path: (root / path).lstat().st_ino for path in inodes}
         return before, after
 
-    def upgrade(self, old, new):
+    def upgrade(self, old: str, new: str) -> tuple:
         self.change()
         live = tree(self.site.path)
         self.crashing(self.site.stage, old, new)
@@ -120,7 +122,7 @@ class Run:
         wanted = {path: will.get(path) for path in {*was, *will} if will.get(path) not in (was.get(path), content(live, path))}
         return self.switch(old, new, wanted)
 
-    def play(self):
+    def play(self) -> None:
         before, after = self.upgrade("1.0", "2.0")
         self.change()
         self.switch("2.0", "1.0", {path: content(before, path) for path in {*before, *after} if content(before, path) != content(after, path)})
