@@ -89,7 +89,7 @@ fn accepted_differences_are_named_as_check_prints_them_and_need_agents_that_know
             profile: String::new(),
             spec
         }),
-        lockkeeper_core::rollout::trust::FEATURE
+        8
     );
     let too_many = format!("{:?}", ["column *: option x"; 51]);
     for list in ["[\"*\"]", "[\"*: *\"]", "[\"column public.note.id\"]", "[\"\"]", &too_many] {
