@@ -79,8 +79,8 @@ publish() {
   if [ "$KIND" = deb ]; then
     host 'cd /srv; dpkg-scanpackages -m . >Packages; echo "deb [trusted=yes] copy:/srv ./" >/etc/apt/sources.list; apt-get -qq update'
   else
-    host 'if [ ! -e /root/key ]; then
-        gpg -q --batch --passphrase "" --quick-generate-key vendor rsa2048; gpg --armor --export >/root/key; rpm --import /root/key
+    host 'if [ ! -e ~/key ]; then
+        gpg -q --batch --passphrase "" --quick-generate-key vendor rsa2048; gpg --armor --export >~/key; rpm --import ~/key
       fi
       rpmsign -D "_gpg_name vendor" -D "__gpg /usr/bin/gpg" --addsign /srv/*.rpm >/dev/null; createrepo_c -q /srv
       printf "[vendor]\nname=vendor\nbaseurl=file:///srv\n" >/etc/yum.repos.d/vendor.repo; dnf -q --refresh makecache'
