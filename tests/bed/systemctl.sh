@@ -19,7 +19,7 @@ stop() {
 }
 case "$*" in
 daemon-reload) ;;
-"cat lockkeeper.service") cat $units/lockkeeper.service ;;
+"cat "*) cat "$units/$2" ;;
 "enable lockkeeper") touch $units/lockkeeper.enabled ;;
 "is-enabled --quiet lockkeeper") [ -e $units/lockkeeper.enabled ] ;;
 "is-active --quiet lockkeeper") active ;;
@@ -29,10 +29,10 @@ daemon-reload) ;;
 "show --property="*)
   if [ -e "$units/$3" ]; then state=loaded; else state=not-found; fi
   printf 'Id=%s\nLoadState=%s\nType=simple\nRestart=no\nActiveState=inactive\nNeedDaemonReload=no\n' "$3" $state
-  grep -hs '^Exec' "$units/$3".d/*.conf || :
+  grep -hs '^EnvironmentFile' "$units/$3".d/*.conf || :
   ;;
 "show -p LoadState "*) if [ -e "$units/$4" ]; then echo LoadState=loaded; else echo LoadState=not-found; fi ;;
-"show -p ExecStartPre "*) echo "ExecStartPre=$(cat "$units/$4".d/*.conf 2>/dev/null)" ;;
-"show -p ExecCondition "*) ;;
+"show -p EnvironmentFiles "*) grep -hs '^EnvironmentFile' "$units/$4".d/*.conf || : ;;
+"show -p Exec"*) grep -hs "^$3=" "$units/$4".d/*.conf || : ;;
 *) echo "systemctl $*: not known here" >&2; exit 1 ;;
 esac

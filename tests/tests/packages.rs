@@ -47,6 +47,8 @@ fn systemd_accepts_the_units() {
     write("app.service", "[Service]\nExecStart=/bin/sleep 1\n");
     let guard = read("deploy/sample/app.service.d/lockkeeper.conf");
     write("app.service.d/lockkeeper.conf", &guard);
+    write("lockkeeper-guard-app.service", &read("deploy/sample/lockkeeper-guard-app.service"));
+    assert_eq!(faults(home.path(), "lockkeeper-guard-app.service"), "");
     assert_eq!(faults(home.path(), "app.service"), "");
     write("app.service.d/lockkeeper.conf", &guard.replace("RestartSec=", "RestartSecs="));
     assert!(faults(home.path(), "app.service").contains("RestartSecs"), "drop-ins are looked at");

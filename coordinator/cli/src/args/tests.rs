@@ -38,6 +38,7 @@ fn every_command_of_the_design_exists() {
         "agent removable",
         "guard enable",
         "guard disable",
+        "guard update",
         "guard show",
         "breakglass guard-open",
         "setup",

@@ -9,6 +9,10 @@ use crate::{
         guard::{Look, look},
     },
     out,
+    systemd::{
+        Systemd,
+        turn::{Turn, guarded_unit},
+    },
 };
 use clap::Subcommand;
 use lockkeeper_core::guard::{Reason, Verdict, guard};
@@ -65,7 +69,7 @@ enum Command {
     ///
     /// Checks this node's identity, the member's state in the rollout (from the local agent, a peer, or the
     /// disk), the fencing table and the schema version. Then it executes CMD, or refuses with an error code.
-    /// Without CMD it only checks, for `ExecStartPre=`. If the host has no agent, or the package was purged,
+    /// Without CMD it only checks. If the host has no agent, or the package was purged,
     /// every start is allowed.
     #[command(after_long_help = GUARD_HELP)]
     Guard {
@@ -195,13 +199,34 @@ impl Args {
 }
 
 async fn guarded(scene: &Scene, config: &Path, command: &[OsString]) -> Result<Exit, CliError> {
+    let unit = guarded_unit().filter(|_| command.is_empty());
+    if let Some(unit) = &unit {
+        match Systemd::default().wait_for_turn(unit).await {
+            Turn::Decide => {}
+            Turn::Running => return Ok(Exit::Done),
+            Turn::Later => return Ok(Exit::Blocked),
+        }
+    }
+    let tell = |text: &str| {
+        #[cfg(unix)]
+        if unit.as_ref().is_some_and(|unit| Systemd::default().log_for(unit, text)) {
+            return;
+        }
+        out::say(text);
+    };
     let look = if lockkeeper_adapters::exec::apart::is_inside() {
         Look::nobody("this is the sandbox of a trial".to_owned())
     } else if config.exists() {
         match home::settings(scene, config)? {
             Ok(settings) => look(&settings).await,
             // Where the data is, and so what is known, cannot be told.
-            Err(exit) => return Ok(exit),
+            Err(exit) => {
+                let file = config.display();
+                tell(&format!(
+                    "the application is not started: {file} has errors; `lockkeeper agent guard` lists them"
+                ));
+                return Ok(exit);
+            }
         }
     } else {
         Look::nobody(format!("{} does not exist", config.display()))
@@ -211,7 +236,7 @@ async fn guarded(scene: &Scene, config: &Path, command: &[OsString]) -> Result<E
     if verdict.starts() {
         details.extend(look.keep(verdict));
     }
-    say(verdict, &details, command.is_empty());
+    say(verdict, &details, command.is_empty(), tell);
     match command.split_first() {
         _ if !verdict.starts() => Ok(Exit::Blocked),
         None => Ok(Exit::Done),
@@ -234,23 +259,23 @@ fn become_program(program: &OsString, arguments: &[OsString]) -> std::io::Result
     std::process::exit(ended.code().unwrap_or(1));
 }
 
-/// On stderr: the application's own output stays its own.
-fn say(verdict: Verdict, details: &[String], only_asked: bool) {
+/// On stderr or in the journal: the application's own output stays its own.
+fn say(verdict: Verdict, details: &[String], only_asked: bool, tell: impl Fn(&str)) {
     let reason = verdict.reason();
     let details: String = details.iter().map(|line| format!("\n  {line}")).collect();
     let (code, text) = (reason.code(), reason.text());
     match verdict {
         // Every start of a healthy member would say the same.
         Verdict::Allow(Reason::Committed) if !only_asked => {}
-        Verdict::Allow(_) => out::say(&format!("note[{code}] the application may start: {text}{details}")),
+        Verdict::Allow(_) => tell(&format!("note[{code}] the application may start: {text}{details}")),
         Verdict::Warn(_) => {
-            out::say(&format!("warning[{code}] the application may start, but check this: {text}{details}"))
+            tell(&format!("warning[{code}] the application may start, but check this: {text}{details}"))
         }
-        Verdict::Refuse(Reason::Identity) => out::say(&format!(
+        Verdict::Refuse(Reason::Identity) => tell(&format!(
             "refused[{code}] the application is not started: {text}{details}\n\
              what to do:  lockkeeper explain {code}"
         )),
-        Verdict::Refuse(_) => out::say(&format!(
+        Verdict::Refuse(_) => tell(&format!(
             "refused[{code}] the application is not started: {text}{details}\nwhat to do:  lockkeeper explain \
              {code}\nemergency:   lockkeeper breakglass show\n             lockkeeper breakglass guard-open \
              --reason …   start it on this host anyway"

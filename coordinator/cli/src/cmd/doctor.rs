@@ -109,6 +109,13 @@ async fn alone(data: &Path, error: &CliError) -> DoctorView {
     if data.exists() {
         of_machine(here, &machine, (here, (before, now)), &mut view.findings, &mut view.unseen);
     }
+    view.findings.extend(crate::node::outdated_guards().into_iter().map(|old| Finding {
+        subject: here.to_owned(),
+        verdict: FindingVerdict::Warning,
+        text: old.text,
+        code: old.code,
+        remedy: old.remedy,
+    }));
     let (subject, text, remedy) = match error {
         CliError::Expired { name, .. } => {
             ("certificate", error.to_string(), format!("lockkeeper operator renew {name}"))

@@ -1,7 +1,13 @@
 //! `lockkeeper agent removable`: whether this host can do without Lockkeeper, asked before its package is removed.
 
-use super::{Scene, guard::standing, home, restart::own_view};
-use crate::{error::CliError, exit::Exit, node::guard::look, out, systemd::Systemd};
+use super::{Scene, home, restart::own_view};
+use crate::{
+    error::CliError,
+    exit::Exit,
+    node::guard::look,
+    out,
+    systemd::{Systemd, guards::standing},
+};
 use lockkeeper_core::guard::{Reason, Verdict, guard};
 use std::path::PathBuf;
 

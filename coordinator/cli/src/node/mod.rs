@@ -29,5 +29,6 @@ mod word;
 
 pub use error::NodeError;
 pub use found::{Founding, enrolled, fingerprint, found};
+pub use problems::outdated_guards;
 pub use recover::{Recovery, recover, reseal};
 pub use run::run;

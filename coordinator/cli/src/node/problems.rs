@@ -1,5 +1,6 @@
-//! Settings of `agent.toml` that the agent runs without, for its log and for `doctor`.
+//! Settings of `agent.toml` that the agent runs without, and outdated boot guards, for its log and for `doctor`.
 
+use crate::systemd::{Systemd, guards::standing};
 use async_trait::async_trait;
 use lockkeeper_agent::settings::{Socket, SocketGroup};
 use lockkeeper_core::observe::{FactsQuery, HostFacts, SettingProblem};
@@ -19,9 +20,26 @@ impl<O: Observer> Observer for WithProblems<O> {
         let mut facts = self.host.observe(query).await;
         if query.machine {
             facts.settings.extend(self.socket.iter().cloned().chain(self.certificate.borrow().clone()));
+            facts.settings.extend(tokio::task::spawn_blocking(outdated_guards).await.unwrap_or_default());
         }
         facts
     }
+}
+
+/// The boot guards of this host that give root the application's environment.
+pub fn outdated_guards() -> Vec<SettingProblem> {
+    let outdated = standing(&Systemd::default()).into_iter().filter(|guard| guard.outdated);
+    outdated
+        .map(|guard| SettingProblem {
+            code: "LK7453".to_owned(),
+            text: format!(
+                "the boot guard in {} runs as root with the environment of {}",
+                guard.file.display(),
+                guard.unit
+            ),
+            remedy: "lockkeeper guard update, on that host".to_owned(),
+        })
+        .collect()
 }
 
 /// Logs and returns the problem if the socket's group was not `found`. On Windows the pipe has no group.

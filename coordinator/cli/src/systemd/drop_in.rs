@@ -1,19 +1,29 @@
-//! The text that puts the boot guard before an application's start, and how it is found in a file again. Pure.
+//! The texts that put the boot guard before an application's start, and how they are found in a file again. Pure.
+//!
+//! The guard has a unit of its own, which leaves a file if the start is allowed. The application's unit wants that unit and
+//! names the file as `EnvironmentFile=`. systemd itself reads that before any command, so nothing runs with the application's
+//! settings, and a refusal is a failure that `Restart=` repeats.
 
 use super::Unit;
 
 /// What a person finds in the samples is what is written.
 const SAMPLE: &str = include_str!("../../../../deploy/sample/app.service.d/lockkeeper.conf");
+const SAMPLE_UNIT: &str = include_str!("../../../../deploy/sample/lockkeeper-guard-app.service");
+const SAMPLE_PROGRAM: &str = "/usr/local/bin/lockkeeper";
 /// The settings that the guard reads when none are named.
 const SETTINGS: &str = "/etc/lockkeeper/agent.toml";
 /// The first systemd that lets a unit of `Type=oneshot` have `Restart=`.
 const ONESHOT_RESTARTS: u32 = 244;
-/// The first that knows `ExecCondition=`.
-const CONDITIONS: u32 = 243;
-/// The first that knows `+`.
-pub const FULL_RIGHTS: u32 = 231;
+/// The first that knows `StartLimitIntervalSec=`.
+pub const OLDEST: u32 = 230;
+/// Before an application's unit name, this gives the name of its guard's unit.
+pub const PREFIX: &str = "lockkeeper-guard-";
+/// The line that makes a start depend on the guard's decision.
+pub const GATE: &str = "EnvironmentFile=/run/lockkeeper-guard-%n.allowed";
+/// The lines that run the guard's unit first.
+const ORDER: [&str; 2] = ["Wants=lockkeeper-guard-%n", "After=lockkeeper-guard-%n"];
 
-/// The command that the unit runs first.
+/// The command that decides.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Guard {
     /// The program.
@@ -23,23 +33,13 @@ pub struct Guard {
 }
 
 impl Guard {
-    /// The line of `[Service]`. With the program gone it does nothing. A unit's own commands before its start, such as a migration,
-    /// come before those of a drop-in, so there the guard is a condition: that is the first of all. Only 255 makes it fail and
-    /// be tried again.
-    pub fn line(&self, unit: &Unit, version: u32) -> String {
-        let Self { program, settings } = self;
-        let named = if settings == SETTINGS { String::new() } else { format!(" --config {settings}") };
-        if unit.prepares && version >= CONDITIONS {
-            return format!(
-                "ExecCondition=+/bin/sh -c '[ ! -x {program} ] || {program} agent guard{named} || exit 255'"
-            );
-        }
-        format!("ExecStartPre=+/bin/sh -c '[ ! -x {program} ] || exec {program} agent guard{named}'")
-    }
-
-    /// Whether something of this unit runs before the guard can be asked.
-    pub const fn comes_late(unit: &Unit, version: u32) -> bool {
-        unit.prepares && version < CONDITIONS
+    /// The one that a line of a unit's file starts.
+    pub fn of(line: &str) -> Option<Self> {
+        let (before, after) = line.split_once(" agent guard")?;
+        let program = before.rsplit([' ', '\'', '"', '=', '+', '!']).next()?;
+        let mut words = after.split([' ', '\'', '"', '=', ';']).take_while(|word| *word != "--");
+        let settings = words.find(|word| *word == "--config").and_then(|_| words.next()).unwrap_or(SETTINGS);
+        program.starts_with('/').then(|| Self { program: program.to_owned(), settings: settings.to_owned() })
     }
 
     /// Which of its paths would need quotes of their own, between those of systemd and the shell.
@@ -49,57 +49,91 @@ impl Guard {
         paths.into_iter().find(|path| !path.starts_with('/') || !path.chars().all(plain))
     }
 
-    /// The drop-in for this unit. `Restart=` is the unit's own business if it restarts already, or could not be loaded with it.
-    pub fn text(&self, unit: &Unit, version: u32) -> String {
-        let restarts = !["", "no"].contains(&unit.restart.as_str());
-        let too_old = unit.kind == "oneshot" && version < ONESHOT_RESTARTS;
-        let adds_restart = !(restarts || too_old || unit.timed);
-        // Without a start limit, a refused start would be repeated ten times a second.
-        let adds_delay = adds_restart || (restarts && unit.restarts_at_once);
-        let lines = SAMPLE.lines().filter(|line| {
-            (adds_restart || !line.starts_with("Restart="))
-                && (adds_delay || !line.starts_with("RestartSec="))
-        });
-        with_guard(&lines.collect::<Vec<_>>().join("\n"), &self.line(unit, version))
+    /// The guard's unit for an application's unit. That of a template is a template.
+    pub fn unit(&self, application: &str) -> String {
+        let Self { program, settings } = self;
+        let named = if settings == SETTINGS { String::new() } else { format!(" --config {settings}") };
+        let text = SAMPLE_UNIT.replace("app.service", &application.replace("@.", "@%i."));
+        text.replace(SAMPLE_PROGRAM, program).replace(" agent guard;", &format!(" agent guard{named};"))
     }
 }
 
-/// Whether a line of a unit's file starts the guard.
-fn is_guard(line: &str) -> bool {
+/// The file that lets a unit start, below the root directory. Both the shell and systemd drop a backslash from it.
+pub fn allowed(unit: &str) -> String {
+    format!("run/{PREFIX}{}.allowed", unit.replace('\\', ""))
+}
+
+fn sample(restart: bool, delay: bool) -> String {
+    let lines = SAMPLE.lines().filter(|line| {
+        (restart || !line.starts_with("Restart=")) && (delay || !line.starts_with("RestartSec="))
+    });
+    lines.collect::<Vec<_>>().join("\n") + "\n"
+}
+
+/// The drop-in for this unit. `Restart=` is the unit's own business if it restarts already, or could not be loaded with it.
+pub fn text(unit: &Unit, version: u32) -> String {
+    let restarts = !["", "no"].contains(&unit.restart.as_str());
+    let too_old = unit.kind == "oneshot" && version < ONESHOT_RESTARTS;
+    let adds_restart = !(restarts || too_old || unit.timed);
+    // Without a start limit, a refused start would be repeated ten times a second.
+    sample(adds_restart, adds_restart || (restarts && unit.restarts_at_once))
+}
+
+/// Today's form of a drop-in that has a guard. What it says about restarts stays, and so does what a person added.
+pub fn renewed(there: &str, unit: &Unit) -> String {
+    let has = |key: &str| there.lines().any(|line| line.starts_with(key));
+    if others(there).is_none() {
+        // 0.2.0 wrote no delay.
+        let hurries = unit.restarts_at_once && !["", "no"].contains(&unit.restart.as_str());
+        return sample(has("Restart="), has("RestartSec=") || hurries);
+    }
+    let lines = there.lines().map(|line| if starts_guard(line) { GATE } else { line });
+    let order =
+        if ORDER.into_iter().all(has) { String::new() } else { format!("[Unit]\n{}\n\n", ORDER.join("\n")) };
+    order + &lines.collect::<Vec<_>>().join("\n") + "\n"
+}
+
+fn starts_guard(line: &str) -> bool {
     let line = line.trim_start();
     line.starts_with("Exec") && line.contains("lockkeeper") && line.contains(" agent guard")
 }
 
+fn is_guards(line: &str) -> bool {
+    starts_guard(line) || line.trim() == GATE || ORDER.contains(&line.trim())
+}
+
 /// The line of a file that starts the guard.
-pub fn guard_of(text: &str) -> Option<&str> {
-    text.lines().find(|line| is_guard(line))
+pub fn command_of(text: &str) -> Option<&str> {
+    text.lines().find(|line| starts_guard(line))
 }
 
-/// The program that such a line starts.
-pub fn program_of(line: &str) -> Option<&str> {
-    let before = line.split(" agent guard").next()?;
-    let word = before.rsplit([' ', '\'', '"', '=', '+']).next()?;
-    word.starts_with('/').then_some(word)
+/// Whether a file puts a guard before its unit, in either way.
+pub fn guards(text: &str) -> bool {
+    text.lines().any(|line| starts_guard(line) || line.trim() == GATE)
 }
 
-/// The same file with this line in place of the guard that it has.
-pub fn with_guard(text: &str, guard: &str) -> String {
-    let lines = text.lines().map(|line| if is_guard(line) { guard } else { line });
-    lines.collect::<Vec<_>>().join("\n") + "\n"
+/// Whether a file of an application's unit starts the guard with more rights than the application has, as 0.3.0 did.
+pub fn is_outdated(text: &str) -> bool {
+    text.lines().filter(|line| starts_guard(line)).filter_map(|line| line.split_once('=')).any(
+        |(key, command)| {
+            command.split('/').next().is_some_and(|marks| marks.contains(['+', '!']))
+                || (key.trim() != "ExecStart" && text.contains("PermissionsStartOnly"))
+        },
+    )
 }
 
-/// Whether a file takes away what stands before a start in files that are read before it.
+/// Whether a file takes away the environment files of those that are read before it.
 pub fn empties(text: &str) -> bool {
-    text.lines().any(|line| matches!(line.replace(' ', "").as_str(), "ExecStartPre=" | "ExecCondition="))
+    text.lines().any(|line| line.replace(' ', "") == "EnvironmentFile=")
 }
 
 /// What of a file is not the guard's: settings that a person added.
 pub fn others(text: &str) -> Option<String> {
-    let ours = |line: &str| is_guard(line) || SAMPLE.lines().any(|known| known == line.trim_end());
+    let ours = |line: &str| is_guards(line) || SAMPLE.lines().any(|known| known == line.trim_end());
     let theirs = text
         .lines()
         .any(|line| !ours(line) && !line.trim().is_empty() && !line.trim_start().starts_with('#'));
-    let rest = text.lines().filter(|line| !is_guard(line));
+    let rest = text.lines().filter(|line| !is_guards(line));
     theirs.then(|| rest.collect::<Vec<_>>().join("\n") + "\n")
 }
 
@@ -107,11 +141,11 @@ pub fn others(text: &str) -> Option<String> {
 mod tests {
     use super::*;
 
-    /// The program's path in the sample.
-    const SAMPLE_PROGRAM: &str = "/usr/local/bin/lockkeeper";
+    const OLD: &str = "[Unit]\nStartLimitIntervalSec=0\n\n[Service]\n\
+        ExecStartPre=+/bin/sh -c '[ ! -x /opt/lockkeeper ] || exec /opt/lockkeeper agent guard --config /srv/a.toml'\n";
 
-    fn guard() -> Guard {
-        Guard { program: "/usr/bin/lockkeeper".to_owned(), settings: SETTINGS.to_owned() }
+    fn guard(program: &str, settings: &str) -> Guard {
+        Guard { program: program.to_owned(), settings: settings.to_owned() }
     }
 
     fn unit(kind: &str, restart: &str) -> Unit {
@@ -119,70 +153,75 @@ mod tests {
     }
 
     #[test]
-    fn the_sample_is_what_is_written() {
-        let by_hand = Guard { program: SAMPLE_PROGRAM.to_owned(), ..guard() };
-        assert_eq!(by_hand.text(&unit("simple", "no"), 252), SAMPLE);
-        let packaged = guard().text(&unit("simple", "no"), 252);
-        assert_eq!(packaged, SAMPLE.replace(SAMPLE_PROGRAM, "/usr/bin/lockkeeper"));
-        assert_eq!(guard_of(&packaged).and_then(program_of), Some("/usr/bin/lockkeeper"));
+    fn the_samples_are_what_is_written() {
+        assert_eq!(text(&unit("simple", "no"), 252), SAMPLE);
+        assert_eq!(guard(SAMPLE_PROGRAM, SETTINGS).unit("app.service"), SAMPLE_UNIT);
+        assert!(ORDER.iter().chain([&GATE]).all(|ours| SAMPLE.lines().any(|line| line == *ours)));
+        assert!(!SAMPLE.contains("\nExec"), "it would get the application's environment");
     }
 
     #[test]
     fn a_unit_that_restarts_by_itself_keeps_its_way() {
-        let restarts = |unit: &Unit, version| guard().text(unit, version).contains("\nRestart=");
+        let restarts = |unit: &Unit, version| text(unit, version).contains("\nRestart=");
         assert!(restarts(&unit("simple", "no"), 252));
         assert!(!restarts(&unit("simple", "always"), 252));
         assert!(!restarts(&unit("oneshot", "no"), 241), "systemd would not load it");
         assert!(restarts(&unit("oneshot", "no"), 252));
         assert!(!restarts(&Unit { timed: true, ..unit("oneshot", "no") }, 252), "its timer starts it again");
         let delays = |restarts_at_once| {
-            guard()
-                .text(&Unit { restarts_at_once, ..unit("simple", "on-failure") }, 252)
-                .contains("\nRestartSec=15s")
+            text(&Unit { restarts_at_once, ..unit("simple", "on-failure") }, 252).contains("\nRestartSec=15s")
         };
         assert!(delays(true) && !delays(false));
     }
 
-    /// A drop-in's `ExecStartPre=` comes after that of the unit, which may be a migration.
-    #[test]
-    fn the_guard_comes_before_a_units_own_commands() {
-        let prepares = Unit { prepares: true, ..unit("simple", "no") };
-        let text = guard().text(&prepares, 252);
-        let line = guard_of(&text).unwrap();
-        assert!(line.starts_with("ExecCondition=+") && line.ends_with("agent guard || exit 255'"), "{line}");
-        assert_eq!(program_of(line), Some("/usr/bin/lockkeeper"));
-        assert!(guard_of(&guard().text(&prepares, 239)).unwrap().starts_with("ExecStartPre=+"));
-        assert!(Guard::comes_late(&prepares, 239) && !Guard::comes_late(&prepares, 252));
-    }
-
     #[test]
     fn settings_elsewhere_are_named_and_odd_paths_are_refused() {
-        let elsewhere = Guard { settings: "/srv/lk/agent.toml".to_owned(), ..guard() };
-        let line = elsewhere.line(&unit("simple", "no"), 252);
-        assert!(line.ends_with("agent guard --config /srv/lk/agent.toml'"), "{line}");
-        assert_eq!(elsewhere.unfit(), None);
-        let odd = Guard { program: "/opt/my apps/lockkeeper".to_owned(), ..guard() };
-        assert_eq!(odd.unfit(), Some("/opt/my apps/lockkeeper"));
+        for guard in [guard("/usr/bin/lockkeeper", SETTINGS), guard("/opt/lockkeeper", "/srv/lk/agent.toml")]
+        {
+            let text = guard.unit("web@.service");
+            assert!(text.contains("\nPartOf=web@%i.service\n"), "{text}");
+            assert_eq!(guard.unfit(), None);
+            assert_eq!(command_of(&text).and_then(Guard::of), Some(guard));
+        }
+        assert_eq!(guard("/opt/my apps/lockkeeper", SETTINGS).unfit(), Some("/opt/my apps/lockkeeper"));
     }
 
     #[test]
-    fn what_a_person_added_is_told_from_what_is_ours() {
-        let text = guard().text(&unit("simple", "no"), 252);
-        assert_eq!(others(&text), None);
-        let edited = text.replace("RestartSec=15s", "RestartSec=15s\nMemoryMax=2G");
+    fn an_old_drop_in_keeps_its_restarts_and_what_a_person_added() {
+        assert_eq!(command_of(OLD).and_then(Guard::of), Some(guard("/opt/lockkeeper", "/srv/a.toml")));
+        // systemd reports the drop-in's own Restart= as the unit's.
+        let restarting = unit("simple", "on-failure");
+        assert_eq!(renewed(&format!("{OLD}Restart=on-failure\nRestartSec=15s\n"), &restarting), SAMPLE);
+        assert_eq!(renewed(OLD, &restarting), sample(false, false));
+        assert_eq!(renewed(OLD, &Unit { restarts_at_once: true, ..restarting.clone() }), sample(false, true));
+        let edited = renewed(&format!("{OLD}MemoryMax=2G\n"), &restarting);
+        assert!(
+            edited.ends_with(&format!("{GATE}\nMemoryMax=2G\n")) && edited.contains(ORDER[0]),
+            "{edited}"
+        );
+        assert_eq!(renewed(&edited, &restarting), edited);
         let rest = others(&edited).unwrap();
-        assert!(rest.contains("MemoryMax=2G") && guard_of(&rest).is_none(), "{rest}");
-        let elsewhere = Guard { program: "/opt/lockkeeper".to_owned(), ..guard() };
-        let moved = with_guard(&edited, &elsewhere.line(&unit("simple", "no"), 252));
-        assert_eq!(guard_of(&moved).and_then(program_of), Some("/opt/lockkeeper"));
-        assert!(moved.contains("MemoryMax=2G"));
+        assert!(rest.contains("MemoryMax=2G") && !rest.contains(PREFIX), "{rest}");
     }
 
     #[test]
-    fn a_guard_before_a_start_command_is_found_too() {
-        let unit = "[Service]\nExecStart=/usr/bin/lockkeeper agent guard -- /opt/app/bin/serve\n";
-        assert_eq!(guard_of(unit).and_then(program_of), Some("/usr/bin/lockkeeper"));
-        assert_eq!(guard_of("# ExecStartPre=/usr/bin/lockkeeper agent guard\n"), None);
-        assert_eq!(guard_of("[Service]\nExecStart=/usr/bin/lockkeeper agent run\n"), None);
+    fn a_guard_with_more_rights_than_its_unit_is_outdated() {
+        for (lines, outdated) in [
+            (OLD, true),
+            (
+                "ExecCondition=+/bin/sh -c '[ ! -x /bin/lockkeeper ] || /bin/lockkeeper agent guard || exit 255'",
+                true,
+            ),
+            ("ExecStart=!/bin/lockkeeper agent guard -- runuser -u app serve", true),
+            ("PermissionsStartOnly=yes\nExecStartPre=/bin/lockkeeper agent guard", true),
+            ("ExecStart=/bin/lockkeeper agent guard -- /opt/c++/serve --config /etc/app", false),
+        ] {
+            assert!(guards(lines) && command_of(lines).and_then(Guard::of).is_some(), "{lines}");
+            assert_eq!(is_outdated(lines), outdated, "{lines}");
+        }
+        assert!(guards(SAMPLE) && !is_outdated(SAMPLE));
+        assert!(!guards(
+            "# ExecStartPre=+/usr/bin/lockkeeper agent guard\nExecStart=/usr/bin/lockkeeper agent run\n"
+        ));
     }
 }

@@ -25,7 +25,7 @@ pub enum UnitError {
         unit: String,
     },
     /// A file that is read after ours takes the guard away.
-    #[error("the boot guard is written, but does not run before {unit}: {} has an empty ExecStartPre= or ExecCondition=", path.display())]
+    #[error("the boot guard is written, but does not run before {unit}: {} has an empty EnvironmentFile=", path.display())]
     Emptied {
         /// The file.
         path: PathBuf,
@@ -40,7 +40,7 @@ pub enum UnitError {
         /// Its words.
         text: String,
     },
-    /// One that cannot run the guard with full rights.
+    /// One that would not repeat a refused start without end.
     #[error("this is systemd {version}; the boot guard needs {needed} or newer")]
     Old {
         /// Its version.

@@ -2,6 +2,8 @@
 
 pub mod drop_in;
 mod error;
+pub mod guards;
+pub mod turn;
 
 pub use error::UnitError;
 
@@ -36,8 +38,8 @@ pub struct Unit {
     pub active: String,
     /// Its files have changed since systemd read them.
     pub stale: bool,
-    /// It has commands of its own before its start.
-    pub prepares: bool,
+    /// Its drop-ins, in the order in which they are read.
+    pub drop_ins: Vec<PathBuf>,
     /// The boot guard stands before its start, as systemd reads all of its files together.
     pub guarded: bool,
     /// It would be restarted within less than a second.
@@ -66,19 +68,9 @@ impl Systemd {
     /// A unit, also one that is not there. Of a template (`app@.service`) what holds for each of its instances.
     pub fn unit(&self, name: &str) -> Result<Unit, CliError> {
         let asked = name.replace("@.", "@any.");
-        let wanted = "--property=Id,LoadState,Type,Restart,RestartUSec,TriggeredBy,ActiveState,NeedDaemonReload,ExecCondition,ExecStartPre";
+        let wanted = "--property=Id,LoadState,Type,Restart,RestartUSec,TriggeredBy,ActiveState,NeedDaemonReload,EnvironmentFiles,DropInPaths";
         let told = self.ask(&["show", wanted, &asked])?;
-        let of = |key: &str| {
-            let value = told.lines().find_map(|line| line.strip_prefix(key)?.strip_prefix('='));
-            value.unwrap_or_default().to_owned()
-        };
-        let before = |line: &&str| {
-            ["ExecStartPre=", "ExecCondition="]
-                .iter()
-                .any(|key| line.strip_prefix(key).is_some_and(|rest| !rest.is_empty()))
-        };
-        let (guards, others): (Vec<&str>, Vec<&str>) =
-            told.lines().filter(before).partition(|line| line.contains(" agent guard"));
+        let of = |key: &str| value(&told, key).to_owned();
         let id = if asked == name { of("Id") } else { name.to_owned() };
         Ok(Unit {
             name: if id.is_empty() { name.to_owned() } else { id },
@@ -87,11 +79,23 @@ impl Systemd {
             restart: of("Restart"),
             active: of("ActiveState"),
             stale: of("NeedDaemonReload") == "yes",
-            prepares: others.iter().any(|line| line.starts_with("ExecStartPre=")),
-            guarded: !guards.is_empty(),
+            drop_ins: of("DropInPaths").split_whitespace().map(PathBuf::from).collect(),
+            // Some versions leave out the key's last letter.
+            guarded: told
+                .lines()
+                .any(|line| line.starts_with("EnvironmentFile") && line.contains(drop_in::PREFIX)),
             restarts_at_once: of("RestartUSec").trim_end_matches("ms").parse::<u32>().is_ok(),
             timed: of("TriggeredBy").contains(".timer"),
         })
+    }
+
+    /// The unit itself, or of a template the instances that systemd has loaded.
+    pub fn instances(&self, name: &str) -> Result<Vec<String>, CliError> {
+        if !name.contains("@.") {
+            return Ok(vec![name.to_owned()]);
+        }
+        let told = self.ask(&["show", "--all", "--property=Id", &name.replace("@.", "@*.")])?;
+        Ok(told.lines().filter_map(|line| line.strip_prefix("Id=")).map(str::to_owned).collect())
     }
 
     /// Its version; 0 if it does not tell.
@@ -138,6 +142,11 @@ impl Systemd {
         }
         found
     }
+}
+
+/// A property in an answer of `systemctl show`.
+fn value<'a>(shown: &'a str, key: &str) -> &'a str {
+    shown.lines().find_map(|line| line.strip_prefix(key)?.strip_prefix('=')).unwrap_or_default()
 }
 
 fn listed(directory: &Path) -> Vec<PathBuf> {

@@ -179,18 +179,20 @@ fn purged(demo: &Demo) {
     must_boot(demo, "note[LK7411]");
     // Not even the binary is there: the line of the unit, as operators get it, with another path.
     let sample =
-        Path::new(env!("CARGO_MANIFEST_DIR")).join("../../deploy/sample/app.service.d/lockkeeper.conf");
+        Path::new(env!("CARGO_MANIFEST_DIR")).join("../../deploy/sample/lockkeeper-guard-app.service");
     let sample = fs::read_to_string(sample).unwrap();
-    let line = sample.lines().find_map(|l| l.strip_prefix("ExecStartPre=+/bin/sh -c '")).unwrap();
-    let line = line.strip_suffix('\'').unwrap();
-    assert!(line.contains("/usr/local/bin/lockkeeper agent guard"), "{line}");
-    let runs = |program: &str| {
-        let script = line.replace("/usr/local/bin/lockkeeper", program);
-        Command::new("/bin/sh").args(["-c", &script]).output().unwrap().status.code()
+    let line =
+        sample.lines().find_map(|l| l.strip_prefix("ExecStart=/bin/sh -c '")?.strip_suffix('\'')).unwrap();
+    let allows = |program: &str| {
+        let script = line.replace("/usr/local/bin/lockkeeper", program).replace("/run/%n", "app");
+        assert!(
+            Command::new("/bin/sh").args(["-c", &script]).current_dir(&demo.keep).status().unwrap().success()
+        );
+        demo.keep.join("app.allowed").exists()
     };
-    assert_eq!(runs(&demo.keep.join("nothing").display().to_string()), Some(0));
+    assert!(allows(&demo.keep.join("nothing").display().to_string()));
     let refuses = demo.keep.join("refuses");
     fs::write(&refuses, "#!/bin/sh\nexit 3\n").unwrap();
     fs::set_permissions(&refuses, std::os::unix::fs::PermissionsExt::from_mode(0o755)).unwrap();
-    assert_eq!(runs(&refuses.display().to_string()), Some(3), "a refusal reaches systemd");
+    assert!(!allows(&refuses.display().to_string()), "a refusal reaches systemd");
 }

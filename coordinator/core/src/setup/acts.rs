@@ -59,8 +59,10 @@ pub struct HostSeen {
 pub enum Application {
     /// There is no such unit.
     Missing,
-    /// It starts without asking.
+    /// It starts without asking, or has a guard of 0.3.0 or older that the installed build can replace.
     Unguarded,
+    /// It has such a guard, and the installed build knows no other.
+    OldGuard,
     /// The boot guard stands before its start.
     Guarded,
 }
@@ -317,6 +319,12 @@ pub fn notes(wanted: &Wanted, seen: &Seen) -> Vec<String> {
         all.extend(left.map(|name| {
             format!("{} does not need /etc/lockkeeper/secrets/{name}: delete it there", host.name)
         }));
+        if seen.of(host).units.values().any(|unit| *unit == Application::OldGuard) {
+            all.push(format!(
+                "the boot guard on {} runs as root with the application's environment (LK7453): update Lockkeeper there, then repeat setup",
+                host.name
+            ));
+        }
     }
     let builds: BTreeSet<&str> = seen.hosts.values().filter_map(|host| host.program.as_deref()).collect();
     if builds.len() > 1 {

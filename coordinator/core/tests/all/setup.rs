@@ -183,6 +183,17 @@ fn what_only_a_person_can_decide_is_told_before_anything_is_done() {
 }
 
 #[test]
+fn an_old_guard_that_the_installed_build_cannot_replace_is_told() {
+    let wanted = wanted();
+    let mut done = bare(&wanted);
+    rounds(&wanted, &mut done);
+    done.hosts.get_mut(&wanted.hosts.hosts[0].name).unwrap().units =
+        [("kinto.service".into(), Application::OldGuard)].into();
+    assert_eq!(next(&wanted, &done), []);
+    assert!(matches!(notes(&wanted, &done).as_slice(), [note] if note.contains("LK7453")));
+}
+
+#[test]
 fn the_sample_and_the_sample_cluster_are_of_the_same_hosts() {
     let (spec, _) = read_cluster("cluster.toml", CLUSTER, &ProfileCatalog::built_in()).unwrap();
     let (hosts, report) = read_hosts("hosts.toml", FILE, Some(&spec)).unwrap();

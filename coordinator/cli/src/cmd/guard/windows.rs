@@ -18,8 +18,14 @@ async fn key(name: &str) -> Result<String, CliError> {
 
 /// Every guarded service of this host.
 pub fn standing() -> Vec<Standing> {
-    let guarded =
-        |unit| Standing { unit, file: "DependOnService".into(), program: NAME.to_owned(), works: true };
+    let guarded = |unit| Standing {
+        unit,
+        file: "DependOnService".into(),
+        program: NAME.to_owned(),
+        works: true,
+        outdated: false,
+        guard: None,
+    };
     services::dependents(NAME).into_iter().map(guarded).collect()
 }
 
@@ -39,6 +45,7 @@ pub(super) async fn run(command: Command) -> Result<Exit, CliError> {
             }
             out::say(&format!("no boot guard runs before {key}"));
         }
+        Command::Update => {}
         Command::Show { json } => return show(&standing(), json),
     }
     Ok(Exit::Done)

@@ -16,6 +16,7 @@ use std::{collections::BTreeMap, fs};
 
 const SERVICE: &str = include_str!("../../../../../deploy/sample/lockkeeper.service");
 const GUARD: &str = include_str!("../../../../../deploy/sample/app.service.d/lockkeeper.conf");
+const GUARD_UNIT: &str = include_str!("../../../../../deploy/sample/lockkeeper-guard-app.service");
 
 /// Does the acts of one host in their order.
 pub async fn on_host(
@@ -40,6 +41,7 @@ pub async fn on_host(
             }
             Deed::Guard(unit) => {
                 calls.add(&format!("guard '{unit}'"), deed);
+                calls.file(GUARD_UNIT.as_bytes());
                 calls.file(GUARD.as_bytes());
             }
             Deed::Upstream(name) => calls.add(&format!("lockkeeper nginx enable '{name}'"), deed),

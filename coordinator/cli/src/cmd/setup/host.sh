@@ -59,8 +59,11 @@ application() { # UNIT
   *) say application missing "$1"; return ;;
   esac
   unit=$(service "$1")
-  case $(systemctl show -p ExecStartPre "$unit"; systemctl show -p ExecCondition "$unit" || :) in
-  *"agent guard"*) say application guarded "$1" ;;
+  case $(systemctl show -p EnvironmentFiles "$unit"; systemctl show -p ExecStartPre "$unit"; systemctl show -p ExecCondition "$unit" || :) in
+  *lockkeeper-guard-*) if systemctl cat "lockkeeper-guard-$unit" >/dev/null; then state=guarded; else state=unguarded; fi
+    say application $state "$1" ;;
+  *"agent guard"*) if lockkeeper guard update --help >/dev/null; then state=unguarded; else state=old; fi
+    say application $state "$1" ;;
   *) say application unguarded "$1" ;;
   esac
 }
@@ -142,14 +145,17 @@ guard() { # UNIT
   set -- "$(service "$1")"
   if lockkeeper guard enable --help >/dev/null; then
     read -r line
+    read -r line
     lockkeeper guard enable "$1"
     return
   fi
   # A build that is installed already may be too old to do it itself.
-  drop_in=/etc/systemd/system/$1.d/lockkeeper.conf
-  install -d -m 0755 "${drop_in%/*}"
-  receive "$drop_in" 0644
-  sed -i "s#/usr/local/bin/lockkeeper#$(command -v lockkeeper)#g" "$drop_in"
+  own=/etc/systemd/system/lockkeeper-guard-$1
+  receive "$own" 0644
+  sed -i "s#app[.]service#$1#; s#/usr/local/bin/lockkeeper#$(command -v lockkeeper)#g" "$own"
+  touch "/run/lockkeeper-guard-$1.allowed"
+  install -d -m 0755 "/etc/systemd/system/$1.d"
+  receive "/etc/systemd/system/$1.d/lockkeeper.conf" 0644
   systemctl daemon-reload
 }
 

@@ -56,6 +56,7 @@ fn found(answer: &Answer) -> Found {
                 let state = match word {
                     "guarded" => Application::Guarded,
                     "unguarded" => Application::Unguarded,
+                    "old" => Application::OldGuard,
                     _ => Application::Missing,
                 };
                 (unit.to_owned(), state)

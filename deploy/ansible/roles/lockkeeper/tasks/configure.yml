@@ -22,23 +22,13 @@
   notify: Restart the agent
 
 - name: Put the boot guard before the application's start
-  vars:
-    lockkeeper_new: "{{ (lockkeeper_package | length > 0) | ternary('/usr/bin/lockkeeper', '/usr/local/bin/lockkeeper') }}"
-    lockkeeper_path: "{{ lockkeeper_installed.stdout | default(lockkeeper_new, true) }}"
+  ansible.builtin.command:
+    argv: [lockkeeper, guard, enable, "{{ lockkeeper_unit }}"]
+  environment:
+    PATH: /usr/local/bin:/usr/bin:/bin
+  register: lockkeeper_guard
+  changed_when: "'already runs' not in lockkeeper_guard.stderr"
   when: lockkeeper_unit | length > 0
-  block:
-    - name: Make the unit's directory
-      ansible.builtin.file:
-        path: "/etc/systemd/system/{{ lockkeeper_unit | regex_replace('\\.service$', '') }}.service.d"
-        state: directory
-        mode: "0755"
-    - name: Write the drop-in
-      ansible.builtin.copy:
-        content: "{{ lookup('ansible.builtin.file', role_path + '/../../../sample/app.service.d/lockkeeper.conf')
-          | replace('/usr/local/bin/lockkeeper', lockkeeper_path) }}\n"
-        dest: "/etc/systemd/system/{{ lockkeeper_unit | regex_replace('\\.service$', '') }}.service.d/lockkeeper.conf"
-        mode: "0644"
-      notify: Load units
 
 - name: Apply the new configuration
   ansible.builtin.meta: flush_handlers

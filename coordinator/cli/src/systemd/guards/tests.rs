@@ -19,9 +19,16 @@ fn host(unit: &str) -> Host {
     fs::create_dir_all(root.join("run/systemd/system")).unwrap();
     fs::write(home.path().join("unit"), unit).unwrap();
     let systemctl = home.path().join("systemctl");
-    let script = "#!/bin/sh\ncd \"${0%/*}\"\ncase $1 in\n--version) cat version 2>/dev/null || echo 'systemd 252 (252.1)' ;;\n\
-                  show) cat unit; cat root/etc/systemd/system/app.service.d/*.conf 2>/dev/null |\n\
-                  awk '/^ExecStartPre=$/ {n = 0; next} /^Exec/ {line[n++] = $0} END {for (i = 0; i < n; i++) print line[i]}' ;;\n*) echo \"$@\" >>asked ;;\nesac\n";
+    let script = r#"#!/bin/sh
+cd "${0%/*}"
+drop_ins=$(ls "$PWD"/root/etc/systemd/system/app.service.d/*.conf 2>/dev/null)
+case $1 in
+--version) cat version 2>/dev/null || echo 'systemd 252 (252.1)' ;;
+show) cat unit; echo DropInPaths=$drop_ins
+  awk '/^EnvironmentFile=$/ {n = 0; next} /^EnvironmentFile=/ {line[n++] = $0} END {for (i = 0; i < n; i++) print line[i]}' $drop_ins /dev/null ;;
+*) echo "$@" >>asked ;;
+esac
+"#;
     fs::write(&systemctl, script).unwrap();
     fs::set_permissions(&systemctl, fs::Permissions::from_mode(0o755)).unwrap();
     Host { systemd: Systemd { root, systemctl }, home }
@@ -34,6 +41,14 @@ impl Host {
 
     fn file(&self) -> PathBuf {
         self.systemd.root.join("etc/systemd/system/app.service.d/lockkeeper.conf")
+    }
+
+    fn guards_unit(&self) -> String {
+        fs::read_to_string(own_unit(&self.systemd, "app.service")).unwrap_or_default()
+    }
+
+    fn may_start(&self) -> bool {
+        self.systemd.root.join(allowed("app.service")).exists()
     }
 
     /// Puts a program where units name it.
@@ -59,8 +74,8 @@ fn a_guard_is_put_there_once_and_taken_away() {
     host.install("/usr/bin/lockkeeper");
     let said = enable(&host.systemd, "app.service", &by("/usr/bin/lockkeeper")).unwrap();
     assert!(said.contains("runs before each start of app.service"), "{said}");
-    let text = fs::read_to_string(host.file()).unwrap();
-    assert!(text.contains("[ ! -x /usr/bin/lockkeeper ] || exec /usr/bin/lockkeeper agent guard"), "{text}");
+    assert!(host.guards_unit().contains("[ ! -x /usr/bin/lockkeeper ] || /usr/bin/lockkeeper agent guard;"));
+    assert!(host.may_start(), "the running application needs the file to stop");
     assert_eq!(fs::metadata(host.file()).unwrap().permissions().mode() & 0o777, 0o644);
     assert_eq!(host.asked(), "daemon-reload\n");
     let again = enable(&host.systemd, "app.service", &by("/usr/bin/lockkeeper")).unwrap();
@@ -69,7 +84,7 @@ fn a_guard_is_put_there_once_and_taken_away() {
     let there = standing(&host.systemd);
     assert_eq!((there.len(), there[0].unit.as_str(), there[0].works), (1, "app.service", true));
     disable(&host.systemd, "app.service").unwrap();
-    assert!(!host.file().parent().unwrap().exists());
+    assert!(!host.file().parent().unwrap().exists() && host.guards_unit().is_empty() && !host.may_start());
     assert_eq!(host.asked(), "daemon-reload\ndaemon-reload\n");
     assert!(standing(&host.systemd).is_empty());
     let said = disable(&host.systemd, "app.service").unwrap();
@@ -86,12 +101,12 @@ fn a_program_that_moved_is_named_anew_and_added_settings_stay() {
     host.write(&edited);
     enable(&host.systemd, "app.service", &by("/usr/bin/lockkeeper")).unwrap();
     let text = fs::read_to_string(host.file()).unwrap();
-    assert_eq!(text, edited.replace("/usr/local/bin/lockkeeper", "/usr/bin/lockkeeper"));
+    assert_eq!(text, edited);
     assert!(standing(&host.systemd)[0].works);
     let said = disable(&host.systemd, "app.service").unwrap();
     assert!(said.contains("keeps the settings"), "{said}");
     let left = fs::read_to_string(host.file()).unwrap();
-    assert!(left.contains("MemoryMax=2G") && !left.contains("\nExecStartPre="), "{left}");
+    assert!(left.contains("MemoryMax=2G") && !guards(&left), "{left}");
 }
 
 #[test]
@@ -112,20 +127,39 @@ fn what_somebody_else_wrote_stays() {
 
 /// `systemctl edit` writes `override.conf`, which is read after ours.
 #[test]
-fn a_guard_that_another_file_takes_away_is_told() {
+fn a_guard_outlasts_a_reset_of_the_environment_files_or_that_is_told() {
     let host = host(UNIT);
     let other = host.file().with_file_name("override.conf");
     fs::create_dir_all(other.parent().unwrap()).unwrap();
-    fs::write(&other, "[Service]\nExecStartPre=\nExecStartPre=/bin/true\n").unwrap();
-    let refused = enable(&host.systemd, "app.service", &by("/usr/bin/lockkeeper")).unwrap_err();
-    assert!(
-        refused.code() == "LK7443" && refused.to_string().contains("override.conf has an empty"),
-        "{refused}"
-    );
-    fs::write(&other, "[Service]\nExecStartPre=/bin/true\n").unwrap();
+    fs::write(&other, "[Service]\nEnvironmentFile=\nEnvironmentFile=/etc/app\n").unwrap();
     enable(&host.systemd, "app.service", &by("/usr/bin/lockkeeper")).unwrap();
-    let text = fs::read_to_string(host.file()).unwrap();
-    assert!(text.contains("\nExecCondition=+"), "before the unit's own commands: {text}");
+    assert!(host.systemd.unit("app.service").unwrap().guarded);
+    assert_eq!(standing(&host.systemd).len(), 1);
+    fs::rename(&other, other.with_file_name("zzz.conf")).unwrap();
+    let refused = enable(&host.systemd, "app.service", &by("/usr/bin/lockkeeper")).unwrap_err();
+    assert!(refused.code() == "LK7443" && refused.to_string().contains("zzz.conf"), "{refused}");
+    disable(&host.systemd, "app.service").unwrap();
+    assert_eq!(fs::read_dir(other.parent().unwrap()).unwrap().count(), 1);
+}
+
+#[test]
+fn an_update_replaces_our_old_guards_and_leaves_a_persons() {
+    let host = host(UNIT);
+    let old = "[Service]\nExecStartPre=+/bin/sh -c '[ ! -x /opt/lockkeeper ] || exec /opt/lockkeeper agent guard --config /srv/a.toml'\n";
+    host.write(old);
+    fs::write(host.systemd.root.join("etc/systemd/system/worker.service"), old).unwrap();
+    let outdated = || -> Vec<String> {
+        standing(&host.systemd).into_iter().filter(|one| one.outdated).map(|one| one.unit).collect()
+    };
+    assert_eq!(outdated(), ["worker.service", "app.service"]);
+    assert!(matches!(update(&host.systemd).as_slice(), [Ok(_)]));
+    assert_eq!(outdated(), ["worker.service"]);
+    assert!(host.guards_unit().contains("|| /opt/lockkeeper agent guard --config /srv/a.toml;"));
+    assert!(host.systemd.unit("app.service").unwrap().guarded && host.may_start());
+    // The guard has refused since.
+    fs::remove_file(host.systemd.root.join(allowed("app.service"))).unwrap();
+    assert!(matches!(update(&host.systemd).as_slice(), [Ok(_)]));
+    assert_eq!((host.asked().as_str(), host.may_start()), ("daemon-reload\n", false));
 }
 
 #[test]
