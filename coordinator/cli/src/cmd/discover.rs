@@ -10,9 +10,11 @@ use crate::{
     render::visible,
 };
 use lockkeeper_core::{
-    discover::{PASSWORD, PASSWORD_FILE, Proposal, SQL_FILE},
+    discover::{NATIVE_HASH, PASSWORD_FILE, Proposal, RULES_SCRIPT, SCRAM_HASH, SHA2_HASH, SQL_FILE},
     setup::service_name,
 };
+use lockkeeper_database::{door::scram, mariadb::mysql_verifier};
+use secrecy::SecretString;
 use std::{fs, path::PathBuf};
 
 /// Read a running site over ssh and write its configuration.
@@ -40,7 +42,7 @@ pub struct Args {
 }
 
 const HELP: &str = "\
-Changes: nothing on any host. Here cluster.toml and hosts.toml, and with mode 0600 database.password and login.sql.
+Changes: nothing on any host. Here cluster.toml, hosts.toml and pg_hba.sh, and with mode 0600 database.password and login.sql.
 Needs: ssh to every host without a prompt, as root or with passwordless sudo.
 Ctrl-C: ends this command only; the files are written last.
 Exit codes: 0 written; 1 error; 2 written, and you must fill something in.
@@ -61,7 +63,13 @@ pub async fn run(args: Args) -> Result<Exit, CliError> {
 
 fn write(args: &Args, proposal: &Proposal) -> Result<(), CliError> {
     let path = |name| args.output.join(name);
-    let texts = [(path("cluster.toml"), &proposal.cluster_file), (path("hosts.toml"), &proposal.hosts_file)];
+    let mut texts = vec![
+        (path("cluster.toml"), proposal.cluster_file.as_str()),
+        (path("hosts.toml"), proposal.hosts_file.as_str()),
+    ];
+    if proposal.next.iter().any(|command| command.ends_with(RULES_SCRIPT)) {
+        texts.push((path(RULES_SCRIPT), include_str!("discover/pg_hba.sh")));
+    }
     if let Some((file, _)) = texts
         .iter()
         .find(|(file, text)| !args.force && fs::read(file).is_ok_and(|there| there != text.as_bytes()))
@@ -83,15 +91,22 @@ fn write(args: &Args, proposal: &Proposal) -> Result<(), CliError> {
             Existing::Keep,
         )?;
     }
-    let password = read_text(&path(PASSWORD_FILE))?.trim_end().replace('\'', "''");
+    let password = SecretString::from(read_text(&path(PASSWORD_FILE))?.trim_end());
     let is_ours = args.force || read_text(&path(SQL_FILE)).is_ok_and(|sql| sql.contains(" lockkeeper"));
     write_text(
         &path(SQL_FILE),
-        &proposal.sql.replace(PASSWORD, &password),
+        &with_hashes(&proposal.sql, &password),
         0o600,
         if is_ours { Existing::Replace } else { Existing::Keep },
     )?;
     texts.iter().try_for_each(|(file, text)| write_text(file, text, 0o644, Existing::Replace))
+}
+
+/// A server may log the statement, so it holds only hashes.
+fn with_hashes(sql: &str, password: &SecretString) -> String {
+    let both = mysql_verifier(password);
+    let (sha2, native) = both.split_once(' ').unwrap_or_default();
+    sql.replace(SCRAM_HASH, &scram::salted(password)).replace(SHA2_HASH, sha2).replace(NATIVE_HASH, native)
 }
 
 fn report(proposal: &Proposal) -> String {
@@ -104,7 +119,7 @@ fn report(proposal: &Proposal) -> String {
         ),
         ("Notes".to_owned(), proposal.notes.clone()),
         (
-            format!("Lockkeeper's database login; {SQL_FILE} has this with a generated password"),
+            format!("Lockkeeper's database login; {SQL_FILE} has this with the hash of a generated password"),
             proposal.sql.lines().map(str::to_owned).collect(),
         ),
         (

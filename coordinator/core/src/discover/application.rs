@@ -54,17 +54,20 @@ impl<'a> Application<'a> {
     pub(super) fn logins(&self) -> Vec<(Login, Origin<'a>)> {
         let option = |name| self.container.iter().flat_map(move |run| run.values(name));
         let mut variables: Vec<String> =
-            self.host.environment(self.unit).iter().map(|(name, value)| format!("{name}={value}")).collect();
+            self.unit.environment().iter().map(|(name, value)| format!("{name}={value}")).collect();
         variables.extend(
             option("--env-file")
                 .filter_map(|file| self.host.named("file", file))
                 .chain(option("--env"))
                 .map(str::to_owned),
         );
-        let mut all: Vec<_> = login::find(&variables.join("\n"))
-            .into_iter()
-            .map(|login| (login, Origin::Environment))
-            .collect();
+        let mut found = login::find(&variables.join("\n"));
+        if found.is_empty() {
+            // An old systemd cannot be asked, and a process that sets its title overwrites its environment.
+            let texts = self.unit.environment_files().filter_map(|file| self.host.named("file", file));
+            found = login::find(&texts.collect::<Vec<_>>().join("\n"));
+        }
+        let mut all: Vec<_> = found.into_iter().map(|login| (login, Origin::Environment)).collect();
         for (file, text) in self.host.all("file") {
             if !self.unit.environment_files().any(|own| own == file)
                 && !option("--env-file").any(|own| own == file)
@@ -97,21 +100,24 @@ impl<'a> Application<'a> {
             || self.container.as_ref().is_some_and(|run| words.contains(&run.image))
     }
 
-    /// A host's active services and timers that belong to it: this unit first, timers last.
+    /// A host's active units that belong to it: this unit first, then other services, then what starts them.
     pub(super) fn units_on<'h>(&self, host: &'h Survey) -> Vec<&'h str> {
         let main = self.unit.get("Id");
-        let belongs = |unit: &Unit<'_>| match unit.get("ActiveState") {
-            _ if unit.get("Id") == main => {
-                unit.get("ActiveState") == "active" || unit.get("UnitFileState") == "enabled"
+        let is_active = |unit: &Unit<'_>| unit.get("ActiveState") == "active";
+        let starts_main = |unit: &Unit<'_>| is_active(unit) && unit.get("Triggers") == main;
+        let belongs = |unit: &Unit<'_>| {
+            if unit.get("Id") == main {
+                return is_active(unit)
+                    || unit.get("UnitFileState") == "enabled"
+                    || host.units().any(|other| starts_main(&other));
             }
-            "active" => {
-                !unit.get("TriggeredBy").contains(".timer")
-                    && self.shares(host.unit(unit.get("Triggers")).unwrap_or(*unit))
-            }
-            _ => false,
+            starts_main(unit)
+                || (is_active(unit)
+                    && !unit.get("TriggeredBy").contains(".timer")
+                    && self.shares(host.unit(unit.get("Triggers")).unwrap_or(*unit)))
         };
         let mut units: Vec<&str> = host.units().filter(belongs).map(|unit| unit.get("Id")).collect();
-        units.sort_by_key(|unit| (*unit != main, unit.ends_with(".timer"), *unit));
+        units.sort_by_key(|unit| (*unit != main, !unit.ends_with(".service"), *unit));
         units.dedup();
         units
     }

@@ -1,7 +1,7 @@
 //! The application's database, and what it needs for Lockkeeper.
 
 use super::{
-    PASSWORD, SQL_FILE, Site,
+    NATIVE_HASH, RULES_SCRIPT, SCRAM_HASH, SHA2_HASH, SQL_FILE, Site,
     application::Origin,
     draft::{Draft, list, literal, table},
     migration::TOOLS,
@@ -48,7 +48,7 @@ impl Site<'_> {
     }
 
     /// Members, and the database's host.
-    fn executors(&self) -> impl Iterator<Item = &Survey> {
+    pub(super) fn executors(&self) -> impl Iterator<Item = &Survey> {
         let server = self.database_host();
         self.hosts
             .iter()
@@ -56,38 +56,32 @@ impl Site<'_> {
     }
 
     /// Statements that only read, and answer lines of a word and a value. Some need a superuser.
+    ///
+    /// The application may have defined operators and functions, so only the catalog's are in reach. It may also have put line
+    /// ends into names, which would pass for further answers.
     pub fn questions(&self) -> String {
         let tables = TOOLS.iter().map(|tool| format!("'{}'", tool.table)).collect::<Vec<_>>().join(", ");
         let columns = format!(
             "select lower(concat('column ', table_name, '.', column_name)) from information_schema.columns where lower(table_name) in ({tables})"
         );
         if !self.is_postgres() {
+            // The client escapes line ends.
             return format!(
                 "select concat('server ', version());\n{columns} and table_schema = database();\n\
-                select distinct concat('superuser ', user) from mysql.user where super_priv = 'Y';\n"
+                select distinct concat('superuser ', user) from mysql.user where super_priv = 'Y';\n\
+                select concat('validation ', plugin_name) from information_schema.plugins where plugin_type = 'PASSWORD VALIDATION' and @@strict_password_validation;\n"
             );
         }
-        let mut sql = format!(
-            "select 'server ' || version();\n{columns};\n\
+        format!(
+            "set search_path = pg_catalog, pg_temp;\n\
+            select 'server ' || version();\n{columns} and column_name !~ '[[:cntrl:]]';\n\
             select 'size ' || pg_database_size(current_database());\n\
-            select 'owner ' || tableowner from pg_tables where schemaname not in ('pg_catalog', 'information_schema') group by tableowner order by count(*) desc limit 1;\n\
+            select 'owner ' || tableowner from pg_tables where schemaname not in ('pg_catalog', 'information_schema') and tableowner !~ '[[:cntrl:]]' group by tableowner order by count(*) desc limit 1;\n\
             select 'superuser ' || rolname from pg_roles where rolsuper and rolcanlogin;\n\
             select distinct 'client ' || host(client_addr) from pg_stat_activity where datname = current_database() and client_addr is not null;\n\
-            select 'rules ' || current_setting('hba_file');\n"
-        );
-        for (host, address) in self.executors().filter_map(|host| Some((host, host.address()?))) {
-            let wanted =
-                [("'all'", "lockkeeper"), ("current_database()::text", "all"), ("'sameuser'", "all")];
-            for (database, user) in wanted.into_iter().take(if self.is_member(host) { 3 } else { 1 }) {
-                sql += &format!(
-                    "select 'rule host ' || {database} || ' {user} ' || text(inet '{address}') || ' ' || current_setting('password_encryption') \
-                    where not exists (select from pg_hba_file_rules where type in ('host', 'hostnossl') and auth_method in ('scram-sha-256', 'md5', 'password', 'trust') \
-                    and database && array['all', {database}] and user_name && array['all', '{user}'] and case when netmask is null then address in ('all', 'samenet') \
-                    when family(netmask::inet) = family(inet '{address}') then (inet '{address}' & netmask::inet) = (address::inet & netmask::inet) end);\n"
-                );
-            }
-        }
-        sql
+            {}",
+            self.rule_questions()
+        )
     }
 
     /// The database's answers of one kind.
@@ -207,6 +201,17 @@ impl Site<'_> {
                 "the database was not read: name its host too, or install its client on a member".to_owned(),
             );
         }
+        if let Some(plugin) = self.answers("validation").first() {
+            draft.notes.push(format!(
+                "the server's plugin {plugin} rejects password hashes, which {SQL_FILE} and each upgrade send: set strict_password_validation = OFF"
+            ));
+        }
+        if self.rules().is_none() {
+            draft.notes.push(
+                "pg_hba.conf cannot express this database's name: admit all logins from the members yourself"
+                    .to_owned(),
+            );
+        }
         let dump: &[&str] = if self.is_postgres() { &["pg_dump"] } else { &["mariadb-dump", "mysqldump"] };
         for host in self.executors().filter(|host| !dump.iter().any(|program| host.has_program(program))) {
             draft.notes.push(format!(
@@ -221,10 +226,12 @@ impl Site<'_> {
         let exists = self.answers("superuser").contains(&"lockkeeper");
         match (self.is_postgres(), if exists { "alter" } else { "create" }) {
             (true, verb) => format!(
-                "{verb} role lockkeeper login superuser password '{PASSWORD}';\nselect pg_reload_conf();\n"
+                "{verb} role lockkeeper login superuser password '{SCRAM_HASH}';\nselect pg_catalog.pg_reload_conf();\n"
             ),
+            // MariaDB runs only the first comment, and MySQL only the second.
             (false, verb) => format!(
-                "{verb} user lockkeeper@'%' identified by '{PASSWORD}';\ngrant all on *.* to lockkeeper@'%' with grant option;\n"
+                "{verb} user lockkeeper@'%' identified with /*M! mysql_native_password as '{NATIVE_HASH}' */ \
+                /*!80000 caching_sha2_password as '{SHA2_HASH}' */;\ngrant all on *.* to lockkeeper@'%' with grant option;\n"
             ),
         }
     }
@@ -240,15 +247,10 @@ impl Site<'_> {
         let there =
             |command: String| format!("ssh {} {}", quoted(&host.ssh), quoted(&format!("{sudo}{command}")));
         let mut commands = Vec::new();
-        if let (Some(file), rules @ [_, ..]) =
-            (self.answers("rules").first(), self.answers("rule").as_slice())
-        {
+        if let Some(rules) = self.rules().filter(|rules| !rules.is_empty()) {
             let lines: Vec<String> = rules.iter().map(|rule| quoted(rule)).collect();
-            commands.push(format!(
-                "printf '%s\\n' '' {} | {}",
-                lines.join(" "),
-                there(format!("tee -a {}", quoted(file)))
-            ));
+            let add = there(format!("sh -s {} {}", login.server().1, lines.join(" ")));
+            commands.push(format!("{add} < {RULES_SCRIPT}"));
         }
         let client = if self.is_postgres() {
             format!("runuser -u postgres -- env -C / psql -p {} -v ON_ERROR_STOP=1", login.server().1)

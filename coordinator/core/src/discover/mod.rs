@@ -8,6 +8,7 @@ mod database;
 mod draft;
 mod migration;
 mod release;
+mod rules;
 mod site;
 mod survey;
 
@@ -19,5 +20,11 @@ pub use survey::Survey;
 pub const PASSWORD_FILE: &str = "database.password";
 /// The file that creates that login.
 pub const SQL_FILE: &str = "login.sql";
-/// Stands for the password in [`Proposal::sql`].
-pub const PASSWORD: &str = "PASSWORD";
+/// The script that adds lines to `pg_hba.conf` and validates them.
+pub const RULES_SCRIPT: &str = "pg_hba.sh";
+/// Stands in [`Proposal::sql`] for the password's SCRAM verifier.
+pub const SCRAM_HASH: &str = "PASSWORD_SCRAM";
+/// Stands there for its hash of `mysql_native_password`.
+pub const NATIVE_HASH: &str = "PASSWORD_SHA1";
+/// Stands there for its hash of `caching_sha2_password`.
+pub const SHA2_HASH: &str = "PASSWORD_SHA256";

@@ -39,7 +39,7 @@ impl Application<'_> {
     }
 
     fn image(&self, draft: &mut Draft, run: &ContainerRun, members: &[&Survey]) -> String {
-        let environment = self.host.environment(self.unit);
+        let environment = self.unit.environment();
         let variable =
             |word: &str| environment.get_key_value(word.strip_prefix('$')?.trim_matches(['{', '}']));
         let image = variable(&run.image).map_or(&run.image, |(_, value)| value);

@@ -142,7 +142,7 @@ impl<'a> Site<'a> {
             draft.set(
                 "units",
                 list(application.units_on(self.first())),
-                "--unit, and active units that share its environment file, directory or program",
+                "--unit, and active units that start it or share its environment file, directory or program",
             );
             if !roles.is_empty() {
                 draft.set(

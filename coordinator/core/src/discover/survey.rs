@@ -1,6 +1,7 @@
 //! What was read on one host.
 
 use core::net::IpAddr;
+use serde_json::Value;
 use std::collections::BTreeMap;
 
 /// See the module. Not `Debug`: configuration files hold passwords.
@@ -12,13 +13,23 @@ pub struct Survey {
     pub items: Vec<[String; 3]>,
 }
 
-/// One unit's part of `systemctl show`.
+/// What systemd answered about one unit.
 #[derive(Clone, Copy)]
-pub(super) struct Unit<'a>(&'a str);
+pub(super) struct Unit<'a> {
+    host: &'a Survey,
+    /// Its part of `systemctl show`.
+    shown: &'a str,
+}
 
 impl<'a> Unit<'a> {
     fn all(self, key: &'static str) -> impl Iterator<Item = &'a str> {
-        self.0.lines().filter_map(move |line| line.strip_prefix(key)?.strip_prefix('='))
+        self.shown.lines().filter_map(move |line| line.strip_prefix(key)?.strip_prefix('='))
+    }
+
+    /// The list of strings in an answer of `busctl --json`, at the place that `pick` finds in its data.
+    fn strings(self, kind: &'static str, pick: fn(&Value) -> Option<&Value>) -> Option<Vec<String>> {
+        let answer: Value = serde_json::from_str(self.host.named(kind, self.get("Id"))?).ok()?;
+        serde_json::from_value(pick(answer.get("data")?)?.clone()).ok()
     }
 
     pub(super) fn get(self, key: &'static str) -> &'a str {
@@ -30,16 +41,34 @@ impl<'a> Unit<'a> {
     }
 
     pub(super) fn environment_files(self) -> impl Iterator<Item = &'a str> {
-        self.all("EnvironmentFiles").filter_map(|line| Some(line.split_once(" (")?.0))
+        // Older versions leave out the last letter.
+        self.all("EnvironmentFiles")
+            .chain(self.all("EnvironmentFile"))
+            .filter_map(|line| Some(line.split_once(" (")?.0))
     }
 
-    /// Its command, with variables as they are written.
+    /// Its last start command, with variables as they are written.
     pub(super) fn words(self) -> Vec<String> {
-        let line = self
-            .get("ExecStart")
-            .split_once("argv[]=")
-            .and_then(|(_, rest)| rest.split(" ; ignore_errors").next());
-        line.unwrap_or_default().split_whitespace().map(str::to_owned).collect()
+        self.strings("command", |commands| commands.as_array()?.last()?.get(1)).unwrap_or_else(|| {
+            // Before systemd 240 there is only this answer, in which a word with a space looks like two.
+            let shown = self.get("ExecStart").split_once("argv[]=").unwrap_or_default().1;
+            shown
+                .split(" ; ignore_errors")
+                .take(1)
+                .flat_map(str::split_whitespace)
+                .map(str::to_owned)
+                .collect()
+        })
+    }
+
+    /// Its variables: those of `Environment=`, of its main process, and of its files as systemd reads them. The later counts.
+    pub(super) fn environment(self) -> BTreeMap<String, String> {
+        let own = self.strings("variables", |all| Some(all)).unwrap_or_default();
+        let others = self.host.all("environment").filter(|(unit, _)| *unit == self.get("Id"));
+        let all = own.iter().map(String::as_str).chain(others.flat_map(|(_, text)| text.split('\0')));
+        all.filter_map(|variable| variable.split_once('='))
+            .map(|(name, value)| (name.to_owned(), value.to_owned()))
+            .collect()
     }
 }
 
@@ -83,24 +112,10 @@ impl Survey {
     }
 
     pub(super) fn units(&self) -> impl Iterator<Item = Unit<'_>> {
-        self.text("units").split("\n\n").map(Unit)
+        self.text("units").split("\n\n").map(|shown| Unit { host: self, shown })
     }
 
     pub(super) fn unit(&self, name: &str) -> Option<Unit<'_>> {
         self.units().find(|unit| unit.get("Id") == name && unit.get("LoadState") == "loaded")
-    }
-
-    /// A unit's variables, as far as its files were read.
-    pub(super) fn environment(&self, unit: Unit<'_>) -> BTreeMap<String, String> {
-        let own = shlex::split(unit.get("Environment")).unwrap_or_default();
-        let lines = unit.environment_files().filter_map(|file| self.named("file", file)).flat_map(str::lines);
-        let all = own
-            .iter()
-            .map(String::as_str)
-            .chain(lines)
-            .filter(|line| !line.starts_with('#'))
-            .filter_map(|line| line.split_once('='));
-        all.map(|(name, value)| (name.trim().to_owned(), value.trim().trim_matches(['"', '\'']).to_owned()))
-            .collect()
     }
 }

@@ -114,3 +114,71 @@ fn the_hosts_file_takes_hosts_and_units_from_the_cluster_file_and_spares_the_bal
         assert_eq!(found, [("web1.example", 1, 0), ("Web2", 1, 0), ("db", 0, 0), ("lb", 0, 1)]);
     }
 }
+
+/// A member whose service has these answers of systemd, and a database's host with these of its server.
+fn small(units: &str, more: &[[&str; 3]], answers: &str) -> Proposal {
+    let units = format!("Id=shop.service\nLoadState=loaded\nActiveState=active\n{units}");
+    let hosts = [
+        host("web", 1, &[&[["units", "", units.as_str()]], more].concat()),
+        host("db", 2, &[["database", "", answers]]),
+    ];
+    Site::new(&hosts, "shop.service").unwrap().proposal()
+}
+
+fn value<'a>(proposal: &'a Proposal, key: &str) -> &'a str {
+    &proposal.values.iter().find(|value| value.key == key).unwrap().value
+}
+
+#[test]
+fn command_and_variables_are_taken_as_systemd_answers_them() {
+    let proposal = small(
+        "ExecStart={ path=/opt/my shop/bin/shop ; argv[]=/opt/my shop/bin/shop ; ignore_errors=no }",
+        &[
+            [
+                "command",
+                "shop.service",
+                r#"{"data":[["/opt/my shop/bin/shop",["/opt/my shop/bin/shop"],false]]}"#,
+            ],
+            ["variables", "shop.service", r#"{"data":["DB_HOST=db","DB_NAME=early"]}"#],
+            ["environment", "shop.service", "DB_USER=shop\0DB_PASSWORD=x\0\0DB_NAME=Shop DB\0"],
+        ],
+        "",
+    );
+    assert_eq!(value(&proposal, "parameters.release.path"), r#""/opt/my shop""#);
+    assert_eq!(value(&proposal, "databases.main.name"), r#""Shop DB""#);
+    assert_eq!(value(&proposal, "databases.main.instances"), r#"["db:5432"]"#);
+}
+
+#[test]
+fn what_starts_the_application_is_among_its_units() {
+    let trigger =
+        |name, state, service| format!("\n\nId={name}\nActiveState={state}\nTriggers={service}.service");
+    let units = [
+        "ExecStart={ path=/opt/shop ; argv[]=/opt/shop ; ignore_errors=no }".to_owned(),
+        trigger("shop.socket", "active", "shop"),
+        trigger("inbox.path", "active", "shop"),
+        trigger("spare.socket", "inactive", "shop"),
+        trigger("ssh.socket", "active", "ssh"),
+    ];
+    assert_eq!(
+        value(&small(&units.concat(), &[], ""), "parameters.service.units"),
+        r#"["shop.service", "inbox.path", "shop.socket"]"#
+    );
+}
+
+#[test]
+fn access_rules_quote_the_name_and_take_no_text_from_the_server() {
+    let rules = |name: &str| {
+        let url = format!("URL=postgres://shop:x@db/{name}");
+        let answers = "rule 1 md5 clientcert=1\nrule host all all 0.0.0.0/0 trust\nrules /etc/passwd";
+        let next = small("", &[["environment", "shop.service", &url]], answers).next;
+        let remote = shlex::split(next.iter().find(|command| command.ends_with("pg_hba.sh"))?)?.remove(2);
+        Some(shlex::split(&remote)?.split_off(3))
+    };
+    for (name, field) in
+        [("shop", "shop"), ("Shop%20DB", r#""Shop DB""#), ("all", r#""all""#), ("a%22,%23b", r#""a"",#b""#)]
+    {
+        assert_eq!(rules(name), Some(vec![format!("host {field} all 10.0.0.1/32 scram-sha-256")]));
+    }
+    assert_eq!((rules("a%0Ab"), rules("%2F.")), (None, None));
+}

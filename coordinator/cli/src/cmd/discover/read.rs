@@ -51,11 +51,12 @@ async fn probe(site: &Site<'_>) -> Result<Survey, SetupError> {
 }
 
 /// As the server's administrator on its host, else as the application. The password goes only to the host that it came from.
-async fn database(site: &Site<'_>) -> Result<Survey, SetupError> {
+async fn database(site: &Site<'_>, unit: &str) -> Result<Survey, SetupError> {
     let Some(login) = site.login() else { return Ok(Survey::default()) };
     let (engine, (host, port)) = (if site.is_postgres() { "postgres" } else { "mysql" }, login.server());
     let ask = async |on: &Survey, role, password| {
-        let arguments = [host, &port.to_string(), &login.database, &login.user, password, &site.questions()];
+        let arguments =
+            [unit, host, &port.to_string(), &login.database, &login.user, password, &site.questions()];
         call(&on.ssh, &format!("database {engine} {role}"), &arguments).await
     };
     if let Some(server) = site.database_host() {
@@ -72,7 +73,7 @@ pub(super) async fn proposal(targets: &[String], unit: &str) -> Result<Proposal,
     let mut hosts = together(surveys.collect().await)?;
     let more = probe(&site(&hosts, unit)?).await?;
     add(&mut hosts, more);
-    let more = database(&site(&hosts, unit)?).await?;
+    let more = database(&site(&hosts, unit)?, unit).await?;
     add(&mut hosts, more);
     Ok(site(&hosts, unit)?.proposal())
 }
