@@ -5,8 +5,11 @@ from functools import partial
 
 from . import packaging
 from .files import files
+from .guard import guard
 from .hosts import Host
+from .odd import odd
 from .site import ROLLBACK, Site, Users, serve
+from .untrusted import untrusted
 from .wagtail import wagtail
 
 
@@ -184,6 +187,9 @@ CASES = {
     **{kind: partial(shipped, kind) for kind in ["deb", "rpm", "podman"]},
     **{f"rolling-{kind}": partial(rolling, kind) for kind in ["nginx", "health"]},
     "files": files,
+    "guard": guard,
+    "odd": odd,
+    "untrusted": untrusted,
     "mlflow": mlflow,
     "wagtail": partial(wagtail, mounted=False),
     "wagtail-mounted": partial(wagtail, mounted=True),

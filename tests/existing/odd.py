@@ -1,0 +1,40 @@
+"""What `discover` makes of a socket, a quoted environment file and a database whose name needs quotes."""
+
+import tomllib
+from urllib.parse import quote
+
+from . import packaging
+from .site import PASSWORD, Site, serve
+
+NAME = 'Shop "DB", #1'
+RULES = "/etc/postgresql/*/main/pg_hba.conf"
+
+
+def odd(site: Site) -> None:
+    member, db = site.boot("w1", "db")
+    url = site.postgres(db, "shop").removesuffix("shop")
+    quoted = '"' + NAME.replace('"', '""') + '"'
+    db.run("runuser -u postgres psql", f"alter database shop rename to {quoted}; alter system set log_statement = 'all'; select pg_reload_conf()")
+    member.write("/opt/shop/bin/shop", packaging.program("1.0"), "755")
+    # systemd joins these lines.
+    member.write("/etc/default/shop", f"DATABASE_URL={url}\\\n{quote(NAME)}\n", "600")
+    member.write("/etc/systemd/system/shop.service", packaging.unit("/opt/shop/bin/shop serve", "DynamicUser=yes\nEnvironmentFile=/etc/default/shop"))
+    member.write("/etc/systemd/system/shop.socket", "[Socket]\nListenStream=/run/shop.sock\n")
+    member.run("systemctl start shop.socket shop")
+    serve([member], "1.0")
+    rules, login, _ = site.discover("shop", {f"parameters.{key}": ["/bin/true"] for key in ["release.install", "version.command", "upgrade.command"]})
+    written = tomllib.loads((site.desk / "cluster.toml").read_text())
+    assert (written["databases"]["main"]["name"], written["parameters"]["service"]["units"]) == (NAME, ["shop.service", "shop.socket"])
+
+    before = db.run(f"md5sum {RULES}")
+    site.type(rules.replace("scram-sha-256", "no-such-method"), 1)
+    assert db.run(f"md5sum {RULES}") == before
+    for command in [rules, rules, login]:
+        site.type(command)
+    assert db.run(f"grep -c '^host sameuser' {RULES}") == "1"
+    db.run("systemctl restart postgresql")
+    db.wait("pg_isready")
+    password = (site.desk / "database.password").read_text().strip()
+    member.run(f"PGPASSWORD={password} psql -w -h {db.address} -U lockkeeper postgres -c ''")
+    member.run(f"PGPASSWORD={PASSWORD} psql -w -h {db.address} -U shop '{NAME}' -c ''")
+    assert password not in (site.desk / "login.sql").read_text() + db.run("cat /var/log/postgresql/*.log")
