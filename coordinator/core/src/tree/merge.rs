@@ -10,7 +10,7 @@ const ACL: &[u8] = b"system.posix_acl_access";
 const SET_ID_BITS: u32 = 0o6000;
 
 /// Marks a directory that Tomcat has unpacked from an archive.
-const UNPACKED: &[u8] = b"META-INF/war-tracker";
+pub(super) const UNPACKED: &[u8] = b"META-INF/war-tracker";
 
 /// The result of [`merge`].
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -2,10 +2,12 @@
 //!
 //! Hosts store these types in a binary form, so a new field needs a new format there.
 
+mod baseline;
 mod merge;
 pub mod name;
 mod release;
 
+pub use baseline::{Baseline, Installed, Unshipped};
 pub use merge::{Merged, merge, removes_all_below};
 pub use release::release_change;
 
