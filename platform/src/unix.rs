@@ -35,7 +35,7 @@ pub mod ffi {
 
 /// Files: rights, owners, links, names that survive a crash.
 pub mod fs {
-    use rustix::fs::{OFlags, XattrFlags, fcntl_getfl, lgetxattr, lsetxattr};
+    use rustix::fs::{OFlags, XattrFlags, fcntl_getfl, getxattr, setxattr};
     use std::{fs::File, io, path::Path};
 
     pub use std::fs::rename;
@@ -79,7 +79,7 @@ pub mod fs {
         File::open(path)?.sync_all()
     }
 
-    /// Gives a copy the rights of its original that no mode tells: capabilities and access control lists.
+    /// Gives a copy the rights of its original that no mode tells: capabilities and access control lists. Follows links.
     pub fn copy_rights(original: &Path, copy: &Path) -> io::Result<()> {
         const NAMES: [&str; 3] =
             ["security.capability", "system.posix_acl_access", "system.posix_acl_default"];
@@ -89,9 +89,9 @@ pub mod fs {
         let mut given = Ok(());
         for name in NAMES {
             // File systems that know none of it have none to give.
-            let Ok(length) = lgetxattr(original, name, value.as_mut_slice()) else { continue };
+            let Ok(length) = getxattr(original, name, value.as_mut_slice()) else { continue };
             let value = value.get(..length).unwrap_or_default();
-            let this = lsetxattr(copy, name, value, XattrFlags::empty());
+            let this = setxattr(copy, name, value, XattrFlags::empty());
             given = given.and(this.map_err(|error| io::Error::other(format!("{name}: {error}"))));
         }
         given

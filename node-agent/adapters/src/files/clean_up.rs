@@ -2,7 +2,7 @@
 //!
 //! It is renamed first, so that half of it is never taken for the whole; what an earlier life left half removed is removed.
 
-use super::{failed, mark, write::sync};
+use super::{failed, mark, trusted, write::sync};
 use crate::{probe::unused, release::directories::retire};
 use lockkeeper_agent::host::Failure;
 use lockkeeper_core::{
@@ -10,7 +10,6 @@ use lockkeeper_core::{
     plan::action::{CleanUp, Leftover},
 };
 use lockkeeper_database::backup::set::BackupSet;
-use lockkeeper_platform::fs as platform;
 use std::{fs, io, path::Path};
 
 /// What is at the place of a leftover.
@@ -32,7 +31,7 @@ const GOING: &str = "lockkeeper-removing";
 /// Looks. Blocking: there may be many processes.
 pub fn look(cluster: &ClusterId, step: &CleanUp) -> Result<Found, Failure> {
     let directory = Path::new(&step.directory);
-    match fs::symlink_metadata(directory) {
+    match trusted::entry(directory).and_then(fs::symlink_metadata) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => {
             let half = fs::symlink_metadata(mark::hidden(directory, GOING)).is_ok();
             return Ok(if half { Found::Half } else { Found::Gone });
@@ -84,7 +83,11 @@ fn link_to(directory: &Path) -> Result<Option<String>, Failure> {
 pub fn remove(cluster: &ClusterId, step: &CleanUp) -> Result<(), Failure> {
     let directory = Path::new(&step.directory);
     let (parent, going) = (directory.parent().unwrap_or(Path::new("/")), mark::hidden(directory, GOING));
-    match look(cluster, step)? {
+    let found = look(cluster, step)?;
+    if found == Found::Whole && matches!(step.holds, Leftover::Release { .. }) {
+        retire::bypass(directory).map_err(failed("changing the links that lead through", directory))?;
+    }
+    match found {
         Found::Gone | Found::Other(_) => return Ok(()),
         Found::Half => {}
         Found::Whole
@@ -92,14 +95,14 @@ pub fn remove(cluster: &ClusterId, step: &CleanUp) -> Result<(), Failure> {
                 && retire::keep_site_files(directory)
                     .map_err(failed("keeping the site's files of", directory))? => {}
         Found::Whole => {
-            mark::gone(fs::remove_dir_all(&going), "removing the leftover", &going)?;
-            platform::rename(directory, &going).map_err(failed("renaming", directory))?;
+            trusted::remove(&going).map_err(failed("removing the leftover", &going))?;
+            trusted::rename(directory, &going).map_err(failed("renaming", directory))?;
             sync(parent)?;
         }
     }
     let record = retire::record_file(directory);
-    mark::gone(fs::remove_file(&record), "removing", &record)?;
+    trusted::remove(&record).map_err(failed("removing", &record))?;
     mark::remove(directory)?;
-    mark::gone(fs::remove_dir_all(&going), "removing", &going)?;
+    trusted::remove(&going).map_err(failed("removing", &going))?;
     sync(parent)
 }

@@ -9,12 +9,12 @@ use super::{
     mirror::{Mirror, Original},
     seal,
     tree::tree_hash,
+    trusted,
     write::{place, sync},
 };
 use crate::code::HostCode;
 use lockkeeper_agent::host::Failure;
 use lockkeeper_core::plan::action::CopyFiles;
-use lockkeeper_platform::fs as platform;
 use std::{
     fs,
     path::{Path, PathBuf},
@@ -80,8 +80,9 @@ pub fn look(step: &CopyFiles) -> Result<Copy, Failure> {
 
 /// Refuses where there is nothing to copy from.
 pub fn has_original(step: &CopyFiles) -> Result<(), Failure> {
-    if Path::new(&step.from).is_dir() {
-        return Ok(());
+    let from = Path::new(&step.from);
+    if from.is_dir() {
+        return trusted::target(from).map(drop).map_err(failed("opening", from));
     }
     Err(HostCode::Files.failure(format!("{} is not a directory on this host", step.from)))
 }
@@ -126,7 +127,8 @@ pub fn copy(step: &CopyFiles, stop: &AtomicBool) -> Result<String, Failure> {
             return Err(HostCode::ReleaseOccupied.failure(format!("{found}; it was left unmodified")));
         }
         Copy::OfAnotherSet(set) => {
-            let kept = PathBuf::from(format!("{}.{set}", step.to));
+            // The name comes from a note that the application's account may have written.
+            let kept = PathBuf::from(format!("{}.{}", step.to, set.replace(['/', '\\'], "-")));
             place(to, &kept)?;
             mark::follow(to, &kept)?;
             format!("; the files copied with backup {set} are kept as {}", kept.display())
@@ -140,7 +142,7 @@ pub fn copy(step: &CopyFiles, stop: &AtomicBool) -> Result<String, Failure> {
     };
     // Where release 0.1.0 began a copy.
     let begun = mark::hidden(to, "lockkeeper-set.copying");
-    mark::gone(fs::remove_dir_all(&begun), "removing the leftover", &begun)?;
+    trusted::remove(&begun).map_err(failed("removing the leftover", &begun))?;
     let pass = mirror.pass(Original::AtRest, &step.set, &note(to), seal::now())?;
     if let Some(changed) = seal::difference(&pass.path, &pass.seal)? {
         return Err(differs(
@@ -149,7 +151,7 @@ pub fn copy(step: &CopyFiles, stop: &AtomicBool) -> Result<String, Failure> {
         ));
     }
     let parent = to.parent().unwrap_or(Path::new("/"));
-    platform::rename(&pass.path, note(to)).map_err(failed("renaming to", &note(to)))?;
+    trusted::rename(&pass.path, &note(to)).map_err(failed("renaming to", &note(to)))?;
     sync(parent)?;
     mark::write(to, &mirror.files(), &step.set)?;
     place(&mirror.files(), to)?;

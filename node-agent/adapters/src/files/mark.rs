@@ -2,9 +2,9 @@
 //!
 //! Beside, so that it is none of the directory's own files.
 
-use super::failed;
+use super::{failed, trusted};
 use lockkeeper_agent::host::Failure;
-use lockkeeper_platform::fs::{self as platform, MetadataExt as _};
+use lockkeeper_platform::fs::MetadataExt as _;
 use std::{
     fs, io,
     path::{Path, PathBuf},
@@ -32,7 +32,7 @@ fn identity(directory: &Path) -> Option<String> {
 /// Notes what `directory` will be, once `made` is renamed to it.
 pub(crate) fn write(directory: &Path, made: &Path, what: &str) -> Result<(), Failure> {
     let text = format!("{what}\n{}\n", identity(made).unwrap_or_default());
-    fs::write(note(directory), text).map_err(failed("writing", &note(directory)))
+    trusted::write(&note(directory), text.as_bytes()).map(drop).map_err(failed("writing", &note(directory)))
 }
 
 /// What a directory was made as, if Lockkeeper made one of this name.
@@ -48,11 +48,11 @@ pub(super) fn fits(directory: &Path, what: &str) -> Result<bool, Failure> {
 
 /// The note follows a directory that was renamed.
 pub(super) fn follow(from: &Path, to: &Path) -> Result<(), Failure> {
-    gone(platform::rename(note(from), note(to)), "renaming", &note(from))
+    gone(trusted::rename(&note(from), &note(to)), "renaming", &note(from))
 }
 
 pub(super) fn remove(directory: &Path) -> Result<(), Failure> {
-    gone(fs::remove_file(note(directory)), "removing", &note(directory))
+    gone(trusted::remove(&note(directory)), "removing", &note(directory))
 }
 
 /// What is not there any more need not go.
@@ -64,7 +64,7 @@ pub(super) fn gone(result: io::Result<()>, what: &str, path: &Path) -> Result<()
 }
 
 fn lines(directory: &Path) -> Result<Option<(String, String)>, Failure> {
-    let text = match fs::read_to_string(note(directory)) {
+    let text = match trusted::read_to_string(note(directory)) {
         Ok(text) => text,
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
         Err(error) => return Err(failed("reading", &note(directory))(error)),

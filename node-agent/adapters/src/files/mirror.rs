@@ -8,18 +8,19 @@ use super::{
     failed, mark,
     seal::{self, CopiedFile, Cursor, Seal, Writer},
     tree::{Content, inside, metadata, walk},
+    trusted,
     write::{copy_entry, give_away_directories, lead_to, make_private},
 };
 use crate::code::HostCode;
 use lockkeeper_agent::host::Failure;
 use lockkeeper_core::plan::trial::size;
-use lockkeeper_database::backup::{durable, space};
+use lockkeeper_database::backup::space;
 use std::{
     collections::BTreeSet,
     ffi::OsString,
     fmt,
     fs::{self, File, Metadata},
-    io::{self, Write as _},
+    io,
     path::{Path, PathBuf},
     sync::{
         OnceLock,
@@ -125,7 +126,7 @@ impl<'a> Mirror<'a> {
         if self.claim.get().is_some() {
             self.still_ours()?;
         }
-        mark::gone(fs::remove_dir_all(&self.home), "removing", &self.home)
+        remove(&self.home)
     }
 
     /// Takes the copy over from whoever worked on it, the first time.
@@ -135,16 +136,14 @@ impl<'a> Mirror<'a> {
             own_directory(&self.home)?;
             let (path, claim) =
                 (self.home.join(OWNER), self.claim.get_or_init(|| uuid::Uuid::now_v7().to_string()));
-            remove(&path)?;
-            let made = File::create_new(&path).and_then(|mut file| file.write_all(claim.as_bytes()));
-            made.map_err(failed("writing", &path))?;
+            trusted::write(&path, claim.as_bytes()).map_err(failed("writing", &path))?;
         }
         self.still_ours()
     }
 
     /// Asked before anything is written or removed.
     fn still_ours(&self) -> Result<(), Failure> {
-        if fs::read_to_string(self.home.join(OWNER)).ok().as_ref() == self.claim.get() {
+        if trusted::read_to_string(self.home.join(OWNER)).ok().as_ref() == self.claim.get() {
             return Ok(());
         }
         Err(HostCode::ReleaseOccupied
@@ -190,7 +189,7 @@ impl<'a> Mirror<'a> {
         let seal = writer.finish(self.from, set)?;
         self.still_ours()?;
         for earlier in &seals {
-            mark::gone(fs::remove_file(earlier), "removing", earlier)?;
+            remove(earlier)?;
         }
         if original == Original::AtRest {
             give_away_directories(self.from, &self.files())?;
@@ -331,7 +330,7 @@ fn fresh_metadata(entry: &DirEntry) -> Result<Metadata, Failure> {
     if !entry.file_type().is_file() {
         return metadata(entry);
     }
-    File::open(entry.path()).and_then(|file| file.metadata()).map_err(failed("opening", entry.path()))
+    trusted::open(entry.path()).and_then(|file| file.metadata()).map_err(failed("opening", entry.path()))
 }
 
 /// Whether an entry that could not be copied is the application's doing: it changed or went just now, is a socket, or is locked.
@@ -358,7 +357,7 @@ fn is_gone(error: &io::Error) -> bool {
 }
 
 fn names(directory: &Path) -> io::Result<BTreeSet<OsString>> {
-    fs::read_dir(directory)?.map(|entry| Ok(entry?.file_name())).collect()
+    fs::read_dir(trusted::target(directory)?)?.map(|entry| Ok(entry?.file_name())).collect()
 }
 
 /// Sees to it that there is a directory at this place, and no link that would lead the copy elsewhere.
@@ -372,7 +371,7 @@ fn own_directory(path: &Path) -> Result<(), Failure> {
 }
 
 fn remove(path: &Path) -> Result<(), Failure> {
-    durable::remove_if_there(path).map_err(failed("removing", path))
+    trusted::remove(path).map_err(failed("removing", path))
 }
 
 #[cfg(test)]

@@ -6,6 +6,7 @@ pub(crate) mod mark;
 mod mirror;
 mod seal;
 pub mod tree;
+pub(crate) mod trusted;
 pub(crate) mod wildcard;
 pub(crate) mod write;
 
@@ -15,6 +16,6 @@ use std::path::Path;
 
 /// A failure that names the file and what was attempted.
 pub(crate) fn failed(what: &str, path: &Path) -> impl Fn(std::io::Error) -> Failure {
-    let text = format!("{what} {}", path.display());
+    let text = format!("{what} {}", trusted::shown(path).display());
     move |error| HostCode::Files.failure(format!("{text}: {error}"))
 }

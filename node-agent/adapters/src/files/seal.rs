@@ -7,15 +7,16 @@
 use super::{
     failed,
     tree::{Content, TreeHasher, entries, inside, metadata},
+    trusted,
     write::sync,
 };
 use crate::{clock, code::HostCode};
 use lockkeeper_agent::host::Failure;
-use lockkeeper_platform::fs::{self as platform, MetadataExt as _, OpenOptionsExt as _};
+use lockkeeper_platform::fs::{self as platform, MetadataExt as _};
 use serde::{Deserialize, Serialize};
 use std::{
     cmp::Ordering,
-    fs::{self, File, Metadata, OpenOptions},
+    fs::{File, Metadata},
     io::{self, BufRead, BufReader, BufWriter, Split, Write},
     iter::Peekable,
     path::{Path, PathBuf},
@@ -68,9 +69,9 @@ pub(super) fn write(path: &Path, root: &Path, set: &str) -> Result<(), Failure> 
     // Shared storage may have two writers: one that stood still meanwhile, and who took over its step.
     let temporary = PathBuf::from(format!("{}.{}.new", path.display(), uuid::Uuid::now_v7()));
     let written = write_to(&temporary, root, set)
-        .and_then(|()| platform::rename(&temporary, path).map_err(failed("renaming to", path)));
+        .and_then(|()| trusted::rename(&temporary, path).map_err(failed("renaming to", path)));
     if written.is_err() {
-        let _rest = fs::remove_file(&temporary);
+        let _rest = trusted::remove(&temporary);
     }
     written?;
     sync(path.parent().unwrap_or(Path::new("/")))
@@ -98,7 +99,7 @@ pub(super) struct Writer {
 impl Writer {
     /// `at` is what [`now`] said before any entry was looked at.
     pub(super) fn create(path: &Path, at: i64) -> Result<Self, Failure> {
-        let file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(path);
+        let file = trusted::create(path);
         let lines = BufWriter::new(file.map_err(failed("creating", path))?);
         Ok(Self { path: path.to_owned(), lines, hasher: TreeHasher::new(), at })
     }
@@ -230,7 +231,7 @@ fn first_difference(
 }
 
 fn open(path: &Path) -> Result<Option<Split<BufReader<File>>>, Failure> {
-    match File::open(path) {
+    match trusted::open(path) {
         Ok(file) => Ok(Some(BufReader::new(file).split(b'\n'))),
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
         Err(error) => Err(failed("opening", path)(error)),
@@ -265,6 +266,7 @@ fn name(path: &Path) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use std::fs;
 
     /// A tree, and its seal beside it.
     fn sealed() -> (tempfile::TempDir, PathBuf, PathBuf) {

@@ -4,13 +4,13 @@
 //! own installation is left out too: one member has tried it or was started once, and it is the same release all the same. So is
 //! what each member has for itself, if the cluster file names it.
 
-use super::{failed, wildcard};
+use super::{failed, trusted, wildcard};
 use crate::code::HostCode;
 use lockkeeper_agent::host::Failure;
 use lockkeeper_platform::{ffi::OsStrExt as _, fs::PermissionsExt as _};
 use std::{
     collections::BTreeMap,
-    fs::{self, File, Metadata},
+    fs::{self, Metadata},
     path::{MAIN_SEPARATOR, Path},
 };
 use walkdir::DirEntry;
@@ -167,7 +167,8 @@ impl Content {
             return Ok(Self { kind: b'd', value: Vec::new() });
         }
         if kind.is_symlink() {
-            let target = fs::read_link(path).map_err(failed("reading the link", path))?;
+            let target =
+                trusted::entry(path).and_then(fs::read_link).map_err(failed("reading the link", path))?;
             return Ok(Self { kind: b'l', value: target.as_os_str().as_bytes().to_vec() });
         }
         if !kind.is_file() {
@@ -179,7 +180,7 @@ impl Content {
 
     /// The same of what is known to be a file.
     pub(super) fn of_file(path: &Path) -> Result<Self, Failure> {
-        let file = File::open(path).map_err(failed("opening", path))?;
+        let file = trusted::open(path).map_err(failed("opening", path))?;
         let mode = file.metadata().map_err(failed("inspecting", path))?.permissions().mode();
         let mut content = blake3::Hasher::new();
         content.update_reader(file).map_err(failed("reading", path))?;

@@ -2,20 +2,18 @@
 
 use super::{
     failed,
-    tree::{entries, inside, metadata},
+    tree::{entries, inside},
+    trusted::{self, Pinned},
 };
 use crate::code::HostCode;
 use lockkeeper_agent::host::Failure;
 use lockkeeper_platform::fs as platform;
 use lockkeeper_platform::{
-    fs::{
-        DirBuilderExt as _, MetadataExt as _, OpenOptionsExt as _, copy_rights, lchown, set_mode, symlink,
-        sync_directory,
-    },
+    fs::{DirBuilderExt as _, MetadataExt as _, copy_rights, lchown, set_mode, symlink, sync_directory},
     process,
 };
 use std::{
-    fs::{self, File, Metadata, OpenOptions},
+    fs::{self, File, Metadata},
     io,
     path::Path,
 };
@@ -27,7 +25,7 @@ const MODE: u32 = 0o7777;
 /// Gives a directory its name. The system refuses if anything but an empty directory has it, so no flag has to say so: NFS and other
 /// shared storage know none.
 pub(crate) fn place(made: &Path, directory: &Path) -> Result<(), Failure> {
-    platform::rename(made, directory).map_err(failed("renaming to", directory))
+    trusted::rename(made, directory).map_err(failed("renaming to", directory))
 }
 
 /// Makes the directories that a copy will be in. Who works with it has to get there, whatever the agent's own umask is.
@@ -39,11 +37,13 @@ pub(crate) fn lead_to(directory: &Path) -> Result<(), Failure> {
     let missing: Vec<&Path> = directory.ancestors().take_while(|above| !above.exists()).collect();
     // Each is open before there is another in it, so that a crash does not leave a row of closed ones.
     for level in missing.into_iter().rev() {
-        match fs::create_dir(level) {
+        match trusted::entry(level).and_then(fs::create_dir) {
             Err(error) if error.kind() == io::ErrorKind::AlreadyExists => continue,
             made => made.map_err(failed("making", level))?,
         }
-        set_mode(level, 0o755).map_err(failed("setting the mode of", level))?;
+        trusted::itself(level)
+            .and_then(|level| set_mode(&level, 0o755))
+            .map_err(failed("setting the mode of", level))?;
     }
     Ok(())
 }
@@ -51,6 +51,7 @@ pub(crate) fn lead_to(directory: &Path) -> Result<(), Failure> {
 /// Copies a tree with modes and owners. Nobody else gets into it before it is whole: a directory is given away after all that is in
 /// it, so that its new owner cannot lead the rest elsewhere.
 pub(crate) fn copy_tree(source: &Path, target: &Path) -> Result<(), Failure> {
+    trusted::target(source).map_err(failed("opening", source))?;
     make_private(target)?;
     for entry in entries(source) {
         let entry = entry?;
@@ -60,7 +61,9 @@ pub(crate) fn copy_tree(source: &Path, target: &Path) -> Result<(), Failure> {
 }
 
 pub(super) fn make_private(directory: &Path) -> Result<(), Failure> {
-    fs::DirBuilder::new().mode(0o700).create(directory).map_err(failed("making", directory))
+    trusted::entry(directory)
+        .and_then(|entry| fs::DirBuilder::new().mode(0o700).create(entry))
+        .map_err(failed("making", directory))
 }
 
 /// Copies a file or a link. A directory is made empty and private, until [`give_away_directories`].
@@ -69,11 +72,9 @@ pub(super) fn copy_entry(entry: &DirEntry, to: &Path) -> Result<(), Failure> {
     if kind.is_dir() {
         make_private(to)
     } else if kind.is_symlink() {
-        let points_to = fs::read_link(entry.path()).map_err(failed("reading the link", entry.path()))?;
-        symlink(&points_to, to).map_err(failed("linking", to))?;
-        give(to, &metadata(entry)?)
+        copy_link(entry.path(), to).map_err(failed("copying the link", entry.path()))
     } else if kind.is_file() {
-        copy_file(entry.path(), to, &metadata(entry)?)
+        copy_file(entry.path(), to)
     } else {
         Err(HostCode::Files
             .failure(format!("{} is neither file, directory nor link", entry.path().display())))
@@ -87,57 +88,85 @@ pub(super) fn give_away_directories(source: &Path, target: &Path) -> Result<(), 
     for entry in walkdir::WalkDir::new(source).min_depth(1).contents_first(true) {
         let entry = entry.map_err(|e| failed("reading", source)(e.into()))?;
         if entry.file_type().is_dir() {
-            finish(&copy_of(&entry), &metadata(&entry)?)?;
-            give_rights(entry.path(), &copy_of(&entry));
+            finish(&pin(entry.path())?, &pin(&copy_of(&entry))?)?;
         }
     }
-    finish(target, &fs::metadata(source).map_err(failed("inspecting", source))?)?;
-    give_rights(source, target);
-    Ok(())
+    finish(&trusted::target(source).map_err(failed("opening", source))?, &pin(target)?)
 }
 
-fn finish(directory: &Path, original: &Metadata) -> Result<(), Failure> {
+/// Whoever may write beside it could put a link to somebody else's file in its place.
+fn pin(path: &Path) -> Result<Pinned, Failure> {
+    trusted::itself(path).map_err(failed("opening", path))
+}
+
+fn finish(original: &Path, directory: &Pinned) -> Result<(), Failure> {
+    let found = fs::metadata(original).map_err(failed("inspecting", original))?;
     sync(directory)?;
-    give(directory, original)?;
-    set_mode(directory, original.mode() & MODE).map_err(failed("setting the mode of", directory))
+    give(directory, &found)?;
+    set_mode(directory, found.mode() & MODE).map_err(failed("setting the mode of", directory))?;
+    give_rights(original, directory);
+    Ok(())
 }
 
 /// Gives a copy what its original may do or who else may use it, beyond its mode: a program that may open port 443, a directory that
 /// a second user writes to. Only the last write to a copy may come before. File systems that know none of it have none to give.
 fn give_rights(original: &Path, copy: &Path) {
     if let Err(error) = copy_rights(original, copy) {
-        tracing::warn!(%error, copy = %copy.display(), "cannot copy all permissions of a file");
+        tracing::warn!(%error, copy = %trusted::shown(copy).display(), "cannot copy all permissions of a file");
     }
 }
 
-/// Gives a copy to whom its original belongs, who may have to write into it. An agent that is not root cannot, and starts
-/// applications as itself. Some file systems refuse it even where nothing would change.
-fn give(copy: &Path, original: &Metadata) -> Result<(), Failure> {
-    let now = fs::symlink_metadata(copy).map_err(failed("inspecting", copy))?;
-    let is_theirs = (now.uid(), now.gid()) == (original.uid(), original.gid());
-    if is_theirs || !process::is_root() {
-        return Ok(());
-    }
-    lchown(copy, Some(original.uid()), Some(original.gid())).map_err(failed("setting the owner of", copy))
+/// Whether a copy has to be given to whom its original belongs, who may have to write into it. An agent that is not root cannot, and
+/// starts applications as itself. Some file systems refuse it even where nothing would change.
+fn has_other_owner(copy: &Metadata, original: &Metadata) -> bool {
+    (copy.uid(), copy.gid()) != (original.uid(), original.gid()) && process::is_root()
 }
 
-fn copy_file(from: &Path, to: &Path, original: &Metadata) -> Result<(), Failure> {
-    let mut source = File::open(from).map_err(failed("opening", from))?;
-    // Whoever may write there could have put a link to somebody else's file in its way, and would get the copy.
-    if source.metadata().map_err(failed("inspecting", from))?.ino() != original.ino() {
-        return Err(HostCode::Files.failure(format!("{} was replaced while it was copied", from.display())));
+fn give(copy: &Pinned, original: &Metadata) -> Result<(), Failure> {
+    if has_other_owner(&fs::metadata(copy).map_err(failed("inspecting", copy))?, original) {
+        copy.set_owner(original.uid(), original.gid()).map_err(failed("setting the owner of", copy))?;
     }
-    let mut target = OpenOptions::new()
-        .write(true)
-        .create_new(true)
-        .mode(0o600)
-        .open(to)
-        .map_err(failed("creating", to))?;
+    Ok(())
+}
+
+fn copy_link(from: &Path, to: &Path) -> io::Result<()> {
+    let (from, to) = (trusted::entry(from)?, trusted::entry(to)?);
+    let (original, target) = (fs::symlink_metadata(&from)?, fs::read_link(&from)?);
+    // Otherwise one account's target might get root as its owner.
+    let now = fs::symlink_metadata(&from)?;
+    if !original.is_symlink()
+        || (now.ino(), now.ctime(), now.ctime_nsec())
+            != (original.ino(), original.ctime(), original.ctime_nsec())
+    {
+        return Err(io::Error::other("it was replaced while it was copied"));
+    }
+    symlink(target, &to)?;
+    if has_other_owner(&fs::symlink_metadata(&to)?, &original) {
+        lchown(&to, Some(original.uid()), Some(original.gid()))?;
+    }
+    Ok(())
+}
+
+fn copy_file(from: &Path, to: &Path) -> Result<(), Failure> {
+    let replaced = |path: &Path| {
+        Err(HostCode::Files.failure(format!("{} was replaced while it was copied", path.display())))
+    };
+    let original = pin(from)?;
+    let found = fs::metadata(&original).map_err(failed("inspecting", from))?;
+    if !found.is_file() {
+        return replaced(from);
+    }
+    let mut source = File::open(&original).map_err(failed("opening", from))?;
+    let mut target = trusted::create(to).map_err(failed("creating", to))?;
+    let copy = pin(to)?;
+    if fs::metadata(&copy).map(|found| found.ino()).ok() != target.metadata().map(|found| found.ino()).ok() {
+        return replaced(to);
+    }
     // Before its content: a file server that does not allow it says so at the first file, and not after hours.
-    give(to, original)?;
+    give(&copy, &found)?;
     io::copy(&mut source, &mut target).map_err(failed("writing", to))?;
-    set_mode(to, original.mode() & MODE).map_err(failed("setting the mode of", to))?;
-    give_rights(from, to);
+    set_mode(&copy, found.mode() & MODE).map_err(failed("setting the mode of", to))?;
+    give_rights(&original, &copy);
     platform::sync_all(&target).map_err(failed("syncing", to))
 }
 

@@ -1,15 +1,25 @@
 //! A container image whose tag stands in a unit or an environment file. Its digest is the image's ID, which is the same
 //! whether it was pulled or loaded.
 
-use super::{DIGEST, Kind, about, digest, fail, stored, write_like};
-use crate::exec::blocking::{ask, run};
+use super::{
+    DIGEST, Kind, about, digest, fail, record, stored,
+    tree::{Root, Writer},
+};
+use crate::{
+    exec::blocking::{ask, run},
+    files::trusted,
+};
 use lockkeeper_core::{
     observe::FileFacts,
     step::release::{Image, Release},
     version::Version,
 };
 use lockkeeper_platform::fs as platform;
-use std::{collections::BTreeSet, fs, io, path::Path};
+use std::{
+    collections::BTreeSet,
+    fs, io,
+    path::{Path, PathBuf},
+};
 
 pub(super) struct Tagged<'a> {
     pub release: &'a Release,
@@ -34,7 +44,7 @@ impl Tagged<'_> {
     /// The files that this member has, with their texts.
     fn files(&self) -> io::Result<Vec<(&str, String)>> {
         let present = self.spec.files.iter().filter(|file| Path::new(file).exists());
-        present.map(|file| Ok((file.as_str(), fs::read_to_string(file).map_err(about(file))?))).collect()
+        present.map(|file| Ok((file.as_str(), trusted::read_to_string(file).map_err(about(file))?))).collect()
     }
 
     fn keep_old(&self) -> io::Result<()> {
@@ -91,6 +101,10 @@ impl Kind for Tagged<'_> {
         self.kept().is_ok()
     }
 
+    fn is_unfinished(&self) -> bool {
+        self.installed().is_err()
+    }
+
     /// Only the tag changes, and volumes stay.
     fn preview(&self) -> io::Result<FileFacts> {
         Ok(FileFacts::default())
@@ -101,12 +115,15 @@ impl Kind for Tagged<'_> {
             for at in self.spec.tags(&text).into_iter().rev() {
                 text.replace_range(at, self.release.version.as_str());
             }
-            let real = fs::canonicalize(file)?;
-            let new = format!("{}.lockkeeper-new", real.display());
-            write_like(file, &new, text.as_bytes())?;
-            platform::sync_file(Path::new(&new))?;
-            platform::rename(&new, &real)?;
-            platform::sync_directory(real.parent().unwrap_or(&real))?;
+            let real = trusted::resolve(Path::new(file)).map_err(about(file))?;
+            let Some(original) = Root::at(&real)?.open(b"")? else { return fail(format!("{file} is gone")) };
+            // A copy has the original's owner and permissions.
+            let new = PathBuf::from(format!("{}.lockkeeper-new", real.display()));
+            Writer::at(&new)?.replace(b"", &original)?;
+            let copy = trusted::itself(&new)?;
+            fs::write(&copy, text)?;
+            platform::sync_file(&copy)?;
+            record::rename(&new, &real)?;
         }
         Ok(())
     }

@@ -3,10 +3,10 @@
 use super::{
     in_place::Installation,
     record, remove,
-    store::{SITE_FILES, place_in},
+    store::{Held, SITE_FILES, place_in},
     tree::{Exchange, Root, Scan, Stamps, Writer, name_of},
 };
-use crate::files::wildcard;
+use crate::files::{trusted, wildcard};
 use lockkeeper_core::{
     ids::{RolloutId, StepId},
     observe::FileFacts,
@@ -25,6 +25,8 @@ use std::{
 const BEFORE: &str = "before";
 /// The change that takes the migration's back. It is recorded before anybody else writes.
 const UNDO: &str = "undo";
+/// Names an attempt whose migration command has not begun.
+const NOT_BEGUN: &str = "not-begun";
 const SAVED: &str = "saved";
 const TAKEN_OUT: &str = "rolled-back/tree";
 
@@ -70,7 +72,7 @@ impl Before {
 
 /// This member may have a link on the way where the trial's has none.
 fn resolved(path: &Path) -> Name {
-    let real = path.parent().and_then(|parent| Some(parent.canonicalize().ok()?.join(path.file_name()?)));
+    let real = path.parent().and_then(|parent| Some(trusted::resolve(parent).ok()?.join(path.file_name()?)));
     name_of(real.as_deref().unwrap_or(path))
 }
 
@@ -114,9 +116,26 @@ impl MigrationFiles {
         lock.lock().map(|()| lock)
     }
 
+    /// Call it before starting the task in which an attempt switches, [saves](Self::save) and migrates.
+    pub(crate) fn announce(&self, attempt: &str) -> io::Result<()> {
+        record::write(&self.directory.join(NOT_BEGUN), &attempt)
+    }
+
+    /// Whether that attempt is known not to have reached its migration command.
+    pub(crate) fn has_not_begun(&self, attempt: &str) -> bool {
+        record::read::<String>(&self.directory.join(NOT_BEGUN))
+            .is_ok_and(|found| found.as_deref() == Some(attempt))
+    }
+
     /// Call it just before the migration, with `installed` switched to. One that is resumed keeps what its first attempt saved.
     pub(crate) fn save(&self, written: &WrittenFiles, installed: Option<&Release>) -> io::Result<()> {
         let _lock = self.lock()?;
+        self.save_once(written, installed.map(Held::open).as_deref())?;
+        remove(&self.directory.join(NOT_BEGUN))?;
+        lockkeeper_platform::fs::sync_directory(&self.directory)
+    }
+
+    fn save_once(&self, written: &WrittenFiles, installed: Option<&Release>) -> io::Result<()> {
         remove(&self.directory.join(UNDO))?;
         if self.is_saved() {
             return Ok(());
@@ -186,12 +205,16 @@ impl MigrationFiles {
         }
         let before = self.before()?;
         let (undo, mut saved) = (self.undo(&before)?, Writer::at(&self.directory.join(SAVED))?);
-        for (path, _) in undo.iter().filter(|(_, edit)| edit.incoming().is_some()) {
+        for (path, edit) in undo.iter().filter(|(_, edit)| edit.incoming().is_some()) {
             if let (Some(inside), Some((_, copy)), false) =
                 (before.inside(path), &before.installation, saved.root.has(path)?)
                 && let Some(file) = Root::at(copy)?.open(inside)?
             {
                 saved.replace(path, &file)?;
+                // The store may lie in a directory of the application's account.
+                if content(saved.root.entry(path)?.as_ref()) != content(edit.incoming()) {
+                    saved.remove(path)?;
+                }
             }
         }
         record::write(&self.directory.join(UNDO), &undo)

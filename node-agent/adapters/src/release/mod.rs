@@ -4,6 +4,7 @@
 //! changes a host runs as a [`Task`] in a process of its own: it has its own mounts, outlives the agent, and works the same
 //! in a trial's sandbox. A rollback is a switch to the version that staging has kept.
 
+mod account;
 pub mod directories;
 mod image;
 mod in_place;
@@ -17,10 +18,13 @@ pub mod version;
 
 pub(crate) use in_place::{Installation, is_same_build};
 pub use migration_files::MigrationFiles;
-pub(crate) use store::lock;
+pub(crate) use store::Held;
 pub use task::{Migration, Task};
 
-use crate::HostCode;
+use crate::{
+    HostCode,
+    files::trusted::{self, remove},
+};
 use lockkeeper_agent::host::Failure;
 use lockkeeper_core::{
     observe::FileFacts,
@@ -65,6 +69,12 @@ trait Kind {
     fn recover(&self) -> io::Result<bool> {
         Ok(false)
     }
+    /// Whether a switch has begun and not finished.
+    fn is_unfinished(&self) -> bool;
+    /// The files that a switch takes out of use although they may be the site's, and where it keeps them. Changes nothing.
+    fn doubtful(&self) -> io::Result<Option<(Vec<String>, PathBuf)>> {
+        Ok(None)
+    }
     /// Removes a version's directory from the store.
     fn discard(&self, directory: &Path) -> io::Result<()> {
         remove(directory)
@@ -82,30 +92,37 @@ fn kind(release: &Release) -> Box<dyn Kind + '_> {
 
 /// The installed version.
 pub fn installed(release: &Release) -> Result<String, Failure> {
-    kind(release).installed().map_err(|error| HostCode::NotInstalled.failure(error.to_string()))
+    kind(&Held::open(release)).installed().map_err(|error| HostCode::NotInstalled.failure(error.to_string()))
 }
 
 /// Fails if the release is known not to be stageable.
 pub fn check(release: &Release) -> Result<(), Failure> {
-    kind(release).check().map_err(|error| HostCode::NotStaged.failure(error.to_string()))
+    store::check(release)
+        .and_then(|()| kind(release).check())
+        .map_err(|error| HostCode::NotStaged.failure(error.to_string()))
 }
 
 /// Fails unless this host has the version, or can switch to it.
 pub fn kept(release: &Release) -> Result<(), Failure> {
+    let release = &*Held::open(release);
     let kept = if is_installed(release) { Ok(()) } else { kind(release).kept() };
     kept.map_err(|error| HostCode::NotStaged.failure(format!("release {} is gone: {error}", release.version)))
 }
 
 /// The digest of the staged release.
 pub fn digest(release: &Release) -> Option<String> {
-    fs::read_to_string(stored(release, &release.version).join(DIGEST)).ok()
+    staged_digest(&Held::open(release))
+}
+
+fn staged_digest(held: &Release) -> Option<String> {
+    fs::read_to_string(stored(held, &held.version).join(DIGEST)).ok()
 }
 
 /// Whether staging would now give the release that had this digest in a trial.
 pub fn is_as_tried(step: &StageRelease, tried: &str) -> bool {
     match &step.release {
         Some(release) => {
-            digest(release).is_some_and(|digest| digest == tried) && kind(release).is_unchanged()
+            digest(release).is_some_and(|digest| digest == tried) && kind(&Held::open(release)).is_unchanged()
         }
         None => crate::files::tree::release_hash(directories::stage::content(step), &step.own)
             .is_ok_and(|hash| hash == tried),
@@ -114,7 +131,19 @@ pub fn is_as_tried(step: &StageRelease, tried: &str) -> bool {
 
 /// What a switch to the release would do to the site's files.
 pub fn files(release: &Release) -> io::Result<FileFacts> {
+    let release = &*Held::open(release);
     if is_installed(release) { Ok(FileFacts::default()) } else { kind(release).preview() }
+}
+
+/// The files that a switch to the release takes out of use although they may be the site's, and where it keeps them.
+pub(crate) fn doubtful(release: &Release) -> io::Result<Option<(Vec<String>, PathBuf)>> {
+    kind(&Held::open(release)).doubtful()
+}
+
+/// Whether a switch in place was interrupted. One that fails takes itself back, and a package manager's failure looks no different
+/// from its crash.
+pub(crate) fn was_interrupted(release: &Release) -> bool {
+    matches!(release.kind, ReleaseKind::InPlace(_)) && kind(&Held::open(release)).is_unfinished()
 }
 
 /// Tells people something from within a task.
@@ -133,6 +162,7 @@ fn stored(release: &Release, version: &Version) -> PathBuf {
 }
 
 fn stage(release: &Release, expected: &str) -> io::Result<()> {
+    let release = &*Held::lock(release)?;
     build_or_reuse(release, expected)?;
     fs::read_to_string(stored(release, &release.version).join(NOTES))
         .unwrap_or_default()
@@ -143,10 +173,10 @@ fn stage(release: &Release, expected: &str) -> io::Result<()> {
 
 /// A version can be published twice, so what was staged before is used only if it is the `expected` one.
 fn build_or_reuse(release: &Release, expected: &str) -> io::Result<()> {
-    let (_lock, kind) = (lock(release)?, kind(release));
+    let kind = kind(release);
     kind.recover()?;
     // The directory of an installed version holds what its rollback needs.
-    if digest(release)
+    if staged_digest(release)
         .is_some_and(|digest| (digest == expected && kind.is_reusable()) || is_installed(release))
     {
         return Ok(());
@@ -163,21 +193,40 @@ fn build_or_reuse(release: &Release, expected: &str) -> io::Result<()> {
     if let ReleaseKind::InPlace(spec) = &release.kind {
         Installation { release, spec }.compare(&digest, expected, build)?;
     }
-    crate::exec::blocking::run(&["sync", "--file-system", &release.store])
+    store::sync(release)
 }
 
 fn switch(release: &Release) -> io::Result<()> {
-    if !is_installed(release) {
-        let (_lock, kind) = (lock(release)?, kind(release));
+    if !is_installed(&Held::open(release)) {
+        let release = &*Held::lock(release)?;
+        let kind = kind(release);
         let was_interrupted = kind.recover()?;
         if !(was_interrupted && is_installed(release)) {
             kind.kept()?;
             kind.switch()?;
         }
-        fs::write(Path::new(&release.store).join(store::PREVIOUS), release.replaces.as_str())?;
+        store::record_previous(release)?;
         expect_version(release)?;
     }
-    if Path::new("/run/systemd/system").is_dir() && !crate::exec::apart::is_inside() {
+    reload_units()
+}
+
+/// Leaves one version wholly installed. It begins no switch, because a rollback may be under way by now.
+fn recover(release: &Release) -> io::Result<()> {
+    let release = &*Held::lock(release)?;
+    let kind = kind(release);
+    if kind.is_unfinished() && !kind.recover()? {
+        kind.kept()?;
+        kind.switch()?;
+    }
+    if kind.installed()? == release.version.as_str() {
+        store::record_previous(release)?;
+    }
+    reload_units()
+}
+
+fn reload_units() -> io::Result<()> {
+    if crate::systemd::is_running() && !crate::exec::apart::is_inside() {
         crate::exec::blocking::run(&["systemctl", "daemon-reload"])?;
     }
     Ok(())
@@ -190,38 +239,18 @@ fn expect_version(release: &Release) -> io::Result<()> {
     }
 }
 
-fn remove(path: &Path) -> io::Result<()> {
-    match path.symlink_metadata() {
-        Ok(found) if found.is_dir() => fs::remove_dir_all(path),
-        Ok(_) => fs::remove_file(path),
-        Err(_) => Ok(()),
-    }
-}
-
 fn fail<T>(text: String) -> io::Result<T> {
     Err(io::Error::other(text))
 }
 
 /// Names the file in an error.
 fn about(path: &str) -> impl Fn(io::Error) -> io::Error {
-    move |error| io::Error::other(format!("{path}: {error}"))
+    move |error| {
+        io::Error::new(error.kind(), format!("{}: {error}", trusted::shown(Path::new(path)).display()))
+    }
 }
 
 /// A command with further arguments.
 fn with<'a>(command: &[&'a str], more: &'a [String]) -> Vec<&'a str> {
     command.iter().copied().chain(more.iter().map(String::as_str)).collect()
-}
-
-/// Writes a new file with the owner and mode of `original`.
-fn write_like(original: &str, path: &str, content: &[u8]) -> io::Result<()> {
-    remove(Path::new(path))?;
-    crate::exec::blocking::run(&[
-        "cp",
-        "--attributes-only",
-        "--preserve=all",
-        "--dereference",
-        original,
-        path,
-    ])?;
-    fs::write(path, content)
 }

@@ -1,42 +1,56 @@
 //! Files in which a host records trees and switches. Each appears whole or not at all.
 
 use super::fail;
+use crate::files::trusted;
 use lockkeeper_platform::fs::{self as platform, DirBuilderExt as _};
 use serde::{Serialize, de::DeserializeOwned};
-use std::{fs, io, path::Path};
+use std::{
+    fs,
+    io::{self, Read as _},
+    path::Path,
+};
 
 /// Names the format. The rest is postcard, because names and attributes are bytes.
 const HEADER: &[u8] = b"lockkeeper files 1\n";
 
 /// None if there is no such file.
 pub(super) fn read<T: DeserializeOwned>(file: &Path) -> io::Result<Option<T>> {
-    let bytes = match fs::read(file) {
+    let mut bytes = Vec::new();
+    match trusted::open(file) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
-        bytes => bytes?,
+        opened => opened?.read_to_end(&mut bytes)?,
     };
     match bytes.strip_prefix(HEADER).map(postcard::from_bytes) {
         Some(Ok(record)) => Ok(Some(record)),
-        _ => fail(format!("{} is damaged, or was written by a newer Lockkeeper", file.display())),
+        _ => fail(format!(
+            "{} is damaged, or was written by a newer Lockkeeper",
+            trusted::shown(file).display()
+        )),
     }
 }
 
 pub(super) fn write(file: &Path, record: &impl Serialize) -> io::Result<()> {
     let partial = file.with_extension("partial");
     make_directory(file.parent().unwrap_or(file))?;
-    fs::write(&partial, postcard::to_extend(record, HEADER.to_vec()).map_err(io::Error::other)?)?;
-    platform::sync_file(&partial)?;
+    let bytes = postcard::to_extend(record, HEADER.to_vec()).map_err(io::Error::other)?;
+    platform::sync_all(&trusted::write(&partial, &bytes)?)?;
     rename(&partial, file)
 }
 
 /// Renames durably.
 pub(super) fn rename(from: &Path, to: &Path) -> io::Result<()> {
-    platform::rename(from, to)?;
+    trusted::rename(from, to)?;
     [to, from].iter().filter_map(|path| path.parent()).try_for_each(platform::sync_directory)
 }
 
 /// Makes a private directory, and those above it, durably.
 pub(super) fn make_directory(directory: &Path) -> io::Result<()> {
     let missing: Vec<_> = directory.ancestors().take_while(|above| !above.exists()).collect();
-    fs::DirBuilder::new().recursive(true).mode(0o700).create(directory)?;
+    for level in missing.iter().rev() {
+        match fs::DirBuilder::new().mode(0o700).create(trusted::entry(level)?) {
+            Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {}
+            made => made?,
+        }
+    }
     missing.iter().filter_map(|made| made.parent()).try_for_each(platform::sync_directory)
 }

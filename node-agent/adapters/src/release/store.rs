@@ -1,7 +1,8 @@
 //! Lockkeeper's own directory for releases, with a subdirectory for each version that it keeps.
 
-use super::{Kind, fail, record, stored};
-use lockkeeper_core::step::release::Release;
+use super::{Kind, about, fail, record};
+use crate::files::trusted::{self, Pinned};
+use lockkeeper_core::step::release::{Release, ReleaseKind};
 use lockkeeper_platform::fs::MetadataExt as _;
 use std::{
     fs, io,
@@ -14,23 +15,84 @@ pub(super) const PREVIOUS: &str = "previous";
 /// Holds what may be the only copy of a site's file. Only people delete anything in it.
 pub(super) const SITE_FILES: &str = "site-files";
 
-/// Creates the store if it is missing, and locks it.
-pub(crate) fn lock(release: &Release) -> io::Result<fs::File> {
-    // It may lie in a directory of the application's user, and what is in it gets deleted.
-    if fs::symlink_metadata(&release.store)
-        .is_ok_and(|found| !found.is_dir() || found.uid() != lockkeeper_platform::process::user())
-    {
-        return fail(format!("{} is a link, or belongs to another user; move it away", release.store));
+/// Stands for a store that is missing or not Lockkeeper's. Nothing can exist below it.
+const NOWHERE: &str = "/proc/self/fd/none";
+
+/// A release whose store is held open, and whose `store` leads there in this process.
+///
+/// Beside an installation, the store may lie in a directory of the application's account, which could put its own in its place.
+/// Other stores lie in root's directories, and keep the paths that package managers are given.
+pub(crate) struct Held {
+    release: Release,
+    _store: Option<Pinned>,
+    _lock: Option<fs::File>,
+}
+
+impl std::ops::Deref for Held {
+    type Target = Release;
+
+    fn deref(&self) -> &Release {
+        &self.release
     }
-    for version in [&release.version, &release.replaces] {
-        if [PREVIOUS, SITE_FILES].contains(&version.as_str()) {
-            return fail(format!("{version} cannot be used as a version"));
+}
+
+fn open(release: &Release) -> io::Result<Pinned> {
+    let store = trusted::itself(Path::new(&release.store)).map_err(about(&release.store))?;
+    let found = fs::metadata(&store)?;
+    if !found.is_dir() || found.uid() != lockkeeper_platform::process::user() || found.mode() & 0o022 != 0 {
+        return fail(format!("another user can write {}; move it away", release.store));
+    }
+    Ok(store)
+}
+
+/// Fails if something else is in the store's place.
+pub(super) fn check(release: &Release) -> io::Result<()> {
+    match open(release) {
+        Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
+        _ => Ok(()),
+    }
+}
+
+impl Held {
+    fn new(release: &Release, store: Option<Pinned>, lock: Option<fs::File>) -> Self {
+        let mut release = release.clone();
+        if matches!(release.kind, ReleaseKind::InPlace(_)) {
+            release.store = store.as_deref().unwrap_or(Path::new(NOWHERE)).display().to_string();
         }
-        record::make_directory(&stored(release, version))?;
+        Self { release, _store: store, _lock: lock }
     }
-    let lock = fs::File::open(&release.store)?;
-    lock.lock()?;
-    Ok(lock)
+
+    /// For reading.
+    pub(crate) fn open(release: &Release) -> Self {
+        Self::new(release, open(release).ok(), None)
+    }
+
+    /// Creates the store if it is missing, and locks it.
+    pub(crate) fn lock(release: &Release) -> io::Result<Self> {
+        check(release)?;
+        record::make_directory(Path::new(&release.store))?;
+        let store = open(release)?;
+        for version in [&release.version, &release.replaces] {
+            if [PREVIOUS, SITE_FILES].contains(&version.as_str()) {
+                return fail(format!("{version} cannot be used as a version"));
+            }
+            record::make_directory(&store.join(version.as_str()))?;
+        }
+        let lock = fs::File::open(&store)?;
+        lock.lock()?;
+        Ok(Self::new(release, Some(store), Some(lock)))
+    }
+}
+
+/// Makes all that is in the store durable.
+pub(super) fn sync(release: &Release) -> io::Result<()> {
+    let store = trusted::shown(Path::new(&release.store));
+    crate::exec::blocking::run(&["sync", "--file-system", &store.to_string_lossy()])
+}
+
+/// Call it once the release is installed.
+pub(super) fn record_previous(release: &Release) -> io::Result<()> {
+    fs::write(Path::new(&release.store).join(PREVIOUS), release.replaces.as_str())
 }
 
 /// Discards all versions but the installed and the previous one, and any earlier staging of the new one.

@@ -1,14 +1,14 @@
 //! What version of the application is installed, as a file, a link or a command says it.
 
-use super::directories::link;
+use super::{account, directories::link};
 use crate::{
     code::HostCode,
     exec::{Job, direct},
-    files::failed,
+    files::{failed, trusted},
 };
 use lockkeeper_agent::host::{Failure, VersionQuery};
 use lockkeeper_core::decode;
-use std::{fs::File, io::Read, path::Path};
+use std::{io::Read, path::Path};
 
 /// The longest version file read, in bytes: only its first line is used.
 const FILE_MAX: u64 = 4096;
@@ -19,7 +19,7 @@ pub async fn version(query: &VersionQuery) -> Result<String, Failure> {
         VersionQuery::File(path) => {
             let path = Path::new(path);
             let mut bytes = Vec::new();
-            let file = File::open(path).map_err(failed("opening", path))?;
+            let file = trusted::open(path).map_err(failed("opening", path))?;
             file.take(FILE_MAX).read_to_end(&mut bytes).map_err(failed("reading", path))?;
             let first = bytes.split(|byte| *byte == b'\n').next().unwrap_or_default();
             let text = decode::text(first.to_vec())
@@ -40,12 +40,26 @@ pub async fn version(query: &VersionQuery) -> Result<String, Failure> {
             crate::system::blocking(move || crate::release::installed(&release)).await
         }
         VersionQuery::Command(command) => {
-            let result = direct::run(&Job::new(command, Vec::new())).await?;
+            let job = Job::new(command, Vec::new());
+            let result = direct::run(&crate::system::blocking(move || Ok(without_root(job))).await?).await?;
             let what = command.argv.join(" ");
             result.judge(&what, &command.success)?;
             line(&result.stdout, &what)
         }
     }
+}
+
+/// Has the command run by the account that can change its program or the files that it names, if there is one. Blocks.
+fn without_root(job: Job) -> Job {
+    let mut argv = job.argv.clone();
+    if job.shell && !argv.is_empty() {
+        argv.insert(1, "sh".to_owned());
+        argv.splice(..0, ["/bin/sh", "-c"].map(str::to_owned));
+    }
+    let directory = Path::new("/").join(&job.dir);
+    let Some(account) = account::foreign_input(&argv, &directory) else { return job };
+    let argv = [account::prefix(account, &directory), argv].concat();
+    Job { argv, dir: String::new(), shell: false, ..job }
 }
 
 fn line(text: &str, what: &str) -> Result<String, Failure> {

@@ -2,18 +2,18 @@
 
 use super::{
     SystemHost, blocking,
-    site_files::{as_notes, warning},
+    site_files::{as_notes, warnings},
 };
 use crate::{
     HostCode,
     exec::{End, RunResult, unit::Known},
-    release::{self, TASK_NOTE, Task},
+    release::{self, MigrationFiles, TASK_NOTE, Task},
 };
-use lockkeeper_agent::host::{Failure, Postcheck, Precheck, Unit, Work};
+use lockkeeper_agent::host::{BUSY, Failure, Postcheck, Precheck, Unit, Work};
 use lockkeeper_core::rollout::files::TRIED_LATER;
 use lockkeeper_core::step::{
     Action,
-    action::StageRelease,
+    action::{StageRelease, UpgradeDatabase},
     release::{Release, STAGED_DIGEST},
 };
 
@@ -50,6 +50,14 @@ fn ended(work: &Work, result: &RunResult) -> Result<String, Failure> {
     result.judge(what, &[]).map(|()| notes(result)).map_err(|failure| code.failure(failure.text))
 }
 
+/// Whether a unit was ended from outside, as by a power failure.
+fn was_cut_off(ended: &Result<RunResult, Failure>) -> bool {
+    match ended {
+        Ok(result) => matches!(result.end, End::Signalled(_) | End::Killed),
+        Err(failure) => failure.code == HostCode::UnitDied.as_str(),
+    }
+}
+
 impl SystemHost {
     /// The task itself finds out what is left to do.
     pub(super) fn look_installed(&self, work: &Work) -> Result<Precheck, Failure> {
@@ -76,17 +84,55 @@ impl SystemHost {
     /// Waits for the task of an agent that has restarted. If it died too, as in a power failure, it runs again.
     pub(super) async fn resume(&self, work: &Work, task: Task) -> Result<(), Failure> {
         let name = self.attempt(work).name;
-        if let Known::Begun(unit) = self.units.known(&name)? {
-            let was_cut_off = match self.units.wait(&unit).await {
-                Ok(result) => matches!(result.end, End::Signalled(_) | End::Killed),
-                Err(failure) => failure.code == HostCode::UnitDied.as_str(),
-            };
-            if was_cut_off {
-                self.units.forget(&name)?;
-            }
+        if let Known::Begun(unit) = self.units.known(&name)?
+            && was_cut_off(&self.units.wait(&unit).await)
+        {
+            self.units.forget(&name)?;
         }
         // The unit keeps its name, by which its processes are found.
         self.install(work, task, &|_| ()).await
+    }
+
+    /// How a migration's task has ended, unless it was cut off before the migration command began. Then the installation is made whole,
+    /// and the attempt counts as not started: the agent starts it again if the group still wants it.
+    pub(super) async fn unless_cut_off_in_switch(
+        &self,
+        work: &Work,
+        step: &UpgradeDatabase,
+        ended: Result<RunResult, Failure>,
+    ) -> Result<RunResult, Failure> {
+        let (name, files) =
+            (self.attempt(work).name, MigrationFiles::new(&self.settings.data_dir, work.rollout, work.step));
+        let Some(release) = step.installs.as_ref().filter(|_| files.has_not_begun(&name)) else {
+            return ended;
+        };
+        if !was_cut_off(&ended) && !release::was_interrupted(release) {
+            return ended;
+        }
+        // An earlier one may have been cut off too. If it still runs, this one waits for its lock.
+        let (recovery, job) = (
+            format!("{name}/recovery-{}", uuid::Uuid::now_v7()),
+            Task::Recover(release.clone()).job(&self.settings.program),
+        );
+        let interrupted =
+            format!("the switch to {} was interrupted, and the migration had not begun", release.version);
+        self.units
+            .run(&recovery, job, &|_| ())
+            .await?
+            .judge("the recovery", &[])
+            .map_err(|failure| HostCode::NotInstalled.failure(format!("{interrupted}; {}", failure.text)))?;
+        // Only with all its processes gone can the command no longer begin.
+        if let Some(family) = self.units.family_of(&name)? {
+            family.end(std::time::Duration::ZERO).await?;
+        }
+        if !files.has_not_begun(&name) {
+            return ended;
+        }
+        self.units.forget(&name)?;
+        Err(Failure {
+            code: BUSY.to_owned(),
+            text: format!("{interrupted}; the installation is whole again"),
+        })
     }
 
     pub(super) async fn prove_fetched(
@@ -111,8 +157,7 @@ impl SystemHost {
             return Ok(Postcheck::Refuted(HostCode::ReleaseDiffers.failure(text)));
         }
         let step = step.clone();
-        let notes =
-            as_notes(blocking(move || Ok(warning(&step, None).map(|warning| warning.to_string()))).await?);
+        let notes = as_notes(blocking(move || Ok(warnings(&step, None))).await?);
         let mut done = self.attempt(work).done(format!("{notes}release {version} is staged: {digest}"))?;
         if release.kind.is_compared() {
             done.outputs.insert(STAGED_DIGEST.to_owned(), digest);

@@ -2,7 +2,7 @@
 
 use super::{
     SystemHost, blocking, reading_back,
-    site_files::{as_notes, on_files, warning},
+    site_files::{as_notes, on_files, warnings},
 };
 use crate::{
     HostCode,
@@ -39,8 +39,7 @@ async fn look(work: &Work, step: &StageRelease) -> Result<Staged, Failure> {
 
 async fn staged(work: &Work, step: &StageRelease, hash: &str) -> Result<String, Failure> {
     let (owned, switch) = (step.clone(), later_switch(work));
-    let left =
-        blocking(move || Ok(warning(&owned, switch.as_ref()).map(|warning| warning.to_string()))).await?;
+    let left = blocking(move || Ok(warnings(&owned, switch.as_ref()))).await?;
     Ok(format!("{}{} holds release {} with tree hash {hash}", as_notes(left), step.directory, step.version))
 }
 

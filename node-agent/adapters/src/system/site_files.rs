@@ -5,7 +5,7 @@ use crate::{
     HostCode,
     release::{
         self, MigrationFiles,
-        directories::{site_files, stage},
+        directories::{data, site_files, stage},
     },
 };
 use lockkeeper_agent::host::{Failure, Proof, Work};
@@ -15,7 +15,7 @@ use lockkeeper_core::{
     rollout::files::{GOES_BACK, MIGRATION_WRITES},
     step::{
         action::{StageRelease, SwitchRelease, UpgradeDatabase},
-        release::NOTE,
+        release::{NOTE, ReleaseKind},
     },
     tree::name::listed,
 };
@@ -33,8 +33,35 @@ pub(super) fn as_notes(notes: impl IntoIterator<Item = String>) -> String {
     notes.into_iter().map(|note| format!("{NOTE}{note}\n")).collect()
 }
 
-/// What the switch would do to the site's files, if people should know. Blocks.
-pub(super) fn warning(step: &StageRelease, switch: Option<&SwitchRelease>) -> Option<Failure> {
+/// What people should know about the site's files before the switch. Blocks.
+pub(super) fn warnings(step: &StageRelease, switch: Option<&SwitchRelease>) -> Vec<String> {
+    let all = [replaced_or_left(step, switch), doubtful(step), missing_data(step, switch)];
+    all.iter().flatten().map(Failure::to_string).collect()
+}
+
+fn doubtful(step: &StageRelease) -> Option<Failure> {
+    let (paths, kept) = release::doubtful(step.release.as_ref()?).ok()??;
+    Some(HostCode::FilesConflict.failure(format!(
+        "{} replaces or removes files that may be the site's, and will be kept in {}; name those of the site as release.data: {}",
+        step.version,
+        kept.display(),
+        listed(&paths)
+    )))
+}
+
+fn missing_data(step: &StageRelease, switch: Option<&SwitchRelease>) -> Option<Failure> {
+    let paths = match step.release.as_ref().map(|release| &release.kind) {
+        Some(ReleaseKind::InPlace(spec)) => data::missing(&spec.data, &[Path::new(&spec.path)]),
+        Some(_) => return None,
+        None => data::missing(&switch?.data, &[Path::new(&switch?.link), stage::content(step)]),
+    };
+    (!paths.is_empty()).then(|| {
+        HostCode::DataMissing
+            .failure(format!("release.data names paths that the installation lacks: {}", listed(&paths)))
+    })
+}
+
+fn replaced_or_left(step: &StageRelease, switch: Option<&SwitchRelease>) -> Option<Failure> {
     let (code, paths, what) = match &step.release {
         Some(release) => (
             HostCode::FilesConflict,
@@ -69,12 +96,9 @@ pub(super) type StagingFacts = (bool, Vec<Proof>);
 pub(super) fn look_at_staging(query: &StagingQuery, checked_member: Option<&str>) -> StagingFacts {
     let changed = query.tried.as_ref().is_some_and(|tried| !release::is_as_tried(&query.stage, tried));
     let Some(member) = checked_member else { return (changed, Vec::new()) };
-    let warnings =
-        warning(&query.stage, query.switch.as_ref()).into_iter().chain(stage::unlike_source(&query.stage));
-    let as_proof = |warning: Failure| Proof {
-        warns: true,
-        ..proof(member, "compare its files", Ok(warning.to_string()))
-    };
+    let unlike_source = stage::unlike_source(&query.stage).map(|warning| warning.to_string());
+    let warnings = warnings(&query.stage, query.switch.as_ref()).into_iter().chain(unlike_source);
+    let as_proof = |warning: String| Proof { warns: true, ..proof(member, "compare its files", Ok(warning)) };
     (changed, warnings.map(as_proof).collect())
 }
 
@@ -121,12 +145,17 @@ impl SystemHost {
             MigrationFiles::new(&self.settings.data_dir, work.rollout, work.step),
             written.unwrap_or_default(),
         );
+        let attempt = self.attempt(work).name;
         on_files(move || {
             // Such a tool runs again only on a database that is as in the backup.
             if !resumes {
                 files.put_back()?;
             }
-            if installs { Ok(Some((files, written))) } else { files.save(&written, None).map(|()| None) }
+            if installs {
+                files.announce(&attempt).map(|()| Some((files, written)))
+            } else {
+                files.save(&written, None).map(|()| None)
+            }
         })
         .await
     }

@@ -120,7 +120,7 @@ impl SystemHost {
         let place = super::migration::Place {
             program: &self.settings.program,
             targets: &work.targets,
-            scratch: attempt.file("login"),
+            credential: self.credential_file(work),
             saves,
             image: None,
         };
@@ -163,10 +163,16 @@ impl SystemHost {
         if !step.stays() {
             self.forget_credential(work);
         }
-        let result = result?;
-        // Those of the switch before it.
-        let notes = if step.installs.is_some() { super::install::notes(&result) } else { String::new() };
-        let told = self.upgraded(work, step, &result).await.map(|told| notes + &told);
+        let told = match self.unless_cut_off_in_switch(work, step, result).await {
+            Err(not_begun) if not_begun.code == BUSY => Err(not_begun),
+            result => {
+                let result = result?;
+                // Those of the switch before it.
+                let notes =
+                    if step.installs.is_some() { super::install::notes(&result) } else { String::new() };
+                self.upgraded(work, step, &result).await.map(|told| notes + &told)
+            }
+        };
         let Some(breach) = breach else { return told };
         let breach = Failure::from(breach);
         let told = told.unwrap_or_else(|failure| failure.to_string());
@@ -329,7 +335,7 @@ pub(super) fn tool_job(
         CredentialDelivery::Environment { variables } => command.env.extend(variables.clone()),
         CredentialDelivery::Application { variables, .. } => {
             command.env.extend(variables.clone());
-            let login = crate::release::Migration::LOGIN.into_iter().zip([
+            let login = crate::exec::launch::Login::VARIABLES.into_iter().zip([
                 "{credential.user}",
                 "{credential.password}",
                 "{credential.host}:{credential.port}",
@@ -360,7 +366,7 @@ fn template_ending(template: &str) -> Option<&str> {
 }
 
 /// The file is the vendor tool's to read for as long as it runs, so it cannot be a pipe; the directory is 0700.
-fn write_credential(path: &Path, text: &[u8]) -> Result<(), Failure> {
+pub(super) fn write_credential(path: &Path, text: &[u8]) -> Result<(), Failure> {
     let failed = |e: std::io::Error| HostCode::Files.failure(format!("writing {}: {e}", path.display()));
     private_dirs(path.parent().unwrap_or(std::path::Path::new("/")))?;
     // Left by an earlier life of this attempt that did not come to start the tool.

@@ -165,3 +165,16 @@ async fn files_of_the_site_outlast_their_release() {
     assert_eq!(Vec::from_iter(files.keys()), ["bin/app.cache", "uploads/app"]);
     assert!(!directory.exists());
 }
+
+#[tokio::test]
+async fn a_link_through_a_removed_release_still_reaches_its_data() {
+    let (_root, host, directory, work) = staged().await;
+    let [older, newer] = ["0.9", "2.0"].map(|version| directory.with_file_name(version));
+    fs::create_dir(&older).unwrap();
+    fs::create_dir_all(newer.join("uploads")).unwrap();
+    symlink(newer.join("uploads"), directory.join("uploads")).unwrap();
+    symlink(directory.join("uploads"), older.join("uploads")).unwrap();
+    carry_out(&host, &work).await.unwrap();
+    assert!(!directory.exists());
+    assert_eq!(older.join("uploads").canonicalize().unwrap(), newer.join("uploads").canonicalize().unwrap());
+}

@@ -1,10 +1,11 @@
 //! The site's files around whole steps: data in release directories, what a migration writes, and what a trial vouches for.
 
 use crate::{
-    support::{carry_out, cut_off, work},
+    support::{carry_out, command, cut_off, program, script, work},
     upgrade::{Bed, TOOL, environment},
 };
-use lockkeeper_agent::host::{FactsQuery, Host, HostFacts, Precheck, Work};
+use lockkeeper_adapters::{HostCode, release::version::version};
+use lockkeeper_agent::host::{BUSY, FactsQuery, Host, HostFacts, Precheck, Unit, VersionQuery, Work};
 use lockkeeper_core::{
     ids::StepId,
     observe::{FileFacts, RollbackQuery, StagingQuery},
@@ -100,12 +101,16 @@ impl Site {
     }
 
     async fn migrate(&self, script: &str, listed: Option<&[&str]>) -> bool {
+        carry_out(&self.bed.host(), &self.migration(script, listed)).await.is_ok()
+    }
+
+    fn migration(&self, script: &str, listed: Option<&[&str]>) -> Work {
         let mut work = self.bed.upgrade(&format!("cd $D; {script}; {TOOL}"), environment());
         let Action::UpgradeDatabase(step) = &mut work.action else { panic!() };
         step.installs = self.release("2.0");
         let written = listed.map(|paths| json!({ "paths": self.paths(paths), "complete": true }));
         work.inputs.extend(written.map(|written| (MIGRATION_WRITES.to_owned(), written.to_string())));
-        carry_out(&self.bed.host(), &work).await.is_ok()
+        work
     }
 
     fn paths(&self, names: &[&str]) -> Vec<String> {
@@ -172,7 +177,7 @@ async fn declared_data_follows_the_release_in_use_without_being_copied() {
     site.sh("mkdir -p 1.0/var/uploads 1.0/plugins 2.0/plugins away; ln -s ../away 1.0/shared; echo shipped >2.0/plugins/theirs");
     let files = "var/uploads/a plugins/b shared/c";
     let inodes = site.sh(&format!("cd 1.0; echo old | tee {files} >/dev/null; stat -c %i {files}"));
-    assert_eq!((site.warnings().await.len(), site.stage("").await), (0, None));
+    assert_eq!((site.warnings().await, site.stage("").await), (vec!["LK5311 absent".to_owned()], None));
     assert!(site.migrate("echo new >2.0/var/uploads/format", Some(&["1.0/var/uploads/format"])).await);
     for (version, uploads) in [("2.0", "2.0 a format"), ("1.0", "1.0 2.0 a")] {
         assert_eq!(site.preview(true).await.put_back, site.paths(&["1.0/var/uploads/format"]));
@@ -275,11 +280,99 @@ async fn a_switch_that_died_with_its_agent_is_resumed() {
     let once = "if [ ! -e ../begun ]; then echo >../begun; sleep 3; fi; cat VERSION";
     switch["release"]["kind"]["in-place"]["version"] = json!(["sh", "-c", once]);
     let step = site.work(Action::SwitchRelease(from_value(switch).unwrap()), Default::default());
-    cut_off(&site.bed.host(), &step, site.path("begun").as_ref()).await;
-    let Precheck::Running(unit) = site.bed.host().precheck(&step).await else { panic!("it runs") };
-    site.sh(&format!("kill -9 {0} $(pgrep -s {0})", unit.pid));
+    crash(&site, &step).await;
     carry_out(&site.bed.host(), &step).await.unwrap();
     assert_eq!(site.sh("cat app/VERSION"), "2.0");
+}
+
+/// Ends all processes of an attempt once it has made the file `begun`.
+async fn crash(site: &Site, step: &Work) -> Unit {
+    cut_off(&site.bed.host(), step, site.path("begun").as_ref()).await;
+    let Precheck::Running(unit) = site.bed.host().precheck(step).await else { panic!("it runs") };
+    site.sh(&format!("kill -9 {0} $(pgrep -s {0})", unit.pid));
+    unit
+}
+
+#[tokio::test]
+async fn a_migration_that_died_in_its_switch_leaves_a_whole_installation_and_starts_again() {
+    let site = Site::new(FROM_SOURCE, &[]).await;
+    site.stage("").await;
+    let step = site.migration("true", None);
+    let switch = json!({ "switch": site.release("2.0") });
+    let mut once = step.clone();
+    let Action::UpgradeDatabase(upgrade) = &mut once.action else { panic!() };
+    let mut release = json!(upgrade.installs);
+    release["kind"]["in-place"]["version"] =
+        json!(["sh", "-c", "if [ ! -e ../begun ]; then echo >../begun; sleep 9; fi; cat VERSION"]);
+    upgrade.installs = from_value(release).unwrap();
+    let unit = crash(&site, &once).await;
+    // The same switch, killed when it has taken the old files out.
+    let killer = "strace -o /dev/null -e trace=/^rename -e inject=/^rename:signal=KILL:when=4";
+    site.sh(&format!(
+        "! {killer} {} step-runner --release '{switch}'; test ! -e app/VERSION",
+        program().display()
+    ));
+
+    assert_eq!(site.bed.host().adopt(&step, &unit).await.unwrap_err().code, BUSY);
+    assert!(["1.0", "2.0"].contains(&site.sh("test ! -e ran; cat app/VERSION").as_str()));
+    carry_out(&site.bed.host(), &step).await.unwrap();
+    assert_eq!(site.sh("cat app/VERSION ran"), "2.0 ran");
+}
+
+#[tokio::test]
+async fn a_migration_that_died_after_its_switch_is_not_started_again() {
+    let site = Site::new(FROM_SOURCE, &[]).await;
+    site.stage("").await;
+    let step = site.migration("echo >begun; sleep 9", None);
+    let unit = crash(&site, &step).await;
+    assert_eq!(site.bed.host().adopt(&step, &unit).await.unwrap_err().code, HostCode::UnitDied.as_str());
+    assert!(matches!(site.bed.host().precheck(&step).await, Precheck::Running(_)));
+}
+
+#[tokio::test]
+async fn a_file_that_may_be_the_sites_is_named_as_a_conflict() {
+    let site = Site::new("rm -r ./*; cp -r ../2.0/. .", &[]).await;
+    site.sh("touch app/upload; rm -r 1.0");
+    site.stage("").await;
+    assert_eq!(
+        site.warnings().await,
+        [format!("LK5309 {}", site.paths(&["app/VERSION", "app/lib-1.0.jar", "app/upload"]).join(", "))]
+    );
+}
+
+#[tokio::test]
+async fn links_of_the_application_lead_root_nowhere() {
+    let mut site = Site::new("", &["ssl"]).await;
+    site.source = site.path("source");
+    site.sh("mv 2.0 source");
+    let elsewhere = tempfile::tempdir().unwrap();
+    let private = elsewhere.path().display();
+    site.sh(&format!("cd {private}; mkdir ssl; echo secret >VERSION; chmod 600 VERSION"));
+    site.sh(&format!(
+        "ln -s {private}/VERSION .2.0.lockkeeper-set; ln -s {private}/VERSION .2.0.partial; ln -s {private}/VERSION leak
+        ln -sfn {private} current; chown -h 4711 . current leak .2.0.*"
+    ));
+    let read = version(&VersionQuery::File(site.path("leak"))).await;
+    let staged = site.stage("").await;
+    let left = site.sh(&format!("cat {private}/VERSION; test ! -L 2.0/ssl"));
+    assert_eq!((read.is_err(), staged.as_deref(), left.as_str()), (true, Some("LK5301"), "secret"));
+}
+
+#[tokio::test]
+async fn a_version_command_of_the_application_runs_as_its_account() {
+    let site = Site::new("", &[]).await;
+    site.sh("chmod 755 .; printf '#!/bin/sh\\nid -u\\n' >app/version; chmod 755 app app/version");
+    for (change, user) in [("true", "0"), ("chown 4711 app", "4711")] {
+        site.sh(change);
+        let program = site.path("app/version");
+        for asked in [
+            command(&[&program]),
+            command(&["sh", &program]),
+            script(&format!("cd {} && app/version", site.path(""))),
+        ] {
+            assert_eq!(version(&VersionQuery::Command(asked)).await.unwrap(), user);
+        }
+    }
 }
 
 #[tokio::test]

@@ -1,12 +1,16 @@
 """No switch in place loses a file. Run in mounts of its own: STEP_RUNNER=PROGRAM unshare --mount python3 cases.py CASE..."""
 
+import base64
+import hashlib
 import itertools
 import os
 import shutil
 import statistics
+import subprocess
 import sys
 import tempfile
 import time
+import zipfile
 from pathlib import Path
 
 from installation import OWNER, Installation, sh, tree, write
@@ -19,7 +23,7 @@ def random_changes_survive_switches_that_crash(home: Path) -> None:
     crashes = displaced = 0
     for seed in range(int(os.environ.get("SEEDS", "8"))):
         print("seed", seed)
-        run = Run(home / str(seed), seed)
+        run = Run(home / str(seed), seed, sweeps=seed % 2 == 1)
         run.play()
         crashes, displaced = crashes + run.crashes, displaced + len(run.displaced)
     print(f"{crashes} crashes, {displaced} conflicts")
@@ -111,14 +115,123 @@ def data_is_not_copied_and_stays_mounted(home: Path) -> None:
 def pruning_keeps_only_what_may_be_the_sites(home: Path) -> None:
     for old_archive_is_gone in [False, True]:
         site = Installation(home / str(old_archive_is_gone), RELEASES, before="rm -rf lib")
-        site.run("printf plugin >lib/plugin; printf edited >settings" + "; rm ../app-1.0.tar" * old_archive_is_gone)
-        assert f"{site.path}/lib/plugin" in site.stage("1.0", "2.0").stdout
-        assert f"{site.path}/lib/plugin" in site.stage("1.0", "2.0", site.digest("2.0")).stdout
+        site.run(f"printf plugin >lib/plugin; chown {OWNER} lib/plugin; printf edited >settings" + "; rm ../app-1.0.tar" * old_archive_is_gone)
         site.publish("5.0", {})
         for versions in itertools.pairwise([*RELEASES, "5.0"]):
             site.upgrade(*versions)
         assert not (site.store / "2.0").exists()
-        assert site.set_aside() == {"plugin", *["edited", "app 1.0", "1.0"] * old_archive_is_gone}
+        assert site.set_aside() == ({"plugin", "edited", "app 1.0", "1.0"} if old_archive_is_gone else set())
+        assert ("lib/plugin" in site.files()) != old_archive_is_gone
+
+
+def what_the_installer_deletes_stays_in_use_if_it_is_the_sites(home: Path) -> None:
+    releases = {
+        version: files | {f"lib/driver-{version}.jar": version, f"only-{'abcd'[nth]}": version}
+        for nth, (version, files) in enumerate(RELEASES.items())
+    }
+    own = {
+        "uploads/a/one": "upload",
+        "lib/plugin.jar": "plugin",
+        "bin/note": "note",
+        "logs/app.log": "log",
+        "settings": "edited",
+        "link": "-> uploads",
+    }
+    stale = {"lib/driver-1.1.jar": "hotfix", "var/cache/page": "compiled", "compiled/page": "compiled"}
+    # The second cannot run in an empty directory.
+    for nth, needs in enumerate(["", "test -d bin; "]):
+        site = Installation(home / str(nth), releases, before=f"{needs}rm -rf compiled ./*")
+        for name, content in (own | stale).items():
+            write(site.path / name, content)
+        site.run(f"mkdir -m 700 empty; chown -hR {OWNER} .")
+        before = tree(site.path)
+        assert f"{site.path}/lib/plugin.jar" in site.stage("1.0", "2.0").stdout
+        assert f"{site.path}/lib/plugin.jar" in site.stage("1.0", "2.0", site.digest("2.0")).stdout
+        tried = tree(site.store / "2.0/tree")
+        site.switch("1.0", "2.0")
+        assert site.files() == releases["2.0"] | own | {"VERSION": "2.0"}, site.files()
+        assert tree(site.path) == tried and tried["empty"] == before["empty"]
+        site.switch("2.0", "1.0")
+        assert tree(site.path) == before
+        # From now on the record is enough.
+        site.upgrade("1.0", "2.0")
+        site.run("rm ../app-[12].0.tar")
+        site.upgrade("2.0", "3.0")
+        assert site.files() == releases["3.0"] | own | {"VERSION": "3.0"}, site.files()
+
+
+def without_the_old_archive_only_what_came_later_or_is_another_accounts_stays(home: Path) -> None:
+    site = Installation(home, RELEASES, before="rm -rf ./*")
+    site.run("rm ../app-1.0.tar; chown -R 0:0 .; printf a >unknown; mkdir uploads; printf b >uploads/one; chown -R 4711 uploads")
+    site.stage("1.0", "2.0")
+    site.run("printf c >later")
+    site.upgrade("1.0", "2.0")
+    assert site.files() == RELEASES["2.0"] | {"VERSION": "2.0", "uploads/one": "b", "later": "c"}
+    assert (site.store / "2.0/1/tree/unknown").read_text() == "a"
+
+
+def libraries_that_the_old_run_could_not_fetch_do_not_stay(home: Path) -> None:
+    site = Installation(home, RELEASES, before=f"rm -rf ./*; cp -r {home}/fetched-{{version}} modules || :")
+    site.run(f"mkdir modules ../fetched-2.0; touch modules/{{both,dropped}} ../fetched-2.0/both upload; chown -R {OWNER} .")
+    site.upgrade("1.0", "2.0")
+    assert site.run("ls modules upload").split() == ["upload", "modules:", "both"]
+
+
+def wheel(home: Path, version: str, files: dict) -> None:
+    about = f"shop-{version}.dist-info"
+    files = files | {
+        f"{about}/METADATA": f"Metadata-Version: 2.1\nName: shop\nVersion: {version}\n",
+        f"{about}/WHEEL": "Wheel-Version: 1.0\nRoot-Is-Purelib: true\nTag: py3-none-any\n",
+    }
+    hashes = {name: base64.urlsafe_b64encode(hashlib.sha256(text.encode()).digest()).decode().rstrip("=") for name, text in files.items()}
+    files[f"{about}/RECORD"] = "".join(f'"{name}",sha256={hashed},\n' for name, hashed in hashes.items()) + f"{about}/RECORD,,\n"
+    with zipfile.ZipFile(home / f"shop-{version}-py3-none-any.whl", "w") as archive:
+        for name, text in files.items():
+            archive.writestr(name, text)
+
+
+def edits_in_a_virtualenv_are_known_from_its_records(home: Path) -> None:
+    same = {"shop/page, one.html": "default", "shop/sample.txt": "sample"}
+    for version in ["1.0", "2.0"]:
+        wheel(home, version, same | {"shop/VERSION": version, "shop/views.txt": version, f"shop/{'old' if version == '1.0' else 'new'}.txt": "x"})
+    site = Installation(home, RELEASES, version=["sh", "-c", "cat lib/*/site-packages/shop/VERSION"])
+    site.install = (
+        f"bin/python {home}/pip.whl/pip -q install --no-index --no-cache-dir --disable-pip-version-check --find-links {home} shop=={{version}}"
+    )
+    site.run("rm -r ./*; /usr/bin/python3 -m venv --without-pip .; cp /usr/share/python-wheels/pip-*.whl ../pip.whl")
+    site.run(site.install.replace("{version}", "1.0") + " 2>/dev/null; rm ../shop-1.0-*")
+    (shop,) = site.path.glob("lib/*/site-packages/shop")
+    sh(f"printf edited >page*; printf patched >views.txt; rm sample.txt; chmod 640 VERSION; chown -hR {OWNER} '{site.path}'", shop)
+    site.upgrade("1.0", "2.0")
+    found = {name: state[0] for name, state in tree(shop).items()}
+    assert found == {"page, one.html": "edited", "VERSION": "2.0", "views.txt": "2.0", "new.txt": "x"}, found
+    assert (site.set_aside(), tree(shop)["VERSION"][1]) == ({"patched"}, 0o640)
+
+
+def root_neither_runs_the_applications_programs_nor_writes_through_its_links(home: Path) -> None:
+    site = Installation(home, RELEASES, before="echo x >plugins/list", version=["plugins/version"])
+    write(site.path / "plugins/version", f"#!/bin/sh\nid -u >>{home}/ran; cat VERSION\n")
+    write(home / "private/file", "of root")
+    site.run(f"chown -R 0:0 .; chmod +x plugins/*; ln -s {home}/private/file plugins/list; ln -s /srv plugins/other; chown -hR {OWNER} plugins")
+    site.run("install -m 666 /dev/null ../ran")
+    site.upgrade("1.0", "2.0")
+    assert (set((home / "ran").read_text().split()), (home / "private/file").read_text()) == ({str(OWNER)}, "of root")
+    assert site.files()["plugins/other"] == "-> /srv"
+    site.install = "cd plugins && sh version"
+    assert site.stage("2.0", "3.0", check=False).returncode == 1 and "0" not in (home / "ran").read_text().split()
+
+
+def a_store_that_the_application_swaps_leads_nothing_elsewhere(home: Path) -> None:
+    swap = "if [ {version} = 2.0 ]; then echo >../pause; read line <../pause; fi"
+    site = Installation(home / "own", RELEASES, before=swap)
+    write(home / "private/2.0/file", "of root")
+    sh(f"mkfifo -m 666 own/pause; chown {OWNER} own", home)
+    before = tree(home / "private")
+    script = "read line <pause; mv *.lockkeeper moved; ln -s ../private 'my app.lockkeeper'; echo >pause"
+    with subprocess.Popen(["timeout", "60", "sh", "-ec", script], cwd=site.home, user=OWNER) as application:
+        site.stage("1.0", "2.0", check=False)
+    assert application.returncode == 0 and site.switch("1.0", "2.0", check=False).returncode == 1
+    assert tree(home / "private") == before
 
 
 def no_link_of_the_application_is_followed(home: Path) -> None:

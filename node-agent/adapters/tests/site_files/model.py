@@ -27,14 +27,16 @@ def content(files: dict, path: str) -> str | None:
 
 
 class Run:
-    def __init__(self, home: Path, seed: int) -> None:
+    def __init__(self, home: Path, seed: int, sweeps: bool) -> None:
+        """The install command deletes what the release has dropped, or else it `sweeps` everything away."""
         self.random, self.counter, self.displaced, self.crashes = random.Random(seed), itertools.count(), set(), 0
         self.releases, files = {}, {}
         for version in VERSIONS:
             files = {path: text for path, text in files.items() if self.random.random() < 0.8}
             files |= {self.name(): f"of {version}: {nth}" for nth in range(4 if files else 12)}
-            self.releases[version] = files | {"VERSION": version}
-        self.site = Installation(home, self.releases, before=f"xargs -0r rm -f -- <{home}/dropped-{{version}}")
+            self.releases[version] = files | {"VERSION": version} | {f"{directory}README": directory for directory in DIRECTORIES if sweeps}
+        before = "find . -mindepth 1 -delete" if sweeps else f"xargs -0r rm -f -- <{home}/dropped-{{version}}"
+        self.site = Installation(home, self.releases, before=before)
         for old, new in itertools.pairwise(["1.0", *VERSIONS]):
             (home / f"dropped-{new}").write_bytes(b"\0".join(map(os.fsencode, self.releases[old].keys() - self.releases[new].keys())))
 

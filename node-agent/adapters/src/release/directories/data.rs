@@ -4,7 +4,7 @@
 //! at every moment. What cannot be renamed, such as a mount, stays where it is.
 
 use crate::{
-    files::mark,
+    files::{mark, trusted},
     release::{
         store::place_in,
         tree::{Root, Writer},
@@ -13,7 +13,7 @@ use crate::{
 use lockkeeper_core::{step::action::SwitchRelease, tree::name};
 use lockkeeper_platform::{fs as platform, handle};
 use std::{
-    fs, io,
+    io,
     path::{Path, PathBuf},
 };
 
@@ -34,6 +34,16 @@ pub(super) fn parted<'a>(switch: &'a SwitchRelease, directory: &Path) -> Vec<&'a
     paths.filter(|path| directory.join(path).symlink_metadata().is_ok_and(|found| found.is_file())).collect()
 }
 
+/// The declared paths that none of these releases has.
+pub(crate) fn missing(data: &[String], releases: &[&Path]) -> Vec<String> {
+    let is_missing = |path: &&String| {
+        releases.iter().all(|release| {
+            release.join(path).symlink_metadata().is_err_and(|error| error.kind() == io::ErrorKind::NotFound)
+        })
+    };
+    data.iter().filter(is_missing).cloned().collect()
+}
+
 pub(crate) fn is_shared(switch: &SwitchRelease) -> bool {
     unshared(switch, Path::new(&switch.directory)).is_empty()
 }
@@ -42,8 +52,12 @@ pub(crate) fn is_shared(switch: &SwitchRelease) -> bool {
 pub(crate) fn share(switch: &SwitchRelease, directory: &Path) -> io::Result<Vec<String>> {
     let mut notes = Vec::new();
     for (path, real) in unshared(switch, directory) {
-        let directory = directory.canonicalize()?;
-        let (old, mut new) = (Root::at(fs::canonicalize(&switch.link)?)?, Writer::at(&directory)?);
+        let directory = trusted::resolve(directory)?;
+        let (old, mut new) = (Root::at(trusted::resolve(Path::new(&switch.link))?)?, Writer::at(&directory)?);
+        let planter = trusted::planter(&Path::new(&switch.link).join(path));
+        if planter.is_none() && trusted::resolve(&Path::new(&switch.link).join(path))? != real {
+            return crate::release::fail(format!("{path} was replaced while it was linked"));
+        }
         let (is_there, path) = (directory.join(path).exists(), path.as_bytes());
         for above in name::upwards(path).skip(1).collect::<Vec<_>>().into_iter().rev() {
             if let (false, Some(original)) = (new.root.has(above)?, old.open(above)?) {
@@ -65,7 +79,12 @@ pub(crate) fn share(switch: &SwitchRelease, directory: &Path) -> io::Result<Vec<
                 aside.root.show(path)
             ));
         }
-        platform::symlink(real, new.place(path)?.path())?;
+        let place = new.place(path)?;
+        platform::symlink(real, place.path())?;
+        // A link that root would not follow does not become root's.
+        if planter.is_some() {
+            platform::lchown(place.path().as_path(), planter, None)?;
+        }
         new.flush()?;
     }
     Ok(notes)
@@ -81,8 +100,9 @@ pub(crate) fn bring(switch: &SwitchRelease, directory: &Path) -> io::Result<Vec<
         format!("each release has its own {path}; the one in {} is used now", directory.display())
     }));
     for path in switch.data.iter().filter(|_| Path::new(&switch.link).exists()) {
-        let directory = directory.canonicalize()?;
-        let (mut old, mut new) = (Writer::at(&fs::canonicalize(&switch.link)?)?, Writer::at(&directory)?);
+        let directory = trusted::resolve(directory)?;
+        let (mut old, mut new) =
+            (Writer::at(&trusted::resolve(Path::new(&switch.link))?)?, Writer::at(&directory)?);
         let (home, path) = (directory.join(path), path.as_bytes());
         let is_link = |root: &Root| io::Result::Ok(root.metadata(path)?.map(|found| found.is_symlink()));
         let is_mounted = old.root.mounts()?.iter().any(|mount| name::is_within(mount, &[path.to_vec()]));

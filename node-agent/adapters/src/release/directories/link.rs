@@ -4,10 +4,11 @@ use crate::code::HostCode;
 use crate::files::{
     failed,
     tree::{metadata, release_entries},
+    trusted,
     write::sync,
 };
 use lockkeeper_agent::host::Failure;
-use lockkeeper_platform::fs::{MetadataExt as _, remove_link, replace_link, symlink};
+use lockkeeper_platform::fs::{MetadataExt as _, lchown, remove_link, replace_link, symlink};
 use std::{
     fs, io,
     path::{Path, PathBuf},
@@ -51,17 +52,30 @@ pub fn switch(link: &Path, directory: &str) -> Result<(), Failure> {
         return Err(HostCode::ReleaseDiffers.failure(format!("{} is not a directory", absolute.display())));
     }
     let _not_a_link = target(link)?;
-    let temporary = beside(link);
-    let _rest_of_an_earlier_life = remove_link(&temporary);
-    symlink(directory, &temporary).map_err(failed("linking", &temporary))?;
-    replace_link(&temporary, link).map_err(failed("renaming to", link))?;
+    // The link will be root's, and would vouch for another account's.
+    if trusted::planter(&absolute).is_some() {
+        trusted::resolve(&absolute).map_err(failed("linking to", &absolute))?;
+    }
+    replace(link, Path::new(directory), None).map_err(failed("switching", link))?;
     sync(link.parent().unwrap_or(Path::new("/")))
+}
+
+/// Puts a link in the place of another in one step.
+pub(super) fn replace(link: &Path, target: &Path, owner: Option<u32>) -> io::Result<()> {
+    let link = trusted::entry(link)?;
+    let temporary = beside(&link);
+    let _rest_of_an_earlier_life = remove_link(&temporary);
+    symlink(target, &temporary)?;
+    if owner.is_some() {
+        lchown(&temporary, owner, None)?;
+    }
+    replace_link(&temporary, &link)
 }
 
 /// Removes the link, for giving back that there was none.
 pub fn unlink(link: &Path) -> Result<(), Failure> {
     if target(link)?.is_some() {
-        remove_link(link).map_err(failed("removing", link))?;
+        trusted::entry(link).and_then(|link| remove_link(&link)).map_err(failed("removing", link))?;
     }
     sync(link.parent().unwrap_or(Path::new("/")))
 }

@@ -2,13 +2,14 @@
 
 use super::site_files::{Files, entries, files, inside};
 use crate::{
-    files::mark,
+    files::{mark, trusted},
     release::{
         record,
         store::place_in,
         tree::{Stamp, mount_points},
     },
 };
+use lockkeeper_platform::fs::MetadataExt as _;
 use std::{
     collections::BTreeSet,
     fs, io,
@@ -30,14 +31,39 @@ pub(crate) fn still_needed(directory: &Path) -> io::Result<Option<String>> {
     if let Some(mount) = mount_points()?.into_iter().find(|mount| mount.starts_with(&real)) {
         return Ok(Some(format!("{} is a mount point", mount.display())));
     }
-    let beside = WalkDir::new(real.parent().unwrap_or(&real)).max_depth(LINK_DEPTH).same_file_system(true);
-    let mut links = beside
-        .into_iter()
-        .filter_entry(|entry| entry.path() != real)
-        .flatten()
-        .filter(|entry| entry.path_is_symlink());
-    let link = links.find(|link| link.path().canonicalize().is_ok_and(|target| target.starts_with(&real)));
-    Ok(link.map(|link| format!("{} points into it", link.path().display())))
+    let link =
+        links_beside(&real).find(|link| link.canonicalize().is_ok_and(|target| target.starts_with(&real)));
+    Ok(link.map(|link| format!("{} points into it", link.display())))
+}
+
+/// The links in the other releases.
+fn links_beside(real: &Path) -> impl Iterator<Item = PathBuf> {
+    let beside = WalkDir::new(real.parent().unwrap_or(real)).max_depth(LINK_DEPTH).same_file_system(true);
+    let others = beside.into_iter().filter_entry(move |entry| entry.path() != real).flatten();
+    others.filter(walkdir::DirEntry::path_is_symlink).map(walkdir::DirEntry::into_path)
+}
+
+/// Points links that lead through a release to where they end. Data that has moved on twice leaves such a chain behind.
+pub(crate) fn bypass(directory: &Path) -> io::Result<()> {
+    let real = trusted::resolve(directory)?;
+    for link in links_beside(&real).collect::<Vec<_>>() {
+        let (Ok(target), Ok(end)) = (fs::read_link(&link), link.canonicalize()) else { continue };
+        if link
+            .with_file_name(target)
+            .ancestors()
+            .any(|above| above.canonicalize().is_ok_and(|above| above == real))
+        {
+            // Root vouches for no more than it did.
+            let owner = link.symlink_metadata()?.uid();
+            let owner = trusted::planter(&link).unwrap_or(owner);
+            if owner == 0 && trusted::resolve(&link)? != end {
+                return crate::release::fail(format!("{} was replaced meanwhile", link.display()));
+            }
+            super::link::replace(&link, &end, Some(owner).filter(|owner| *owner != 0))?;
+            lockkeeper_platform::fs::sync_directory(link.parent().unwrap_or(&link))?;
+        }
+    }
+    Ok(())
 }
 
 /// Lists the files that a release had when it was staged.
@@ -79,9 +105,8 @@ pub(crate) fn keep_site_files(directory: &Path) -> io::Result<bool> {
         let entry = entry?;
         match entry.file_type() {
             _ if needed.contains(crate::files::tree::inside(&kept, &entry)) => {}
-            kind if kind.is_dir() => fs::remove_dir(entry.path())?,
-            kind if kind.is_symlink() => lockkeeper_platform::fs::remove_link(entry.path())?,
-            _ => fs::remove_file(entry.path())?,
+            kind if kind.is_dir() => fs::remove_dir(trusted::entry(entry.path())?)?,
+            _ => trusted::remove(entry.path())?,
         }
     }
     Ok(true)

@@ -1,7 +1,10 @@
 //! Finds files of the site that lie in one release directory, and so do not follow a switch.
 
 use crate::{
-    files::tree::{ENTRIES_MAX, is_written},
+    files::{
+        tree::{ENTRIES_MAX, is_written},
+        trusted,
+    },
     release::{fail, record, tree::Stamp},
 };
 use lockkeeper_core::{observe::FileFacts, step::action::SwitchRelease, tree::name};
@@ -54,7 +57,9 @@ fn unversioned(name: &str) -> Option<String> {
 
 /// The topmost paths that the release in use holds and `new` does not, the shallowest first.
 pub(crate) fn only_in_old(switch: &SwitchRelease, new: &Path) -> io::Result<Vec<String>> {
-    let (Ok(old), true) = (fs::canonicalize(&switch.link), new.is_dir()) else { return Ok(Vec::new()) };
+    let (Ok(old), true) = (trusted::resolve(Path::new(&switch.link)), new.is_dir()) else {
+        return Ok(Vec::new());
+    };
     let (mut walk, mut only, mut versioned) = (entries(&old, &switch.data), BTreeSet::new(), BTreeMap::new());
     while let Some(entry) = walk.next() {
         let entry = entry?;
@@ -89,13 +94,13 @@ fn record_file(data_dir: &Path) -> PathBuf {
 /// Records the files of a release that is about to be used.
 pub(crate) fn record(data_dir: &Path, switch: &SwitchRelease) -> io::Result<()> {
     crate::release::remove(&record_file(data_dir))?;
-    let directory = fs::canonicalize(&switch.directory)?;
+    let directory = trusted::resolve(Path::new(&switch.directory))?;
     record::write(&record_file(data_dir), &(&directory, files(&directory, &switch.data)?))
 }
 
 /// What has been added, changed or deleted in the release in use, which a switch `back` would leave.
 pub(crate) fn changed_in_use(data_dir: &Path, back: &SwitchRelease) -> io::Result<FileFacts> {
-    let in_use = fs::canonicalize(&back.link)?;
+    let in_use = trusted::resolve(Path::new(&back.link))?;
     if fs::canonicalize(&back.directory).is_ok_and(|old| old == in_use) {
         return Ok(FileFacts::default());
     }

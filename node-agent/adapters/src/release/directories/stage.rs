@@ -8,6 +8,7 @@ use crate::{
     files::{
         failed, mark,
         tree::{is_release, release_hash},
+        trusted,
         write::{copy_tree, lead_to, place, sync},
     },
 };
@@ -125,7 +126,7 @@ pub fn stage(step: &StageRelease) -> Result<(), Failure> {
     if let Some(expected) = expected(step)?
         && !is_release(&temporary, &step.own, &found, &expected)?
     {
-        let _rest = fs::remove_dir_all(&temporary);
+        let _rest = trusted::remove(&temporary);
         return Err(HostCode::ReleaseDiffers.failure(format!(
             "the copy of {} has hash {found}, expected {expected}; nothing was staged",
             step.source
@@ -144,7 +145,7 @@ fn sweep(parent: &Path, name: &str) {
         let file_name = entry.file_name().to_string_lossy().into_owned();
         let Some(pid) = file_name.strip_prefix(&prefix).and_then(|p| p.parse::<u32>().ok()) else { continue };
         if pid == std::process::id() || crate::exec::proc::process(pid).is_none() {
-            let _rest = fs::remove_dir_all(entry.path());
+            let _rest = trusted::remove(&entry.path());
         }
     }
 }

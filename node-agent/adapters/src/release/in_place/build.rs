@@ -1,20 +1,28 @@
 //! Runs the install command on a copy, and records what it has changed.
 
-use super::{Installation, version_dir::Staged};
+use super::{Installation, shallowest_first, version_dir::Staged};
 use crate::{
     exec::{apart, blocking::run},
+    files::wildcard,
     release::{
-        NOTES, expect_version, fail,
+        NOTES, expect_version, fail, store,
         tree::{Root, Scan, Writer},
         with,
     },
 };
 use lockkeeper_core::{
     plan::trial::size,
-    tree::{self, Change, Content, Name, Tree, content, name},
+    tree::{self, Change, Content, Installed, Name, Tree, Unshipped, content, name},
 };
-use lockkeeper_platform::fs::{self as platform, MetadataExt as _};
-use std::{collections::BTreeMap, fs, io, time::SystemTime};
+use lockkeeper_platform::{
+    fs::{self as platform, MetadataExt as _},
+    handle::path_of,
+};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    fs, io,
+    time::SystemTime,
+};
 
 impl Installation<'_> {
     /// Returns the digest.
@@ -26,40 +34,53 @@ impl Installation<'_> {
         if apart::is_inside() {
             fs::write(directory.confined(), "")?;
         }
-        let mut shipped = self.shipped(!inputs.sources.is_empty())?;
         let copied = copy_tree(&live, &mut copy, &data)?;
         directory.record_copied(&copied)?;
-        let began = fs::metadata(&directory.0)?.modified()?;
-        self.install()?;
+        let began = directory.now()?;
+        self.in_place_of_installation(&directory.tree(0), || {
+            run(&with(&[], &self.installer(&self.spec.install)?))?;
+            expect_version(self.release)
+        })?;
 
         let (mut installed, mut notes) = (Scan::default(), Vec::new());
         installed.add_tree(&copy.root, b"", &|_| false)?;
         installed.tree.retain(|_, entry| entry.content != Content::Special);
-        let mut written = tree::diff(&copied.tree, &installed.tree);
-        self.check_data(&written, &data, &live, &copy.root, &mut notes)?;
-        written.retain(|path, _| !name::is_within(path, &data));
-        let mut change = release_change(
-            &shipped,
-            &self.old_version().first_seen(&copied.tree)?,
-            &copied.tree,
-            &installed.tree,
+        self.check_data(&tree::diff(&copied.tree, &installed.tree), &data, &live, &copy.root, &mut notes)?;
+        let [before, after] = [&copied.tree, &installed.tree].map(|tree| {
+            let others = tree.iter().filter(|(path, _)| !name::is_within(path, &data));
+            others.map(|(path, entry)| (path.clone(), entry.clone())).collect::<Tree>()
+        });
+        let written = written(&before, &after, &copy.root, began)?;
+        let (new, first) = (
+            Installed { before: &before, after: &after, written: &written },
+            self.old_version().first_seen(&before)?,
         );
-        change.retain(|path, _| !name::is_within(path, &data));
-        let digest = self.digest(&change, &copy.root, &inputs)?;
-        self.name_unknown(&change, &shipped, &live, &mut notes);
-
-        let mut disposable: std::collections::BTreeSet<_> =
-            shipped.values().map(|entry| entry.content.clone()).collect();
-        shipped.retain(|path, _| written.get(path).is_none_or(|edit| edit.new.is_some()));
-        for path in installed.tree.keys().filter(|path| !name::is_within(path, &data)) {
-            if written.get(path).is_some_and(tree::Edit::replaces) || is_newer(&copy.root, path, began)? {
-                shipped.extend(
-                    name::upwards(path)
-                        .filter_map(|path| Some((path.to_vec(), installed.tree.get(path)?.clone()))),
-                );
-            }
+        let (old, mut disposable) = (self.baseline(&first, new, &data)?, BTreeSet::new());
+        let targets = self.targets(&old, new);
+        let Unshipped { kept, mut doubtful, generated } =
+            old.unshipped(new, &|path| targets.iter().any(|target| wildcard::covers(target, &path_of(path))));
+        let kept_files = kept.iter().filter(|(_, entry)| !entry.is_directory()).map(|(path, _)| path);
+        for (what, paths) in [
+            (
+                "the install command deletes files that no release has brought; they stay in use",
+                shallowest_first(kept_files),
+            ),
+            (
+                "the install command deletes caches and unpacked archives, as the switch will",
+                shallowest_first(&generated),
+            ),
+        ] {
+            notes.extend(
+                (!paths.is_empty()).then(|| format!("{what}: {}", name::listed(&live.show_all(paths)))),
+            );
         }
-        disposable.extend(shipped.values().map(|entry| entry.content.clone()));
+        let mut change =
+            release_change(&old.shipped, &first, &before, &after.clone().into_iter().chain(kept).collect());
+        let digest = self.digest(&change, &copy.root, &inputs)?;
+
+        disposable.extend(old.shipped.values().map(|entry| entry.content.clone()));
+        let baseline = old.after(new);
+        disposable.extend(baseline.shipped.values().map(|entry| entry.content.clone()));
         keep_site_changes(
             &mut change,
             (&live, &copied.tree),
@@ -67,15 +88,22 @@ impl Installation<'_> {
             &data,
             &mut notes,
         )?;
+        // The others stay as they are, or are conflicts.
+        doubtful.retain(|path| {
+            change
+                .get(path)
+                .is_some_and(|edit| edit.changes_content() && !edit.conflicts_with(before.get(path)))
+        });
         fs::write(directory.0.join(NOTES), notes.join("\n"))?;
 
-        run(&["sync", "--file-system", &self.release.store])?;
+        store::sync(self.release)?;
         directory.record_staged(&Staged {
             at: crate::clock::wall_ms(),
             replaces: self.release.replaces.to_string(),
             change,
             stamps: installed.stamps,
-            shipped,
+            baseline,
+            doubtful,
             disposable,
             inputs: inputs.all,
         })?;
@@ -98,36 +126,6 @@ impl Installation<'_> {
             ));
         }
         Ok(())
-    }
-
-    fn install(&self) -> io::Result<()> {
-        let (path, store) = (self.spec.path.as_str(), self.release.store.as_str());
-        run(&["mount", "--bind", &self.new_version().tree(0).to_string_lossy(), path])?;
-        // A trial's sandbox lets writes to the store through.
-        run(&["mount", "-t", "tmpfs", "-o", "mode=0700", "tmpfs", store])?;
-        let installed = self.as_owner(&self.spec.install).and_then(|command| run(&with(&[], &command)));
-        let installed = installed.and_then(|()| expect_version(self.release));
-        run(&["umount", "--lazy", store, path]).and(installed)
-    }
-
-    /// Names the files that the command replaces or removes, and that no release is known to have brought.
-    fn name_unknown(&self, change: &Change, shipped: &Tree, live: &Root, notes: &mut Vec<String>) {
-        let replaced = change.iter().filter(|(_, edit)| {
-            edit.changes_content() && edit.old.as_ref().is_some_and(|old| !old.is_directory())
-        });
-        let mut unknown: Vec<&Name> = replaced
-            .map(|(path, _)| path)
-            .filter(|path| !(shipped.contains_key(*path) || name::is_by_product(path)))
-            .collect();
-        // Settings and uploads lie nearer to the top than libraries do.
-        unknown.sort_by_key(|path| name::upwards(path).count());
-        if !unknown.is_empty() {
-            notes.push(format!(
-                "the install command replaces or removes files that may be the site's; the switch moves them to {}: {}",
-                self.new_version().tree(1).display(),
-                name::listed(&live.show_all(unknown))
-            ));
-        }
     }
 
     /// What the command has written into data is not installed. Where nobody has asked for that, the release would be incomplete.
@@ -185,13 +183,26 @@ fn release_change(shipped: &Tree, first: &Tree, copied: &Tree, installed: &Tree)
     change
 }
 
-/// Whether an entry was created after a moment. An archive's file is, even if it equals the one that it replaces.
-fn is_newer(root: &Root, path: &[u8], moment: SystemTime) -> io::Result<bool> {
-    Ok(root.metadata(path)?.is_some_and(|found| found.created().is_ok_and(|created| created > moment)))
+/// The paths that a command has written since it `began`. An archive's file is new, even if it equals the one that it replaces.
+pub(super) fn written(
+    before: &Tree,
+    after: &Tree,
+    root: &Root,
+    began: SystemTime,
+) -> io::Result<BTreeSet<Name>> {
+    let mut written = BTreeSet::new();
+    for (path, new) in after {
+        if before.get(path).is_none_or(|old| (&old.content, old.modified) != (&new.content, new.modified))
+            || root.metadata(path)?.is_some_and(|found| found.created().is_ok_and(|created| created > began))
+        {
+            written.insert(path.clone());
+        }
+    }
+    Ok(written)
 }
 
 /// Copies a tree that may be in use, with its data directories empty. Returns what the copy holds, with the original's stamps.
-fn copy_tree(live: &Root, copy: &mut Writer, data: &[Name]) -> io::Result<Scan> {
+pub(super) fn copy_tree(live: &Root, copy: &mut Writer, data: &[Name]) -> io::Result<Scan> {
     let (mut copied, mut linked) = (Scan::default(), BTreeMap::<_, Name>::new());
     live.walk(b"", &mut |path, original| {
         let found = original.metadata()?;

@@ -5,7 +5,7 @@
 
 use super::Installation;
 use crate::{
-    files::{tree::tree_hash, wildcard},
+    files::{tree::tree_hash, trusted, wildcard},
     release::{DIGEST, about, fail, note, tree::Root},
 };
 use lockkeeper_core::tree::{Change, Content, name};
@@ -48,11 +48,8 @@ fn sorted_json(copy: &Root, path: &[u8]) -> Option<Vec<u8>> {
 
 impl Installation<'_> {
     pub(super) fn inputs(&self) -> io::Result<Inputs> {
-        // An argument may be a script for a shell.
-        let words = self.spec.install.iter().flat_map(|argument| {
-            argument.split(|c: char| c.is_whitespace() || "\"'=;&|<()".contains(c)).chain([argument.as_str()])
-        });
-        let paths: std::collections::BTreeSet<&str> = words
+        let paths: std::collections::BTreeSet<&str> = self
+            .words()
             .filter(|word| word.starts_with('/') && !name::is_by_product(word.as_bytes()))
             .filter(|word| {
                 !Path::new(word).starts_with(&self.spec.path) && !Path::new(&self.spec.path).starts_with(word)
@@ -63,7 +60,7 @@ impl Installation<'_> {
             let is_source = path.contains(self.release.version.as_str());
             let hash = match fs::metadata(path) {
                 Ok(found) if found.is_file() => {
-                    let file = fs::File::open(path).map_err(about(path))?;
+                    let file = trusted::open(Path::new(path)).map_err(about(path))?;
                     blake3::Hasher::new().update_reader(file)?.finalize().to_string()
                 }
                 Ok(found) if found.is_dir() && is_source => {
@@ -120,7 +117,7 @@ impl Installation<'_> {
         if is_same_build(built, tried) {
             note(&format!(
                 "the release was built from the trial's sources, but its files differ; see {}",
-                directory.join(LISTING).display()
+                trusted::shown(&directory.join(LISTING)).display()
             ));
         } else if (built.ends_with('/') || tried.ends_with('/')) && files(&build_again()?) != files(built) {
             note(

@@ -6,8 +6,10 @@
 
 mod baseline;
 mod build;
+mod command;
 mod digest;
 mod legacy;
+mod python;
 mod version_dir;
 
 pub(crate) use digest::is_same_build;
@@ -19,20 +21,21 @@ use super::{
     tree::{Exchange, Root, Scan},
     with,
 };
-use crate::exec::blocking::ask;
+use crate::{exec::blocking::ask, files::trusted};
 use lockkeeper_core::{
     decode::trimmed,
     observe::FileFacts,
     step::release::{InPlace, Release, version_in},
     tree::{Change, Merged, Name, content, name},
 };
-use lockkeeper_platform::{fs::MetadataExt, handle::path_of};
+use lockkeeper_platform::handle::path_of;
 use std::{
     fs, io,
     path::{Path, PathBuf},
 };
 use version_dir::{Pending, VersionDir};
 
+/// Its release must be [`super::Held`].
 pub(crate) struct Installation<'a> {
     pub release: &'a Release,
     pub spec: &'a InPlace,
@@ -48,6 +51,13 @@ pub(super) struct Switched {
     pub change: Change,
 }
 
+/// Settings and uploads lie nearer to the top than libraries do.
+fn shallowest_first<'a>(paths: impl IntoIterator<Item = &'a Name>) -> Vec<&'a Name> {
+    let mut paths = Vec::from_iter(paths);
+    paths.sort_by_key(|path| name::upwards(path).count());
+    paths
+}
+
 impl Installation<'_> {
     fn store(&self) -> &Path {
         Path::new(&self.release.store)
@@ -59,23 +69,6 @@ impl Installation<'_> {
 
     fn old_version(&self) -> VersionDir {
         VersionDir(stored(self.release, &self.release.replaces))
-    }
-
-    /// A command as the installation's owner runs it, who can change what it would run as root.
-    fn as_owner(&self, command: &[String]) -> io::Result<Vec<String>> {
-        let found = fs::metadata(&self.spec.path).map_err(about(&self.spec.path))?;
-        let account = ask(&["getent", "passwd", &found.uid().to_string()]).unwrap_or_default();
-        let home = account.split(':').nth(5);
-        let prefix = [
-            "setpriv".to_owned(),
-            format!("--reuid={}", found.uid()),
-            format!("--regid={}", found.gid()),
-            if home.is_some() { "--init-groups" } else { "--clear-groups" }.to_owned(),
-            "env".to_owned(),
-            format!("--chdir={}", if found.is_dir() { &self.spec.path } else { "/" }),
-            format!("HOME={}", home.unwrap_or("/")),
-        ];
-        Ok([&prefix, command].concat())
     }
 
     fn declared_data(&self) -> Vec<Name> {
@@ -97,8 +90,10 @@ impl Installation<'_> {
 
     /// What a sandbox has to show where, as (from, to), for a directory to look switched.
     pub(crate) fn as_switched(&self) -> io::Result<Vec<(PathBuf, PathBuf)>> {
-        let (live, mut shown) =
-            (Root::at(&self.spec.path)?, vec![(self.new_version().tree(0), self.spec.path.clone().into())]);
+        let (live, mut shown) = (
+            Root::at(&self.spec.path)?,
+            vec![(trusted::shown(&self.new_version().tree(0)), self.spec.path.clone().into())],
+        );
         for path in self.data()? {
             if live.is_directory(&path)? {
                 let path = Path::new(&self.spec.path).join(path_of(&path));
@@ -118,7 +113,7 @@ impl Installation<'_> {
         let directory = self.new_version();
         let (copied, exchange) = (directory.copied()?, Exchange::finished(&directory.tree(1))?);
         Ok(copied.zip(exchange).map(|(copied, exchange)| Switched {
-            copy: directory.tree(0),
+            copy: trusted::shown(&directory.tree(0)),
             copied,
             change: exchange.merged.change,
         }))
@@ -137,8 +132,8 @@ impl Installation<'_> {
     }
 
     fn not_staged<T>(&self) -> io::Result<T> {
-        let Release { version, replaces, store, .. } = self.release;
-        fail(format!("{store} has no files that lead from {replaces} to {version}"))
+        let Release { version, replaces, .. } = self.release;
+        fail(format!("the store of {} has no files that lead from {replaces} to {version}", self.spec.path))
     }
 
     /// Fails unless the staged files are as the install command left them.
@@ -158,10 +153,10 @@ impl Installation<'_> {
 
 impl Kind for Installation<'_> {
     fn installed(&self) -> io::Result<String> {
-        if Exchange::is_unfinished(self.store()) {
+        if self.is_unfinished() {
             return fail(format!("a switch of {} has not finished", self.spec.path));
         }
-        let printed = ask(&with(&[], &self.as_owner(&self.spec.version)?))?;
+        let printed = ask(&with(&[], &self.version_command()?))?;
         Ok(version_in(trimmed(printed.lines().next().unwrap_or_default())).to_owned())
     }
 
@@ -179,7 +174,7 @@ impl Kind for Installation<'_> {
         for source in self.spec.install.iter().filter(is_source) {
             fs::metadata(source).map_err(about(source))?;
         }
-        Ok(())
+        self.installer(&self.spec.install).map(drop)
     }
 
     fn stage(&self) -> io::Result<String> {
@@ -188,7 +183,7 @@ impl Kind for Installation<'_> {
 
     fn kept(&self) -> io::Result<()> {
         // The files are on their way, and the next switch sorts them first.
-        if Exchange::is_unfinished(self.store()) {
+        if self.is_unfinished() {
             return Ok(());
         }
         match self.pending()? {
@@ -212,7 +207,7 @@ impl Kind for Installation<'_> {
     }
 
     fn recover(&self) -> io::Result<bool> {
-        if !Exchange::is_unfinished(self.store()) {
+        if !self.is_unfinished() {
             return self.recover_legacy();
         }
         Exchange::recover(self.store())?.iter().for_each(|text| note(text));
@@ -245,7 +240,7 @@ impl Kind for Installation<'_> {
     }
 
     fn preview(&self) -> io::Result<FileFacts> {
-        if Exchange::is_unfinished(self.store()) {
+        if self.is_unfinished() {
             return Ok(FileFacts::unknown("a switch has not finished"));
         }
         let Some(pending) = self.pending()? else {
@@ -253,6 +248,23 @@ impl Kind for Installation<'_> {
         };
         let set_aside = Root::at(&self.spec.path)?.show_all(&self.merged(&pending)?.conflicts);
         Ok(FileFacts { set_aside, ..FileFacts::default() })
+    }
+
+    fn is_unfinished(&self) -> bool {
+        Exchange::is_unfinished(self.store())
+    }
+
+    fn doubtful(&self) -> io::Result<Option<(Vec<String>, PathBuf)>> {
+        let directory = self.new_version();
+        let (switches, staged) = (directory.switches(), directory.staged()?.unwrap_or_default());
+        if switches % 2 == 1
+            || staged.replaces != self.release.replaces.as_str()
+            || staged.doubtful.is_empty()
+        {
+            return Ok(None);
+        }
+        let paths = Root::at(&self.spec.path)?.show_all(shallowest_first(&staged.doubtful));
+        Ok(Some((paths, trusted::shown(&directory.tree(switches + 1)))))
     }
 
     fn discard(&self, directory: &Path) -> io::Result<()> {

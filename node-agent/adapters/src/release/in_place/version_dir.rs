@@ -9,7 +9,7 @@ use crate::release::{
     tree::{Exchange, Scan, Stamps, Writer},
 };
 use lockkeeper_core::{
-    tree::{Change, Content, Tree, inverse, name},
+    tree::{Baseline, Change, Content, Name, Tree, inverse, name},
     version::Version,
 };
 use serde::{Deserialize, Serialize};
@@ -36,8 +36,10 @@ pub(super) struct Staged {
     pub change: Change,
     /// Of the upgraded copy.
     pub stamps: Stamps,
-    /// What the install commands of this and of earlier versions have written.
-    pub shipped: Tree,
+    /// What is known once this version is installed.
+    pub baseline: Baseline,
+    /// Files that the change takes out of use, and that may be the site's.
+    pub doubtful: BTreeSet<Name>,
     /// The contents that are known to be of the old or the new release.
     pub disposable: BTreeSet<Content>,
     /// See [`super::digest::Inputs::all`].
@@ -71,6 +73,11 @@ impl VersionDir {
     /// Exists if a sandbox may have kept some of the install command's work from the host.
     pub(super) fn confined(&self) -> PathBuf {
         self.0.join("confined")
+    }
+
+    /// The time by the clock of the store's file system.
+    pub(super) fn now(&self) -> io::Result<std::time::SystemTime> {
+        crate::files::trusted::write(&self.0.join("clock"), b"")?.metadata()?.modified()
     }
 
     pub(super) fn is_recorded(&self) -> bool {
@@ -143,7 +150,7 @@ impl VersionDir {
                 record::rename(&tree, &kept)?;
                 note(&format!(
                     "{} keeps replaced files that may be the site's; delete it when nobody needs them",
-                    kept.display()
+                    crate::files::trusted::shown(&kept).display()
                 ));
             }
         }

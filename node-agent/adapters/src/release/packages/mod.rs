@@ -125,6 +125,10 @@ impl Kind for Packaged<'_> {
         Ok(FileFacts { set_aside: self.conflicts()?, ..FileFacts::default() })
     }
 
+    fn is_unfinished(&self) -> bool {
+        self.unfinished().exists()
+    }
+
     fn switch(&self) -> io::Result<()> {
         self.carry_out()
     }
@@ -145,9 +149,6 @@ fn write_record(path: &Path, record: &impl Serialize) -> io::Result<()> {
 
 /// Gives a finished file its name, durably.
 fn publish(draft: &Path, path: &Path) -> io::Result<()> {
-    if !draft.is_symlink() {
-        lockkeeper_platform::fs::sync_file(draft)?;
-    }
-    lockkeeper_platform::fs::rename(draft, path)?;
-    path.parent().map_or(Ok(()), lockkeeper_platform::fs::sync_directory)
+    lockkeeper_platform::fs::sync_file(draft)?;
+    super::record::rename(draft, path)
 }

@@ -1,98 +1,54 @@
 //! Copies of single files with all their attributes.
 
-use super::publish;
 use crate::{
-    exec::blocking::run,
-    release::{about, remove},
+    files::write::lead_to,
+    release::{
+        fail, record, remove,
+        tree::{Root, Writer},
+    },
 };
-use lockkeeper_platform::fs::{DirBuilderExt as _, MetadataExt as _, PermissionsExt as _, sync_directory};
+use lockkeeper_core::tree::{Content, Entry};
 use std::{
     collections::BTreeMap,
-    fs, io,
+    io,
     path::{Path, PathBuf},
+    time::Duration,
 };
 
 /// The fingerprint of each path; none if no file is there.
 pub(super) type Snapshot = BTreeMap<String, Option<String>>;
 
 pub(super) fn observe<'a>(paths: impl IntoIterator<Item = &'a String>) -> io::Result<Snapshot> {
-    paths
-        .into_iter()
-        .map(|path| Ok((path.clone(), fingerprint(Path::new(path)).map_err(about(path))?)))
-        .collect()
+    paths.into_iter().map(|path| Ok((path.clone(), fingerprint(Path::new(path))?))).collect()
 }
 
-/// Covers content, owner, mode and extended attributes, which include ACLs.
-fn fingerprint(path: &Path) -> io::Result<Option<String>> {
-    let found = match path.symlink_metadata() {
-        Err(error) if matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::NotADirectory) => {
-            return Ok(None);
-        }
-        found => found?,
+/// Covers content, owner, mode and extended attributes, which include ACLs. What lies behind a link that root must not follow is no
+/// file of the package.
+pub(super) fn fingerprint(path: &Path) -> io::Result<Option<String>> {
+    use io::ErrorKind::{NotADirectory, NotFound, PermissionDenied};
+    let entry = match Root::at(path) {
+        Err(error) if matches!(error.kind(), NotFound | NotADirectory | PermissionDenied) => None,
+        root => root?.entry(b"")?,
     };
-    let mut hasher = blake3::Hasher::new();
-    hasher.update(&serde_json::to_vec(&(
-        found.uid(),
-        found.gid(),
-        found.permissions().mode(),
-        attributes(path)?,
-    ))?);
-    if found.is_symlink() {
-        hasher.update(fs::read_link(path)?.as_os_str().as_encoded_bytes());
-    } else if found.is_file() {
-        hasher.update_reader(fs::File::open(path)?)?;
-    } else {
+    let Some(entry) = entry.filter(|entry| matches!(entry.content, Content::File(_) | Content::Link(_)))
+    else {
         return Ok(None);
-    }
-    Ok(Some(hasher.finalize().to_hex().to_string()))
-}
-
-#[cfg(unix)]
-fn attributes(path: &Path) -> io::Result<BTreeMap<String, Vec<u8>>> {
-    /// The kernel's limit for the list of names, and for a value.
-    const LIMIT: usize = 64 * 1024;
-    let (mut names, mut value) = (vec![0_u8; LIMIT], vec![0_u8; LIMIT]);
-    let length = match rustix::fs::llistxattr(path, &mut names[..]) {
-        Err(rustix::io::Errno::NOTSUP) => 0,
-        length => length?,
     };
-    let read = |name: &[u8]| {
-        let length = rustix::fs::lgetxattr(path, name, &mut value[..])?;
-        Ok((String::from_utf8_lossy(name).into_owned(), value[..length].to_vec()))
-    };
-    names[..length].split(|byte| *byte == 0).filter(|name| !name.is_empty()).map(read).collect()
+    let bytes = postcard::to_extend(&Entry { modified: Duration::ZERO, ..entry }, Vec::new());
+    Ok(Some(blake3::hash(&bytes.map_err(io::Error::other)?).to_hex().to_string()))
 }
 
-#[cfg(windows)]
-fn attributes(_path: &Path) -> io::Result<BTreeMap<String, Vec<u8>>> {
-    Ok(BTreeMap::new())
-}
-
+/// Missing directories are made private: configuration holds passwords, which its own directory may have protected.
 fn copy(from: &Path, to: &Path) -> io::Result<()> {
-    let draft = format!("{}.lockkeeper-new", to.display());
-    run(&[
-        "cp",
-        "--archive",
-        "--remove-destination",
-        "--no-target-directory",
-        &from.to_string_lossy(),
-        &draft,
-    ])?;
-    publish(Path::new(&draft), to)
-}
-
-/// Configuration holds passwords, which its own directory may have protected.
-fn create_private(directory: &Path) -> io::Result<()> {
-    let Some(parent) = directory.parent().filter(|_| !directory.is_dir()) else { return Ok(()) };
-    create_private(parent)?;
-    fs::DirBuilder::new().mode(0o700).create(directory)?;
-    sync_directory(parent)
+    let Some(original) = Root::at(from)?.open(b"")? else {
+        return fail(format!("{} is gone", from.display()));
+    };
+    Writer::at(to)?.replace(b"", &original)
 }
 
 /// Copies a file to the same path below `directory`, with a number if another is there already.
 pub(super) fn set_aside(path: &str, directory: &Path) -> io::Result<PathBuf> {
     let (first, wanted) = (directory.join(path.trim_start_matches('/')), fingerprint(Path::new(path))?);
-    first.parent().map_or(Ok(()), create_private)?;
     let (mut place, mut number) = (first.clone(), 0);
     while place.symlink_metadata().is_ok() && fingerprint(&place)? != wanted {
         number += 1;
@@ -111,10 +67,10 @@ impl Copies {
     }
 
     pub(super) fn save(&self, snapshot: &Snapshot) -> io::Result<()> {
-        create_private(&self.0)?;
+        record::make_directory(&self.0)?;
         for (path, fingerprint) in snapshot {
             if let Some(place) = fingerprint.as_ref().map(|found| self.place(path, found))
-                && !place.exists()
+                && place.symlink_metadata().is_err()
             {
                 copy(Path::new(path), &place)?;
             }
@@ -126,14 +82,13 @@ impl Copies {
     pub(super) fn restore(&self, snapshot: &Snapshot, selects: impl Fn(&String) -> bool) -> io::Result<()> {
         for (name, wanted) in snapshot.iter().filter(|(name, _)| selects(name)) {
             let path = Path::new(name);
-            remove(Path::new(&format!("{name}.lockkeeper-new")))?;
             match wanted {
                 _ if fingerprint(path)? == *wanted => {}
                 Some(wanted) => {
-                    path.parent().map_or(Ok(()), fs::create_dir_all)?;
+                    path.parent().map_or(Ok(()), lead_to).or_else(|failure| fail(failure.text))?;
                     copy(&self.place(name, wanted), path)?;
                 }
-                None => fs::remove_file(path)?,
+                None => remove(path)?,
             }
         }
         Ok(())

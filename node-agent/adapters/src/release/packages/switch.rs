@@ -149,7 +149,7 @@ impl Packaged<'_> {
             let files = journal.transaction.target(side, self.store()).files();
             self.manager.replaced(&self.present(journal)?, &files, edited)?
         };
-        displaced.retain(|path| Path::new(path).is_file() || Path::new(path).is_symlink());
+        displaced.retain(|path| !matches!(snapshot::fingerprint(Path::new(path)), Ok(None)));
         Ok(displaced)
     }
 
@@ -216,8 +216,9 @@ impl Packaged<'_> {
         }
         // dpkg writes through a link.
         let links = paths.iter().map(Path::new).filter(|path| path.is_symlink());
-        let linked: Vec<String> =
-            links.filter_map(|link| Some(link.canonicalize().ok()?.display().to_string())).collect();
+        let linked: Vec<String> = links
+            .filter_map(|link| Some(crate::files::trusted::resolve(link).ok()?.display().to_string()))
+            .collect();
         paths.extend(linked);
         let leftovers: Vec<String> = paths
             .iter()

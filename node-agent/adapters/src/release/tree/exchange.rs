@@ -4,7 +4,10 @@
 //! is under way. After a crash, the first half is taken back and the second is finished; both only put files in.
 
 use super::{Root, Writer};
-use crate::release::{fail, record};
+use crate::{
+    files::trusted,
+    release::{fail, record},
+};
 use lockkeeper_core::tree::{Change, Merged, content, inverse, name::listed};
 use serde::{Deserialize, Serialize};
 use std::{
@@ -18,7 +21,7 @@ const PUTTING_IN: &str = ".putting-in";
 /// The journal's last name, beside the files that were taken out.
 const DONE: &str = "exchange";
 
-/// One exchange, and its journal.
+/// One exchange, and its journal. There, paths below the journal's directory are relative to it.
 #[derive(Debug, Serialize, Deserialize)]
 pub(in crate::release) struct Exchange {
     pub live: PathBuf,
@@ -32,6 +35,18 @@ pub(in crate::release) struct Exchange {
 }
 
 impl Exchange {
+    fn with_paths(mut self, change: impl Fn(&Path) -> PathBuf) -> Self {
+        for path in [&mut self.incoming, &mut self.outgoing, &mut self.aside] {
+            *path = change(path);
+        }
+        self
+    }
+
+    fn read(journals: &Path, name: &str) -> io::Result<Option<Self>> {
+        Ok(record::read::<Self>(&journals.join(name))?
+            .map(|found| found.with_paths(|path| journals.join(path))))
+    }
+
     /// The finished exchange that filled a directory.
     pub(in crate::release) fn finished(outgoing: &Path) -> io::Result<Option<Self>> {
         record::read(&outgoing.with_file_name(DONE))
@@ -60,17 +75,19 @@ impl Exchange {
     /// Returns what people should know.
     pub(in crate::release) fn run(self, journals: &Path) -> io::Result<Option<String>> {
         Self::check(&self.merged.change, &self.incoming)?;
-        record::write(&journals.join(TAKING_OUT), &self)?;
-        if let Err(error) = self.take_out() {
+        let journal = self.with_paths(|path| path.strip_prefix(journals).unwrap_or(path).to_owned());
+        record::write(&journals.join(TAKING_OUT), &journal)?;
+        let exchange = journal.with_paths(|path| journals.join(path));
+        if let Err(error) = exchange.take_out() {
             return Self::recover(journals).and(Err(error));
         }
         record::rename(&journals.join(TAKING_OUT), &journals.join(PUTTING_IN))?;
-        self.finish(journals)
+        exchange.finish(journals)
     }
 
     /// Leaves the tree of an interrupted exchange wholly old or wholly new.
     pub(in crate::release) fn recover(journals: &Path) -> io::Result<Option<String>> {
-        if let Some(exchange) = record::read::<Self>(&journals.join(TAKING_OUT))? {
+        if let Some(exchange) = Self::read(journals, TAKING_OUT)? {
             let mut back = inverse(exchange.merged.change.clone());
             // The first half changes no permissions.
             back.values_mut().filter(|edit| !edit.replaces()).for_each(|edit| edit.old.clone_from(&edit.new));
@@ -80,8 +97,7 @@ impl Exchange {
             lockkeeper_platform::fs::sync_directory(journals)?;
             return Ok(exchange.note(&in_the_way));
         }
-        record::read::<Self>(&journals.join(PUTTING_IN))?
-            .map_or(Ok(None), |exchange| exchange.finish(journals))
+        Self::read(journals, PUTTING_IN)?.map_or(Ok(None), |exchange| exchange.finish(journals))
     }
 
     fn take_out(&self) -> io::Result<()> {
@@ -151,7 +167,7 @@ impl Exchange {
 
     fn note(&self, conflicts: &[String]) -> Option<String> {
         let kept = if self.aside.exists() {
-            format!("; the site's versions are in {}", self.aside.display())
+            format!("; the site's versions are in {}", trusted::shown(&self.aside).display())
         } else {
             String::new()
         };

@@ -12,6 +12,7 @@ pub(super) use read::{Scan, Stamp, Stamps};
 pub(super) use write::Writer;
 
 use super::fail;
+use crate::files::trusted;
 use lockkeeper_core::tree::{Name, name};
 use lockkeeper_platform::{
     ffi::OsStrExt as _,
@@ -59,10 +60,10 @@ impl Root {
     /// The directory above it must exist.
     pub(super) fn at(path: impl AsRef<Path>) -> io::Result<Self> {
         let path = path.as_ref();
-        let parent = Handle::directory(path.parent().unwrap_or(path))
+        let parent = trusted::directory(path.parent().unwrap_or(path))
             .map_err(super::about(&path.to_string_lossy()))?;
         Ok(Self {
-            path: path.to_owned(),
+            path: trusted::shown(path),
             parent: Rc::new(parent),
             last: RefCell::default(),
             name: path.file_name().map_or(b".".to_vec(), |name| name.as_bytes().to_vec()),

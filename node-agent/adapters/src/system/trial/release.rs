@@ -10,10 +10,10 @@ use crate::{
     HostCode,
     exec::{apart::Apart, direct, transcript},
     files::tree::release_hash,
-    release::{self, Installation, Task, directories::stage},
+    release::{self, Held, Installation, Task, directories::stage},
     system::{
         blocking,
-        site_files::{on_files, warning},
+        site_files::{on_files, warnings},
     },
 };
 use lockkeeper_core::{
@@ -34,8 +34,8 @@ impl Run<'_> {
             Some(new) => self.fetch(new, sandbox).await?,
             None => return self.copy_directory(step, sandbox).await,
         }
-        let conflicts = blocking(move || Ok(warning(&step, None))).await.map_err(open)?;
-        self.report(|report| report.notes.extend(conflicts.map(|warning| warning.to_string())));
+        let conflicts = blocking(move || Ok(warnings(&step, None))).await.map_err(open)?;
+        self.report(|report| report.notes.extend(conflicts));
         Ok(())
     }
 
@@ -60,7 +60,7 @@ impl Run<'_> {
         let result = if matches!(new.kind, ReleaseKind::InPlace(_)) {
             // The install command may download, but of the host's files it changes only its copy.
             let (release, dir) = (new.clone(), self.directory("staging", "staging")?);
-            on_files(move || release::lock(&release).map(drop)).await.map_err(open)?;
+            on_files(move || Held::lock(&release).map(drop)).await.map_err(open)?;
             let store = (PathBuf::from(&new.store), PathBuf::from(&new.store));
             let confined =
                 Apart { online: true, seen_at: vec![store], layers: Some(self.layers()), ..Apart::default() };
@@ -88,6 +88,7 @@ impl Run<'_> {
             ReleaseKind::InPlace(spec) => {
                 let (release, spec, layers) = (new.clone(), spec.clone(), self.layers());
                 let (outside, shown) = on_files(move || {
+                    let release = Held::open(&release);
                     let (installation, outside) =
                         (Installation { release: &release, spec: &spec }, Layers::read(&layers).installed());
                     if outside.is_empty() {

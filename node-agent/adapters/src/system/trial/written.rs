@@ -1,10 +1,13 @@
 //! What commands have written into the layers of a sandbox. All of it blocks.
 
-use crate::exec::{apart::LOWER, transcript::masked};
+use crate::{
+    exec::{apart::LOWER, transcript::masked},
+    files::trusted,
+};
 use lockkeeper_platform::fs::MetadataExt as _;
 use std::{
     collections::BTreeMap,
-    fs::{self, File},
+    fs,
     io::{self, BufRead as _, BufReader, Read as _, Seek as _, SeekFrom},
     path::{Path, PathBuf},
 };
@@ -68,7 +71,7 @@ impl Logs {
                 let earlier =
                     self.lengths.get(&seen).map(|earlier| if *earlier <= length { *earlier } else { 0 });
                 let from = earlier.unwrap_or_else(|| common_lines(&seen, &kept).unwrap_or(0));
-                let (mut file, mut text) = (File::open(kept).ok()?, Vec::new());
+                let (mut file, mut text) = (trusted::open(&kept).ok()?, Vec::new());
                 file.seek(SeekFrom::Start(from.max(length.saturating_sub(LOG_MAX))))
                     .and_then(|_| file.read_to_end(&mut text))
                     .ok()?;
@@ -80,7 +83,8 @@ impl Logs {
 
 /// How many bytes two files begin with alike, in whole lines: the live application writes on to its own.
 fn common_lines(live: &Path, copy: &Path) -> io::Result<u64> {
-    let lines = |path| File::open(path).map(|file| BufReader::new(file).split(b'\n').map_while(Result::ok));
+    let lines =
+        |path| trusted::open(path).map(|file| BufReader::new(file).split(b'\n').map_while(Result::ok));
     Ok(lines(live)?
         .zip(lines(copy)?)
         .take_while(|(one, other)| one == other)
