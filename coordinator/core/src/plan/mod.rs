@@ -283,6 +283,9 @@ pub struct PlanPolicy {
     /// How many members an operator alone must leave when some are excluded; none: one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub exclude_floor: Option<u32>,
+    /// How long processes of the replaced release may go on after a switch, before they are ended; none: they never are.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub end_old_processes: Option<Millis>,
     /// Members that may be elected upgrader of each database.
     pub upgraders: BTreeMap<DatabaseName, Vec<MemberName>>,
     /// Candidates of each shared target's executor, in order.

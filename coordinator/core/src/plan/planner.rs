@@ -230,6 +230,7 @@ fn policy(input: &PlanInput<'_>, may: &safety::WhoMay) -> PlanPolicy {
             policy.capacity_floor.saturating_add(u32::from(input.strategy == Strategy::Rolling)),
         )
         .filter(|floor| *floor > 1),
+        end_old_processes: policy.end_old_processes.filter(|_| input.strategy == Strategy::Offline),
         upgraders: may.upgraders.clone(),
         executors: may.executors.clone(),
     }

@@ -307,7 +307,9 @@ fn door(plan: &Plan, name: &DatabaseName, spec: &DatabaseSpec) -> String {
 }
 
 fn loss(plan: &Plan, voters: Option<&[MemberName]>) -> Vec<String> {
-    let mut all = Vec::new();
+    let mut all = Vec::from_iter(plan.policy.end_old_processes.map(|wait| {
+        format!("a process of the replaced release still runs {wait} after the switch: it is ended")
+    }));
     if plan.strategy == Strategy::Offline && !plan.targets.databases.is_empty() && plan.adopt.is_none() {
         all.push(
             match plan.policy.on_upgrader_loss {

@@ -243,6 +243,7 @@ pub fn make(
             capacity_floor: None,
             window: None,
             exclude_floor: None,
+            end_old_processes: None,
             upgraders: BTreeMap::new(),
             executors: Vec::new(),
         },

@@ -25,6 +25,7 @@ pub mod marks;
 pub mod next;
 pub mod notices;
 pub mod notify_test;
+pub mod old_processes;
 mod outlook;
 pub mod people;
 #[cfg(feature = "plant")]

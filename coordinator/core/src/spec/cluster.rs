@@ -114,6 +114,9 @@ pub struct Policy {
     /// For how long after a completed rollout a failing member raises a notice; absent: a day.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub watch: Option<Millis>,
+    /// How long processes of the replaced release may go on after a switch, before they are ended; absent: they never are.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub end_old_processes: Option<Millis>,
 }
 
 /// One balancer.

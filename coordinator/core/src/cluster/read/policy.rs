@@ -30,6 +30,7 @@ pub(super) fn read(top: &Section<'_>) -> ReadPolicy {
             approvals: 1,
             trial: false,
             watch: None,
+            end_old_processes: None,
         },
         capacity_floor_at: 0..0,
         four_eyes_at: 0..0,
@@ -78,6 +79,7 @@ pub(super) fn read(top: &Section<'_>) -> ReadPolicy {
         policy.trial = item.flag().unwrap_or(false);
     }
     policy.watch = table.get("watch").and_then(|item| item.duration());
+    policy.end_old_processes = table.get("end_old_processes").and_then(|item| item.duration());
     table.finish();
     read
 }

@@ -95,6 +95,7 @@ fn state(plan: &Plan) -> State {
 fn config(plan: &Plan, at: LogTime) -> Config {
     let policy = Policy {
         watch: None,
+        end_old_processes: None,
         capacity_floor: 0,
         max_failures: plan.policy.max_failures,
         on_upgrader_loss: plan.policy.on_upgrader_loss,
