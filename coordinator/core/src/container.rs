@@ -26,7 +26,9 @@ const FLAGS: [&str; 20] = [
 const SHORT: [(char, &str); 5] =
     [('e', "--env"), ('v', "--volume"), ('p', "--publish"), ('u', "--user"), ('w', "--workdir")];
 /// Options that belong to the service's container alone.
-const OF_SERVICE: [&str; 15] = [
+const OF_SERVICE: [&str; 17] = [
+    "--no-healthcheck",
+    "--timeout",
     "--detach",
     "--rm",
     "--rmi",
@@ -111,21 +113,19 @@ impl ContainerRun {
         })
     }
 
-    /// The command up to the image for a container that runs once, with the same network and volumes. It takes the variables
-    /// `passed` from its caller.
-    pub fn once(&self, passed: &[&str]) -> Vec<String> {
+    /// The command up to the image for a container that runs once, with the same network and volumes. It serves nothing, so
+    /// it has no health check, not even the image's. The variables `passed` come from `file`.
+    pub fn once(&self, passed: &[&str], file: &str) -> Vec<String> {
         let kept = self.options.iter().filter_map(|(name, value)| match (name.as_str(), value.as_deref()) {
-            (name, _) if OF_SERVICE.contains(&name) => None,
+            (name, _) if OF_SERVICE.contains(&name) || name.starts_with("--health") => None,
             // It would divide the agent's control group.
             ("--cgroups", Some("split")) => None,
             ("--env", Some(value)) if passed.contains(&value.split('=').next()?) => None,
             (name, Some(value)) => Some(format!("{name}={value}")),
             (name, None) => Some(name.to_owned()),
         });
-        let own = ["--rm", "--pull=never"]
-            .map(str::to_owned)
-            .into_iter()
-            .chain(passed.iter().map(|name| format!("--env={name}")));
+        let own =
+            ["--rm", "--pull=never", "--no-healthcheck", &format!("--env-file={file}")].map(str::to_owned);
         self.start.iter().cloned().chain(kept).chain(own).collect()
     }
 }
@@ -141,9 +141,20 @@ mod tests {
         assert_eq!((run.image.as_str(), run.command.join(" ").as_str()), ("shop/app:1", "serve -v"));
         assert_eq!(run.ports().collect::<Vec<_>>(), [(8080, 80)]);
         assert_eq!(
-            run.once(&["URL"]).join(" "),
-            "/usr/bin/docker run --init --publish=127.0.0.1:8080:80 --env=A=b -m=1g --net=n --rm --pull=never --env=URL"
+            run.once(&["URL"], "/login").join(" "),
+            "/usr/bin/docker run --init --publish=127.0.0.1:8080:80 --env=A=b -m=1g --net=n --rm --pull=never --no-healthcheck --env-file=/login"
         );
         assert_eq!(ContainerRun::parse(&shlex::split("podman start app").unwrap()), None);
+    }
+
+    #[test]
+    fn nothing_kills_or_repeats_a_command_that_serves_nothing() {
+        let line = "podman run --health-cmd 'curl -f localhost' --health-on-failure=kill --health-startup-cmd=true \
+                    --healthcheck-interval 5s --restart always --timeout 60 --no-healthcheck --net=host app:1";
+        let run = ContainerRun::parse(&shlex::split(line).unwrap()).unwrap();
+        assert_eq!(
+            run.once(&[], "/login").join(" "),
+            "podman run --net=host --rm --pull=never --no-healthcheck --env-file=/login"
+        );
     }
 }

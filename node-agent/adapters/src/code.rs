@@ -87,6 +87,8 @@ pub enum HostCode {
     FilesConflict,
     /// The release in use holds paths that the new one lacks.
     FilesLeft,
+    /// A declared data path is not in the installation.
+    DataMissing,
     /// A schema that is relied on does not read what the new version brings.
     SchemaNotFinished,
     /// A probe answered something else than expected.
@@ -165,6 +167,7 @@ impl HostCode {
         HostCode::NotInstalled,
         HostCode::FilesConflict,
         HostCode::FilesLeft,
+        HostCode::DataMissing,
         HostCode::ProbeFailed,
         HostCode::ProbeInvalid,
         HostCode::LogForbidden,
@@ -226,6 +229,7 @@ impl HostCode {
             HostCode::NotInstalled => "LK5308",
             HostCode::FilesConflict => "LK5309",
             HostCode::FilesLeft => "LK5310",
+            HostCode::DataMissing => "LK5311",
             HostCode::ProbeFailed => "LK5351",
             HostCode::ProbeInvalid => "LK5352",
             HostCode::LogForbidden => "LK5354",

@@ -9,10 +9,11 @@
 //! * [`detach`]: an application. It is started through a double fork, records itself *before* it becomes the
 //!   application, and belongs to nobody afterwards.
 //!
-//! A unit is found again by its session, its process group, and a mark in its environment; it is gone when none of the
-//! three finds a living process on the same boot, or when the machine was booted again. Where systemd is process 1 a
-//! transient unit with a cgroup of its own would prove the same more simply; that is not built yet, and a command that
-//! leaves its session *and* clears its environment is not found here.
+//! A command of the application goes through [`launch`] in any of these ways, which gives it the application's account.
+//!
+//! A unit is found again by its session, its process group, a mark in its environment, and the transient unit of systemd that a
+//! launch has made for it. It is gone when none of these finds a living process on the same boot, or when the machine was booted
+//! again. Without a transient unit, a command that leaves its session *and* clears its environment is not found.
 //!
 //! This room knows nothing about steps or plans: it is handed an argument vector with all placeholders filled.
 
@@ -28,6 +29,7 @@ mod inside;
 pub mod job;
 #[cfg(windows)]
 mod job_object;
+pub(crate) mod launch;
 pub mod priority;
 pub mod proc;
 pub mod runner;

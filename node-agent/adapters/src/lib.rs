@@ -21,6 +21,7 @@ pub mod release;
 pub mod secret;
 pub mod service;
 pub mod system;
+pub mod systemd;
 pub mod template;
 mod tls;
 pub mod windows;

@@ -25,6 +25,8 @@ mod hold;
 mod in_place;
 #[path = "host/nginx.rs"]
 mod nginx;
+#[path = "host/old_processes.rs"]
+mod old_processes;
 #[path = "host/probes.rs"]
 mod probes;
 #[path = "host/program.rs"]
@@ -45,6 +47,10 @@ mod stay;
 mod steps;
 #[path = "host/support.rs"]
 mod support;
+#[path = "host/systemd.rs"]
+mod systemd;
+#[path = "systemd/host.rs"]
+mod systemd_host;
 #[path = "../../database/tests/support/tsql.rs"]
 mod tsql;
 #[path = "host/units.rs"]

@@ -54,16 +54,13 @@ pub(crate) fn run(argv: &[&str]) -> io::Result<()> {
     }
 }
 
-/// Turns this process into a command, with its environment but for `hidden`. Returns only if that fails.
-pub(crate) fn replace_process(argv: &[String], dir: &str, hidden: &[&str]) -> io::Error {
+/// Turns this process into a command, with its environment. Returns only if that fails.
+pub(crate) fn replace_process(argv: &[String], dir: &str) -> io::Error {
     let Some((program, arguments)) = argv.split_first() else {
         return io::Error::other("the command is empty");
     };
     let mut command = Command::new(program);
     command.args(arguments).current_dir(if dir.is_empty() { "/" } else { dir });
-    for name in hidden {
-        command.env_remove(name);
-    }
     #[cfg(unix)]
     let error = std::os::unix::process::CommandExt::exec(&mut command);
     #[cfg(windows)]

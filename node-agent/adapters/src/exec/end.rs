@@ -53,6 +53,33 @@ pub struct Family {
     pub spare: Option<u32>,
 }
 
+#[cfg(windows)]
+fn send(seen: &Process, _signal: Signal) {
+    proc::kill(seen);
+}
+
+#[cfg(unix)]
+fn send(seen: &Process, signal: Signal) {
+    let Some(pid) = i32::try_from(seen.pid).ok().and_then(Pid::from_raw) else { return };
+    // The handle pins the process; the second look makes sure that it is the one that was meant, not a
+    // stranger that got its id. It may have gone meanwhile: the caller reads back whether it did.
+    let Ok(handle) = pidfd_open(pid, PidfdFlags::empty()) else { return };
+    if proc::process(seen.pid).is_some_and(|now| now.started == seen.started) {
+        let _gone_meanwhile = pidfd_send_signal(&handle, signal);
+    }
+}
+
+/// SIGTERM, `grace`, SIGKILL for one process alone. The caller reads back whether it is gone.
+pub async fn end_one(process: &Identity, grace: Duration) {
+    let living = || proc::process(process.pid).filter(|_| process.lives());
+    living().iter().for_each(|seen| send(seen, Signal::TERM));
+    let end = Instant::now() + grace;
+    while process.lives() && Instant::now() < end {
+        tokio::time::sleep(POLL).await;
+    }
+    living().iter().for_each(|seen| send(seen, Signal::KILL));
+}
+
 impl Family {
     /// Who is there now.
     pub fn living(&self) -> Result<Vec<Process>, EndError> {
@@ -65,23 +92,8 @@ impl Family {
         Ok(self.living()?.is_empty() && self.living()?.is_empty())
     }
 
-    #[cfg(windows)]
-    fn signal(&self, _signal: Signal) -> Result<(), EndError> {
-        self.living()?.iter().for_each(proc::kill);
-        Ok(())
-    }
-
-    #[cfg(unix)]
     fn signal(&self, signal: Signal) -> Result<(), EndError> {
-        for seen in self.living()? {
-            let Some(pid) = i32::try_from(seen.pid).ok().and_then(Pid::from_raw) else { continue };
-            // The handle pins the process; the second look makes sure that it is the one that was meant, not a
-            // stranger that got its id. It may have gone meanwhile: the caller reads back whether it did.
-            let Ok(handle) = pidfd_open(pid, PidfdFlags::empty()) else { continue };
-            if proc::process(seen.pid).is_some_and(|now| now.started == seen.started) {
-                let _gone_meanwhile = pidfd_send_signal(&handle, signal);
-            }
-        }
+        self.living()?.iter().for_each(|seen| send(seen, signal));
         Ok(())
     }
 

@@ -112,6 +112,12 @@ impl Job {
         }
     }
 
+    /// The same for a command of the profile or the cluster file. If an unprivileged account can change its program, it runs as
+    /// that account.
+    pub(crate) fn of_site(command: &CommandSpec, secrets: Vec<String>) -> Self {
+        super::launch::account::as_owner(Self::new(command, secrets))
+    }
+
     /// A program of ours and its arguments, asked for a moment.
     pub fn look(argv: Vec<String>, timeout: Millis) -> Self {
         Self {

@@ -4,6 +4,7 @@
 #[cfg(windows)]
 mod windows;
 
+use crate::systemd::transient;
 use lockkeeper_agent::host::Unit;
 #[cfg(unix)]
 use lockkeeper_platform::process_table::parse_stat;
@@ -82,6 +83,16 @@ fn has_mark(pid: u32, mark: &(String, String)) -> bool {
         .is_ok_and(|env| env.split(|b| *b == 0).any(|variable| variable == wanted.as_bytes()))
 }
 
+/// The services of systemd in whose control groups a process is.
+pub fn units(pid: u32) -> Vec<String> {
+    let groups = std::fs::read_to_string(format!("/proc/{pid}/cgroup")).unwrap_or_default();
+    let of_system = groups.lines().filter_map(|line| line.rsplit_once("/system.slice/"));
+    of_system
+        .filter_map(|(_, path)| path.split('/').find(|part| part.ends_with(".service")))
+        .map(str::to_owned)
+        .collect()
+}
+
 impl Identity {
     /// Whether this very process lives.
     pub fn lives(&self) -> bool {
@@ -89,7 +100,7 @@ impl Identity {
             && process(self.pid).is_some_and(|p| p.started == self.started)
     }
 
-    /// Every living process that belongs to the session or group this one led, or carries `mark`. An id that meanwhile
+    /// Every living process that belongs to the session or group this one led, or to `mark`. An id that meanwhile
     /// belongs to another process says nothing, so then only the mark counts. Nothing survives another boot.
     pub fn family(&self, mark: &(String, String)) -> io::Result<Vec<Process>> {
         if boot_id()? != self.boot {
@@ -97,6 +108,7 @@ impl Identity {
         }
         let reused = process(self.pid).is_some_and(|p| p.started != self.started);
         let all = all()?;
+        let transient = Some(transient::name(&mark.1)).filter(|name| transient::exists(name));
         #[cfg(windows)]
         let in_job = super::job_object::members(self.pid)?;
         Ok(all
@@ -108,6 +120,7 @@ impl Identity {
                 #[cfg(windows)]
                 let kin = kin || in_job.contains(&p.pid);
                 kin || has_mark(p.pid, mark)
+                    || transient.as_ref().is_some_and(|name| units(p.pid).contains(name))
             })
             .collect())
     }

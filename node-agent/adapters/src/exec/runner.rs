@@ -23,7 +23,7 @@ use lockkeeper_core::plan::action::OnAgentLoss;
 use lockkeeper_platform::{fs::OpenOptionsExt as _, process::ExitStatusExt as _};
 use std::{
     ffi::OsString,
-    fs::{File, OpenOptions},
+    fs::OpenOptions,
     io,
     path::{Path, PathBuf},
     process::{ExitCode, ExitStatus, Stdio},
@@ -55,12 +55,16 @@ enum Mode {
     Detach,
     Become,
     Release(String),
+    #[cfg(unix)]
+    Launch(fn() -> io::Result<ExitCode>),
 }
 
 /// What went wrong in a runner. It goes to the runner's standard error, which is a file in the spool.
 #[derive(Debug, thiserror::Error)]
 enum RunnerError {
-    #[error("usage: step-runner --spool DIR | --apart DIR | --release TASK | --detach | --become")]
+    #[error(
+        "usage: step-runner --spool DIR | --apart DIR | --release TASK | --launch | --as-user | --detach | --become"
+    )]
     Usage,
     #[error("reading the job: {0}")]
     Job(String),
@@ -75,8 +79,12 @@ enum RunnerError {
 /// The `step-runner` mode. `args` are those after the word `step-runner`. Ends 0 when a result or an application is
 /// left behind, 64 on wrong usage, 1 otherwise.
 pub fn step_runner_main(args: impl IntoIterator<Item = OsString>) -> ExitCode {
-    starting::show_files();
-    let outcome = match mode(args) {
+    let args: Vec<OsString> = args.into_iter().collect();
+    // That mode has the service's umask already.
+    if args != ["--as-user"] {
+        starting::show_files();
+    }
+    let outcome = match mode(&args) {
         Ok(Mode::Spool(dir)) => run_unit(Spool::at(dir), None),
         Ok(Mode::Apart(dir)) => inside::enter(&dir)
             .map_err(|e| RunnerError::Io("creating the sandbox", e))
@@ -85,6 +93,11 @@ pub fn step_runner_main(args: impl IntoIterator<Item = OsString>) -> ExitCode {
             crate::balancer::nginx::gate::main(&file).map_err(|e| RunnerError::Io("holding requests", e))
         }
         Ok(Mode::Release(task)) => crate::release::Task::carry_out(&task).map_err(RunnerError::Release),
+        #[cfg(unix)]
+        Ok(Mode::Launch(mode)) => match mode() {
+            Ok(ended) => return ended,
+            Err(error) => Err(RunnerError::Io("starting the command", error)),
+        },
         Ok(Mode::Detach) => detach::detach().map_err(|e| RunnerError::Io("detaching the application", e)),
         Ok(Mode::Become) => {
             detach::become_application().map_err(|e| RunnerError::Io("executing the application", e))
@@ -102,14 +115,17 @@ pub fn step_runner_main(args: impl IntoIterator<Item = OsString>) -> ExitCode {
     }
 }
 
-fn mode(args: impl IntoIterator<Item = OsString>) -> Result<Mode, RunnerError> {
-    let args: Vec<OsString> = args.into_iter().collect();
+fn mode(args: &[OsString]) -> Result<Mode, RunnerError> {
     let words: Vec<Option<&str>> = args.iter().map(|a| a.to_str()).collect();
     match (words.as_slice(), args.get(1)) {
         ([Some("--spool"), _], Some(dir)) => Ok(Mode::Spool(PathBuf::from(dir))),
         ([Some("--apart"), _], Some(dir)) => Ok(Mode::Apart(PathBuf::from(dir))),
         ([Some("--gate"), _], Some(file)) => Ok(Mode::Gate(PathBuf::from(file))),
         ([Some("--release"), Some(task)], _) => Ok(Mode::Release((*task).to_owned())),
+        #[cfg(unix)]
+        ([Some("--launch")], None) => Ok(Mode::Launch(super::launch::launch)),
+        #[cfg(unix)]
+        ([Some("--as-user")], None) => Ok(Mode::Launch(super::launch::as_user)),
         ([Some("--detach")], None) => Ok(Mode::Detach),
         ([Some("--become")], None) => Ok(Mode::Become),
         _ => Err(RunnerError::Usage),
@@ -311,7 +327,7 @@ impl Tails {
 
 fn read_end(path: &Path) -> io::Result<Vec<u8>> {
     use std::io::{Read, Seek, SeekFrom};
-    let mut file = File::open(path)?;
+    let mut file = crate::files::trusted::open(path)?;
     let keep = u64::try_from(super::TAIL_MAX).unwrap_or(u64::MAX);
     let length = file.metadata()?.len();
     file.seek(SeekFrom::Start(length.saturating_sub(keep)))?;

@@ -5,7 +5,10 @@
 //! probe does not pass.
 
 use super::Sight;
-use crate::{code::HostCode, files::wildcard};
+use crate::{
+    code::HostCode,
+    files::{trusted, wildcard},
+};
 use flate2::read::MultiGzDecoder;
 use lockkeeper_core::ids::Digest;
 use lockkeeper_platform::fs::file_id;
@@ -13,7 +16,7 @@ use regex::Regex;
 use serde::{Deserialize, Serialize};
 use std::{
     collections::BTreeMap,
-    fs::{self, File},
+    fs,
     io::{self, Read, Seek, SeekFrom},
     path::{Path, PathBuf},
 };
@@ -71,7 +74,7 @@ impl Mark {
 }
 
 fn before(path: &Path, length: u64) -> io::Result<Digest> {
-    let mut file = File::open(path)?;
+    let mut file = trusted::open(path)?;
     file.seek(SeekFrom::Start(length.saturating_sub(BEFORE)))?;
     let mut bytes = Vec::new();
     file.take(length.min(BEFORE)).read_to_end(&mut bytes)?;
@@ -206,7 +209,7 @@ fn text(bytes: &[u8]) -> String {
 }
 
 fn read_from(path: &Path, from: u64, into: &mut Vec<u8>) -> io::Result<()> {
-    let mut file = File::open(path)?;
+    let mut file = trusted::open(path)?;
     file.seek(SeekFrom::Start(from))?;
     read_rest(file, into)
 }
@@ -236,7 +239,7 @@ fn compressed(path: &Path, length: u64, before: &Digest) -> Option<impl Read + u
         all.filter_map(|entry| Some((entry.metadata().ok()?.modified().ok()?, entry.into_path()))).collect();
     all.sort();
     all.iter().rev().take(COMPRESSED_TRIED).find_map(|(_, file)| {
-        let mut log = MultiGzDecoder::new(File::open(file).ok()?);
+        let mut log = MultiGzDecoder::new(trusted::open(file).ok()?);
         io::copy(&mut log.by_ref().take(length.saturating_sub(BEFORE)), &mut io::sink()).ok()?;
         let mut last = Vec::new();
         log.by_ref().take(length.min(BEFORE)).read_to_end(&mut last).ok()?;

@@ -33,6 +33,14 @@ pub fn running(probes: &[Probe], releases: &BTreeMap<String, Version>) -> Option
     found.first().copied().filter(|_| found.len() == 1).cloned()
 }
 
+/// The services of systemd that listen on each port that these probes ask. Blocks.
+pub fn services_behind(probes: &[Probe]) -> Vec<(u16, Vec<String>)> {
+    let served = probes.iter().filter_map(address).filter_map(|addresses| {
+        Some((addresses.first()?.port(), listeners(&addresses).into_iter().flat_map(proc::units).collect()))
+    });
+    served.collect()
+}
+
 fn address(probe: &Probe) -> Option<Vec<SocketAddr>> {
     let text = match probe {
         Probe::Tcp { address, .. } => address.clone(),

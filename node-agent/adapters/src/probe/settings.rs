@@ -1,13 +1,15 @@
 //! What a properties file says, as Java reads it: `=`, `:` or a blank separates, the last of two equal keys wins.
 
 use super::Sight;
+use crate::files::trusted;
 use lockkeeper_core::decode;
-use std::{collections::BTreeMap, fs, path::Path};
+use std::{collections::BTreeMap, io::Read as _, path::Path};
 
 /// Looks once.
 pub(super) fn look(file: &str, wanted: &BTreeMap<String, String>) -> Sight {
-    let found = match fs::read(Path::new(file)) {
-        Ok(bytes) => read(&decoded(bytes)),
+    let mut bytes = Vec::new();
+    let found = match trusted::open(Path::new(file)).and_then(|mut file| file.read_to_end(&mut bytes)) {
+        Ok(_) => read(&decoded(bytes)),
         Err(error) => return Sight::Missed(format!("{file}: {error}")),
     };
     for (key, value) in wanted {
@@ -129,14 +131,14 @@ mod tests {
     fn a_missing_key_and_a_missing_file_prove_nothing() {
         let root = tempfile::tempdir().unwrap();
         let file = root.path().join("a.properties");
-        fs::write(&file, "a=1\n").unwrap();
+        std::fs::write(&file, "a=1\n").unwrap();
         let look = |key: &str, value: &str| {
             look(file.to_str().unwrap(), &BTreeMap::from([(key.to_owned(), value.to_owned())]))
         };
         assert!(matches!(look("a", "1"), Sight::Passed(_)));
         assert!(matches!(look("a", "2"), Sight::Missed(why) if why.contains("\"1\", not \"2\"")));
         assert!(matches!(look("b", "1"), Sight::Missed(_)));
-        fs::remove_file(&file).unwrap();
+        std::fs::remove_file(&file).unwrap();
         assert!(matches!(look("a", "1"), Sight::Missed(_)));
     }
 }

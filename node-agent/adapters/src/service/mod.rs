@@ -3,7 +3,6 @@
 
 pub mod command;
 pub mod process;
-pub mod systemd;
 pub mod windows;
 
 /// What a look at an application found.

@@ -109,11 +109,13 @@ impl ProcessService {
             "" => None,
             path => Mark::of(Path::new(path)).ok(),
         };
+        let crate::exec::Job { argv, shell, env, dir, .. } =
+            crate::exec::Job::of_site(start.filled, Vec::new());
         let application = Application {
-            argv: start.filled.argv.clone(),
-            shell: start.filled.shell,
-            env: start.filled.env.clone(),
-            dir: start.filled.dir.clone(),
+            argv,
+            shell,
+            env,
+            dir,
             log: start.log.to_owned(),
             record: self.record.clone(),
             about: About {

@@ -2,11 +2,11 @@
 //! store of attempts, such as an agent that may not be the node it seems. Decides nothing.
 
 use super::{Settings, engines::serving_path};
-use crate::service::systemd;
 use crate::{
     clock,
     exec::{Job, direct, proc},
     service::{ServiceState, command, process::ProcessService, windows},
+    systemd,
     template::Values,
 };
 use lockkeeper_agent::host::Failure;
@@ -40,7 +40,7 @@ impl Beside {
         match &self.action.service {
             ServiceSpec::Process { command, .. } => self.process().state(self.filled(command).ok().as_ref()),
             ServiceSpec::Command { status, .. } => match self.filled(status) {
-                Ok(status) => command::state(&Job::new(&status, Vec::new())).await,
+                Ok(status) => command::state(&Job::of_site(&status, Vec::new())).await,
                 Err(failure) => {
                     ServiceState::Unknown { code: crate::HostCode::ServiceUnknown, why: failure.text }
                 }
@@ -58,11 +58,13 @@ impl Beside {
             }
             ServiceSpec::Command { stop, .. } => {
                 let stop = self.filled(stop)?;
-                let result = direct::run(&Job::new(&stop, Vec::new())).await?;
+                let result = direct::run(&Job::of_site(&stop, Vec::new())).await?;
                 result.judge_all(&stop.argv.join(" "), &stop).map(drop)
             }
             ServiceSpec::Windows(service) => windows::stop(service).await,
-            ServiceSpec::Systemd { units, wait } => systemd::stop(units, *wait).await.map(drop),
+            ServiceSpec::Systemd { units, wait } => {
+                self.settings.units(units.clone(), *wait, None).stop().await.map(drop)
+            }
         }
     }
 

@@ -3,11 +3,11 @@
 //! A template is often the product's whole configuration, so all but our placeholders stays as it is, to the byte. Knows nothing
 //! about who may read the result.
 
-use crate::{HostCode, template::Values};
+use crate::{HostCode, files::trusted, template::Values};
 use lockkeeper_agent::host::Failure;
 use lockkeeper_core::decode::{NotText, exact_text};
 use secrecy::SecretString;
-use std::{fs::File, io::Read};
+use std::io::Read;
 
 /// The longest template, in bytes: a whole configuration file of a product fits.
 const TEMPLATE_MAX: u64 = 256 * 1024;
@@ -19,7 +19,7 @@ const SAMPLE: &str = "lk-sample";
 pub(super) fn filled(path: &str, values: &Values) -> Result<Vec<u8>, Failure> {
     let failed = |why: String| HostCode::Files.failure(format!("the credential's template {path}: {why}"));
     let mut bytes = Vec::new();
-    let file = File::open(path).map_err(|error| failed(error.to_string()))?;
+    let file = trusted::open(path.as_ref()).map_err(|error| failed(error.to_string()))?;
     file.take(TEMPLATE_MAX + 1).read_to_end(&mut bytes).map_err(|error| failed(error.to_string()))?;
     if u64::try_from(bytes.len()).unwrap_or(u64::MAX) > TEMPLATE_MAX {
         return Err(failed(format!("it is larger than {TEMPLATE_MAX} bytes")));

@@ -1,57 +1,37 @@
-//! Makes a migration command run as the application does: on the new release, as its unit's user or in its container, and with
-//! the temporary login in its configuration.
+//! Makes a migration command run as the application does: on the new release, with its unit's settings or in its container, and
+//! with the temporary login in its configuration.
 
-use super::{
-    trial::UnpackedImage,
-    unit::{self, Context},
-};
+use super::{container::Container, trial::UnpackedImage, upgrade::write_credential};
 use crate::{
     HostCode,
-    exec::Job,
+    exec::{
+        Job,
+        launch::{Command, Launch, Login, account},
+    },
     release::{Migration, MigrationFiles, Task},
+    systemd::service::Service,
 };
 use lockkeeper_agent::host::Failure;
 use lockkeeper_core::{
-    container::ContainerRun,
-    login::Substitute,
     plan::{Targets, trial::WrittenFiles},
     step::{
         action::{CredentialDelivery, UpgradeDatabase},
-        release::ReleaseKind,
+        release::{Image, ReleaseKind},
     },
+    version::Version,
 };
-use std::{
-    collections::BTreeMap,
-    path::{Path, PathBuf},
-};
+use std::path::{Path, PathBuf};
 
 /// Where a migration runs.
 pub(super) struct Place<'a> {
     pub program: &'a Path,
     pub targets: &'a Targets,
-    /// See [`Migration::scratch`].
-    pub scratch: PathBuf,
+    /// The file for its login, which only root reads and which is removed after it.
+    pub credential: PathBuf,
     /// See [`Migration::saves`].
     pub saves: Option<(MigrationFiles, WrittenFiles)>,
     /// In a trial, what stands in for the container.
     pub image: Option<&'a UnpackedImage>,
-}
-
-/// The container that a unit runs, and the variables that it gives it.
-pub(super) fn container(unit: &Context) -> Result<(ContainerRun, BTreeMap<String, String>), String> {
-    let run =
-        ContainerRun::parse(&unit.start).ok_or("the unit's ExecStart is not podman run or docker run")?;
-    let files = run.values("--env-file").map(|file| {
-        std::fs::read_to_string(Path::new(&unit.dir).join(file)).map_err(|error| format!("{file}: {error}"))
-    });
-    let files = files.collect::<Result<Vec<_>, _>>()?;
-    let lines =
-        files.iter().flat_map(|text| text.lines()).map(str::trim_start).filter(|line| !line.starts_with('#'));
-    let variables = lines
-        .chain(run.values("--env"))
-        .filter_map(|line| line.split_once('=').or_else(|| Some((line, unit.env.get(line)?))));
-    let variables = variables.map(|(name, value)| (name.to_owned(), value.to_owned())).collect();
-    Ok((run, variables))
 }
 
 impl Place<'_> {
@@ -65,77 +45,117 @@ impl Place<'_> {
             CredentialDelivery::Application { unit, user, files, .. } => {
                 (unit.as_str(), user.as_str(), files.clone())
             }
-            _ if step.installs.is_none() => return Ok(job),
             _ => ("", "", Vec::new()),
         };
-        let database =
-            self.targets.databases.get(&step.database).map(|spec| spec.name.clone()).unwrap_or_default();
-        let mut given = Migration::LOGIN.map(|name| job.env.remove(name).unwrap_or_default());
-        if self.targets.databases.get(&step.database).is_none_or(|spec| spec.access.poolers.is_empty()) {
-            given[2].clear();
-        }
-        let login =
-            Substitute { database: &database, user: &given[0], password: &given[1], server: &given[2] };
-        if std::mem::take(&mut job.shell) {
-            job.argv.insert(1, "sh".to_owned());
-            job.argv.splice(..0, ["/bin/sh", "-c"].map(str::to_owned));
-        }
+        let login = self.login(step, &mut job);
+        let mut launch = Launch { command: Command::of(&job), files, ..Launch::default() };
+        launch.command.login =
+            matches!(step.credential, CredentialDelivery::Application { .. }).then_some(login);
         let mut installs = step.installs.clone();
-        match step.installs.as_deref().map(|release| (&release.kind, &release.version)) {
-            Some((ReleaseKind::Image(image), version)) if !unit.is_empty() => {
-                if image.engine == "docker" && !files.is_empty() {
-                    return Err(
-                        "docker's daemon would mount the original of upgrade.files; use upgrade.environment"
-                            .to_owned(),
-                    );
-                }
-                let context = unit::context(unit, "").await?;
-                let (run, variables) = container(&context)?;
-                job.env = login.in_environment(&variables).into_iter().chain(job.env).collect();
-                if let Some(unpacked) = self.image {
-                    (job, installs) = (unpacked.job(&context, user, job).await?, None);
-                } else {
-                    let mut argv = run.once(&job.env.keys().map(String::as_str).collect::<Vec<_>>());
-                    let chosen = [("user", user), ("workdir", &job.dir)]
-                        .into_iter()
-                        .filter(|(_, value)| !value.is_empty());
-                    argv.extend(
-                        chosen
-                            .map(|(option, value)| format!("--{option}={value}"))
-                            .chain([format!("{}:{version}", image.name)]),
-                    );
-                    job.argv.splice(..0, argv);
-                    (job.env, job.dir) = (context.env.into_iter().chain(job.env).collect(), context.dir);
-                }
-            }
-            kind => {
-                let context = unit::context(unit, user).await?;
-                let changed = login.in_environment(&context.env);
-                job.env = context.env.into_iter().chain(changed).chain(job.env).collect();
-                job.argv.splice(..0, context.as_user);
-                if job.dir.is_empty() {
-                    job.dir = context.dir;
-                }
-                if let Some((ReleaseKind::Deb(_) | ReleaseKind::Rpm(_), _)) = kind {
-                    // The command may be a package's script.
-                    job.env.insert("SYSTEMD_OFFLINE".to_owned(), "1".to_owned());
-                }
-            }
+        if let Some(ReleaseKind::Deb(_) | ReleaseKind::Rpm(_)) =
+            installs.as_deref().map(|release| &release.kind)
+        {
+            // The command may be a package's script.
+            launch.command.env.insert("SYSTEMD_OFFLINE".to_owned(), "1".to_owned());
+            job.env.insert("SYSTEMD_OFFLINE".to_owned(), "1".to_owned());
         }
-        if installs.is_none() && files.is_empty() {
+        if !unit.is_empty() {
+            let mut service = Service::read(unit).await.map_err(|failure| failure.text)?;
+            match step.installs.as_deref().map(|release| (&release.kind, &release.version)) {
+                Some((ReleaseKind::Image(image), version)) => {
+                    installs = installs.filter(|_| self.image.is_none());
+                    self.in_container(&mut launch, service, user, (image, version), &mut job).await?;
+                }
+                _ => {
+                    launch.notes = lend(&mut service, user)?;
+                    launch.service = Some(service);
+                }
+            }
+        } else if !user.is_empty() {
+            user.clone_into(&mut launch.user);
+        } else if let Some(owner) = account::owner_of(&job) {
+            [launch.user, launch.group] = owner;
+            launch.handed = matches!(step.credential, CredentialDelivery::FileTemplate { .. })
+                .then(|| self.credential.display().to_string());
+        }
+        if !unit.is_empty() || !launch.user.is_empty() || !launch.files.is_empty() {
+            job = launch.job(self.program, job)?;
+        }
+        if installs.is_none() {
             return Ok(job);
         }
-        job.env.extend(Migration::LOGIN.map(str::to_owned).into_iter().zip(given));
-        let scratch = self.scratch.display().to_string();
-        let task = Task::Migrate(Box::new(Migration {
-            installs,
-            saves: self.saves.clone(),
-            files,
-            database,
-            scratch,
-            argv: job.argv,
-            dir: job.dir,
-        }));
-        Ok(Job { argv: task.argv(self.program), dir: String::new(), ..job })
+        let Command { argv, dir, .. } = Command::of(&job);
+        let task = Task::Migrate(Box::new(Migration { installs, saves: self.saves.clone(), argv, dir }));
+        Ok(Job { argv: task.argv(self.program), dir: String::new(), shell: false, ..job })
+    }
+
+    /// Takes it out of the job's variables.
+    fn login(&self, step: &UpgradeDatabase, job: &mut Job) -> Login {
+        let spec = self.targets.databases.get(&step.database);
+        let [user, password, server] = Login::VARIABLES.map(|name| job.env.remove(name).unwrap_or_default());
+        let server =
+            if spec.is_some_and(|spec| !spec.access.poolers.is_empty()) { server } else { String::new() };
+        Login { database: spec.map(|spec| spec.name.clone()).unwrap_or_default(), user, password, server }
+    }
+
+    /// Turns the launch's command into that of the engine, or of what stands in for it.
+    async fn in_container(
+        &self,
+        launch: &mut Launch,
+        service: Service,
+        user: &str,
+        (image, version): (&Image, &Version),
+        job: &mut Job,
+    ) -> Result<(), String> {
+        if image.engine == "docker" && !launch.files.is_empty() {
+            return Err("docker's daemon would mount the original of upgrade.files; use upgrade.environment"
+                .to_owned());
+        }
+        let (container, command) = (Container::of(&service)?, launch.command.clone());
+        if let Some(unpacked) = self.image {
+            let login = command.login.clone();
+            launch.command = Command {
+                login,
+                ..unpacked.command(&container, user, command, self.program, &mut job.until).await?
+            };
+            return Ok(());
+        }
+        // The container chooses these names, so they must not become variables of the engine, which is root.
+        let mut login =
+            command.login.clone().unwrap_or_default().substitute().in_environment(&container.variables);
+        login.retain(|name, _| !command.env.contains_key(name));
+        let lines: String = login.iter().map(|(name, value)| format!("{name}={value}\n")).collect();
+        write_credential(&self.credential, lines.as_bytes()).map_err(|failure| failure.text)?;
+        let passed: Vec<&str> = login.keys().chain(command.env.keys()).map(String::as_str).collect();
+        let mut argv = container.run.once(&passed, &self.credential.to_string_lossy());
+        argv.extend(command.env.keys().map(|name| format!("--env={name}")));
+        let chosen =
+            [("user", user), ("workdir", &command.dir)].into_iter().filter(|(_, value)| !value.is_empty());
+        argv.extend(chosen.map(|(option, value)| format!("--{option}={value}")));
+        argv.push(format!("{}:{version}", image.name));
+        launch.command = Command { argv: [argv, command.argv].concat(), dir: String::new(), ..command };
+        (launch.service, launch.stays_here) = (Some(service), true);
+        Ok(())
     }
 }
+
+/// Has `user` run the service's command, if that is another one. Returns what people should know.
+fn lend(service: &mut Service, user: &str) -> Result<Vec<String>, String> {
+    let own = service.shown.text("User");
+    if user.is_empty() || user == own {
+        return Ok(Vec::new());
+    }
+    let uid = account::uid_of(user).map_err(|error| format!("upgrade.user: {error}"))?;
+    if account::uid_of(if own.is_empty() { "0" } else { own }).is_ok_and(|own| own == uid) {
+        return Ok(Vec::new());
+    }
+    let note = |file| {
+        format!(
+            "{file} is not read for {user}, because another account can write it; use upgrade.environment"
+        )
+    };
+    Ok(service.lend_to(user, uid).into_iter().map(note).collect())
+}
+
+#[cfg(all(test, target_os = "linux"))]
+mod tests;

@@ -9,6 +9,7 @@ mod balancer;
 pub mod before_start;
 pub mod beside;
 mod clean_up;
+mod container;
 mod copy;
 mod engines;
 mod facts;
@@ -23,6 +24,7 @@ mod login_file;
 mod looking;
 pub mod machine;
 mod migration;
+mod old_processes;
 mod output;
 mod pooler;
 mod precondition;
@@ -39,7 +41,7 @@ mod stay;
 mod timed;
 mod trial;
 mod twin;
-mod unit;
+mod units;
 mod untouched;
 mod upgrade;
 mod watch;
@@ -185,7 +187,9 @@ impl Host for SystemHost {
             Action::SwitchRelease(_) if self.has_files_to_put_back(work) => {
                 Precheck::Ready { captured: String::new() }
             }
-            Action::SwitchRelease(step) => looked(release::look_switched(work, step)),
+            Action::SwitchRelease(step) => {
+                looked(self.blocked_by_old_processes(work, looked(release::look_switched(work, step))).await)
+            }
             Action::Drain(server) => balancer::looked(balancer::look_drained(work, server).await),
             Action::Admit(server) => balancer::looked(balancer::look_admitted(work, server).await),
             Action::MaintenanceOn(server) if let Some(spec) = hold::spec(work, server) => {
@@ -231,12 +235,19 @@ impl Host for SystemHost {
 
     async fn perform(&self, work: &Work, started: &(dyn Fn(Unit) + Send + Sync)) -> Result<(), Failure> {
         self.mark_effect(work).await?;
+        self.note_replaced(work).await?;
         let attempt = self.attempt(work);
         match &work.action {
-            _ if let Some(task) = install::task(work) => self.install(work, task, started).await,
+            _ if let Some(task) = install::task(work) => {
+                self.install(work, task, started).await?;
+                self.end_old_processes(work).await
+            }
             Action::Run(step) if work.action.reboots() => self.reboot(work, &step.command).await,
             Action::StageRelease(step) => attempt.noting(release::stage(work, step)).await,
-            Action::SwitchRelease(step) => attempt.noting(self.switch_link(work, step)).await,
+            Action::SwitchRelease(step) => {
+                attempt.noting(self.switch_link(work, step)).await?;
+                self.end_old_processes(work).await
+            }
             Action::Drain(server) => attempt.noting(balancer::drain(work, server)).await,
             Action::Admit(server) => attempt.noting(balancer::admit(work, server)).await,
             Action::MaintenanceOn(server) if let Some(spec) = hold::spec(work, server) => {
@@ -281,7 +292,8 @@ impl Host for SystemHost {
 
     async fn adopt(&self, work: &Work, unit: &Unit) -> Result<(), Failure> {
         if let Some(task) = install::task(work) {
-            return self.resume(work, task).await;
+            self.resume(work, task).await?;
+            return self.end_old_processes(work).await;
         }
         let ended = self.units.wait(unit);
         if let Action::UpgradeDatabase(step) = &work.action {
@@ -334,14 +346,16 @@ impl Host for SystemHost {
             Action::StageRelease(step @ StageRelease { release: Some(release), .. }) => {
                 proven(self.prove_fetched(work, step, release).await)
             }
-            Action::SwitchRelease(SwitchRelease { release: Some(release), .. }) => {
-                proven(self.prove_installed(work, release).await)
-            }
+            Action::SwitchRelease(SwitchRelease { release: Some(release), .. }) => proven(
+                self.without_old_processes(work, proven(self.prove_installed(work, release).await)).await,
+            ),
             Action::Run(_) if work.action.reboots() => {
                 Postcheck::NotYet("the host has not rebooted yet".to_owned())
             }
             Action::StageRelease(step) => proven(self.prove_staged(work, step).await),
-            Action::SwitchRelease(step) => proven(self.prove_switched(work, step)),
+            Action::SwitchRelease(step) => {
+                proven(self.without_old_processes(work, proven(self.prove_switched(work, step))).await)
+            }
             Action::Drain(server) => proven(self.prove_drained(work, server).await),
             Action::Admit(server) => proven(self.prove_admitted(work, server).await),
             Action::MaintenanceOn(server) if let Some(spec) = hold::spec(work, server) => {

@@ -35,7 +35,7 @@ impl SystemHost {
 
     pub(super) async fn reboot(&self, work: &Work, command: &CommandSpec) -> Result<(), Failure> {
         write_json(&self.attempt(work).file(BEFORE), &boot()?)?;
-        let result = direct::run(&Job::new(command, Vec::new())).await?;
+        let result = direct::run(&Job::of_site(command, Vec::new())).await?;
         // The shutdown may end the command that asked for it.
         if matches!(result.end, End::Signalled(_)) { Ok(()) } else { result.judge(&what(command), &[]) }
     }

@@ -70,7 +70,7 @@ impl SystemHost {
         let logs: Vec<String> =
             logs(&step.done).into_iter().map(|l| values.public(l)).collect::<Result<_, _>>()?;
         attempt.mark_logs(&logs, &BTreeMap::new())?;
-        let job = Job::new(&values.command(&step.command)?, values.secrets()).until(step.until.clone());
+        let job = Job::of_site(&values.command(&step.command)?, values.secrets()).until(step.until.clone());
         attempt
             .noting(async {
                 let result = self.units.run(&attempt.name, job, started).await?;

@@ -1,7 +1,6 @@
 //! StopService and StartService as steps, for every kind of service.
 
 use super::{SystemHost, reading_back, stay::FirstStart};
-use crate::service::systemd;
 use crate::{
     HostCode,
     exec::{End, Job, RunResult, end::Ended, spool::write_json, unit::Known},
@@ -11,6 +10,7 @@ use crate::{
         process::{ProcessService, Start, digest},
         windows,
     },
+    systemd,
 };
 use lockkeeper_agent::host::{BUSY, Done, Failure, Postcheck, Precheck, Unit, Work};
 use lockkeeper_core::{
@@ -45,6 +45,7 @@ impl SystemHost {
         let stops = matches!(work.action, Action::StopService(_));
         let failure = match self.ended(work, if stops { stop } else { start }, result) {
             Err(failure) if failure.code != BUSY => failure,
+            Ok(told) if !stops => return Ok(told + &self.start_others(work, &action.service).await?),
             ended => return ended,
         };
         let waits = result.end == End::TimedOut;
@@ -54,7 +55,8 @@ impl SystemHost {
             }
             ServiceState::Partly { evidence } if waits => Ok(format!("{evidence}; {}", failure.text)),
             ServiceState::Running { evidence, .. } if waits && !stops => {
-                Ok(format!("{evidence}, although {}", failure.text))
+                let others = self.start_others(work, &action.service).await?;
+                Ok(format!("{evidence}, although {}{others}", failure.text))
             }
             _ => Err(failure),
         }
@@ -82,7 +84,7 @@ impl SystemHost {
                 self.process_service(action).state(self.filled(work, command).ok().as_ref())
             }
             ServiceSpec::Command { status, .. } => {
-                command::state(&Job::new(&self.filled(work, status)?, Vec::new())).await
+                command::state(&Job::of_site(&self.filled(work, status)?, Vec::new())).await
             }
             ServiceSpec::Windows(service) => windows::state(service).await,
             ServiceSpec::Systemd { units, .. } => systemd::state(units).await,
@@ -146,14 +148,20 @@ impl SystemHost {
                 })
             }
             ServiceSpec::Command { stop, .. } => {
-                let job = Job::new(&self.filled(work, stop)?, Vec::new());
+                let job = Job::of_site(&self.filled(work, stop)?, Vec::new());
+                let others = match self.units_behind(work, &action.service).await {
+                    Some(units) => units.before_stop().await?,
+                    None => String::new(),
+                };
                 let result = self.units.run(&self.attempt(work).name, job, started).await?;
                 if untouched && matches!(result.end, End::NotStarted(_)) {
                     self.note_left(work, &action.service)?;
                 }
-                self.judge_service(work, action, &result).await
+                Ok((others + &self.judge_service(work, action, &result).await?).trim_end().to_owned())
             }
-            ServiceSpec::Systemd { units, wait } => systemd::stop(units, *wait).await,
+            ServiceSpec::Systemd { units, wait } => {
+                self.settings.units(units.clone(), *wait, Some(work.rollout)).stop().await
+            }
             ServiceSpec::Windows(service) => windows::stop(service).await.map(|()| String::new()),
         }
     }
@@ -254,6 +262,10 @@ impl SystemHost {
             }
             ServiceState::Running { version, evidence } => {
                 match self.differs(work, action, version.as_deref())? {
+                    // A boot, or a stop that never began, has left units off that ran before.
+                    None if !stays_stopped && self.others_are_missing(work, &action.service).await => {
+                        Precheck::Ready { captured: RUNNING.to_owned() }
+                    }
                     None if !stays_stopped => Precheck::AlreadyDone(reading_back(
                         work,
                         Done { evidence, ..Done::default() },
@@ -307,12 +319,17 @@ impl SystemHost {
             }
             ServiceSpec::Command { start, log, .. } => {
                 self.mark_log(log)?;
+                if let Some(units) = self.units_behind(work, &action.service).await {
+                    units.before_start().await?;
+                }
                 // Its output goes to files: what it leaves in the background may go on writing there.
-                let job = Job::new(&self.filled(work, start)?, Vec::new()).spooling();
+                let job = Job::of_site(&self.filled(work, start)?, Vec::new()).spooling();
                 let result = self.units.run(&attempt.name, job, started).await?;
                 return self.judge_service(work, action, &result).await;
             }
-            ServiceSpec::Systemd { units, wait } => systemd::start(units, *wait).await?,
+            ServiceSpec::Systemd { units, wait } => {
+                return self.settings.units(units.clone(), *wait, Some(work.rollout)).start().await;
+            }
             ServiceSpec::Windows(service) => {
                 self.mark_log(&service.log)?;
                 windows::start(service).await?;
@@ -338,7 +355,7 @@ impl SystemHost {
 
     /// A file about the member's service that outlives every attempt.
     pub(super) fn of_service(&self, name: &str) -> PathBuf {
-        self.settings.data_dir.join("services").join(self.settings.member.as_str()).join(name)
+        self.settings.of_service(name)
     }
 
     pub(super) async fn prove_started(

@@ -49,7 +49,7 @@ pub(super) async fn printed(
     name: &SettingName,
     read: &CommandSpec,
 ) -> Result<String, Failure> {
-    let result = direct::run(&Job::new(&values.command(read)?, values.secrets())).await?;
+    let result = direct::run(&Job::of_site(&values.command(read)?, values.secrets())).await?;
     result.judge(&what(read), &read.success)?;
     let (value, missing) = if windows::asks_start_type(&read.argv) {
         // It is written in one word and told in ten lines.
@@ -142,7 +142,7 @@ impl SystemHost {
         let (attempt, mut values) = (self.attempt(work), self.values(work));
         values.plain("setting.value", value);
         let write = super::upgrade::with_dialog(&setting.write, &setting.by_hand);
-        let job = Job::new(&values.command(&write)?, values.secrets());
+        let job = Job::of_site(&values.command(&write)?, values.secrets());
         attempt
             .noting(async {
                 let result = self.units.run(&attempt.name, job, started).await?;

@@ -213,3 +213,21 @@ async fn the_log_counts_from_the_attempt_and_survives_a_new_life() {
     let Postcheck::Refuted(failure) = host(root.path()).postcheck(&work).await else { panic!("it failed") };
     assert!(failure.code == "LK5354" && failure.text.contains("has failed"), "{failure}");
 }
+
+#[tokio::test]
+async fn a_program_that_another_account_can_change_runs_as_that_account() {
+    let root = tempfile::tempdir().unwrap();
+    lockkeeper_platform::fs::set_mode(root.path(), 0o755).unwrap();
+    let program = root.path().join("ready").display().to_string();
+    fs::write(&program, "#!/bin/sh\necho user=$(id -u).\n").unwrap();
+    lockkeeper_platform::fs::set_mode(program.as_ref(), 0o755).unwrap();
+    let runs_as = async |command, uid: u32| {
+        matches!(look(&Probe::Command { command, contains: format!("user={uid}.") }).await, Sight::Passed(_))
+    };
+    let by_shell = || script(&format!("true && sh {program} | cat"));
+    assert!(runs_as(by_shell(), rustix::process::geteuid().as_raw()).await);
+    super::support::give_away(root.path());
+    let (owner, _) = super::support::owner(root.path());
+    assert!(runs_as(command(&[&program]), owner).await);
+    assert!(runs_as(by_shell(), owner).await);
+}

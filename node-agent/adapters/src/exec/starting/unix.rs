@@ -1,6 +1,6 @@
 //! Linux: sessions, groups and signals.
 
-use crate::exec::SEARCH_PATH;
+use crate::{exec::SEARCH_PATH, files::trusted};
 use lockkeeper_platform::fs::{MetadataExt as _, OpenOptionsExt as _};
 use process_wrap::tokio::{CommandWrap, ProcessSession};
 use rustix::process::{Pid, Signal, kill_process, kill_process_group};
@@ -104,7 +104,7 @@ impl Drop for Guard {
 /// Opens the log that output is appended to. A new one belongs to whom its directory belongs to: an application that changes to a
 /// user of its own opens it again by itself.
 pub fn log(path: &str) -> io::Result<File> {
-    let path = Path::new("/").join(path);
+    let path = trusted::entry(&Path::new("/").join(path))?;
     let directory = path.parent().unwrap_or(Path::new("/")).metadata()?;
     let mut append = OpenOptions::new();
     append.append(true).mode(0o640);

@@ -2,14 +2,17 @@
 //! unpacked and the command runs with them as its root.
 
 use crate::{
-    exec::{Job, SEARCH_PATH, direct},
-    system::{
-        migration::container,
-        unit::{Context, printed, quoted},
+    exec::{
+        Job, SEARCH_PATH, direct,
+        launch::{Command, Identity},
     },
+    system::container::Container,
 };
 use lockkeeper_core::{
-    step::{action::Probe, release::Image},
+    step::{
+        action::{Probe, Until},
+        release::Image,
+    },
     time::Millis,
     version::Version,
 };
@@ -18,6 +21,7 @@ use std::path::{Path, PathBuf};
 
 /// Where the sandbox has the files.
 pub(super) const ROOT: &str = "/.lockkeeper-image";
+const ASK_WITHIN: Millis = Millis::from_secs(20);
 const UNPACK_WITHIN: Millis = Millis::from_secs(3600);
 
 /// With engine, image and directory. The container is never started, and one that a cancelled trial has left goes first.
@@ -45,6 +49,14 @@ struct Config {
 pub(in crate::system) struct UnpackedImage {
     pub(super) directory: PathBuf,
     config: Config,
+}
+
+async fn printed(argv: &[&str]) -> Result<String, String> {
+    let result =
+        direct::run(&Job::look(argv.iter().map(|word| (*word).to_owned()).collect(), ASK_WITHIN)).await;
+    result
+        .and_then(|result| result.judge(&argv.join(" "), &[]).map(|()| result.stdout))
+        .map_err(|failure| failure.text)
 }
 
 impl UnpackedImage {
@@ -80,20 +92,22 @@ impl UnpackedImage {
         [of_user(2, user), group.unwrap_or_else(|| of_user(3, "0")), of_user(5, "/")]
     }
 
-    /// `job` as the unit's container would run it; without a command, the container's own.
-    pub(in crate::system) async fn job(
+    /// What runs `command` as the container would; without arguments, the container's own. Turns `until` to the container's ports.
+    pub(in crate::system) async fn command(
         &self,
-        unit: &Context,
+        container: &Container,
         user: &str,
-        mut job: Job,
-    ) -> Result<Job, String> {
-        let ((run, variables), config) = (container(unit)?, &self.config);
+        command: Command,
+        program: &Path,
+        until: &mut Option<Until>,
+    ) -> Result<Command, String> {
+        let (run, config) = (&container.run, &self.config);
         let first = |choices: [&str; 4]| {
             choices.into_iter().find(|choice| !choice.is_empty()).unwrap_or_default().to_owned()
         };
         let option = |name| run.values(name).last().unwrap_or_default();
         let [uid, gid, home] = self.account(&first([user, option("--user"), &config.user, "0"]));
-        let dir = first([&job.dir, option("--workdir"), &config.working_dir, "/"]);
+        let dir = first([&command.dir, option("--workdir"), &config.working_dir, "/"]);
 
         let mut mounts = ["/dev", "/proc", "/sys", "/etc/hosts"].map(|path| (path, path)).to_vec();
         mounts.extend(
@@ -106,37 +120,35 @@ impl UnpackedImage {
             };
             Some((part(&["source", "src"])?.1, part(&["target", "destination", "dst"])?.1))
         }));
-        let mut script = format!("set -e\nown=$PATH PATH={SEARCH_PATH}\n{SHOW}\n");
+        let mut script = format!("set -e\n{SHOW}\n");
         for (from, to) in mounts {
             let from = if from.starts_with(['/', '.']) {
-                Path::new(&unit.dir).join(from).display().to_string()
+                container.dir.join(from).display().to_string()
             } else {
                 printed(&[&run.engine, "volume", "inspect", "--format={{.Mountpoint}}", from])
                     .await?
                     .trim()
                     .to_owned()
             };
-            script += &format!("show {}\n", quoted(&[from, format!("{ROOT}{to}")])?);
+            let paths = shlex::try_join([from.as_str(), &format!("{ROOT}{to}")])
+                .map_err(|error| error.to_string())?;
+            script += &format!("show {paths}\n");
         }
-        script += "PATH=$own exec /usr/bin/unshare \"$@\"";
+        script += "exec \"$@\"";
 
         let (entrypoint, usual) = match option("--entrypoint") {
             "" => (config.entrypoint.clone().unwrap_or_default(), config.cmd.clone().unwrap_or_default()),
             own => (serde_json::from_str(own).unwrap_or_else(|_| vec![own.to_owned()]), Vec::new()),
         };
-        let command =
-            [job.argv, run.command.clone()].into_iter().find(|command| !command.is_empty()).unwrap_or(usual);
-        let enter = [
-            "/bin/sh", "-c", &script, "sh", "--root", ROOT, "--wd", &dir, "--setuid", &uid, "--setgid", &gid,
-            "--",
-        ];
+        let words =
+            [command.argv, run.command.clone()].into_iter().find(|words| !words.is_empty()).unwrap_or(usual);
         let of_image = config.env.iter().flatten().filter_map(|line| line.split_once('='));
-        let of_image = [("HOME", home.as_str())]
+        let of_image = [("HOME", home.as_str()), ("PATH", SEARCH_PATH), ("LANG", "C.UTF-8")]
             .into_iter()
             .chain(of_image)
             .map(|(name, value)| (name.to_owned(), value.to_owned()));
         // Nothing publishes its ports here.
-        for probe in job.until.iter_mut().flat_map(|until| &mut until.probes) {
+        for probe in until.iter_mut().flat_map(|until| &mut until.probes) {
             if let Probe::Http { url: address, .. } | Probe::Tcp { address, .. } = probe
                 && let Some((outer, inner)) =
                     run.ports().find(|(outer, _)| *outer == lockkeeper_core::step::endpoint(address).1)
@@ -144,7 +156,17 @@ impl UnpackedImage {
                 *address = address.replacen(&format!(":{outer}"), &format!(":{inner}"), 1);
             }
         }
-        let argv = [enter.map(str::to_owned).into(), entrypoint, command].concat();
-        Ok(Job { argv, env: of_image.chain(variables).chain(job.env).collect(), dir: String::new(), ..job })
+        let number = |id: String| id.parse().map_err(|_| format!("the image has no user or group {id}"));
+        let inner = Command {
+            argv: [entrypoint, words].concat(),
+            dir,
+            base: Some(of_image.chain(container.variables.clone()).collect()),
+            identity: Some(Identity { uid: number(uid)?, gid: number(gid)?, groups: Vec::new() }),
+            root: ROOT.to_owned(),
+            ..command
+        };
+        let (argv, env) = inner.call(program)?;
+        let mounts = ["/bin/sh", "-c", &script, "sh"].map(str::to_owned);
+        Ok(Command { argv: [mounts.into(), argv].concat(), env, ..Command::default() })
     }
 }

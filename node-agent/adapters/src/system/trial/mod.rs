@@ -6,6 +6,7 @@ mod image;
 mod local;
 mod release;
 mod run;
+mod start;
 mod written;
 
 pub(super) use image::UnpackedImage;

@@ -3,7 +3,7 @@
 
 use super::{Tries, open, written};
 use super::{changes::Layers, image::UnpackedImage};
-use crate::system::{migration::Place, unit};
+use crate::system::migration::Place;
 use crate::{
     HostCode, clock,
     exec::{
@@ -22,13 +22,12 @@ use lockkeeper_agent::host::Failure;
 use lockkeeper_core::{
     ids::{DatabaseName, MemberName},
     plan::{
-        action::{CommandSpec, OnAgentLoss, Probe, ServiceSpec, Until, UpgradeDatabase},
+        action::{OnAgentLoss, Probe, Until, UpgradeDatabase},
         trial::{
             StartState, TrialOrder, TrialPart, TrialReport, TrialStart, TrialVerdict, WrittenFiles, changes,
         },
     },
     step::endpoint,
-    time::Millis,
 };
 use lockkeeper_database::{
     Arrivals, TrialCopy,
@@ -45,9 +44,6 @@ use std::{
 /// Where golang-migrate and Flyway remember a failed migration.
 const FAILURE_MARKS: [(&str, &str); 2] =
     [("schema_migrations", "dirty"), ("flyway_schema_history", "not success")];
-
-/// For a stop command that finds nothing running, and only removes a pid file or a lock.
-const STOP_WITHIN: Millis = Millis::from_secs(15);
 
 pub(super) type Outcome<T> = Result<T, (TrialVerdict, Failure)>;
 
@@ -276,7 +272,7 @@ impl Run<'_> {
         let place = Place {
             program: &self.tries.program,
             targets: &self.order.targets,
-            scratch: dir.path.join("login"),
+            credential: dir.path.join(credential_name(step)),
             saves: None,
             image: self.image.get(),
         };
@@ -326,54 +322,8 @@ impl Run<'_> {
         }
     }
 
-    /// What starts the application, or why that is not known.
-    async fn start_job(&self, sandbox: &Apart, start: &TrialStart) -> Result<Job, String> {
-        let mut values = Values::default();
-        values.plain("token", "trial");
-        let job = |command: &CommandSpec| {
-            values
-                .command(command)
-                .map(|command| Job::new(&command, Vec::new()))
-                .map_err(|failure| failure.text)
-        };
-        match (&self.order.setup.settings.start, &start.service) {
-            (Some(argv), _) => Ok(Job::look(argv.clone(), start.within)),
-            (None, ServiceSpec::Process { command, .. }) => job(command),
-            (None, ServiceSpec::Command { start: command, stop, .. }) => {
-                if let Some(job) = unit::job(command, &start.switches).await {
-                    return job;
-                }
-                let stop = Job { timeout: STOP_WITHIN, on_agent_loss: OnAgentLoss::Kill, ..job(stop)? };
-                let dir = self
-                    .directory("stop", "stop, with nothing running")
-                    .map_err(|(_, failure)| failure.text)?;
-                let _may_complain =
-                    self.run(Apart { services: Vec::new(), ..sandbox.clone() }, &dir, &stop).await;
-                job(command)
-            }
-            (None, ServiceSpec::Systemd { units, .. }) => {
-                let name = units.iter().find(|unit| unit.ends_with(".service")).ok_or("it has no service")?;
-                match self.image.get() {
-                    Some(image) => {
-                        image
-                            .job(
-                                &unit::context(name, "").await?,
-                                "",
-                                Job::look(Vec::new(), start.within).until(Some(start.until.clone())),
-                            )
-                            .await
-                    }
-                    None => unit::read(name, &start.switches)
-                        .await
-                        .map_err(|why| format!("the unit {name} {why}")),
-                }
-            }
-            (None, ServiceSpec::Windows(_)) => Err("it is a Windows service".to_owned()),
-        }
-    }
-
     async fn start(&self, sandbox: Apart, start: &TrialStart) -> Outcome<()> {
-        let job = match self.start_job(&sandbox, start).await {
+        let job = match self.start_job(&sandbox, start).await? {
             Ok(job) => {
                 let until = job.until.clone().unwrap_or_else(|| start.until.clone());
                 Job { timeout: start.within, on_agent_loss: OnAgentLoss::Kill, ..job }.until(Some(until))

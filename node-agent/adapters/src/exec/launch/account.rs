@@ -1,0 +1,217 @@
+//! Accounts, and which of them a command has to run as because it can change what the command runs.
+
+use super::{Command, Identity};
+use crate::{
+    exec::{Job, SEARCH_PATH},
+    files::trusted,
+    systemd::environment::Environment,
+};
+use lockkeeper_core::rollout::old_processes::is_interpreter;
+use lockkeeper_platform::fs::MetadataExt as _;
+use nix::unistd::{Gid, Group, Uid, User, getgrouplist};
+use std::{
+    ffi::CString,
+    io,
+    path::{Path, PathBuf},
+};
+
+/// With these a command chooses its user itself.
+const CHOOSERS: [&str; 9] =
+    ["sudo", "doas", "su", "runuser", "setpriv", "systemd-run", "docker", "podman", "chroot"];
+
+/// The command that follows one of these is run.
+const WRAPPERS: [&str; 13] =
+    ["env", "timeout", "nice", "flock", "nohup", "setsid", "exec", "if", "then", "else", "do", "while", "!"];
+
+/// Their members can become root anyway.
+const ADMINISTRATORS: [&str; 2] = ["sudo", "wheel"];
+
+const NOBODY: u32 = 65534;
+
+/// A user as the system knows it.
+pub(super) struct Account {
+    pub identity: Identity,
+    /// What systemd tells a service about it.
+    pub variables: Environment,
+}
+
+fn unknown(what: &str, name: &str) -> io::Error {
+    io::Error::other(format!("there is no {what} {name}"))
+}
+
+/// The number of a group, by its name or number.
+pub(super) fn gid_of(group: &str) -> io::Result<u32> {
+    match group.parse() {
+        Ok(gid) => Ok(gid),
+        Err(_) => Ok(Group::from_name(group)?.ok_or_else(|| unknown("group", group))?.gid.as_raw()),
+    }
+}
+
+/// The number of a user, by its name or number.
+pub(crate) fn uid_of(user: &str) -> io::Result<u32> {
+    Account::of(user, "", &[]).map(|account| account.identity.uid)
+}
+
+impl Account {
+    /// With its usual group unless another is named, the groups that list it, and `more`.
+    pub(super) fn of(user: &str, group: &str, more: &[String]) -> io::Result<Self> {
+        let number = user.parse().ok();
+        let known = number.map_or_else(|| User::from_name(user), |uid| User::from_uid(Uid::from_raw(uid)))?;
+        let uid =
+            known.as_ref().map(|known| known.uid.as_raw()).or(number).ok_or_else(|| unknown("user", user))?;
+        let gid = if group.is_empty() {
+            known.as_ref().map_or(uid, |known| known.gid.as_raw())
+        } else {
+            gid_of(group)?
+        };
+        let (mut groups, mut variables) =
+            (more.iter().map(|name| gid_of(name)).collect::<io::Result<Vec<_>>>()?, Environment::new());
+        if let Some(known) = known {
+            if gid != 0 {
+                groups.extend(
+                    getgrouplist(&CString::new(known.name.clone())?, Gid::from_raw(gid))?
+                        .iter()
+                        .map(|gid| gid.as_raw()),
+                );
+            }
+            let [home, shell] = [known.dir, known.shell].map(|path| path.display().to_string());
+            let has_home = home != "/" && known.name != "nobody";
+            let has_shell = !["/nologin", "/false", "/true"].iter().any(|none| shell.ends_with(none));
+            variables.extend(has_home.then(|| ("HOME".to_owned(), home)));
+            variables.extend(has_shell.then(|| ("SHELL".to_owned(), shell)));
+            variables.extend(["USER", "LOGNAME"].map(|name| (name.to_owned(), known.name.clone())));
+        }
+        groups.sort_unstable();
+        groups.dedup();
+        Ok(Self { identity: Identity { uid, gid, groups }, variables })
+    }
+
+    fn is_administrator(&self) -> bool {
+        ADMINISTRATORS
+            .iter()
+            .filter_map(|name| gid_of(name).ok())
+            .any(|gid| self.identity.groups.contains(&gid))
+    }
+}
+
+fn name(word: &str) -> &str {
+    word.rsplit('/').next().unwrap_or_default()
+}
+
+/// The words that stand where a program or a script does, each with whether it is a script.
+fn programs(argv: &[String]) -> Vec<(&str, bool)> {
+    let runs_others = |word: &str| is_interpreter(word) || WRAPPERS.contains(&name(word));
+    let Some((first, _)) = argv.split_first().filter(|(first, _)| runs_others(first)) else {
+        return argv.iter().take(1).map(|program| (program.as_str(), false)).collect();
+    };
+    // Any argument may be a shell's script, or else a path with spaces in it.
+    let (mut found, mut is_script) = (vec![(first.as_str(), false)], false);
+    for argument in argv {
+        found.extend(argument.contains(' ').then_some((argument.as_str(), is_script)));
+        for (nth, command) in argument.split(|c| ";|&()`{}\n".contains(c)).enumerate() {
+            is_script &= nth == 0;
+            for word in command.split(|c: char| c.is_whitespace() || "\"'".contains(c)) {
+                found.extend((is_script && word == "-m").then_some((".", true)));
+                if word.is_empty()
+                    || word.contains('=')
+                    || word.starts_with(|c: char| c == '-' || c.is_ascii_digit())
+                {
+                    continue;
+                }
+                found.push((word, is_script));
+                is_script = is_interpreter(word) || [".", "source"].contains(&word);
+                if !is_script && !runs_others(word) {
+                    break;
+                }
+            }
+        }
+    }
+    found
+}
+
+/// The programs and scripts that a command names. What they run in turn cannot be known.
+fn code_of(command: &Command) -> Vec<PathBuf> {
+    let programs = programs(&command.argv);
+    if programs.iter().any(|(word, _)| CHOOSERS.contains(&name(word))) {
+        return Vec::new();
+    }
+    let dir = Path::new("/").join(&command.dir);
+    let search = command.env.get("PATH").map_or(SEARCH_PATH, String::as_str);
+    let file = |(word, is_script): (&str, bool)| {
+        let here = (is_script || word.contains('/')).then(|| dir.join(word));
+        let searched =
+            search.split(':').filter(|_| !word.contains('/')).map(|place| dir.join(place).join(word));
+        let counts = |found: std::fs::Metadata| {
+            word == "." || (found.is_file() && (is_script || found.mode() & 0o111 != 0))
+        };
+        here.into_iter().chain(searched).find(|path| path.metadata().is_ok_and(counts))
+    };
+    programs.into_iter().filter(|found| *found != (".", false)).filter_map(file).collect()
+}
+
+/// The unprivileged account that can change what a command of root would run: the numbers of user and group.
+pub(crate) fn owner_of(job: &Job) -> Option<[String; 2]> {
+    let (ours, command) = (std::env::current_exe().ok(), Command::of(job));
+    let code = code_of(&command).into_iter().filter(|path| path.canonicalize().ok() != ours);
+    code.filter_map(|path| trusted::writer(&path)).find_map(|(uid, gid)| {
+        let account = Account::of(&uid.to_string(), "", &[]).ok();
+        // Where only a group may write, the user is nobody.
+        let usual = account.as_ref().map(|account| account.identity.gid).filter(|_| uid != NOBODY);
+        let gid = usual.or(Some(gid)).filter(|gid| *gid != 0).unwrap_or(NOBODY);
+        (!account.is_some_and(|account| account.is_administrator()))
+            .then(|| [uid, gid].map(|id| id.to_string()))
+    })
+}
+
+/// The job as that account, if there is one. For a job whose environment is the cluster file's.
+pub(crate) fn as_owner(job: Job) -> Job {
+    let Some([uid, gid]) = owner_of(&job) else { return job };
+    let (groups, variables) = Account::of(&uid, &gid, &[])
+        .map(|account| (account.identity.groups, account.variables))
+        .unwrap_or_default();
+    let groups: Vec<String> = groups.iter().map(u32::to_string).chain([gid.clone()]).collect();
+    let setpriv = [
+        "/usr/bin/setpriv".to_owned(),
+        format!("--reuid={uid}"),
+        format!("--regid={gid}"),
+        format!("--groups={}", groups.join(",")),
+    ];
+    let Command { argv, env, .. } = Command::of(&job);
+    Job {
+        argv: [setpriv.into(), argv].concat(),
+        env: variables.into_iter().chain(env).collect(),
+        shell: false,
+        ..job
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_program_is_told_from_a_file_that_is_only_named() {
+        let root = tempfile::tempdir().unwrap();
+        let tool = root.path().join("tool");
+        std::fs::write(&tool, "").unwrap();
+        lockkeeper_platform::fs::set_mode(&tool, 0o755).unwrap();
+        for (line, runs) in [
+            ("TOOL migrate", true),
+            ("./tool", true),
+            ("python3 -u tool", true),
+            ("python3 -m shop", true),
+            ("env A=b timeout 5 TOOL", true),
+            ("sh -c 'cd /; A=b exec \"TOOL\" >log'", true),
+            ("sh -c 'if true; then . TOOL; fi'", true),
+            ("cp TOOL /backup", false),
+            ("sh -c 'test -x TOOL && cp TOOL /backup'", false),
+            ("runuser -u shop TOOL", false),
+            ("sh -c 'sudo -u shop TOOL'", false),
+        ] {
+            let argv = shlex::split(&line.replace("TOOL", tool.to_str().unwrap())).unwrap();
+            let code =
+                code_of(&Command { argv, dir: root.path().display().to_string(), ..Command::default() });
+            assert_eq!(code.iter().any(|path| path.starts_with(root.path())), runs, "{line}");
+        }
+    }
+}

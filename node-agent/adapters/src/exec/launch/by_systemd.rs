@@ -1,0 +1,107 @@
+//! A launch as a transient unit. This process waits for it and ends as it did; the command writes straight to its output.
+
+use super::{Launch, modes::SCRATCH};
+use crate::{
+    exec::{UNIT_MARK, blocking, proc},
+    systemd::{
+        service::Service,
+        transient::{self, Transient},
+    },
+};
+use nix::sys::signal::{SigSet, Signal};
+use std::{
+    fs,
+    io::{self, Write as _},
+    os::unix::fs::{DirBuilderExt as _, PermissionsExt as _},
+    path::Path,
+    process::ExitCode,
+};
+
+/// Where the unit sees this program, if its user may be unable to reach the real place.
+const PROGRAM: &str = "/run/lockkeeper-commands/lockkeeper";
+
+/// systemd's own exit statuses, for settings that it could not apply.
+const NOT_SET_UP: std::ops::RangeInclusive<u8> = 200..=245;
+
+pub(super) fn run(launch: &Launch, service: &Service) -> io::Result<ExitCode> {
+    remove_leftovers();
+    let private = format!("{SCRATCH}/{}", std::process::id());
+    fs::create_dir_all(SCRATCH)?;
+    fs::DirBuilder::new().mode(0o700).create(&private)?;
+    let mark =
+        std::env::var_os(UNIT_MARK).map_or(private.clone(), |mark| mark.to_string_lossy().into_owned());
+    let ended = start(launch, service, &private, mark);
+    let _gone_with_the_next_launch = fs::remove_dir_all(&private);
+    ended
+}
+
+/// Those of launches that were killed.
+fn remove_leftovers() {
+    for entry in fs::read_dir(SCRATCH).into_iter().flatten().flatten() {
+        let pid = entry.file_name().to_str().and_then(|name| name.parse().ok());
+        if pid.is_some_and(|pid| pid == std::process::id() || proc::process(pid).is_none()) {
+            let _tried_again_next_time = fs::remove_dir_all(entry.path());
+            let _none_may_have_failed =
+                blocking::ask(&["systemctl", "reset-failed", &format!("{}*", transient::PREFIX)]);
+        }
+    }
+}
+
+fn start(launch: &Launch, service: &Service, private: &str, mark: String) -> io::Result<ExitCode> {
+    let (name, mut replaced) = (transient::name(&mark), launch.copy_files(private)?);
+    let mut program = std::env::current_exe()?;
+    // A service with a dynamic user has a /tmp of its own.
+    let is_public = |path: &Path| path.metadata().is_ok_and(|found| found.permissions().mode() & 0o1001 == 1);
+    if !program.ancestors().all(is_public) {
+        fs::write(PROGRAM, "")?;
+        replaced.push((PROGRAM.to_owned(), program.display().to_string()));
+        program = PROGRAM.into();
+    }
+    let (argv, mut variables) = launch.command.call(&program).map_err(io::Error::other)?;
+    variables.insert(UNIT_MARK.to_owned(), mark);
+    let prepare = service.preparation_for(&launch.command.argv);
+    let (mut arguments, files) =
+        Transient { name: &name, service, prepare, variables, replaced: &replaced, private }.arguments();
+    files.into_iter().try_for_each(|(path, content)| fs::write(path, content))?;
+    for (descriptor, stream) in [(1, "Output"), (2, "Error")] {
+        let path = format!("/proc/{}/fd/{descriptor}", std::process::id());
+        arguments.push(format!("--property=Standard{stream}=append:{path}"));
+    }
+
+    // Whoever ends the job ends the unit's processes too. This one stays to clean up after them.
+    SigSet::from(Signal::SIGTERM).thread_block()?;
+    let started = blocking::clean(&["systemd-run"])?.args(arguments).arg("--").args(argv).output()?;
+    if started.status.success() {
+        return Ok(ExitCode::SUCCESS);
+    }
+    let shown = blocking::ask(&["systemctl", "show", "--property=ExecMainCode,ExecMainStatus", &name]);
+    for verb in ["stop", "reset-failed"] {
+        let _may_be_gone = blocking::ask(&["systemctl", verb, &name]);
+    }
+    let shown = shown?;
+    let number = |key: &str| {
+        shown.lines().find_map(|line| line.strip_prefix(key)?.parse::<u8>().ok()).unwrap_or_default()
+    };
+    let journal = format!("journalctl -u {name}");
+    // The codes are those of waitid.
+    match (number("ExecMainCode="), number("ExecMainStatus=")) {
+        (1, status) if NOT_SET_UP.contains(&status) => {
+            writeln!(
+                io::stderr(),
+                "lockkeeper: systemd may have failed to apply the settings of {}; see {journal}",
+                service.name()
+            )?;
+            Ok(ExitCode::from(status))
+        }
+        (1, status @ 1..) => Ok(ExitCode::from(status)),
+        (2 | 3, signal) => {
+            writeln!(io::stderr(), "lockkeeper: the command was killed by signal {signal}")?;
+            Ok(ExitCode::from(signal.saturating_add(128)))
+        }
+        _ => Err(io::Error::other(format!(
+            "systemd did not finish the command with the settings of {}; see {journal}: {}",
+            service.name(),
+            String::from_utf8_lossy(&started.stderr).lines().next().unwrap_or_default()
+        ))),
+    }
+}

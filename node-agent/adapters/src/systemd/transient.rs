@@ -1,0 +1,146 @@
+//! The transient unit in which systemd runs a command with a service's settings. It has none of the service's dependencies and
+//! restrictions, so it starts nothing else, and may write where the account may.
+
+use super::{
+    environment::{self, Environment},
+    service::{Exec, Service, Source},
+};
+use std::path::Path;
+
+/// Begins the name of each.
+pub(crate) const PREFIX: &str = "lockkeeper-command-";
+
+/// The first systemd that appends a transient unit's output to a file.
+pub(crate) const SINCE: u32 = 240;
+
+/// The first that takes a `+` before a transient unit's command.
+const FLAGS_SINCE: u32 = 243;
+
+/// An `ExecStartPre=` may wait for the database, from which it is locked out. This is systemd's usual limit of a start.
+pub(crate) const PREPARE_WITHIN: [&str; 3] = ["/usr/bin/timeout", "--kill-after=5", "90"];
+
+/// They are given as `systemctl show` prints them.
+const COPIED: [&str; 10] = [
+    "User",
+    "Group",
+    "SupplementaryGroups",
+    "DynamicUser",
+    "UMask",
+    "PassEnvironment",
+    "UnsetEnvironment",
+    "ReadWritePaths",
+    "BindPaths",
+    "BindReadOnlyPaths",
+];
+
+/// The unit of the job whose processes carry this mark.
+pub(crate) fn name(mark: &str) -> String {
+    format!("{PREFIX}{}.service", &blake3::hash(mark.as_bytes()).to_hex()[..16])
+}
+
+/// Whether systemd has this transient unit.
+pub(crate) fn exists(name: &str) -> bool {
+    Path::new("/run/systemd/transient").join(name).exists()
+}
+
+fn quoted(word: &str) -> String {
+    format!("\"{}\"", word.replace('\\', "\\\\").replace('"', "\\\""))
+}
+
+/// What to run.
+pub(crate) struct Transient<'a> {
+    pub name: &'a str,
+    pub service: &'a Service,
+    /// Runs first, and may fail.
+    pub prepare: &'a [Exec],
+    /// They hold for the command whatever the service's files say, and may be secret.
+    pub variables: Environment,
+    /// Files, each with the one that the command sees in its place.
+    pub replaced: &'a [(String, String)],
+    /// A directory that only root reads.
+    pub private: &'a str,
+}
+
+impl Transient<'_> {
+    /// The arguments of `systemd-run` up to the command, and the files to write first. Secrets stand only in the files.
+    pub(crate) fn arguments(&self) -> (Vec<String>, Vec<(String, Vec<u8>)>) {
+        let (shown, mut files) = (&self.service.shown, Vec::new());
+        let mut private = |content: Vec<u8>| {
+            let path = format!("{}/setting-{}", self.private, files.len());
+            files.push((path.clone(), content));
+            path
+        };
+        let mut set: Vec<String> = Vec::new();
+        let is_set = |name: &&str| !shown.text(name).is_empty();
+        set.extend(COPIED.into_iter().filter(is_set).map(|name| format!("{name}={}", shown.text(name))));
+        set.extend(
+            shown.list("ImportCredential").iter().map(|pattern| format!("ImportCredential={pattern}")),
+        );
+        set.push(format!("LimitNOFILE={}:{}", shown.text("LimitNOFILESoft"), shown.text("LimitNOFILE")));
+        set.extend(
+            is_set(&"WorkingDirectory")
+                .then(|| format!("WorkingDirectory={}", self.service.working_directory())),
+        );
+
+        set.push(format!(
+            "EnvironmentFile={}",
+            private(environment::file(&self.service.own_variables()).into())
+        ));
+        for (file, is_optional) in self.service.environment_files() {
+            set.push(format!("EnvironmentFile={}{file}", if is_optional { "-" } else { "" }));
+        }
+        set.push(format!("EnvironmentFile={}", private(environment::file(&self.variables).into())));
+
+        // systemd would give them, with all that they hold, to the other user.
+        for directory in self.service.directories().iter().filter(|_| !self.service.is_borrowed) {
+            let kind = directory.kind;
+            set.push(format!("{kind}Directory={}", quoted(&directory.name)));
+            set.push(format!("{kind}DirectoryMode={:04o}", directory.mode));
+            // One that has outlasted the service's stop belongs to another unit too.
+            let stays =
+                shown.text("RuntimeDirectoryPreserve") == "yes" || Path::new(&directory.path()).exists();
+            set.extend((kind == "Runtime" && stays).then(|| "RuntimeDirectoryPreserve=yes".to_owned()));
+        }
+
+        for credential in &self.service.credentials {
+            let file = match &credential.source {
+                Source::File(file) => self
+                    .replaced
+                    .iter()
+                    .find(|(original, _)| original == file)
+                    .map_or(file, |(_, copy)| copy)
+                    .clone(),
+                Source::Bytes(bytes) => private(bytes.clone()),
+            };
+            let kind = if credential.is_encrypted { "Encrypted" } else { "" };
+            set.push(format!("LoadCredential{kind}={}:{file}", credential.name));
+        }
+        // `%d` in the service's settings means its own directory.
+        let own = format!("/run/credentials/{}", self.name);
+        set.extend(
+            self.service
+                .credentials_directory()
+                .map(|at| format!("BindReadOnlyPaths=-{own}:{}", quoted(&at))),
+        );
+        set.extend(self.replaced.iter().map(|(file, copy)| format!("BindPaths={copy}:{}", quoted(file))));
+
+        for exec in self.prepare {
+            let flags = [(exec.as_root, "+"), (!exec.expands, ":")].into_iter();
+            let flags = flags.filter(|(is_set, _)| *is_set && self.service.version >= FLAGS_SINCE);
+            let words: Vec<String> = exec.argv.iter().map(|word| quoted(word).replace('\n', "\\n")).collect();
+            let flags: String = flags.map(|(_, flag)| flag).collect();
+            set.push(format!("ExecStartPre=-{flags}{} {}", PREPARE_WITHIN.join(" "), words.join(" ")));
+        }
+
+        let options = [
+            "--quiet".to_owned(),
+            "--service-type=oneshot".to_owned(),
+            format!("--unit={}", self.name),
+            format!("--description=Lockkeeper: a command of {}", self.service.name()),
+        ];
+        (
+            options.into_iter().chain(set.iter().map(|setting| format!("--property={setting}"))).collect(),
+            files,
+        )
+    }
+}

@@ -1,0 +1,166 @@
+//! An application that is several units of systemd. It runs if all are active. It is stopped if none is, nor a job of its timers,
+//! and if no socket, timer or path can start it.
+
+use super::{
+    ask::{ASK_WITHIN, Properties, show, systemctl},
+    graph::{Graph, is_off, is_scheduler},
+};
+use crate::{
+    HostCode,
+    exec::spool::{read_json, write_json},
+    service::ServiceState,
+};
+use lockkeeper_agent::host::Failure;
+use lockkeeper_core::{ids::RolloutId, step::release::NOTE, time::Millis};
+use serde::{Deserialize, Serialize};
+use std::{collections::BTreeSet, path::PathBuf, time::Duration};
+
+const POLL: Duration = Duration::from_millis(200);
+
+async fn loaded(units: &[String]) -> Result<Vec<Properties>, Failure> {
+    let shown = show(units, "ActiveState,Triggers,TriggeredBy").await?;
+    for (nth, unit) in units.iter().enumerate() {
+        match shown.get(nth).map_or("unknown", |unit| unit.text("LoadState")) {
+            "loaded" => {}
+            load => return Err(HostCode::ServiceUnknown.failure(format!("the unit {unit} is {load}"))),
+        }
+    }
+    Ok(shown)
+}
+
+/// Those of these units that are not off.
+async fn running(units: &[String]) -> Result<Vec<String>, Failure> {
+    let shown = show(units, "ActiveState").await?;
+    Ok(shown.iter().filter(|unit| !is_off(unit)).map(|unit| unit.text("Id").to_owned()).collect())
+}
+
+/// Asks systemd.
+pub async fn state(units: &[String]) -> ServiceState {
+    let seen = async {
+        let own = loaded(units).await?;
+        let states =
+            units.iter().zip(&own).map(|(name, unit)| format!("{name} is {}", unit.text("ActiveState")));
+        let evidence = states.collect::<Vec<_>>().join(", ");
+        if own.iter().all(|unit| ["active", "reloading"].contains(&unit.text("ActiveState"))) {
+            return Ok(ServiceState::Running { version: None, evidence });
+        }
+        if !own.iter().all(is_off) {
+            return Ok(ServiceState::Partly { evidence });
+        }
+        let near = own.iter().flat_map(|unit| [unit.list("Triggers"), unit.list("TriggeredBy")]).flatten();
+        Ok(match running(&near.collect::<Vec<_>>()).await?.as_slice() {
+            [] => ServiceState::Stopped { evidence },
+            left => ServiceState::Partly {
+                evidence: format!("{evidence}, but still active: {}", left.join(", ")),
+            },
+        })
+    };
+    seen.await.unwrap_or_else(|failure: Failure| ServiceState::Unknown {
+        code: HostCode::ServiceUnknown,
+        why: failure.text,
+    })
+}
+
+/// The other units that ran when the application was stopped. Written before the first of them is stopped.
+#[derive(Default, Serialize, Deserialize)]
+struct Stopped {
+    rollout: Option<RolloutId>,
+    units: BTreeSet<String>,
+}
+
+/// An application's own units.
+#[derive(Debug)]
+pub struct Units {
+    /// In the order in which they start.
+    pub names: Vec<String>,
+    /// The limit of a stop, a start, and a job that is running.
+    pub wait: Millis,
+    /// The file that keeps which other units to start again.
+    pub record: PathBuf,
+    /// The rollout that stops or starts them.
+    pub rollout: Option<RolloutId>,
+}
+
+impl Units {
+    fn recorded(&self) -> Result<Stopped, Failure> {
+        Ok(read_json(&self.record)?.unwrap_or_default())
+    }
+
+    /// Records what runs, stops the timers, lets running jobs finish, then stops the sockets. Returns lines for people.
+    pub async fn before_stop(&self) -> Result<String, Failure> {
+        let own = loaded(&self.names).await?;
+        let (graph, earlier) = (Graph::around(&own).await?, self.recorded()?);
+        let mut units = graph.running;
+        // If somebody has started the application since an earlier rollout, what runs now is what they wanted.
+        if earlier.rollout == self.rollout || own.iter().all(is_off) {
+            units.extend(earlier.units);
+        }
+        let others = Vec::from_iter(units.iter().map(String::as_str)).join(", ");
+        let mut told = if units.is_empty() { String::new() } else { format!("stopped with it: {others}\n") };
+        write_json(&self.record, &Stopped { rollout: self.rollout, units })?;
+
+        let (schedulers, sockets): (Vec<_>, Vec<_>) =
+            graph.triggers.into_iter().partition(|unit| is_scheduler(unit));
+        systemctl(&["stop"], &schedulers, self.wait).await?;
+        let finished = tokio::time::timeout(self.wait.into(), async {
+            while running(&graph.jobs).await.is_ok_and(|jobs| !jobs.is_empty()) {
+                tokio::time::sleep(POLL).await;
+            }
+        });
+        if finished.await.is_err() {
+            told += &format!("{} was stopped after {}, unfinished\n", graph.jobs.join(" or "), self.wait);
+        }
+        systemctl(&["stop"], &[sockets, graph.jobs].concat(), self.wait).await.map(|_| told)
+    }
+
+    /// Stops them and all that could start them. systemd stops their dependents.
+    pub async fn stop(&self) -> Result<String, Failure> {
+        let told = self.before_stop().await?;
+        systemctl(&["stop"], &self.names, self.wait).await.map(|_| told.trim_end().to_owned())
+    }
+
+    /// The recorded units that are off. One that the new release has removed is left out.
+    pub async fn missing(&self) -> Result<Vec<String>, Failure> {
+        let shown = show(&Vec::from_iter(self.recorded()?.units), "ActiveState").await?;
+        let off = shown.iter().filter(|unit| unit.text("LoadState") == "loaded" && is_off(unit));
+        Ok(off.map(|unit| unit.text("Id").to_owned()).collect())
+    }
+
+    /// Starts the sockets, which systemd refuses once their service runs.
+    pub async fn before_start(&self) -> Result<(), Failure> {
+        let all = self.missing().await?.into_iter().chain(self.names.iter().cloned());
+        let sockets: Vec<String> = all.filter(|unit| unit.ends_with(".socket")).collect();
+        systemctl(&["start"], &sockets, self.wait).await.map(drop)
+    }
+
+    /// Starts the other units that ran before. One that fails is named, but does not keep the application from its users.
+    pub async fn after_start(&self) -> Result<String, Failure> {
+        let recorded = Vec::from_iter(self.recorded()?.units);
+        // Also those that are still stopping, so that the start waits for that.
+        let shown = show(&recorded, "ActiveState").await?;
+        let present = shown.iter().filter(|unit| unit.text("LoadState") == "loaded");
+        let units: Vec<String> = present.map(|unit| unit.text("Id").to_owned()).collect();
+        let _read_back_below = systemctl(&["start"], &units, self.wait).await;
+        let told = match self.missing().await?.join(", ") {
+            _ if units.is_empty() => String::new(),
+            failed if failed.is_empty() => format!("started with it: {}", units.join(", ")),
+            failed => {
+                format!("{NOTE}these units ran before, but did not start again: {failed}; see journalctl")
+            }
+        };
+        write_json(&self.record, &Stopped::default())?;
+        Ok(told)
+    }
+
+    /// Starts them in their order. One that runs already is restarted, since nobody knows of which release it is.
+    pub async fn start(&self) -> Result<String, Failure> {
+        // Some versions of systemd would first wait out the delay of a start that the boot guard has refused.
+        self.stop().await?;
+        let _none_may_have_failed = systemctl(&["reset-failed"], &self.names, ASK_WITHIN).await;
+        self.before_start().await?;
+        for unit in self.names.chunks(1) {
+            systemctl(&["start"], unit, self.wait).await?;
+        }
+        self.after_start().await
+    }
+}
