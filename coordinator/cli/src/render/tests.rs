@@ -278,6 +278,21 @@ fn silent_members_do_not_count_as_serving() {
 }
 
 #[test]
+fn a_member_whose_stop_has_begun_does_not_count_as_serving() {
+    let mut view: StatusView = shown!("completed");
+    let rollout = view.rollout.as_mut().unwrap();
+    for step in rollout.steps.iter_mut().filter(|step| !step.undo) {
+        (step.state, step.began) = match step.action.as_str() {
+            "stop-service" => ("assigned".to_owned(), step.began),
+            _ => ("pending".to_owned(), None),
+        };
+    }
+    view.members.iter_mut().for_each(|member| member.in_balancer = None);
+    let users = impact::users(&view, view.rollout.as_ref().unwrap(), &moment());
+    assert!(users.contains("may be down"), "{users}");
+}
+
+#[test]
 fn attaching_shows_past_steps_at_their_own_time() {
     let mut view: StatusView = shown!("running");
     let ended = view.stamp.as_of - 1;
