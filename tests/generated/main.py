@@ -16,6 +16,7 @@ from .choices import Choices
 from .hosts import start_isolated
 
 HARNESS_ERROR = "harness error"
+UNEXPECTED = "unexpected outcome"
 SITE_SECONDS = 900
 
 
@@ -36,7 +37,7 @@ class RunningSite:
             self.process.wait()
             time.sleep(0.5)  # the kernel ends the site's processes after unshare
 
-    def report(self, keep: bool) -> list[str]:
+    def report(self, keep: bool, succeeds: bool | None) -> list[str]:
         """Prints the result, and returns the totals that it adds to."""
         if self.process.returncode == 0:
             result = json.loads((self.directory / "result.json").read_text())
@@ -44,6 +45,8 @@ class RunningSite:
             cause = (self.directory / "harness.log").read_text().strip().splitlines()[-3:] or ["timed out or killed"]
             result = {"summary": "no result", "succeeded": False, "counts": {HARNESS_ERROR: cause}}
         counts = result["counts"]
+        if succeeds not in (None, result["succeeded"]):
+            counts[UNEXPECTED] = ["the rollout has to " + ("succeed" if succeeds else "fail")]
         notes = [f"{name}: {line}" for name, evidence in counts.items() for line in evidence]
         if not counts and result["succeeded"] == bool(choices.faults(self.site)):
             notes.append("note: predicted correctly, but the site was built to " + ("fail" if result["succeeded"] else "succeed"))
@@ -56,7 +59,7 @@ class RunningSite:
         return [*counts, *(["rollouts succeeded"] if result["succeeded"] else [])]
 
 
-def run(sites: dict[int, Choices], binary: Path, jobs: int, keep: bool) -> int:
+def run(sites: dict[int, Choices], binary: Path, jobs: int, keep: bool, expected: dict[int, bool]) -> int:
     from .databases import postgres_programs  # here, because --list and --self-test work without database drivers
 
     for engine in {site["engine"] for site in sites.values()} - {"mariadb"}:
@@ -70,7 +73,7 @@ def run(sites: dict[int, Choices], binary: Path, jobs: int, keep: bool) -> int:
             for site in [site for site in running if site.over()]:
                 site.stop()
                 running.remove(site)
-                totals.update(site.report(keep))
+                totals.update(site.report(keep, expected.get(site.seed)))
     finally:
         for site in running:
             site.stop()
@@ -78,9 +81,9 @@ def run(sites: dict[int, Choices], binary: Path, jobs: int, keep: bool) -> int:
                 print(f"seed {site.seed}: interrupted; files: {site.directory}")
             else:
                 shutil.rmtree(site.directory, ignore_errors=True)
-    names = ("rollouts succeeded", *oracle.FAILURES, oracle.INCONCLUSIVE, HARNESS_ERROR)
+    names = ("rollouts succeeded", *oracle.FAILURES, oracle.INCONCLUSIVE, UNEXPECTED, HARNESS_ERROR)
     print(f"sites {len(sites)}, " + ", ".join(f"{name} {totals[name]}" for name in names))
-    return int(any(totals[name] for name in (*oracle.FAILURES, HARNESS_ERROR)))
+    return int(any(totals[name] for name in (*oracle.FAILURES, UNEXPECTED, HARNESS_ERROR)))
 
 
 def show(sites: dict[int, Choices]) -> None:
@@ -112,12 +115,16 @@ def main() -> int:
     parser = argparse.ArgumentParser(prog="tests/sites", description=__doc__)
     parser.add_argument("--seed", type=int, action="append", dest="seeds", metavar="N", help="run this site; may be repeated")
     parser.add_argument("--seeds", type=seed_range, action="extend", metavar="A-B", help="run these sites")
+    parser.add_argument("--succeed", type=int, nargs="+", default=[], metavar="N", help="run these sites, whose rollouts have to succeed")
+    parser.add_argument("--fail", type=int, nargs="+", default=[], metavar="N", help="run these sites, whose rollouts have to fail")
     parser.add_argument("--set", type=choice, nargs="+", action="extend", metavar="NAME=VALUE", help="change choices of the seeds or a plain site")
     parser.add_argument("--jobs", type=int, default=1, metavar="N", help="sites at once (default: 1)")
     parser.add_argument("--list", action="store_true", help="show choices and pair coverage, and run nothing")
     parser.add_argument("--keep", action="store_true", help="keep the files of good sites too")
     parser.add_argument("--self-test", action="store_true", help="test the oracle with planted faults")
     options = parser.parse_args()
+    expected = dict.fromkeys(options.fail, False) | dict.fromkeys(options.succeed, True)
+    options.seeds = [*(options.seeds or []), *expected]
     if options.self_test:
         return self_test.main()
     if not (options.seeds or options.set or options.list):
@@ -138,7 +145,7 @@ def main() -> int:
         parser.error("run as root, with LOCKKEEPER_BIN set to the lockkeeper binary")
     signal.signal(signal.SIGTERM, signal.default_int_handler)
     try:
-        return run(sites, binary, options.jobs, options.keep)
+        return run(sites, binary, options.jobs, options.keep, expected)
     except KeyboardInterrupt:
         return 130
 

@@ -1,4 +1,4 @@
-# The groups of tests/run: which there are, whose turn it is, and how each is run. Sourced.
+# The groups of tests/run: which there are, which cover a change, and how each is run. Sourced.
 # shellcheck shell=bash disable=SC2034,SC2154
 
 declare -A about=(
@@ -42,20 +42,34 @@ postgres_versions=(13 16 17 18)
 list_groups() {
   local group
   for group in "${default_groups[@]}" '' "${other_groups[@]}"; do
-    if [ -z "$group" ]; then printf '\nBy name, with --all, and one in turn with --rotate:\n'; else printf '  %-18s %s\n' "$group" "${about[$group]}"; fi
+    if [ -z "$group" ]; then printf '\nBy name, with --changed, and with --all:\n'; else printf '  %-18s %s\n' "$group" "${about[$group]}"; fi
   done
 }
 
-# The turn moves on with every tenth commit, so a commit always gets the same group, and a small fix usually gets it again.
-group_in_turn() {
-  local turn group
-  turn=$(($(git rev-list --count HEAD 2>/dev/null || echo 0) / 10))
-  group=${other_groups[turn % ${#other_groups[@]}]}
-  if [[ $group = postgres-versions || $group = mysql ]] && ! command -v micromamba >/dev/null; then
-    echo "tests/run: it is the turn of $group, but there is no micromamba; the next group runs" >&2
-    group=${other_groups[(turn + 1) % ${#other_groups[@]}]}
-  fi
-  echo "$group"
+# groups_covering COMMIT: those for the paths that differ from it, also uncommitted and new ones.
+groups_covering() {
+  local paths pattern groups
+  paths=$(git diff --name-only --no-renames "$1" --; git ls-files --others --exclude-standard)
+  {
+    printf '%s\n' lint unit
+    grep -v '^#' tests/covers.txt | while read -r pattern groups; do
+      if [ -n "$groups" ] && grep -qE "^($pattern)" <<<"$paths"; then tr -s ' ' '\n' <<<"$groups"; fi
+    done
+  } | awk '!seen[$0]++'
+}
+
+# The commit that the tree equals; nothing if it has changes.
+clean_commit() {
+  [ -n "$(git status --porcelain 2>&1)" ] || git rev-parse HEAD
+}
+
+passed_groups() { ls "target/passed/$(clean_commit)" 2>/dev/null || true; }
+
+# note_verdict COMMIT GROUP VERDICT: for --resume, if the tree was that commit from beginning to end.
+note_verdict() {
+  [ -n "$1" ] && [ "$1" = "$(clean_commit)" ] && [ -n "${about[$2]:-}" ] || return 0
+  mkdir -p "target/passed/$1"
+  if [ "$3" = ok ]; then touch "target/passed/$1/$2"; else rm -f "target/passed/$1/$2"; fi
 }
 
 # each COMMAND...: runs every one, each a text of words, also after one has failed.
@@ -90,7 +104,7 @@ run_group() {
   windows) each tests/windows 'tests/windows products' ;;
   # With the program that ships, which is built for old distributions.
   packages) env -u LOCKKEEPER_BIN tests/packages ;;
-  sites) each 'tests/sites --self-test' 'tests/sites --jobs 2 --seed 7 --seed 12 --seed 27 --seed 35 --seed 53' ;;
+  sites) each 'tests/sites --self-test' 'tests/sites --jobs 2 --fail 7 12 35 --succeed 27 53' ;;
   releases) tests/existing-sites deb rpm podman files ;;
   existing-sites) tests/existing-sites rolling-nginx rolling-health mlflow wagtail wagtail-mounted ;;
   mixed-builds | schemas) "tests/$1" ;;

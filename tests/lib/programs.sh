@@ -52,7 +52,9 @@ run_tests() {
     # A second site would keep held requests waiting for longer than their clients do.
     [ "$2" != hold ] || threads=1
     printf '\n     Running %s at %(%T)T\n' "$name"
-    (cd "$directory" && CARGO_MANIFEST_DIR=$directory RUST_TEST_THREADS=$threads "$program" --exact "${names[@]}" </dev/null) || code=1
+    # Stable Rust prints each test's time only with RUSTC_BOOTSTRAP.
+    (cd "$directory" && CARGO_MANIFEST_DIR=$directory RUST_TEST_THREADS=$threads RUSTC_BOOTSTRAP=1 \
+      "$program" -Z unstable-options --report-time --exact "${names[@]}" </dev/null) || code=1
   done < <(cut -f2-4 <<<"$found" | uniq)
   return "$code"
 }
