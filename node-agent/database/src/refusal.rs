@@ -90,13 +90,15 @@ pub enum DatabaseCode {
     TrialServer,
     /// An index was left invalid. Only a warning.
     InvalidIndex,
+    /// A view can run the application's code with the administrator's rights. Only a warning.
+    InvokerCode,
     /// A Galera cluster is incomplete, split or not in sync.
     NodesNotInSync,
 }
 
 impl DatabaseCode {
     /// Every code, in the order of its number.
-    pub const ALL: [DatabaseCode; 42] = [
+    pub const ALL: [DatabaseCode; 43] = [
         DatabaseCode::StaleToken,
         DatabaseCode::ForgottenNode,
         DatabaseCode::PreparedTransaction,
@@ -138,6 +140,7 @@ impl DatabaseCode {
         DatabaseCode::TwinGroup,
         DatabaseCode::TrialServer,
         DatabaseCode::InvalidIndex,
+        DatabaseCode::InvokerCode,
         DatabaseCode::NodesNotInSync,
     ];
 
@@ -185,6 +188,7 @@ impl DatabaseCode {
             DatabaseCode::TwinGroup => "LK5239",
             DatabaseCode::TrialServer => "LK5240",
             DatabaseCode::InvalidIndex => "LK5241",
+            DatabaseCode::InvokerCode => "LK5242",
             DatabaseCode::NodesNotInSync => "LK5248",
         }
     }
@@ -233,6 +237,7 @@ impl DatabaseCode {
             DatabaseCode::TwinGroup => "twin-group",
             DatabaseCode::TrialServer => "trial-server",
             DatabaseCode::InvalidIndex => "invalid-index",
+            DatabaseCode::InvokerCode => "invoker-code",
             DatabaseCode::NodesNotInSync => "nodes-not-in-sync",
         }
     }
@@ -301,7 +306,8 @@ impl DatabaseCode {
             | DatabaseCode::BackupUnproven
             | DatabaseCode::TwinGroup
             | DatabaseCode::TrialServer
-            | DatabaseCode::InvalidIndex => None,
+            | DatabaseCode::InvalidIndex
+            | DatabaseCode::InvokerCode => None,
         }
     }
 

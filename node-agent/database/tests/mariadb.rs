@@ -51,4 +51,5 @@ mod mariadb {
     mod tls;
     mod topology;
     mod trial;
+    mod untrusted;
 }

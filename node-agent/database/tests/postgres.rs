@@ -53,6 +53,7 @@ mod postgres {
     mod tls;
     mod trial;
     mod trial_server;
+    mod untrusted;
     mod upgrader;
     mod versions;
 }

@@ -255,11 +255,17 @@ async fn look_at_database(
             let tried = try_out(adapter, engines.trial(name), restores);
             let acts = looking.at_slow((subject, "the trial"), &slow.acts, question, tried).await?;
             let acts = acts.unwrap_or_default();
-            seen.proofs.extend(acts.into_iter().map(|(act, seen)| match seen {
-                Err(warning) if warning.code == DatabaseCode::InvalidIndex.as_str() => {
-                    Proof { warns: true, ..proof(subject, act, Ok(warning.to_string())) }
+            seen.proofs.extend(acts.into_iter().map(|(act, seen)| {
+                match seen {
+                    Err(warning)
+                        if [DatabaseCode::InvalidIndex, DatabaseCode::InvokerCode]
+                            .iter()
+                            .any(|code| warning.code == code.as_str()) =>
+                    {
+                        Proof { warns: true, ..proof(subject, act, Ok(warning.to_string())) }
+                    }
+                    seen => proof(subject, act, seen),
                 }
-                seen => proof(subject, act, seen),
             }));
         }
         Ok(_) => {}

@@ -78,6 +78,9 @@ pub trait Engine: Activity + Catalog + Tables + Dialect {
         None
     }
 
+    /// Keeps the administrator's rights from the application's code that an operator's `query` runs next in the session, or refuses it.
+    async fn confine(session: &Session<Self>, database: &str, query: &str) -> Answer<()>;
+
     /// Gives the temporary `login` what the application's account has beyond the database.
     async fn lend(
         _adapter: &LoginAdapter<Self>,
@@ -217,7 +220,11 @@ impl<E: Engine> Reach for LoginAdapter<E> {
     }
 
     async fn value(&self, found: &Found<E>, sql: &str) -> Answer<String> {
-        self.inside(found, &self.spec.name, Purpose::Value).await?.value(sql).await
+        let session = self.inside(found, &self.spec.name, Purpose::Value).await?;
+        if sql != crate::fingerprint::or_default(self.spec.engine, "") {
+            E::confine(&session, &self.spec.name, sql).await?;
+        }
+        session.value(sql).await
     }
 }
 

@@ -79,10 +79,10 @@ impl Copies for MariaDb {
             }
         }
         can_be_made_again(&found.server.session, &self.spec.name).await?;
-        let definers = Definers::of(&found.server.session, &set.directory).await?;
         let scratch = &self.scratch_name(&found.server.session, scratch, group);
+        let definers = Definers::of(&found.server.session, &set.directory, scratch).await?;
         self.sweep_scratch(&found.server.session, group).await?;
-        self.restore_as(found, set, (&FILES, ActingAs::Administrator), scratch, group).await?;
+        self.restore_as(found, set, (&FILES, ActingAs::StandIns), scratch, group).await?;
         let compared = self.compare(found, scratch, &|copy| definers.put_back(copy)).await;
         drop_database(&found.server.session, scratch).await?;
         let proven = compared?;

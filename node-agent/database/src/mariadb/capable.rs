@@ -61,6 +61,9 @@ impl Checks for MariaDb {
             acts.push(("dump and restore the structure", self.structure(found).await));
         }
         acts.push(("room for two copies", self.room(found).await));
+        if let Err(refusal) = super::invokers::none_in_views(&found.server.session, &self.spec.name).await {
+            acts.push(("keep its rights from the application", Err(refusal)));
+        }
         let topology = super::topology::check(&found.server).await.transpose();
         acts.extend(topology.map(|seen| ("work with its replication", seen)));
         acts

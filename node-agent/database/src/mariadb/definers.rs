@@ -1,8 +1,9 @@
 //! Views and functions in a copy. The accounts that they act as have no rights there: the server would refuse a view that calls a
-//! function, and print the others in other words. So in a copy they act as the administrator, and as whom they would act is read from
-//! the dump.
+//! function, and print the others in other words. So in a copy the views act as the administrator, and as whom they would act is read from
+//! the dump. The server may run a function while it creates a view, so functions act as a locked account that has nothing but the copy.
 
 use super::{
+    Maria,
     capable::place,
     dump::FILES,
     inventory::{DEFINER, definer},
@@ -11,9 +12,9 @@ use super::{
     sql,
     tokens::unquoted,
 };
-use crate::{Answer, DatabaseCode};
-use lockkeeper_core::inventory::Inventory;
-use regex::bytes::Regex;
+use crate::{Answer, DatabaseCode, acts::Dialect as _, advisory::logins::Logins as _, trial::random};
+use lockkeeper_core::{cluster::DatabaseSpec, inventory::Inventory};
+use regex::bytes::{Captures, Regex};
 use std::{collections::BTreeMap, path::Path, sync::LazyLock};
 
 /// The head of a view or function in a dump: what is before its definer, the definer, and what is behind it, with kind and name.
@@ -31,17 +32,57 @@ const CALLING: &str = "
 /// The error of a view whose definer lacks a right.
 const UNUSABLE: u32 = 1356;
 
-/// The views and functions of a dump, acting as whoever loads them.
-pub(super) fn for_a_copy(dump: &[u8]) -> Vec<u8> {
-    HEAD.replace_all(dump, b"${1}DEFINER=CURRENT_USER${3}").into_owned()
+/// The login as which the functions of the database `copy` act.
+fn stand_in(copy: &str) -> String {
+    format!("lk_definer_{}", &blake3::hash(copy.as_bytes()).to_hex()[..16])
+}
+
+/// The same as a dump and the server write it.
+fn stand_in_account(copy: &str) -> String {
+    format!("{}@`%`", sql::name(&stand_in(copy)))
+}
+
+fn is_function(head: &Captures<'_>) -> bool {
+    head[4].eq_ignore_ascii_case(b"function")
+}
+
+/// The views and functions of a dump for the database `copy`. Creates the account of the functions, if there are any.
+pub(super) async fn for_a_copy(
+    session: &Session,
+    spec: &DatabaseSpec,
+    copy: &str,
+    dump: &[u8],
+) -> Answer<Vec<u8>> {
+    if HEAD.captures_iter(dump).any(|head| is_function(&head)) {
+        let spec = DatabaseSpec { name: copy.to_owned(), owner: String::new(), ..spec.clone() };
+        for statement in Maria::made(&spec, &stand_in(copy), &Maria::verifier_for(&spec)(&random(32).into()))
+        {
+            session.run(&statement).await?;
+        }
+    }
+    let account = stand_in_account(copy);
+    let acting = |head: &Captures<'_>| {
+        let definer = if is_function(head) { account.as_str() } else { "CURRENT_USER" };
+        [&head[1], b"DEFINER=", definer.as_bytes(), &head[3]].concat()
+    };
+    Ok(HEAD.replace_all(dump, acting).into_owned())
+}
+
+/// Drops that account, if `copy` has one.
+pub(super) async fn forget(session: &Session, copy: &str) -> Answer<()> {
+    let login = stand_in(copy);
+    match Maria::is_off(session, &login).await? {
+        Some(_) => session.run(&format!("drop user if exists {}", sql::account(&login))).await,
+        None => Ok(()),
+    }
 }
 
 /// For each view and function of a dump: what a copy says of its definer, and what the dump says.
 pub(super) struct Definers(BTreeMap<String, String>);
 
 impl Definers {
-    /// Of the dump in `directory`, which the session's account loads.
-    pub(super) async fn of(session: &Session, directory: &Path) -> Answer<Self> {
+    /// Of the dump in `directory`, which the session's account loads into `copy`.
+    pub(super) async fn of(session: &Session, directory: &Path, copy: &str) -> Answer<Self> {
         let account = session.value("select current_user()").await?;
         let (user, host) = account.rsplit_once('@').unwrap_or((&account, ""));
         let administrator = format!("{}@{}", sql::name(user), sql::name(host));
@@ -51,7 +92,9 @@ impl Definers {
             for head in HEAD.captures_iter(&dump) {
                 let [_, dumped, _, kind, name] = head.extract().1.map(String::from_utf8_lossy);
                 let line = |account: &str| definer(&kind.to_lowercase(), &unquoted(&name), account);
-                all.insert(line(&administrator), line(&dumped));
+                let in_copy =
+                    if is_function(&head) { line(&stand_in_account(copy)) } else { line(&administrator) };
+                all.insert(in_copy, line(&dumped));
             }
         }
         Ok(Self(all))

@@ -35,7 +35,7 @@ pub(super) enum ActingAs {
     /// Those whom the dump names.
     Dumped,
     /// See [`definers`].
-    Administrator,
+    StandIns,
 }
 
 /// Arguments for what acts on tables and is no view. Nobody waits for a lock of a program that reads no rows.
@@ -186,7 +186,12 @@ impl MariaDb {
             } else {
                 let text = std::fs::read(&dumped).map_err(|error| place("read", &dumped, &error))?;
                 let text = if *file == FILES[1] { for_any_database(&text) } else { text };
-                let text = if acting == ActingAs::Administrator { definers::for_a_copy(&text) } else { text };
+                let text = match acting {
+                    ActingAs::StandIns => {
+                        definers::for_a_copy(&found.server.session, &self.spec, name, &text).await?
+                    }
+                    ActingAs::Dumped => text,
+                };
                 workspace.write(file, &text)?
             };
             let database = format!("--database={name}");
@@ -239,11 +244,19 @@ impl MariaDb {
                 let status =
                     status.map_or("was killed by a signal or timed out".to_owned(), |n| format!("exit {n}"));
                 let reading = input.map(|file| format!(" < {}", file.display())).unwrap_or_default();
-                Err(DatabaseCode::Program
-                    .refuse(format!("{program}{reading}: {status}: {}", without_rows(&end.stderr))))
+                let said = without_rows(&end.stderr);
+                let code = if is_unreachable(said) { DatabaseCode::Unreachable } else { DatabaseCode::Program };
+                Err(code.refuse(format!("{program}{reading}: {status}: {said}")))
             }
         }
     }
+}
+
+/// Whether a program could not connect, which says nothing about the dump.
+fn is_unreachable(said: &str) -> bool {
+    ["ERROR 2002 ", "ERROR 2003 ", "Got error: 2002", "Got error: 2003"]
+        .iter()
+        .any(|code| said.contains(code))
 }
 
 /// Where and as whom the programs connect.

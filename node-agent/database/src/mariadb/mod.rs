@@ -19,6 +19,7 @@ mod foreign;
 mod galera;
 mod handover;
 mod inventory;
+mod invokers;
 mod ledger;
 mod logins;
 mod marks;
@@ -43,6 +44,7 @@ mod writes;
 
 pub(crate) use dump::{FILES, loading};
 pub(crate) use flavor::Flavor;
+pub use mysql::password::verifier as mysql_verifier;
 pub(crate) use principals::Lockout;
 
 use super::{
@@ -129,6 +131,10 @@ impl Engine for Maria {
         if Flavor::declared(spec) == Flavor::MySql {
             session::cache_password(instance, login).await;
         }
+    }
+
+    async fn confine(session: &Session, database: &str, query: &str) -> Answer<()> {
+        invokers::not_in(session, database, query).await
     }
 
     async fn lend(adapter: &MariaDb, session: &Session, work: &Work, login: &str) -> Answer<()> {

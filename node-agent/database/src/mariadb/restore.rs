@@ -92,7 +92,8 @@ impl MariaDb {
     }
 }
 
-/// Drops a database of ours.
+/// Drops a database of ours. The account of its functions goes first, as only the database tells of it.
 pub(super) async fn drop_database(session: &Session, name: &str) -> Answer<()> {
+    super::definers::forget(session, name).await?;
     session.run(&format!("drop database if exists {}", sql::name(name))).await
 }

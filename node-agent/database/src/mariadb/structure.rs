@@ -65,8 +65,8 @@ impl MariaDb {
         let workspace = Workspace::below(&self.means.data)?;
         let directory = workspace.path();
         self.dump_content(found, directory, &self.spec.name, Content::Structure).await?;
-        self.load(found, directory, &FILES, copy, ActingAs::Administrator).await?;
-        let definers = Definers::of(session, directory).await?;
+        self.load(found, directory, &FILES, copy, ActingAs::StandIns).await?;
+        let definers = Definers::of(session, directory, copy).await?;
         let (live, restored) = self.structures(found, copy).await?;
         let accepted = verify::same(&live, &definers.put_back(restored), &self.name, &self.spec)?;
         Ok(format!("{} lines of catalog were restored unchanged{}", live.lines(), verify::but(&accepted)))

@@ -161,11 +161,8 @@ impl MariaDb {
         group: &ClusterId,
     ) -> Answer<()> {
         // 0.2.0 verified its sets with the definers of the dump.
-        let acting = if Fingerprinter::of(&proof.content).is_some() {
-            ActingAs::Administrator
-        } else {
-            ActingAs::Dumped
-        };
+        let acting =
+            if Fingerprinter::of(&proof.content).is_some() { ActingAs::StandIns } else { ActingAs::Dumped };
         self.restore_as(found, set, (&FILES[..2], acting), beside, group).await?;
         // A view may name its own database, and then needs what the upgrade has broken there. The live database is compared in any
         // case when everything is back, and the failed tables are kept.
@@ -173,7 +170,7 @@ impl MariaDb {
             tracing::warn!(%refusal, "the backup's views cannot be created in the scratch database; it is compared after the swap");
             return Ok(());
         }
-        let definers = Definers::of(&found.server.session, &set.directory).await?;
+        let definers = Definers::of(&found.server.session, &set.directory, beside).await?;
         match self
             .contents(found, beside, &proof.content, &|copy| definers.put_back(copy))
             .await

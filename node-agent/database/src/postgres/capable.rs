@@ -208,7 +208,7 @@ impl Postgres {
         source.run(&fill).await?;
         self.dump(login, file, &source, What::Everything).await?;
         let copy = Session::open(instance, to, login, Purpose::Inspect).await?.ok_or_else(|| absent(to))?;
-        self.load(login, file, &copy, None, &[]).await?;
+        self.load(login, file, &copy, None, true).await?;
         let digest = "select count(*)::text || ' rows, ' || md5(string_agg(text, ',' order by id)) from public.lk_check";
         let (there, here) = (source.value(digest, &[]).await?, copy.value(digest, &[]).await?);
         if there != here {

@@ -7,7 +7,7 @@ mod hand_over;
 mod outline;
 
 use super::{
-    Found, Postgres, digest,
+    Found, Postgres, confined, digest,
     dump::What,
     ledger::Server,
     login_triggers,
@@ -18,7 +18,7 @@ use super::{
     session::{Login, Purpose, Session, servers_limits},
     sql,
     structure::unkept,
-    trial_server,
+    trial_server, trial_standby,
 };
 use crate::{
     Answer, Copied, Copier, DatabaseCode, Disks, Refusal, TrialCopy,
@@ -31,7 +31,7 @@ use crate::{
 };
 use async_trait::async_trait;
 use lockkeeper_core::{
-    cluster::WayBack,
+    cluster::{DatabaseSpec, WayBack},
     plan::trial::{Outline, TrialPart},
 };
 use secrecy::SecretString;
@@ -71,6 +71,9 @@ struct Copy {
     servers: Vec<(String, u16)>,
     bytes: u64,
     locks: Locks,
+    spec: DatabaseSpec,
+    /// The role that stands in for the application's.
+    owner: String,
 }
 
 impl Copy {
@@ -138,7 +141,8 @@ impl TrialCopy for Copy {
     }
 
     async fn value(&self, sql: &str) -> Answer<String> {
-        self.session(Purpose::Value).await?.operators_value(sql).await
+        confined::operators_value(self.session(Purpose::Value).await?, &self.spec, Some(&self.owner), sql)
+            .await
     }
 }
 
@@ -193,8 +197,9 @@ impl Copier for Postgres {
             differences,
             servers: self.instances()?.into_iter().map(|instance| (instance.host, instance.port)).collect(),
             bytes,
-
             locks,
+            spec: self.spec.clone(),
+            owner: hand_over::stand_in(&id),
         })))
     }
 
@@ -361,6 +366,9 @@ impl Postgres {
             return settle(server, login, source, name).await.map(|()| bytes);
         }
         let read = async {
+            if live.instance != found.primary.instance {
+                trial_standby::runs_no_code(&live).await?;
+            }
             let rows = digest::read_at(&live, Some(&moment), self.engine.rate).await?;
             keeper.commit().await.map(|()| rows)
         };

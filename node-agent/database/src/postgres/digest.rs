@@ -3,7 +3,11 @@
 //! Each row's text is hashed twice with 64 bits and summed: equal sums of equal counts mean equal rows, but for a
 //! chance of one in 2^100. It is no protection against somebody who wants a collision; the set's BLAKE3 is.
 
-use super::{session::Session, sql};
+use super::{
+    confined::{CATALOG, Confined, READER, Reader},
+    session::Session,
+    sql,
+};
 use crate::{Answer, DatabaseCode, backup::compare::Rows, throttle::Rate};
 
 /// Tables with rows of the application: also partitions and unlogged ones, but not those of extensions. A child of another
@@ -12,7 +16,7 @@ const TABLES: &str = "
     select n.nspname::text, c.relname::text, case when not c.relispartition
                and exists (select from pg_inherits i where i.inhrelid = c.oid)
            then (select string_agg(format('lk_row.%I', a.attname), ',' order by a.attname) from pg_attribute a
-                 where a.attrelid = c.oid and a.attnum > 0 and not a.attisdropped) end
+                 where a.attrelid = c.oid and a.attnum > 0 and not a.attisdropped) end, {reader}
     from pg_class c join pg_namespace n on n.oid = c.relnamespace
     where c.relkind = 'r' and c.relpersistence <> 't' and n.nspname !~ '^pg_' and n.nspname <> 'information_schema'
       and not exists (select from pg_depend e where e.classid = 'pg_class'::regclass and e.objid = c.oid
@@ -20,10 +24,9 @@ const TABLES: &str = "
     order by 1, 2";
 
 /// Before a table is read the server looks at its indexes. A function of theirs may name others without their schema, and must find
-/// them, though it is not run.
+/// them.
 const ANYWHERE: &str = "
-    rollback to savepoint begun;
-    select set_config('search_path', 'pg_catalog, ' || string_agg(quote_ident(nspname), ', ' order by nspname), true)
+    select 'pg_catalog, ' || string_agg(quote_ident(nspname), ', ' order by nspname)
     from pg_namespace where nspname !~ '^pg_' and nspname <> 'information_schema'";
 
 /// Whether the login may read the pages of large objects where they are kept; only superusers usually may.
@@ -65,14 +68,12 @@ pub async fn read(session: &Session) -> Answer<Digests> {
 /// The same as of the moment that another session exported, if one is given, and no faster than a rate.
 pub(super) async fn read_at(session: &Session, moment: Option<&str>, rate: Option<Rate>) -> Answer<Digests> {
     let slowly = rate.map(|rate| format!(" where {}", slowed(rate, "lk_row.*"))).unwrap_or_default();
-    session.run("begin isolation level repeatable read read only").await?;
-    if let Some(moment) = moment {
-        session.run(&format!("set transaction snapshot {}", sql::literal(moment))).await?;
-    }
-    session.run("savepoint begun").await?;
+    let confined = Confined::begin(session, moment).await?;
     let (mut first, mut compared) = (Vec::new(), Vec::new());
-    for table in session.rows(TABLES, &[]).await? {
-        let [Some(schema), Some(table), columns] = table.as_slice() else { continue };
+    for table in session.rows(&TABLES.replace("{reader}", READER), &[]).await? {
+        let [Some(schema), Some(table), columns, Some(role), Some(has_access)] = table.as_slice() else {
+            return Err(DatabaseCode::QueryShape.refuse("the catalog has an unexpected format"));
+        };
         let relation = format!("{}.{}", sql::name(schema), sql::name(table));
         let sums = |row: &str| {
             format!(
@@ -83,24 +84,18 @@ pub(super) async fn read_at(session: &Session, moment: Option<&str>, rate: Optio
         let whole = sums("(lk_row.*)::text");
         let named = columns.as_ref().map(|columns| sums(&format!("row({columns})::text")));
         let query = match &named {
-            None => format!("select {whole} from only {relation} lk_row{slowly}"),
+            None => format!("select {whole} as whole from only {relation} lk_row{slowly}"),
             Some(named) => {
-                format!("select unnest(array[{whole}, {named}]) from only {relation} lk_row{slowly}")
+                format!("select {whole} as whole, {named} as named from only {relation} lk_row{slowly}")
             }
         };
-        let values = match session.column(&query, &[]).await {
+        let reader = Reader::of_table(role, has_access);
+        let values = match confined.row(reader, CATALOG, &query).await {
             Err(refusal) if refusal.code == DatabaseCode::Statement => {
-                session.run(ANYWHERE).await?;
-                let values = session.column(&query, &[]).await?;
-                session.run("rollback to savepoint begun").await?;
-                values
+                confined.row(reader, &session.value(ANYWHERE, &[]).await?, &query).await?
             }
             values => values?,
         };
-        // Its lock is given up: whoever would alter the table must not wait for hours, with users in line behind.
-        if rate.is_some() {
-            session.run("rollback to savepoint begun").await?;
-        }
         if let (Some(whole), Some(last)) = (values.first(), values.last()) {
             first.push((relation.clone(), whole.clone()));
             compared.push((relation, last.clone()));
@@ -112,7 +107,7 @@ pub(super) async fn read_at(session: &Session, moment: Option<&str>, rate: Optio
         LARGE_OBJECTS_ONE_BY_ONE
     };
     let objects = ("large objects".to_owned(), session.value(pages, &[]).await?);
-    session.run("commit").await?;
+    confined.end().await?;
     first.push(objects.clone());
     compared.push(objects);
     Ok(Digests { first: Rows::new(first), compared: Rows::new(compared) })

@@ -18,6 +18,9 @@ use std::{collections::BTreeMap, path::Path, time::Duration};
 /// the future ends the program.
 pub(super) const PROGRAM_LIMIT: Duration = Duration::from_secs(48 * 3600);
 
+/// How long a program may take to log in. The server answered a moment ago, and a restore is what makes it slow.
+const PROGRAM_CONNECT_LIMIT: Duration = Duration::from_secs(30);
+
 /// Compression: the dump is read once more within the outage, so speed counts more than size.
 const COMPRESSION: &str = "--compress=1";
 
@@ -96,23 +99,23 @@ impl Postgres {
     }
 
     /// Restores `file` into the session's database, which must be empty. Subscriptions are left out: a copy must not
-    /// take part in replication. With a `list`, only what it names is restored, and with `parts` only those.
+    /// take part in replication. With a `list`, only what it names is restored. Several jobs help only `in_parallel`
+    /// parts: those with rows, indexes or constraints.
     pub(super) async fn load(
         &self,
         login: &Login,
         file: &Path,
         into: &Session,
         list: Option<&Path>,
-        parts: &[&str],
+        in_parallel: bool,
     ) -> Answer<()> {
         let name = into.value("select current_database()::text", &[]).await?;
         let database = connection(&name);
         let list = list.map(|list| format!("--use-list={}", list.display()));
         let jobs = format!("--jobs={}", self.jobs().unwrap_or(RESTORE_JOBS));
-        let mut arguments =
-            vec!["--exit-on-error", "--no-password", "--no-subscriptions", &jobs, database.as_str()];
+        let mut arguments = vec!["--exit-on-error", "--no-password", "--no-subscriptions", database.as_str()];
         arguments.extend(list.as_deref());
-        arguments.extend(parts);
+        arguments.extend(in_parallel.then_some(jobs.as_str()));
         // Event triggers are made before the last views are filled, and would note that.
         let mut options = without_limits(into.version);
         if into.without_event_triggers().await? {
@@ -124,10 +127,31 @@ impl Postgres {
         self.program("pg_restore", &arguments, file, into, login, options).await
     }
 
-    /// Writes what is in the dump `file` into `list`, one line for each object.
+    /// Writes what is in the dump `file` into `list`, one line for each object and one for what it depends on.
     pub(super) async fn list(&self, login: &Login, file: &Path, list: &Path, beside: &Session) -> Answer<()> {
         let list = format!("--file={}", list.display());
-        self.program("pg_restore", &["--list", &list], file, beside, login, without_limits(beside.version))
+        self.program(
+            "pg_restore",
+            &["--list", "--verbose", &list],
+            file,
+            beside,
+            login,
+            without_limits(beside.version),
+        )
+        .await
+    }
+
+    /// Writes the statements that `list` names of the dump `file` into `script`.
+    pub(super) async fn script(
+        &self,
+        login: &Login,
+        file: &Path,
+        (list, script): (&Path, &Path),
+        beside: &Session,
+    ) -> Answer<()> {
+        let (list, script) =
+            (format!("--use-list={}", list.display()), format!("--file={}", script.display()));
+        self.program("pg_restore", &[&list, &script], file, beside, login, without_limits(beside.version))
             .await
     }
 
@@ -154,7 +178,7 @@ impl Postgres {
             ("PGOPTIONS".to_owned(), options),
             ("PGPASSFILE".to_owned(), password.to_string_lossy().into_owned()),
             ("PGAPPNAME".to_owned(), PROGRAM.to_owned()),
-            ("PGCONNECT_TIMEOUT".to_owned(), "5".to_owned()),
+            ("PGCONNECT_TIMEOUT".to_owned(), PROGRAM_CONNECT_LIMIT.as_secs().to_string()),
             (
                 "PGSSLMODE".to_owned(),
                 if instance.tls.is_some() { "verify-full" } else { "disable" }.to_owned(),
@@ -173,7 +197,12 @@ impl Postgres {
             env.insert("PGHOSTADDR".to_owned(), throttle.address.ip().to_string());
             env.insert("PGPORT".to_owned(), throttle.address.port().to_string());
         }
-        self.ran(program, ProgramRun { argv, env, input: None, timeout: PROGRAM_LIMIT }).await.map(drop)
+        match self.ran(program, ProgramRun { argv, env, input: None, timeout: PROGRAM_LIMIT }).await {
+            Err(refusal) if is_unreachable(&refusal.text) => {
+                Err(DatabaseCode::Unreachable.refuse(refusal.text))
+            }
+            ended => ended.map(drop),
+        }
     }
 
     /// What a program printed that ended well. `program` is what people are told of it.
@@ -194,6 +223,20 @@ impl Postgres {
             }
         }
     }
+}
+
+/// Whether a program found the server away or too slow to log in, which says nothing about the dump.
+fn is_unreachable(said: &str) -> bool {
+    const AWAY: [&str; 5] = [
+        "timeout expired",
+        "Connection timed out",
+        "Connection refused",
+        "No route to host",
+        "the database system is",
+    ];
+    // What the server said of a statement is the application's text.
+    let mut own = said.lines().take_while(|line| !line.contains("ERROR:"));
+    own.any(|line| line.contains("connect") && AWAY.iter().any(|words| line.contains(words)))
 }
 
 /// What a password file says of a login.
@@ -224,7 +267,18 @@ fn without_rows(said: &str) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::without_rows;
+    use super::{is_unreachable, without_rows};
+
+    #[test]
+    fn a_server_that_is_away_is_told_from_a_dump_that_fails() {
+        let failed = "pg_restore: error: connection to server at \"10.0.0.1\", port 5432 failed:";
+        assert!(is_unreachable(&format!("{failed} timeout expired")));
+        assert!(is_unreachable("pg_restore: error: could not reconnect to database: timeout expired"));
+        assert!(!is_unreachable(&format!("{failed} FATAL:  sorry, too many clients already")));
+        assert!(!is_unreachable(
+            "pg_restore: error: could not execute query: ERROR:  connect: timeout expired"
+        ));
+    }
 
     #[test]
     fn rows_that_the_server_quotes_are_not_told() {

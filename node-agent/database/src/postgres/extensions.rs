@@ -1,16 +1,9 @@
 //! Extensions that can live in one database of a server only, such as a scheduler: they refuse to be made in a copy. They
 //! are left out of it, with all that lies in their own schemas, and that is said.
 
-use super::{
-    Postgres,
-    session::{Login, Session},
-};
-use crate::{Answer, DatabaseCode, workspace::Workspace};
-use std::{
-    collections::BTreeMap,
-    fs,
-    path::{Path, PathBuf},
-};
+use super::session::Session;
+use crate::Answer;
+use std::collections::BTreeMap;
 use tokio_postgres::error::SqlState;
 
 /// Extensions of the database, quoted, and the schemas that each made for itself; all databases begin with the first one.
@@ -119,53 +112,27 @@ pub(super) async fn refused(copy: &Session, make: &BTreeMap<String, String>) -> 
     Ok(left_out)
 }
 
-/// The lines of a dump's list without what belongs to these extensions.
-fn filtered(list: &str, left_out: &[LeftOut]) -> String {
-    let kept = list.lines().filter(|line| {
-        // `12; 3079 16385 EXTENSION - pg_cron`, `15; 0 16388 TABLE DATA cron job postgres`: the kind is in capitals.
-        let entry =
-            line.split_once("; ").and_then(|(_, rest)| rest.splitn(3, ' ').nth(2)).unwrap_or_default();
-        let words: Vec<&str> = entry.split(' ').collect();
-        let kind = words.iter().take_while(|word| word.chars().all(|c| c.is_ascii_uppercase())).count();
-        let (space, object) =
-            (words.get(kind).copied().unwrap_or_default(), words.get(kind + 1..).unwrap_or_default());
-        !left_out.iter().any(|extension| {
-            let plain = extension.name.trim_matches('"');
-            let itself = match object {
-                [name, ..] if words.first() == Some(&"EXTENSION") => *name == plain,
-                ["EXTENSION", name, ..] => name.trim_matches('"') == plain,
-                ["SCHEMA", name, ..] => {
-                    extension.schemas.iter().any(|schema| schema == name.trim_matches('"'))
-                }
-                _ => false,
-            };
-            itself || extension.schemas.iter().any(|schema| schema == space)
-        })
-    });
-    kept.map(|line| format!("{line}\n")).collect()
-}
-
-impl Postgres {
-    /// A list of what to restore from `dump` when something is left out.
-    pub(super) async fn shortened(
-        &self,
-        login: &Login,
-        dump: &Path,
-        copy: &Session,
-        left_out: &[LeftOut],
-        workspace: &Workspace,
-    ) -> Answer<Option<PathBuf>> {
-        if left_out.is_empty() {
-            return Ok(None);
-        }
-        let kept = |error: std::io::Error| {
-            DatabaseCode::BackupPlace.refuse(format!("cannot save the table of contents of a dump: {error}"))
-        };
-        let path = workspace.path().join("whole.list");
-        self.list(login, dump, &path, copy).await?;
-        let list = fs::read_to_string(&path).map_err(kept)?;
-        workspace.write("shortened.list", filtered(&list, left_out).as_bytes()).map(Some)
+/// Whether a line of a dump's list belongs to one of these extensions.
+pub(super) fn belongs(line: &str, left_out: &[LeftOut]) -> bool {
+    if left_out.is_empty() {
+        return false;
     }
+    // `12; 3079 16385 EXTENSION - pg_cron`, `15; 0 16388 TABLE DATA cron job postgres`: the kind is in capitals.
+    let entry = line.split_once("; ").and_then(|(_, rest)| rest.splitn(3, ' ').nth(2)).unwrap_or_default();
+    let words: Vec<&str> = entry.split(' ').collect();
+    let kind = words.iter().take_while(|word| word.chars().all(|c| c.is_ascii_uppercase())).count();
+    let (space, object) =
+        (words.get(kind).copied().unwrap_or_default(), words.get(kind + 1..).unwrap_or_default());
+    left_out.iter().any(|extension| {
+        let plain = extension.name.trim_matches('"');
+        let itself = match object {
+            [name, ..] if words.first() == Some(&"EXTENSION") => *name == plain,
+            ["EXTENSION", name, ..] => name.trim_matches('"') == plain,
+            ["SCHEMA", name, ..] => extension.schemas.iter().any(|schema| schema == name.trim_matches('"')),
+            _ => false,
+        };
+        itself || extension.schemas.iter().any(|schema| schema == space)
+    })
 }
 
 #[cfg(test)]
@@ -195,6 +162,9 @@ mod tests {
 3500; 0 0 SEQUENCE SET cron jobid_seq postgres
 ";
         let cron = LeftOut { name: "pg_cron".into(), why: String::new(), schemas: vec!["cron".to_owned()] };
+        let filtered = |list: &str, left_out: &[LeftOut]| -> String {
+            list.split_inclusive('\n').filter(|line| !belongs(line.trim_end(), left_out)).collect()
+        };
         let kept = filtered(list, &[cron]);
         assert_eq!(kept.lines().count(), list.lines().count() - 5, "{kept}");
         assert!(!kept.contains("pg_cron") && !kept.contains(" cron job") && kept.contains("public cron app"));

@@ -1,7 +1,9 @@
 //! What a server shows of other tools' locks: tables by name, advisory locks, and everybody's sessions. Reads only.
 
 use super::{
-    Postgres, principals,
+    Postgres,
+    confined::{CATALOG, Confined, READER, Reader},
+    principals,
     session::{Instance, Login, Purpose, Row, Session},
     sql,
 };
@@ -21,7 +23,8 @@ const TABLES: &str = "
            array_to_string(array(select a.attname::text from pg_attribute a
                where a.attrelid = c.oid and a.attnum > 0 and not a.attisdropped order by a.attnum), chr(10)),
            case when current_setting('track_commit_timestamp') = 'on' then coalesce(
-               to_char(pg_xact_commit_timestamp(c.xmin) at time zone 'UTC', 'YYYY-MM-DD\"T\"HH24:MI:SS\"Z\"'), '') else '' end
+               to_char(pg_xact_commit_timestamp(c.xmin) at time zone 'UTC', 'YYYY-MM-DD\"T\"HH24:MI:SS\"Z\"'), '') else '' end,
+           {reader}
     from pg_class c join pg_namespace n on n.oid = c.relnamespace
     where c.relkind in ('r', 'p', 'f') and c.relpersistence <> 't' and n.nspname !~ '^pg_'
       and lower(c.relname) = any (string_to_array($1, ','))
@@ -89,15 +92,17 @@ impl Shows for Postgres {
         let judge = self.judge(&found.login, &writers, None);
         let (mut tables, mut unread) = (Vec::new(), Vec::new());
         let mut oids = BTreeMap::new();
-        for row in target.rows(TABLES, &[&NAMES.join(",")]).await? {
-            let [Some(oid), Some(schema), Some(name), Some(columns), made] = texts::<5>(row)? else {
+        for row in target.rows(&TABLES.replace("{reader}", READER), &[&NAMES.join(",")]).await? {
+            let [Some(oid), Some(schema), Some(name), Some(columns), made, Some(role), Some(has_access)] =
+                texts::<7>(row)?
+            else {
                 return Err(shape());
             };
             let columns = columns.lines().map(str::to_owned).collect();
             let mut table =
                 Table { schema, name, columns, made: made.unwrap_or_default(), ..Table::default() };
             if foreign::reads_rows(&table.name) {
-                match rows(&target, &table).await {
+                match rows(&target, Reader::of_table(&role, &has_access), &table).await {
                     Ok(rows) => table.rows = rows,
                     Err(refusal) if refusal.code == DatabaseCode::Unreachable => return Err(refusal),
                     Err(refusal) => {
@@ -168,14 +173,16 @@ fn session(seen: DatabaseSession, writes: bool, alters: bool) -> foreign::Sessio
 }
 
 /// As JSON, so that columns of any type can be read.
-async fn rows(target: &Session, table: &Table) -> Answer<Vec<foreign::Row>> {
+async fn rows(target: &Session, reader: Reader<'_>, table: &Table) -> Answer<Vec<foreign::Row>> {
     let from = format!("{}.{}", sql::name(&table.schema), sql::name(&table.name));
-    let texts = target.column(&format!("select to_jsonb(t)::text from {from} t limit {ROWS}"), &[]).await?;
-    let read = |text: String| {
-        serde_json::from_str(&text)
-            .map_err(|error| DatabaseCode::QueryShape.refuse(format!("a row is not JSON: {error}")))
-    };
-    texts.into_iter().map(read).collect()
+    let query = format!(
+        "select coalesce(jsonb_agg(line), '[]') as lines from (select to_jsonb(t) as line from {from} t limit {ROWS}) first"
+    );
+    let confined = Confined::begin(target, None).await?;
+    let answer = confined.row(reader, CATALOG, &query).await;
+    confined.end().await?;
+    serde_json::from_str(&answer?.concat())
+        .map_err(|error| DatabaseCode::QueryShape.refuse(format!("a row is not JSON: {error}")))
 }
 
 /// Holders of advisory locks, with how many wait for each.

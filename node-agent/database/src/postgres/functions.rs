@@ -4,9 +4,11 @@
 use super::{
     Found, Postgres,
     catalog::{USER_SCHEMA, own},
+    load::EXAMINED,
     restore::properties,
     session::Session,
     settings::Settings,
+    wrappers,
 };
 use crate::{Answer, DatabaseCode, acts::Admits};
 use std::collections::{BTreeMap, BTreeSet};
@@ -38,6 +40,8 @@ impl Postgres {
         target: &Session,
     ) -> Answer<(BTreeMap<String, String>, Vec<String>)> {
         let (mut make, statements) = properties(target).await?;
+        wrappers::no_privileged_calls(target).await?;
+        make.insert(EXAMINED.to_owned(), "yes".to_owned());
         let used = target.column(&used(), &[]).await?;
         if !used.is_empty()
             && let Some(path) = self.applications_path(found).await?

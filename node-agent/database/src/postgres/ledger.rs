@@ -105,7 +105,11 @@ impl Server {
     pub async fn open(instance: &Instance, login: &Login, purpose: Purpose) -> Answer<Self> {
         for database in [LEDGER].into_iter().chain(MAINTENANCE) {
             if let Some(session) = Session::open(instance, database, login, purpose).await? {
-                let standby = session.is_standby(instance).await?;
+                let standby = if database == LEDGER {
+                    futures::try_join!(session.is_standby(instance), super::rights::own_ledger(&session))?.0
+                } else {
+                    session.is_standby(instance).await?
+                };
                 return Ok(Self {
                     session,
                     instance: instance.clone(),

@@ -10,6 +10,7 @@ mod catalog;
 mod clients;
 mod clone;
 mod close;
+mod confined;
 mod connect;
 #[cfg(unix)]
 mod copy;
@@ -25,12 +26,14 @@ mod functions;
 mod further;
 mod invalid;
 mod ledger;
+mod load;
 mod login_triggers;
 mod loss;
 mod lost_copy;
 mod marked;
 mod moved;
 mod open;
+mod order;
 mod principals;
 mod recent;
 mod refused;
@@ -59,6 +62,7 @@ mod trial_server;
 #[cfg(unix)]
 mod trial_standby;
 mod unfit;
+mod wrappers;
 mod writes;
 
 pub use recent::RecentSessions;
@@ -215,7 +219,7 @@ impl Reach for Postgres {
 
     async fn value(&self, found: &Found, sql: &str) -> Answer<String> {
         let target = self.target(&found.primary.instance, &found.login, Purpose::Value).await?;
-        target.operators_value(sql).await
+        confined::operators_value(target, &self.spec, None, sql).await
     }
 }
 

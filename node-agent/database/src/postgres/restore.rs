@@ -3,14 +3,13 @@
 use super::{
     Postgres,
     extensions::{self, LeftOut},
-    functions,
     ledger::Server,
     session::{Instance, Login, Purpose, Session},
     settings::written,
     sql,
     trial::lasts,
 };
-use crate::{Answer, DatabaseCode, acts::Reach, backup::set::BackupSet, blocking, workspace::Workspace};
+use crate::{Answer, DatabaseCode, acts::Reach, backup::set::BackupSet, blocking};
 use lockkeeper_agent::host::Failure;
 use lockkeeper_core::ids::ClusterId;
 use std::{collections::BTreeMap, path::Path};
@@ -264,31 +263,10 @@ impl Postgres {
             copy.run(source.made("drop")).await?;
         }
         extensions::owned(&copy, source.make, &left_out).await?;
-        let workspace = Workspace::below(&self.means.data)?;
-        let list = self.shortened(login, source.dump, &copy, &left_out, &workspace).await?;
-        self.load_in_parts(login, source, &copy, list.as_deref()).await?;
+        self.load_in_parts(login, source, &copy, &left_out).await?;
         drop(copy);
         give_settings(session, login, source.properties, new_name).await?;
         Ok(left_out)
-    }
-
-    /// Loads the dump, at once or with a pause before the rows: see [`functions`].
-    async fn load_in_parts(
-        &self,
-        login: &Login,
-        source: Source<'_>,
-        copy: &Session,
-        list: Option<&Path>,
-    ) -> Answer<()> {
-        if !functions::are_noted(source.make) {
-            return self.load(login, source.dump, copy, list, &[]).await;
-        }
-        self.load(login, source.dump, copy, list, &["--section=pre-data"]).await?;
-        functions::give_path(copy, source.make, true).await?;
-        let checks = functions::defer_checks(copy).await?;
-        self.load(login, source.dump, copy, list, &["--section=data", "--section=post-data"]).await?;
-        copy.run_many(&checks).await?;
-        functions::give_path(copy, source.make, false).await
     }
 
     /// Drops what this group left of scratch databases of this database, whoever crashed over them.

@@ -56,6 +56,21 @@ impl Postgres {
     }
 }
 
+/// Refuses the session's database as the place of the fencing table if an ordinary role created it: its triggers would run as ours.
+pub(super) async fn own_ledger(session: &Session) -> Answer<()> {
+    let stranger = "select r.rolname::text from pg_database d join pg_roles r on r.oid = d.datdba
+                    where d.datname = current_database() and not (r.rolsuper or r.rolcreaterole or r.rolname in (current_user, session_user))";
+    match session.column(stranger, &[]).await?.first() {
+        None => Ok(()),
+        Some(owner) => Err(DatabaseCode::Admin.refuse(format!(
+            "the database {0} on {1} belongs to {owner}, which is no administrator, so it cannot hold the fencing table. If {owner} is \
+             Lockkeeper's former login, give the database to the present one; otherwise rename it",
+            super::ledger::LEDGER,
+            session.instance
+        ))),
+    }
+}
+
 /// Refuses a database that the session's login cannot read whole: its dump would end in the middle.
 pub(super) async fn readable(live: &Session) -> Answer<()> {
     let closed = live.column(UNREADABLE, &[]).await?;

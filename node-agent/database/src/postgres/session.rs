@@ -42,6 +42,9 @@ const TOLD: [&str; 2] = ["server_version", "server_encoding"];
 /// The encoding of a database that keeps whatever bytes it is given. Asked for letters, it refuses to tell others.
 const NO_ENCODING: &str = "SQL_ASCII";
 
+/// Begins the refusal for want of a privilege.
+pub(super) const DENIED: &str = "the administrator's login may not do this: ";
+
 impl Purpose {
     fn options(self) -> String {
         let limit = self.limit().as_millis();
@@ -56,7 +59,6 @@ impl Purpose {
                 IDLE_ACT_LIMIT.as_millis()
             ),
             Purpose::Restore => format!("{common} -c search_path=pg_catalog"),
-            // The catalog by its own names alone, an operator's query with the login's usual search path.
             Purpose::Inspect => {
                 format!("{common} -c search_path=pg_catalog -c default_transaction_read_only=on")
             }
@@ -64,6 +66,7 @@ impl Purpose {
             Purpose::ReadAll => format!(
                 "{common} -c search_path=pg_catalog -c default_transaction_read_only=on -c row_security=off"
             ),
+            // The database's owner can set this search path: only `show` it, and pin it before any other statement.
             Purpose::Value => format!("{common} -c default_transaction_read_only=on"),
         }
     }
@@ -316,27 +319,6 @@ impl Session {
         Ok(self.try_run("set session_replication_role = replica").await?.is_ok())
     }
 
-    /// One query of the operator's: exactly one row with one column, of any type, as text.
-    pub async fn operators_value(&self, sql: &str) -> Answer<String> {
-        use tokio_postgres::SimpleQueryMessage;
-        let mut found = None;
-        let messages = self.waited(self.connection.client.simple_query(sql)).await?;
-        for message in messages.map_err(|error| failed(&error))? {
-            if let SimpleQueryMessage::Row(row) = message {
-                if row.len() != 1 || found.is_some() {
-                    return Err(DatabaseCode::QueryShape.refuse(format!(
-                        "the query must return one row with one column, found a row with {} columns{}",
-                        row.len(),
-                        if found.is_some() { " after another row" } else { "" }
-                    )));
-                }
-                let value = row.try_get(0).map_err(|error| failed(&error))?;
-                found = Some(value.unwrap_or_default().to_owned());
-            }
-        }
-        found.ok_or_else(|| DatabaseCode::QueryShape.refuse("the query returned no row"))
-    }
-
     async fn batch(&self, sql: &str) -> Answer<Result<(), tokio_postgres::Error>> {
         let ran = self.waited(self.connection.client.batch_execute(sql)).await?;
         // Its own `begin` may have run, and its `commit` not.
@@ -428,7 +410,7 @@ where
 fn failed(error: &tokio_postgres::Error) -> Refusal {
     match error.code() {
         Some(code) if *code == SqlState::INSUFFICIENT_PRIVILEGE => {
-            DatabaseCode::Admin.refuse(format!("the administrator's login may not do this: {}", told(error)))
+            DatabaseCode::Admin.refuse(format!("{DENIED}{}", told(error)))
         }
         Some(code) if *code == SqlState::LOCK_NOT_AVAILABLE => DatabaseCode::Ledger
             .refuse(format!("another operation or session holds the lock: {}", told(error))),

@@ -1,7 +1,7 @@
 //! A standby that a trial reads in the place of the live server. Then that one spends no time on the dump, and keeps no old rows for it.
 
 use super::{
-    Found, Postgres,
+    Found, Postgres, confined,
     session::{Instance, Purpose, Session},
     trial_server::of_trial_server,
 };
@@ -43,11 +43,23 @@ impl Postgres {
             let live = self.inspector(found).await?;
             match unfit(found, &live, &standby).await? {
                 Some(why) => Err(DatabaseCode::TrialServer.refuse(format!("standby {instance} {why}"))),
-                None => Ok(Some(standby)),
+                None => runs_no_code(&standby).await.map(|()| Some(standby)),
             }
         };
         opened.await.map_err(of_trial_server)
     }
+}
+
+/// Refuses a standby whose rows cannot be compared without running the application's functions as the administrator.
+pub(super) async fn runs_no_code(standby: &Session) -> Answer<()> {
+    let tables = confined::tables_that_run_code(standby).await?.join(", ");
+    if tables.is_empty() {
+        return Ok(());
+    }
+    Err(DatabaseCode::TrialServer.refuse(format!(
+        "standby {} is not read, as it would run the application's functions on {tables} with the administrator's rights; delete standby",
+        standby.instance
+    )))
 }
 
 async fn unfit(found: &Found, live: &Session, standby: &Session) -> Answer<Option<String>> {

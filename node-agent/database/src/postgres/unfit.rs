@@ -4,6 +4,7 @@
 use super::{
     Found, Postgres,
     catalog::{USER_SCHEMA, own},
+    confined::{CATALOG, Confined, Reader},
     session::Purpose,
 };
 use crate::{Answer, DatabaseCode};
@@ -29,11 +30,11 @@ fn questions() -> String {
          where k.convalidated and c.relkind = 'r' and {USER_SCHEMA} and {own}"
     );
     format!(
-        "select about, question from ( \
-         select c.relpages as size, format('check %I of %s', k.conname, k.conrelid::regclass) as about, \
+        "select about, question, pg_get_userbyid(owner)::text from ( \
+         select c.relpages as size, c.relowner as owner, format('check %I of %s', k.conname, k.conrelid::regclass) as about, \
          format('select count(*)::text from (select from only %s where not (%s) limit 1) t', k.conrelid::regclass, \
          pg_get_expr(k.conbin, k.conrelid)) as question {of_table} and k.contype = 'c' \
-         union all select c.relpages, format('foreign key %I of %s', k.conname, k.conrelid::regclass), \
+         union all select c.relpages, c.relowner, format('foreign key %I of %s', k.conname, k.conrelid::regclass), \
          (select format('select count(*)::text from (select from only %s c where %s and not exists (select from %s p where %s %s) limit 1) t', \
          k.conrelid::regclass, string_agg(format('c.%I is not null', a.attname), ' and '), k.confrelid::regclass, \
          string_agg(format('p.%I operator(%s.%s) c.%I', b.attname, o.oprnamespace::regnamespace, o.oprname, a.attname), ' and '), \
@@ -42,12 +43,12 @@ fn questions() -> String {
          join pg_attribute a on a.attrelid = k.conrelid and a.attnum = pair.here \
          join pg_attribute b on b.attrelid = k.confrelid and b.attnum = pair.there) {of_table} and k.contype = 'f' \
          and not exists (select from pg_constraint u where u.oid = k.conparentid and u.conrelid = k.conrelid) \
-         union all select c.relpages, format('index %s', i.indexrelid::regclass), format('select (count(x) * 0)::text from \
+         union all select c.relpages, c.relowner, format('index %s', i.indexrelid::regclass), format('select (count(x) * 0)::text from \
          (select row(%s)::text as x from only %s where %s limit 1) t', pg_get_expr(i.indexprs, i.indrelid), i.indrelid::regclass, \
          coalesce(pg_get_expr(i.indpred, i.indrelid), 'true')) \
          from pg_index i join pg_class c on c.oid = i.indrelid join pg_namespace n on n.oid = c.relnamespace \
          where i.indisvalid and c.relkind = 'r' and {USER_SCHEMA} and {own} and {by_index} \
-         union all select c.relpages, format('column %I of %s', a.attname, c.oid::regclass), format('select (count(x) * 0)::text from \
+         union all select c.relpages, c.relowner, format('column %I of %s', a.attname, c.oid::regclass), format('select (count(x) * 0)::text from \
          (select (%s)::text as x from only %s limit 1) t', pg_get_expr(d.adbin, d.adrelid), c.oid::regclass) \
          from pg_attrdef d join pg_attribute a on a.attrelid = d.adrelid and a.attnum = d.adnum join pg_class c on c.oid = d.adrelid \
          join pg_namespace n on n.oid = c.relnamespace \
@@ -74,15 +75,16 @@ impl Postgres {
         if questions.is_empty() {
             return Ok(());
         }
-        if let Some(path) = self.applications_path(found).await? {
-            session.run(&format!("set search_path to {path}")).await?;
-        }
+        let path = self.applications_path(found).await?;
+        let confined = Confined::begin(&session, None).await?;
         let begun = Instant::now();
         for question in questions {
             let Some(left) = LIMIT.checked_sub(begun.elapsed()) else { break };
-            let [Some(about), Some(question)] = question.as_slice() else { continue };
-            session.run(&format!("set statement_timeout = {}", left.as_millis().max(1))).await?;
-            match session.value(question, &[]).await.as_deref() {
+            let [Some(about), Some(question), Some(owner)] = question.as_slice() else { continue };
+            session.run(&format!("set local statement_timeout = {}", left.as_millis().max(1))).await?;
+            let answer =
+                confined.row(Reader::role(owner), path.as_deref().unwrap_or(CATALOG), question).await;
+            match answer.map(|row| row.concat()).as_deref() {
                 Ok("0") => {}
                 Err(refusal) if refusal.code == DatabaseCode::Unreachable => return Err(refusal.clone()),
                 Err(refusal) if NOT_FOUND.iter().any(|code| refusal.text.contains(code)) => {
@@ -93,7 +95,7 @@ impl Postgres {
                         refusal.text
                     )));
                 }
-                // It takes too long, or cannot be asked.
+                // It takes too long, or the table's owner cannot ask it.
                 Err(_) => {}
                 Ok(_) => {
                     return Err(DatabaseCode::Unsupported.refuse(format!(

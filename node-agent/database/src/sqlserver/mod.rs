@@ -87,6 +87,18 @@ impl Engine for MsSql {
         Ok(())
     }
 
+    /// The owner of a database has no rights outside of it, unless the database is TRUSTWORTHY.
+    async fn confine(session: &session::Session, database: &str, _query: &str) -> Answer<()> {
+        session.run("execute as user = N'dbo' with no revert").await.map_err(|refusal| match refusal.code {
+            DatabaseCode::Unreachable => refusal,
+            code => code.refuse(format!(
+                "queries run as the user dbo of {database}: {}. If its login is gone, run: alter authorization on database::{} to sa",
+                refusal.text,
+                sql::name(database)
+            )),
+        })
+    }
+
     async fn resolve(spec: &DatabaseSpec) -> Answer<Option<Instance>> {
         let Some(named) = spec.named_instance() else { return Ok(None) };
         let tls = spec.tls.as_ref().map(|tls| tls.ca.clone().into());

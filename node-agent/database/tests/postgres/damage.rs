@@ -34,7 +34,7 @@ impl Programs for Planting {
         } else {
             copy.starts_with("lk_scratch_") && !copy.ends_with("_s")
         };
-        if run.argv[0].ends_with("pg_restore") && is_chosen {
+        if run.argv.iter().any(|argument| argument.ends_with("/last.list")) && is_chosen {
             let damage = *self.damage.lock().unwrap();
             let planted = tokio::process::Command::new(bin().join("psql"))
                 .args(&self.server)

@@ -63,7 +63,8 @@ async fn the_live_server_is_only_read_and_the_trial_server_is_left_as_it_was() {
          create function noted() returns event_trigger language plpgsql as 'begin end';
          alter function noted owner to lockkeeper; create event trigger noted on sql_drop execute function noted();
          alter event trigger noted owner to lockkeeper; grant connect on database appdb to reporting;
-         create schema own; create table own.version as select 23 as n; alter role lockkeeper set search_path = public, own",
+         create schema own authorization appowner; create table own.version as select 23 as n;
+         alter table own.version owner to appowner; alter role lockkeeper set search_path = public, own",
     );
     bed.server.sql("postgres", "alter system set autovacuum = off");
     bed.server.restart();
@@ -85,7 +86,12 @@ async fn the_live_server_is_only_read_and_the_trial_server_is_left_as_it_was() {
         cleaned(&adapter).await;
         assert_eq!(there.sql("postgres", SERVER), before);
     }
-    assert_eq!(bed.server.sql("postgres", NEXT_TRANSACTION), written, "something was written there");
+    // Rows are read through a temporary function, which is rolled back.
+    let committed = format!(
+        "select count(*) from generate_series({written}, ({NEXT_TRANSACTION})::text::bigint - 1) id
+         where pg_xact_status(id::text::xid8) <> 'aborted'"
+    );
+    assert_eq!(bed.server.sql("postgres", &committed), "0", "something was written there");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -222,6 +228,9 @@ async fn a_standby_is_read_in_the_place_of_the_live_server_once_it_has_caught_up
     drop(copy);
     cleaned(&adapter).await;
     assert_eq!(bed.server.sql("appdb", scans), before, "the live table was read");
+
+    bed.server.sql("appdb", "create index by_function on part_1 (twice(id))");
+    refuses(&standby, "functions on public.part_1").await;
 
     bed.server.sql("appdb", "create unlogged table visits (n integer)");
     refuses(&standby, "unlogged tables (public.visits)").await;

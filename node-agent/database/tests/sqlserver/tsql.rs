@@ -14,6 +14,8 @@ async fn by_day(bed: Bed) {
     }
     let schema = "select 23 -- of the site's";
     assert_eq!(adapter.facts(schema).await.unwrap().schema, "23");
+    let asked = bed.world().asked.clone();
+    assert_eq!(asked[asked.len() - 2..], ["execute as user = N'dbo' with no revert", schema]);
     adapter.before_start(schema).await.unwrap();
     assert_eq!(adapter.facts("").await.unwrap().schema, "catalog:0123456789ab");
 }

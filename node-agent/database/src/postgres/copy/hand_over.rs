@@ -91,6 +91,11 @@ const SETTINGS: &str = "
 select split_part(s, '=', 1), substr(s, strpos(s, '=') + 1) from pg_db_role_setting, unnest(setconfig) s
 where pg_get_userbyid(setrole) = {login} and s !~ '^role='";
 
+/// The role that owns in the copy of the trial `id` what the application owns.
+pub(super) fn stand_in(id: &str) -> String {
+    format!("lk_trial_owner_{id}")
+}
+
 impl Postgres {
     /// Gives the copy to an owner of its own, and makes the login that acts as it. Also answers what the copy lacks.
     pub(super) async fn hand_over(
@@ -102,7 +107,7 @@ impl Postgres {
     ) -> Answer<(Relay, Vec<String>)> {
         let (live, server, (instance, admin)) = (&locks.live, locks.copies(), found.copies());
         let owner = self.owner(live).await?;
-        let ours = format!("lk_trial_owner_{id}");
+        let ours = stand_in(id);
         let login = Login::new(format!("lk_trial_{id}"), SecretString::from(random(32)));
         let path = self.usual_path(found).await?;
         let settings =
