@@ -190,7 +190,8 @@ def see_failure(operator: Page, viewer: Page) -> None:
     assert "[31m" not in operator.locator("main").inner_text()
     inspect(operator, "halted")
     read_log(operator)
-    expect(viewer.locator("#why .person")).to_contain_text(CAUSE)
+    expect(viewer.locator("#why .person")).to_contain_text("LK5002")
+    assert CAUSE not in viewer.locator("main").inner_text()
     expect(viewer.locator("main button")).to_have_count(0)
     retry, log = (json.loads(operator.get_by_role("button", name=name).get_attribute("data-open")) for name in ("Retry", "Show log"))
     assert "LK3027" in post(viewer, "ask", retry | {"id": "viewer", "what": "advice", "reason": ""})["refused"]

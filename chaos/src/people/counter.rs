@@ -5,6 +5,9 @@ use lockkeeper_core::{ids::MemberName, plan::Strategy};
 use lockkeeper_proto::client::operator::{Answer, Control, OperatorClient, Planned, ViewKind};
 use tonic::Status;
 
+/// People override the check before a rollback: the invariants must also hold for one that begins while a member is away.
+const ANYWAY: bool = true;
+
 /// One agent's counter.
 #[derive(Clone)]
 pub enum Counter {
@@ -89,7 +92,7 @@ impl Counter {
     pub async fn restore(&self, id: String, accept_loss: Option<u64>) -> Result<Answer, Status> {
         let reason = "as advised".to_owned();
         match self {
-            Counter::Client(client) => client.restore(id, reason, accept_loss).await,
+            Counter::Client(client) => client.restore(id, reason, accept_loss, ANYWAY).await,
             Counter::Office(office) => office.restore(id, reason, accept_loss).await,
         }
     }
@@ -98,7 +101,7 @@ impl Counter {
     pub async fn rollback(&self, id: String, rollout: u64) -> Result<Answer, Status> {
         let reason = "as advised".to_owned();
         match self {
-            Counter::Client(client) => client.rollback(id, rollout, reason, false).await,
+            Counter::Client(client) => client.rollback(id, rollout, reason, false, ANYWAY).await,
             Counter::Office(office) => office.rollback(id, rollout, reason).await,
         }
     }

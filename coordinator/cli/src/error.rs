@@ -367,6 +367,11 @@ impl CliError {
         match self {
             CliError::NeedsYes => Exit::Usage,
             CliError::NoApprover { .. } | CliError::Quarantined { .. } | CliError::Clones(_) => Exit::Blocked,
+            CliError::Answered { code: Some(code), .. }
+                if code == lockkeeper_core::preflight::rollback::NOT_READY =>
+            {
+                Exit::Blocked
+            }
             // A decision of the group, not a breakage: the same as a rejected command.
             CliError::Answered { code: Some(code), .. } if code.starts_with("LK30") => Exit::Rejected,
             // The agent stands in quarantine: a person, or a peer, has to say something first.

@@ -19,6 +19,7 @@ pub mod lint;
 pub mod login;
 pub mod nginx;
 pub mod observe;
+pub mod output;
 pub mod page;
 pub mod path;
 pub mod plan;

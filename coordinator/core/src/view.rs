@@ -1,6 +1,7 @@
 //! Read models: what `status`, `history`, `members`, `owed`, `locks` and `audit` show. The keys are stable, scripts depend on
 //! them. Every view says whose knowledge it is and as of when.
 
+mod audience;
 mod audit;
 pub mod breakglass;
 mod halts;
@@ -14,6 +15,7 @@ pub mod picture;
 pub mod rollback;
 mod trust;
 
+pub use audience::Audience;
 pub use audit::{AuditView, audit};
 pub use halts::HaltView;
 pub(crate) use halts::halts;
@@ -296,6 +298,9 @@ pub struct StepView {
     /// What its proof answered, if that has not held for a while.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub not_yet: String,
+    /// The output of a command that `text` or `not_yet` quotes. Only operators get it.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub output: String,
     /// Part of the way back.
     pub undo: bool,
 }
@@ -444,6 +449,7 @@ fn step_view(rollout: &Rollout, step: &crate::plan::Step) -> StepView {
         action_ms: None,
         text: String::new(),
         not_yet: String::new(),
+        output: String::new(),
         undo: rollout.way_of(step.id) != crate::plan::Direction::Forward,
     };
     let mut by = |member: &MemberName, token: &crate::ids::Token| {
@@ -473,5 +479,6 @@ fn step_view(rollout: &Rollout, step: &crate::plan::Step) -> StepView {
         }
         Some(StepPhase::Pending | StepPhase::NotNeeded) | None => {}
     }
+    view.output = crate::output::of(if view.text.is_empty() { &view.not_yet } else { &view.text }).to_owned();
     view
 }

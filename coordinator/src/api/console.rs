@@ -6,7 +6,9 @@ use super::{
     asked::reasoned,
     operator::OperatorApi,
     plans::precondition,
+    readers::shown_to,
     rights,
+    rollback::Check,
 };
 use crate::console::{Pass, unwritten};
 use lockkeeper_core::{
@@ -27,7 +29,7 @@ use lockkeeper_core::{
     },
     stored,
     time::LogTime,
-    view::logs::LogsView,
+    view::{Audience, logs::LogsView},
 };
 use lockkeeper_proto::{
     pb::{
@@ -137,6 +139,7 @@ impl Api {
             Err(status) => return Err(status.message().to_owned()),
         };
         let state = self.group.follow().borrow().state.clone();
+        let state = Audience::of(by.role).state(&state);
         let signed = state.approvals.get(&plan.hash).into_iter().flatten();
         let counts = |by: &Actor| {
             state.trust.role_within(&by.name, by.role).is_some_and(|role| role.may(Right::Approve))
@@ -159,7 +162,9 @@ impl Api {
 
     /// The question behind a button, as things stand now.
     pub(crate) async fn dialog(&self, actor: &Actor, open: Open) -> Result<Dialog, String> {
+        let audience = Audience::of(actor.role);
         let view = self.group.read().await.map_err(|error| error.to_string())?;
+        let view = shown_to(audience, &view);
         let visitor = Visitor { state: &view.state, actor, quorum: true };
         Ok(match open {
             Open::Plan { hash } => {
@@ -182,7 +187,8 @@ impl Api {
                 dialog::advice(rollout, &advised.find(|advice| advice.choice == choice).ok_or(OUTDATED)?)
             }
             Open::Rollback => {
-                let preview = self.rollback_view("").await.map_err(|status| status.message().to_owned())?;
+                let preview =
+                    self.rollback_view("", audience).await.map_err(|status| status.message().to_owned())?;
                 dialog::rollback(&visitor, &preview, &unwritten)
             }
             Open::File | Open::Log { .. } => return Err("this button asks no question".to_owned()),
@@ -235,12 +241,18 @@ impl Api {
                 service.follow_advice(with_reason(reason), rollout, &choice).await
             }
             Ask::Rollback { rollout, accept_loss, reason } => {
-                let message = OperatorRollbackRequest { request_id, rollout: rollout.0, reason, accept_loss };
+                let message = OperatorRollbackRequest {
+                    request_id,
+                    rollout: rollout.0,
+                    reason,
+                    accept_loss,
+                    anyway: Some(false),
+                };
                 service.rollback(self.request(pass, message)).await
             }
             Ask::ApproveRollback { rollout, reason } => {
                 let message =
-                    OperatorRollbackRequest { request_id, rollout: rollout.0, reason, accept_loss: false };
+                    OperatorRollbackRequest { request_id, rollout: rollout.0, reason, ..Default::default() };
                 service.approve_rollback(self.request(pass, message)).await
             }
         };
@@ -273,6 +285,7 @@ impl OperatorApi {
         // A dialog may have stood open for long, and the same takeover means something else after another attempt.
         let open = Open::Advice { rollout, choice: choice.clone() };
         self.0.dialog(&actor, open).await.map_err(|why| precondition("LK3009", why))?;
+        self.0.may_go_back(&actor, &command, Check::Full).await?;
         self.changed(request_id, actor, tracing::Span::current(), command).await
     }
 }

@@ -15,6 +15,7 @@ mod operator;
 mod people;
 pub(crate) mod plans;
 mod quarantine;
+pub(crate) mod readers;
 mod records;
 mod renewal;
 mod rights;

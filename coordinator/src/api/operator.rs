@@ -6,7 +6,10 @@ use super::{
     answer::{bad, faulty, group_status},
     asked::{reasoned, span},
     exclude::exclusion,
-    people, records, rights,
+    people,
+    readers::shown_to,
+    records, rights,
+    rollback::Check,
 };
 use crate::limits;
 use futures::Stream;
@@ -33,8 +36,7 @@ use lockkeeper_proto::{
     },
     port::Group as _,
 };
-use std::collections::BTreeSet;
-use std::{pin::Pin, sync::Arc};
+use std::{collections::BTreeSet, pin::Pin};
 use tonic::{Request, Response, Status};
 
 /// The service for this node's API.
@@ -54,25 +56,6 @@ impl OperatorApi {
     pub(super) fn actor<T>(&self, request: &Request<T>, right: Right) -> Result<Actor, Status> {
         let view = self.0.group.follow().borrow().clone();
         rights::actor(request, right, &view.state.trust, &self.0.local, self.0.me.as_str())
-    }
-
-    async fn shown(
-        &self,
-        request: Request<OperatorViewRequest>,
-        show: impl Fn(&Api, &lockkeeper_proto::port::View) -> String,
-    ) -> Result<Response<OperatorView>, Status> {
-        let view = self.seen(&request).await?;
-        Ok(Response::new(OperatorView { json: show(&self.0, &view) }))
-    }
-
-    /// What a reader is shown from.
-    async fn seen(
-        &self,
-        request: &Request<OperatorViewRequest>,
-    ) -> Result<Arc<lockkeeper_proto::port::View>, Status> {
-        self.actor(request, Right::Read)?;
-        self.0.sightings.refresh().await;
-        self.0.view(request.get_ref().linearizable).await.map_err(|e| group_status(&e))
     }
 
     pub(super) async fn changed(
@@ -102,14 +85,13 @@ impl Operator for OperatorApi {
         &self,
         request: Request<OperatorViewRequest>,
     ) -> Result<Response<Self::WatchStream>, Status> {
-        self.actor(&request, Right::Read)?;
-        let api = self.0.clone();
+        let (audience, api) = (self.audience(&request)?, self.0.clone());
         let mut views = api.group.follow();
         let frames = async_stream::stream! {
             loop {
                 api.sightings.refresh().await;
-                let view = views.borrow_and_update().clone();
-                yield Ok(OperatorView { json: api.status_json(&view) });
+                let view = shown_to(audience, &views.borrow_and_update().clone());
+                yield Ok(OperatorView { json: audience.json(api.status_json(&view)) });
                 if views.changed().await.is_err() {
                     return;
                 }
@@ -131,24 +113,24 @@ impl Operator for OperatorApi {
     }
 
     async fn locks(&self, request: Request<OperatorViewRequest>) -> Result<Response<OperatorView>, Status> {
-        let view = self.seen(&request).await?;
-        Ok(Response::new(OperatorView { json: self.0.locks_json(&view).await }))
+        let (view, audience) = self.seen(&request).await?;
+        Ok(Response::new(OperatorView { json: audience.json(self.0.locks_json(&view).await) }))
     }
 
     async fn doctor(&self, request: Request<OperatorViewRequest>) -> Result<Response<OperatorView>, Status> {
-        let view = self.seen(&request).await?;
-        Ok(Response::new(OperatorView { json: self.0.doctor_json(&view).await }))
+        let (view, audience) = self.seen(&request).await?;
+        Ok(Response::new(OperatorView { json: audience.json(self.0.doctor_json(&view).await) }))
     }
 
     async fn cluster_show(
         &self,
         request: Request<OperatorViewRequest>,
     ) -> Result<Response<OperatorView>, Status> {
-        self.shown(request, Api::cluster_json).await
+        self.verbatim(request, Api::cluster_json).await
     }
 
     async fn audit(&self, request: Request<OperatorViewRequest>) -> Result<Response<OperatorView>, Status> {
-        self.shown(request, Api::audit_json).await
+        self.verbatim(request, Api::audit_json).await
     }
 
     type RecordStream = Pin<Box<dyn Stream<Item = Result<OperatorView, Status>> + Send>>;
@@ -176,12 +158,11 @@ impl Operator for OperatorApi {
         &self,
         request: Request<OperatorPlanRequest>,
     ) -> Result<Response<OperatorPlanReply>, Status> {
-        self.actor(&request, Right::Read)?;
-        let wish = request.into_inner();
+        let (audience, wish) = (self.audience(&request)?, request.into_inner());
         let made = match (wish.amend, wish.clean_up) {
-            (true, _) => self.0.amend_plan().await,
-            (false, true) => self.0.clean_up_plan().await,
-            (false, false) => self.0.make_plan(wish).await,
+            (true, _) => self.0.amend_plan(audience).await,
+            (false, true) => self.0.clean_up_plan(audience).await,
+            (false, false) => self.0.make_plan(wish, audience).await,
         };
         made.map(Response::new)
     }
@@ -190,8 +171,7 @@ impl Operator for OperatorApi {
         &self,
         request: Request<OperatorCheckRequest>,
     ) -> Result<Response<OperatorCheckReply>, Status> {
-        self.actor(&request, Right::Read)?;
-        self.0.check(&request.get_ref().to).await.map(Response::new)
+        self.0.check(&request.get_ref().to, self.audience(&request)?).await.map(Response::new)
     }
 
     async fn trial(
@@ -217,14 +197,14 @@ impl Operator for OperatorApi {
             Ok(plan) => plan,
             Err(refusal) => return Ok(Response::new(refusal)),
         };
-        if let Err(faults) = self.0.may_start(&plan, None).await? {
+        if let Err(faults) = self.0.may_start(&actor, &plan, None).await? {
             return Ok(faulty(faults));
         }
         self.changed(r.request_id, actor, span, Command::Submit { plan: Box::new(plan) }).await
     }
 
     async fn pending(&self, request: Request<OperatorViewRequest>) -> Result<Response<OperatorView>, Status> {
-        self.shown(request, Api::pending_json).await
+        self.verbatim(request, Api::pending_json).await
     }
 
     async fn withdraw(&self, request: Request<OperatorWithdrawRequest>) -> Changed {
@@ -249,7 +229,7 @@ impl Operator for OperatorApi {
         };
         rights::counts(&actor, &plan.policy)?;
         // Nobody shall put a name under what can't be applied any more.
-        if let Err(faults) = self.0.may_start(&plan, None).await? {
+        if let Err(faults) = self.0.may_start(&actor, &plan, None).await? {
             return Ok(faulty(faults));
         }
         let credential = credential.filter(|_| self.0.lists_credentials());
@@ -274,7 +254,7 @@ impl Operator for OperatorApi {
             skipped.insert("all".to_owned());
         }
         let checks = !r.anyway && !self.0.refuses_start(&actor, &plan);
-        if let Err(faults) = self.0.may_start(&plan, checks.then(|| skipped.clone())).await? {
+        if let Err(faults) = self.0.may_start(&actor, &plan, checks.then(|| skipped.clone())).await? {
             return Ok(faulty(faults));
         }
         self.changed(r.request_id, actor, span, Command::Apply { plan: Box::new(plan), skipped }).await
@@ -302,9 +282,10 @@ impl Operator for OperatorApi {
 
     async fn restore(&self, request: Request<OperatorRestoreRequest>) -> Changed {
         let actor = self.actor(&request, Right::Operate)?;
-        let span = span(&request, "restore");
-        let r = request.into_inner();
+        let check = Check::asked(&request, request.get_ref().anyway, Check::Brief);
+        let (span, r) = (span(&request, "restore"), request.into_inner());
         let command = Command::Restore { reason: r.reason, accept_loss: r.accept_loss };
+        self.0.may_go_back(&actor, &command, check).await?;
         self.changed(r.request_id, actor, span, command).await
     }
 
@@ -312,8 +293,8 @@ impl Operator for OperatorApi {
         &self,
         request: Request<OperatorRollbackPreviewRequest>,
     ) -> Result<Response<OperatorView>, Status> {
-        self.actor(&request, Right::Read)?;
-        Ok(Response::new(OperatorView { json: self.0.rollback_json(&request.get_ref().to).await? }))
+        let json = self.0.rollback_json(&request.get_ref().to, self.audience(&request)?).await?;
+        Ok(Response::new(OperatorView { json }))
     }
 
     async fn approve_rollback(&self, request: Request<OperatorRollbackRequest>) -> Changed {
@@ -325,8 +306,12 @@ impl Operator for OperatorApi {
 
     async fn rollback(&self, request: Request<OperatorRollbackRequest>) -> Changed {
         let actor = self.actor(&request, Right::Operate)?;
+        // The command line of 0.3.0 has refused by the preview already, unless it was given --anyway.
+        let check = Check::asked(&request, request.get_ref().anyway, Check::Skipped);
         let (span, r) = (span(&request, "rollback"), request.into_inner());
-        self.changed(r.request_id.clone(), actor, span, self.0.rollback_command(r)).await
+        let (id, command) = (r.request_id.clone(), self.0.rollback_command(r));
+        self.0.may_go_back(&actor, &command, check).await?;
+        self.changed(id, actor, span, command).await
     }
 
     async fn cancel(&self, request: Request<OperatorCancelRequest>) -> Changed {
@@ -439,7 +424,7 @@ impl Operator for OperatorApi {
     }
 
     async fn trust(&self, request: Request<OperatorViewRequest>) -> Result<Response<OperatorView>, Status> {
-        self.shown(request, Api::trust_json).await
+        self.verbatim(request, Api::trust_json).await
     }
 
     async fn revoke(&self, request: Request<OperatorNameRequest>) -> Changed {

@@ -22,6 +22,7 @@ use lockkeeper_core::{
     },
     time::LogTime,
     version::Version,
+    view::Audience,
 };
 use lockkeeper_proto::{
     pb::{OperatorCheckReply, OperatorPlanReply, OperatorPlanRequest},
@@ -68,6 +69,7 @@ impl Api {
     /// The preflight checks of `apply` but for the `skipped` findings. None: only whether what the plan rests on is still so.
     pub(super) async fn may_start(
         &self,
+        by: &Actor,
         plan: &Plan,
         skipped: Option<BTreeSet<String>>,
     ) -> Result<Result<(), String>, Status> {
@@ -88,7 +90,10 @@ impl Api {
             }
             None => (planning::look(self, &view.state, &config, &profile, Some(&plan.to)).await, Vec::new()),
         };
-        Ok(checks.decide(&looks, &findings).map_err(|report| report.text()))
+        Ok(checks.decide(&looks, &findings).map_err(|mut report| {
+            Audience::of(by.role).filter_faults(&mut report.faults);
+            report.text()
+        }))
     }
 
     /// The command that puts a cluster file into force, or the file's rendered faults.
@@ -112,9 +117,13 @@ impl Api {
     }
 
     /// Looks at everything and plans. Faults are an answer, not an error.
-    pub(super) async fn make_plan(&self, request: OperatorPlanRequest) -> Result<OperatorPlanReply, Status> {
+    pub(super) async fn make_plan(
+        &self,
+        request: OperatorPlanRequest,
+        audience: Audience,
+    ) -> Result<OperatorPlanReply, Status> {
         if request.reboot {
-            return self.reboot_plan().await;
+            return self.reboot_plan(audience).await;
         }
         let known = Strategy::ALL.into_iter().find(|s| s.as_str() == request.strategy);
         let Some(strategy) = known.or(request.strategy.is_empty().then_some(Strategy::Offline)) else {
@@ -142,11 +151,11 @@ impl Api {
             timings: timings.as_ref(),
             ..PlanRequest::new(&to)
         };
-        Ok(planned(self.plan_from(&view.state, &wish).await?))
+        Ok(planned(self.plan_from(&view.state, &wish).await?, audience))
     }
 
     /// A rolling restart of the installed version, with a reboot of each member's host.
-    async fn reboot_plan(&self) -> Result<OperatorPlanReply, Status> {
+    async fn reboot_plan(&self, audience: Audience) -> Result<OperatorPlanReply, Status> {
         let view = self.announced().await?;
         let (config, profile) = in_force(&view.state)?;
         let looks = planning::look(self, &view.state, &config, &profile, None).await;
@@ -154,14 +163,14 @@ impl Api {
         let mut members = observed.members.iter().filter(|(member, _)| !observed.excluded.contains(*member));
         let Some(installed) = members.find_map(|(_, seen)| seen.version.as_ref()) else {
             let fault = Fault::new(FaultCode::MemberNotObserved, "no member's version could be read");
-            return Ok(faulty(&Report::one(fault.help("see lockkeeper check")), &notes));
+            return Ok(planned(Err((Report::one(fault.help("see lockkeeper check")), notes)), audience));
         };
         let wish = PlanRequest { strategy: Strategy::Rolling, reboot: true, ..PlanRequest::new(installed) };
-        Ok(planned(self.plan_from(&view.state, &wish).await?))
+        Ok(planned(self.plan_from(&view.state, &wish).await?, audience))
     }
 
     /// The plan by which the rollout that stands still can go on, and what is made again by it.
-    pub(super) async fn amend_plan(&self) -> Result<OperatorPlanReply, Status> {
+    pub(super) async fn amend_plan(&self, audience: Audience) -> Result<OperatorPlanReply, Status> {
         let view = self.announced().await?;
         let Some(rollout) = &view.state.rollout else {
             return Err(precondition("LK3002", "no rollout is active, so there is no plan to amend".into()));
@@ -179,7 +188,7 @@ impl Api {
             },
             Err(_) => BTreeSet::new(),
         };
-        let mut reply = planned(made);
+        let mut reply = planned(made, audience);
         if !reply.plan.is_empty() {
             let _ = writeln!(reply.text, "\n{}", amends(rollout, &again));
         }
@@ -187,18 +196,18 @@ impl Api {
     }
 
     /// The plan that removes what earlier rollouts left. The log says what that is, so nobody is asked to look.
-    pub(super) async fn clean_up_plan(&self) -> Result<OperatorPlanReply, Status> {
+    pub(super) async fn clean_up_plan(&self, audience: Audience) -> Result<OperatorPlanReply, Status> {
         let view = self.announced().await?;
         let state = &view.state;
         let group = state.group.as_ref();
         let group = group.ok_or_else(|| precondition("LK3001", "the group is not initialised".into()))?;
         let (config, profile) = in_force(state)?;
         let made = clean_up::make(state, group, &config, &profile, LogTime(self.clock.wall_ms()));
-        Ok(planned(made.map_err(|report| (report, Vec::new()))))
+        Ok(planned(made.map_err(|report| (report, Vec::new())), audience))
     }
 
     /// The preflight checks of the upgrade to the version `to`, or of any next one if that is empty.
-    pub(super) async fn check(&self, to: &str) -> Result<OperatorCheckReply, Status> {
+    pub(super) async fn check(&self, to: &str, audience: Audience) -> Result<OperatorCheckReply, Status> {
         let view = self.announced().await?;
         let state = &view.state;
         let (config, profile) = in_force(state)?;
@@ -233,6 +242,7 @@ impl Api {
                 .into_iter()
                 .map(|finding| Finding { verdict: FindingVerdict::Warning, ..finding }),
         );
+        audience.filter(findings.iter_mut().flat_map(|finding| [&mut finding.text, &mut finding.remedy]));
         let json =
             serde_json::json!({ "findings": findings, "to": (!to.is_empty()).then_some(to) }).to_string();
         Ok(OperatorCheckReply { json, text: preflight::summary(&findings), blocked, warnings })
@@ -275,7 +285,17 @@ impl Api {
 }
 
 /// The answer to a wish for a plan.
-fn planned(made: Result<(Plan, PlanReport), (Report, Vec<String>)>) -> OperatorPlanReply {
+fn planned(
+    mut made: Result<(Plan, PlanReport), (Report, Vec<String>)>,
+    audience: Audience,
+) -> OperatorPlanReply {
+    match &mut made {
+        Ok((_, report)) => audience.filter_faults(&mut report.warnings),
+        Err((report, notes)) => {
+            audience.filter_faults(&mut report.faults);
+            audience.filter(notes);
+        }
+    }
     match made {
         Ok((plan, report)) => OperatorPlanReply {
             plan: plan::render(&plan),

@@ -11,9 +11,10 @@ use lockkeeper_core::{
     ids::MemberName,
     observe::FactsQuery,
     plan::{
-        Plan,
+        Plan, read_plan,
         trial::{self, TrialAsk, TrialHistory, TrialOrder, Tried},
     },
+    preflight::trial::need,
     rollout::{Rejection, State},
     time::LogTime,
     version::Version,
@@ -40,6 +41,9 @@ impl Api {
             _ => self.announced().await?,
         };
         let state = &view.state;
+        if !request.plan.is_empty() {
+            return self.trial_need(state, &request.plan).await;
+        }
         let named = match request.member.as_str() {
             "" => None,
             name => match MemberName::new(name) {
@@ -69,6 +73,21 @@ impl Api {
                 faults: String::new(),
             },
             Err(faults) => refused(faults),
+        })
+    }
+
+    /// Hosts are asked only for their trials, so the plan need not be one that the cluster would make.
+    async fn trial_need(&self, state: &State, plan: &str) -> Result<OperatorTrialReply, Status> {
+        let plan = match read_plan("the plan", plan) {
+            Ok(plan) => plan,
+            Err(report) => return Ok(refused(report.text())),
+        };
+        let (config, _) = super::plans::in_force(state)?;
+        let known = self.known(state).await;
+        let need = need(&plan, known, LogTime(self.clock.wall_ms()), config.spec.policy.trial);
+        Ok(OperatorTrialReply {
+            json: serde_json::json!({ "need": need }).to_string(),
+            faults: String::new(),
         })
     }
 

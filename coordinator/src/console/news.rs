@@ -1,38 +1,54 @@
 //! What the pages show, made once for all that are open, and only while one is. Each page is sent the sections that changed.
 
-use crate::{api::Api, limits};
+use crate::{
+    api::{Api, readers::shown_to},
+    limits,
+};
 use lockkeeper_core::{
     identity::Actor,
     page::{Page, actions::Visitor, former, personal_sections, sections},
+    view::Audience,
 };
 use lockkeeper_proto::port::{Group as _, View};
 use serde::Serialize;
-use std::{collections::BTreeMap, sync::Arc};
+use std::{
+    collections::BTreeMap,
+    sync::{Arc, OnceLock},
+};
 use tokio::sync::{Notify, watch};
 
 /// Sections by the id of their place, each as JSON.
 type Sections = BTreeMap<&'static str, Arc<str>>;
 
-/// The newest of everything.
-#[derive(Default)]
+/// The newest of everything. Each audience's edition is made by its first reader.
 struct Frame {
-    /// Whose knowledge it is, as JSON without its last brace; empty before the first.
+    view: Arc<View>,
+    /// The section of the rollouts that are over.
+    former: Arc<str>,
+    for_operators: OnceLock<Edition>,
+    for_others: OnceLock<Edition>,
+}
+
+/// What one audience is shown of a frame.
+struct Edition {
+    /// Whose knowledge it is, as JSON without its last brace.
     stamp: String,
     sections: Sections,
     /// What each reader makes its own sections from.
-    source: Option<(Arc<View>, Page)>,
+    view: View,
+    page: Page,
 }
 
 /// See the module.
 #[derive(Default)]
 pub struct News {
-    newest: watch::Sender<Arc<Frame>>,
+    newest: watch::Sender<Option<Arc<Frame>>>,
     asked: Notify,
 }
 
 /// What one page has been sent.
 pub struct Reader {
-    newest: watch::Receiver<Arc<Frame>>,
+    newest: watch::Receiver<Option<Arc<Frame>>>,
     sent: Sections,
 }
 
@@ -59,7 +75,13 @@ impl News {
             if over.0 != last || over.1.is_empty() {
                 over = (last, json(&former(&view.state, &unwritten)).into());
             }
-            self.newest.send_replace(Arc::new(frame(&api, &view, &over.1)));
+            let frame = Frame {
+                view,
+                former: over.1.clone(),
+                for_operators: OnceLock::new(),
+                for_others: OnceLock::new(),
+            };
+            self.newest.send_replace(Some(Arc::new(frame)));
             // A rollout changes many times a second, and nobody reads that fast.
             api.clock.sleep(limits::NEWS_APART).await;
             tokio::select! {
@@ -74,32 +96,43 @@ impl News {
 
 impl Reader {
     /// The next line for the page; none when the group stops.
-    pub async fn next(&mut self, actor: &Actor) -> Option<String> {
+    pub async fn next(&mut self, api: &Api, actor: &Actor) -> Option<String> {
         self.newest.changed().await.ok()?;
-        let frame = self.newest.borrow_and_update().clone();
-        let mut sections = frame.sections.clone();
-        if let Some((view, page)) = &frame.source {
-            let visitor = Visitor { state: &view.state, actor, quorum: view.quorum };
-            sections.extend(
-                personal_sections(page, &visitor, &unwritten)
-                    .map(|(id, section)| (id, json(&section).into())),
-            );
-        }
+        let (frame, audience) = (self.newest.borrow_and_update().clone()?, Audience::of(actor.role));
+        let Edition { stamp, sections, view, page } = frame.edition(api, audience);
+        let mut sections = sections.clone();
+        let visitor = Visitor { state: &view.state, actor, quorum: view.quorum };
+        sections.extend(
+            personal_sections(page, &visitor, &unwritten)
+                .map(|(id, section)| (id, audience.json(json(&section)).into())),
+        );
         let changed = sections.iter().filter(|(id, section)| self.sent.get(*id) != Some(section));
         let changed: Vec<String> = changed.map(|(id, section)| format!("\"{id}\":{section}")).collect();
-        let line = format!("{},\"sections\":{{{}}}}}\n", frame.stamp, changed.join(","));
+        let line = format!("{stamp},\"sections\":{{{}}}}}\n", changed.join(","));
         self.sent = sections;
         Some(line)
     }
 }
 
-fn frame(api: &Api, view: &Arc<View>, over: &Arc<str>) -> Frame {
-    let status = api.status(view);
-    let stamp = json(&status.stamp);
-    let page = Page::of(&view.state, status);
-    let mut all = Sections::from([("former", over.clone())]);
-    all.extend(sections(&view.state, &page, &unwritten).map(|(id, section)| (id, json(&section).into())));
-    Frame { stamp: stamp.trim_end_matches('}').to_owned(), sections: all, source: Some((view.clone(), page)) }
+impl Frame {
+    fn edition(&self, api: &Api, audience: Audience) -> &Edition {
+        let made = match audience {
+            Audience::Operators => &self.for_operators,
+            Audience::Others => &self.for_others,
+        };
+        made.get_or_init(|| {
+            let view = shown_to(audience, &self.view);
+            let status = api.status(&view);
+            let stamp = json(&status.stamp).trim_end_matches('}').to_owned();
+            let page = Page::of(&view.state, status);
+            let mut all = Sections::from([("former", self.former.clone())]);
+            all.extend(
+                sections(&view.state, &page, &unwritten)
+                    .map(|(id, section)| (id, audience.json(json(&section)).into())),
+            );
+            Edition { stamp, sections: all, view, page }
+        })
+    }
 }
 
 /// The page writes every moment in the reader's own time zone.

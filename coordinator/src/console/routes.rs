@@ -115,7 +115,7 @@ async fn watch(
     let mut reader = console.news.read();
     let lines = async_stream::stream! {
         yield Ok::<_, Infallible>(console.greeting(&pass));
-        while let Some(line) = reader.next(&actor).await {
+        while let Some(line) = reader.next(&console.api, &actor).await {
             if !console.counts(&pass) {
                 return;
             }

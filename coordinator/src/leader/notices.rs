@@ -14,6 +14,7 @@ use lockkeeper_core::{
         notices::{Errand, Notice, Sent, errands},
     },
     time::{BootTime, LogTime, Millis},
+    view::Audience,
 };
 use lockkeeper_proto::port::{Clock, Group as _, Proposal};
 use std::{collections::BTreeMap, sync::Arc};
@@ -54,7 +55,12 @@ impl Notices {
             };
             let state = self.group.follow().borrow().state.clone();
             let now = self.clock.boot();
-            let mut due = errands(&state, &facts, LogTime(self.clock.wall_ms()));
+            let wall = LogTime(self.clock.wall_ms());
+            let mut due = errands(&state, &facts, wall);
+            // Worth a copy of the state only now: cut out of a finished notice, output takes along what follows it.
+            if !due.is_empty() {
+                due = errands(&Audience::Others.state(&state), &facts, wall);
+            }
             since.retain(|key, _| due.iter().any(|errand| errand.key == *key));
             due.retain(|errand| {
                 let begun = *since.entry(errand.key.clone()).or_insert(now);

@@ -28,6 +28,11 @@ pub const LOOK_DEADLINE: Duration = Duration::from_secs(120);
 /// Limit of `apply` and `trial`, which ask slow hosts again.
 const LAST_LOOK_DEADLINE: Duration = Duration::from_secs(360);
 
+/// Before a rollback the agent asks the hosts, unless it is to start `anyway`.
+const fn rollback_deadline(anyway: bool) -> Duration {
+    if anyway { CALL_DEADLINE } else { LOOK_DEADLINE }
+}
+
 /// A client of the `Operator` service of one agent.
 #[derive(Debug, Clone)]
 pub struct OperatorClient(Generated<InterceptedService<Channel, InjectTrace>>);
@@ -304,9 +309,10 @@ impl OperatorClient {
         id: String,
         reason: String,
         accept_loss: Option<u64>,
+        anyway: bool,
     ) -> Result<Answer, Status> {
-        let request = timed(OperatorRestoreRequest { request_id: id, reason, accept_loss }, CALL_DEADLINE);
-        answer(&self.0.clone().restore(request).await?.into_inner())
+        let message = OperatorRestoreRequest { request_id: id, reason, accept_loss, anyway: Some(anyway) };
+        answer(&self.0.clone().restore(timed(message, rollback_deadline(anyway))).await?.into_inner())
     }
 
     /// Lets a failed step be tried again.
@@ -342,7 +348,7 @@ impl OperatorClient {
         rollout: u64,
         reason: String,
     ) -> Result<Answer, Status> {
-        let message = OperatorRollbackRequest { request_id, rollout, reason, accept_loss: false };
+        let message = OperatorRollbackRequest { request_id, rollout, reason, ..Default::default() };
         answer(&self.0.clone().approve_rollback(timed(message, CALL_DEADLINE)).await?.into_inner())
     }
 
@@ -353,9 +359,11 @@ impl OperatorClient {
         rollout: u64,
         reason: String,
         accept_loss: bool,
+        anyway: bool,
     ) -> Result<Answer, Status> {
-        let message = OperatorRollbackRequest { request_id, rollout, reason, accept_loss };
-        answer(&self.0.clone().rollback(timed(message, CALL_DEADLINE)).await?.into_inner())
+        let message =
+            OperatorRollbackRequest { request_id, rollout, reason, accept_loss, anyway: Some(anyway) };
+        answer(&self.0.clone().rollback(timed(message, rollback_deadline(anyway))).await?.into_inner())
     }
 
     /// Ends the exclusion of a member.

@@ -13,6 +13,7 @@ mod night;
 mod no_query;
 mod notices;
 mod observed;
+mod output;
 mod people;
 mod records;
 mod refusals;

@@ -18,7 +18,7 @@ const SOON: Duration = Duration::from_secs(60);
 const DAY: u64 = 24 * 3_600_000;
 
 /// Runs a command with the files in `directory`; `root` stands for the first agent's socket.
-fn by(group: &Loopback, directory: &str, line: &str) -> Result<Ran> {
+pub fn by(group: &Loopback, directory: &str, line: &str) -> Result<Ran> {
     let way = match directory {
         "root" => format!("--socket={}", group.agents[0].socket().display()),
         "admin" => format!("--context={}", group.context().display()),
@@ -27,13 +27,13 @@ fn by(group: &Loopback, directory: &str, line: &str) -> Result<Ran> {
     group.run(&[&[way.as_str()], &line.split(' ').collect::<Vec<_>>()[..]].concat())
 }
 
-fn done(group: &Loopback, who: &str, line: &str) -> Result<Value> {
+pub fn done(group: &Loopback, who: &str, line: &str) -> Result<Value> {
     let ran = by(group, who, line)?;
     ensure!(ran.code == 0, "{who}: {line}: {ran:?}");
     Ok(serde_json::from_str(&ran.stdout).unwrap_or_default())
 }
 
-fn refused(group: &Loopback, who: &str, line: &str, exit: i32, code: &str) -> Result<()> {
+pub fn refused(group: &Loopback, who: &str, line: &str, exit: i32, code: &str) -> Result<()> {
     let ran = by(group, who, line)?;
     ensure!(ran.code == exit && ran.stderr.contains(code), "{who}: {line}: {ran:?}");
     Ok(())
@@ -47,32 +47,21 @@ fn one_agent() -> Result<Loopback> {
     Ok(group)
 }
 
-/// What the console answers to Resume with this link, followed by the HTTP status.
-fn resume(group: &Loopback, link: &Value) -> Result<String> {
+/// What the console answers at `path` with this link, followed by the HTTP status. Without a body, its first seconds.
+pub fn browse(group: &Loopback, link: &Value, path: &str, body: Option<&str>) -> Result<String> {
     let (site, pass) =
         link["links"][0].as_str().and_then(|url| url.split_once("/?pass=")).context("a link")?;
     let roots = group.context().with_extension("ca.pem").display().to_string();
-    let (header, url) = (format!("authorization: Bearer {pass}"), format!("{site}/ask"));
+    let (header, url) = (format!("authorization: Bearer {pass}"), format!("{site}/{path}"));
+    let curl =
+        ["curl", "-s", "--noproxy", "*", "--cacert", &roots, "-w", " %{http_code}", "-H", &header, &url];
+    let rest = body.map_or(["--max-time", "4"], |body| ["-d", body]);
+    Ok(run(SOON, &[&curl[..], &rest].concat())?.stdout)
+}
+
+fn resume(group: &Loopback, link: &Value) -> Result<String> {
     let body = format!(r#"{{"id":"{}","what":"resume"}}"#, UNIX_EPOCH.elapsed()?.as_nanos());
-    Ok(run(
-        SOON,
-        &[
-            "curl",
-            "-s",
-            "--noproxy",
-            "*",
-            "--cacert",
-            &roots,
-            "-w",
-            " %{http_code}",
-            "-H",
-            &header,
-            "-d",
-            &body,
-            &url,
-        ],
-    )?
-    .stdout)
+    browse(group, link, "ask", Some(&body))
 }
 
 #[test]

@@ -1,6 +1,9 @@
 //! `lockkeeper rollback` with real agents. Real Keycloak is rolled back in `beds::keycloak`.
 
-use crate::observed::{WITHIN, append, stands};
+use crate::{
+    observed::{WITHIN, append, stands},
+    people::{browse, done, refused},
+};
 use anyhow::{Context, Result, ensure};
 use lockkeeper_tests::{
     bed::process::wait_for,
@@ -43,6 +46,31 @@ fn a_completed_upgrade_is_taken_back_unless_its_backup_is_gone() -> Result<()> {
     let again = site.group.run(&["rollback", "--yes"])?;
     ensure!(again.code == 4 && again.stderr.contains("LK3042"), "{again:?}");
     Ok(())
+}
+
+#[test]
+fn without_its_backup_no_route_begins_a_restore_unless_told_to() -> Result<()> {
+    let site = KillSite::start()?;
+    let group = &site.group;
+    append(&site, "migrate.sh", "exit 1")?;
+    night::begin(&site)?;
+    let id = stands(&site, "halted")?["id"].take();
+    done(group, "admin", "operator create olga --role operator")?;
+    let (backups, away) = (site.path().join("backups"), site.path().join("away"));
+    fs::rename(&backups, &away)?;
+
+    refused(group, "olga", "rollback --yes", 3, "LK3045")?;
+    refused(group, "olga", "restore --reason test", 3, "LK3045")?;
+    let ask = format!(r#"{{"id":"1","what":"rollback","rollout":{id},"accept_loss":true,"reason":""}}"#);
+    let answer = browse(group, &done(group, "olga", "console --json")?, "ask", Some(&ask))?;
+    ensure!(answer.contains("LK3045") && answer.ends_with(" 409"), "{answer}");
+    ensure!(stands(&site, "halted")?["goes_back"].is_null());
+
+    done(group, "olga", "restore --reason test --anyway")?;
+    ensure!(stands(&site, "halted")?["goes_back"] == true);
+    fs::rename(&away, &backups)?;
+    done(group, "olga", "restore --reason test")?;
+    stands(&site, "restored").map(drop)
 }
 
 #[test]

@@ -52,7 +52,9 @@ fn restored_in_spite_of_people(bed: &Repository, site: &Site) -> Result<()> {
     bed.mix_two_backups()?;
     // M-14.
     bed.delete_the_old_release()?;
-    restore()?;
+    let refused = restore().err().context("it began although the backup is mixed")?.to_string();
+    ensure!(refused.contains("LK3045"), "{refused}");
+    site.operator(&bed.nodes, &["restore", "--reason", "a script failed", "--anyway"])?;
     site.told(&bed.nodes, WITHIN, &["LK5237", "belongs to backup"])?;
     bed.part_the_backups()?;
     restore()?;

@@ -24,6 +24,9 @@ pub struct Args {
     /// it says that they cannot be counted.
     #[arg(long, value_name = "N|all", value_parser = rows)]
     accept_loss: Option<u64>,
+    /// Start although `rollback --dry-run` finds a problem, such as a missing backup.
+    #[arg(long)]
+    anyway: bool,
 }
 
 const HELP: &str = "\
@@ -31,8 +34,9 @@ Changes: every member and database of the plan goes back to the old version; it 
   Run it again to retry a failed restore step or to accept a loss.
 Ctrl-C: the restore may or may not have been committed; once it is, it continues without this
   command.
-Exit codes: 0 the restore has started; 1 error; 4 rejected (LK3033: the point of no return is not
-  passed, use abort; LK3016: the migrating node is not locked out yet; LK3009: pause it first).
+Exit codes: 0 the restore has started; 1 error; 3 a problem was found (LK3045); 4 rejected (LK3033:
+  the point of no return is not passed, use abort; LK3016: the migrating node is not locked out yet;
+  LK3009: pause it first).
 Example:
   lockkeeper restore --reason 'migration broke half-way' && lockkeeper status --watch";
 
@@ -49,7 +53,7 @@ fn rows(text: &str) -> Result<u64, String> {
 pub async fn run(scene: &Scene, args: Args) -> Result<Exit, CliError> {
     let id = reply::request_id();
     let call = async |client: OperatorClient| {
-        client.restore(id.clone(), args.reason.clone(), args.accept_loss).await
+        client.restore(id.clone(), args.reason.clone(), args.accept_loss, args.anyway).await
     };
     let answer = scene.session()?.change("restore the backup", call).await?;
     match reply::applied(scene, answer, Exit::Error) {

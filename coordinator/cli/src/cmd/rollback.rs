@@ -9,6 +9,7 @@ use crate::{
     render::{self, moment::Moment},
 };
 use lockkeeper_core::{
+    preflight::rollback::{NOT_READY, may_begin},
     version::Version,
     view::{StatusView, rollback::RollbackView},
 };
@@ -79,8 +80,11 @@ pub async fn run(scene: &Scene, args: Args) -> Result<Exit, CliError> {
     if args.approve {
         return approve(scene, &session, &view, &args.reason).await;
     }
-    if !view.problems.is_empty() && !args.anyway {
-        out::say("nothing was changed; fix the problems, or start anyway with --anyway");
+    // The agent refuses by the same rule. Here it ends a dry run, spares the question, and covers agents up to 0.3.0.
+    if !args.anyway && may_begin(&view).is_err() {
+        out::say(&format!(
+            "blocked[{NOT_READY}]: nothing was changed; fix the problems, or start anyway with --anyway"
+        ));
         return Ok(Exit::Blocked);
     }
     if args.dry_run {
@@ -98,7 +102,9 @@ pub async fn run(scene: &Scene, args: Args) -> Result<Exit, CliError> {
     for _ in 0..REQUESTS_MAX {
         let id = reply::request_id();
         let ask = async |client: OperatorClient| {
-            client.rollback(id.clone(), view.rollout.0, args.reason.clone(), view.loses_rows()).await
+            client
+                .rollback(id.clone(), view.rollout.0, args.reason.clone(), view.loses_rows(), args.anyway)
+                .await
         };
         let applied = match reply::applied(scene, session.change("roll back", ask).await?, Exit::Error) {
             Ok(applied) => applied,

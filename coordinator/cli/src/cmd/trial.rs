@@ -62,11 +62,10 @@ impl Options {
         OperatorTrialRequest {
             to,
             member: self.on.clone().unwrap_or_default(),
-            end: false,
-            output: None,
             most_active: self.stop_if_load.unwrap_or_default(),
             rate: self.rate.unwrap_or_default(),
             room: self.room.unwrap_or_default(),
+            ..OperatorTrialRequest::default()
         }
     }
 

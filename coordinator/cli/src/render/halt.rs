@@ -129,7 +129,7 @@ fn cause(rollout: &RolloutView, why: &Why, paint: Paint) -> Vec<String> {
         }
         None => format!("{} ({code})", why.subject),
     };
-    let text = text.replacen("; output: ", "\noutput: ", 1);
+    let text = text.replacen(lockkeeper_core::output::SEPARATOR, "\noutput: ", 1);
     let mut text = text.lines();
     let first = format!("{}: {}", paint.bad(&head), text.next().unwrap_or_default());
     [first].into_iter().chain(text.map(|line| format!("  {line}"))).collect()

@@ -46,6 +46,8 @@ pub struct Document<'t> {
     faults: RefCell<Vec<Fault>>,
     secrets: RefCell<Vec<Range<usize>>>,
     new_names: Cell<bool>,
+    /// The first fault says that the text is Markdown, and all others follow from that.
+    fenced: Cell<bool>,
 }
 
 impl<'t> Document<'t> {
@@ -59,6 +61,7 @@ impl<'t> Document<'t> {
             faults: RefCell::default(),
             secrets: RefCell::default(),
             new_names: Cell::new(false),
+            fenced: Cell::new(false),
         };
         if text.len() > FILE_MAX {
             document.push(
@@ -70,6 +73,16 @@ impl<'t> Document<'t> {
             return (document, DeTable::new());
         }
         let (root, errors) = DeTable::parse_recoverable(text);
+        let broken: Vec<usize> = errors.iter().filter_map(|error| Some(error.span()?.start)).collect();
+        if let Some(fence) = fence(text, &broken) {
+            document.fenced.set(true);
+            document.at(
+                fence,
+                Fault::new(FaultCode::Syntax, "invalid TOML: this line is a Markdown code fence")
+                    .help("delete the opening and the closing fence, and any text outside them"),
+            );
+            return (document, root.into_inner());
+        }
         let mut twice: Vec<Header<'_>> = Vec::new();
         for error in errors {
             if document.is_full(Severity::Error) {
@@ -173,6 +186,9 @@ impl<'t> Document<'t> {
     /// Everything found.
     pub fn finish(self) -> Report {
         let mut faults = self.faults.into_inner();
+        if self.fenced.get() {
+            faults.truncate(1);
+        }
         // What is missing from a text that could not be read whole may well stand in the part that was not read.
         let broken = faults.iter().any(|f| f.code == FaultCode::Syntax);
         if broken {
@@ -208,6 +224,22 @@ impl<'t> Document<'t> {
             span: start..span.end.max(start),
         }
     }
+}
+
+/// The first line that opens or closes a code block of Markdown. Inside a string it does neither, so it must begin the text or
+/// hold one of the syntax errors, which are at the offsets `broken`.
+fn fence(text: &str, broken: &[usize]) -> Option<Range<usize>> {
+    let (mut start, mut first) = (0, true);
+    for line in text.split_inclusive('\n') {
+        let (words, whole) = (trimmed(line), start..start + line.len());
+        if (words.starts_with("```") || words.starts_with("~~~"))
+            && (first || broken.iter().take(FAULTS_MAX).any(|at| whole.contains(at)))
+        {
+            return Some(start..start + line.trim_end().len());
+        }
+        (start, first) = (whole.end, first && words.is_empty());
+    }
+    None
 }
 
 /// What to do about a character that looks like another one, as word processors and web pages write it.

@@ -11,6 +11,7 @@ use crate::{
     identity::Right,
     ids::{DatabaseName, PlanHash, RolloutId},
     plan::{Plan, render},
+    preflight::rollback::may_begin,
     rollout::{
         Rejection,
         advice::{Advice, Choice},
@@ -164,7 +165,7 @@ pub fn rollback(visitor: &Visitor<'_>, view: &RollbackView, clock: Clock<'_>) ->
     }
     let ask = Ask::Rollback { rollout, accept_loss: view.loses_rows(), reason: String::new() };
     match visitor.may(Right::Operate).then(|| visitor.try_rollback(rollout)) {
-        Some(Ok(_)) if !view.problems.is_empty() => {
+        Some(Ok(_)) if may_begin(view).is_err() => {
             notes.push("Fix the problems first, or run: lockkeeper rollback --anyway".to_owned())
         }
         Some(Ok(true)) if view.loses_data => choices.push(("Roll back and lose this data".to_owned(), ask)),

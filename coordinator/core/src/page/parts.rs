@@ -89,7 +89,7 @@ pub fn capitalised(text: &str) -> String {
 /// is dropped: the page has the result.
 pub fn error(text: &str) -> Element {
     let text = text.rsplit_once("; whether the database was modified (").map_or(text, |(before, _)| before);
-    match text.split_once("; output: ") {
+    match text.split_once(crate::output::SEPARATOR) {
         Some((what, output)) => says("span", format!("{what}\n")).put(says("code", output)),
         None => says("span", text),
     }

@@ -4,12 +4,15 @@ use super::{Hop, Strategy, observed::PlanInput, planner::hops_text, rolling};
 use crate::{
     fault::{Fault, FaultCode, Report},
     ids::MemberName,
+    path::lies_in,
+    profile::resolve::Scope,
     version::Version,
 };
 use std::{cmp::Ordering, collections::BTreeMap};
 
 /// The hops and the source version, or why there is no way.
 pub(super) fn route(input: &PlanInput<'_>) -> Result<(Vec<Hop>, Version), Report> {
+    is_no_link(input)?;
     let from = source(input)?;
     let to = input.to;
     if input.strategy == Strategy::Rolling {
@@ -71,6 +74,28 @@ pub(super) fn route(input: &PlanInput<'_>) -> Result<(Vec<Hop>, Version), Report
         rolling::same_schema(input, &from)?;
     }
     Ok((hops, from))
+}
+
+/// The link to the release in use stands among the releases, and looks like one. The switch would make it point to itself.
+fn is_no_link(input: &PlanInput<'_>) -> Result<(), Report> {
+    let (profile, cluster, to) = (input.profile, input.cluster, input.to);
+    if !profile.has_release_directories(cluster) {
+        return Ok(());
+    }
+    let link = cluster.members.keys().find_map(|member| {
+        let link = Scope::new(profile, cluster).of_member(member).release_link().ok()?;
+        let directory = profile.release_directory(cluster, member, to).ok()?;
+        (lies_in(&link, &directory) && lies_in(&directory, &link)).then_some(link)
+    });
+    let Some(link) = link else { return Ok(()) };
+    Err(Report::one(
+        Fault::new(
+            FaultCode::BadVersion,
+            format!("{to} is not a version, but the link to the release in use"),
+        )
+        .found(link)
+        .help("give --to the version of the new release"),
+    ))
 }
 
 /// A warning where neither the names nor the vendor's ladder tell that the way leads up.

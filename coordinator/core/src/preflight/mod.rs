@@ -15,6 +15,8 @@ mod health;
 mod machines;
 mod needs;
 pub mod questions;
+pub mod rollback;
+pub mod trial;
 
 pub use addresses::Addresses;
 pub use agents::WARN_BELOW;

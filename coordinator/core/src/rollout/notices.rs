@@ -207,6 +207,9 @@ fn kind(why: &Why) -> Option<NoticeKind> {
 }
 
 fn notice(rollout: &Rollout, kind: NoticeKind, mark: &str, why: &Why) -> Notice {
+    // Whoever reads a chat or a mailbox has no role.
+    let mut text = why.text.clone();
+    crate::output::withhold(&mut text);
     Notice {
         id: format!("{kind}-{}-{mark}", rollout.id),
         kind,
@@ -216,7 +219,7 @@ fn notice(rollout: &Rollout, kind: NoticeKind, mark: &str, why: &Why) -> Notice 
         to: rollout.plan.to.to_string(),
         subject: why.subject.clone(),
         code: why.code.clone(),
-        text: why.text.clone(),
+        text,
         remedy: why.remedy.clone(),
         since: why.since,
     }

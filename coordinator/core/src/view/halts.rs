@@ -20,6 +20,9 @@ pub struct HaltView {
     pub step: Option<u32>,
     /// The cause, for people.
     pub cause: String,
+    /// The output of a command that `cause` quotes. Only operators get it.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub output: String,
     /// What ended it, for people.
     pub ended_by: String,
     /// False if only its event is left, as of a rollout of 0.2.0.
@@ -41,6 +44,7 @@ fn from_event(event: &Event) -> Option<HaltView> {
         code: event.text.strip_prefix("HALT: ")?.to_owned(),
         step: None,
         cause: "details were not recorded; see the events".to_owned(),
+        output: String::new(),
         ended_by: String::new(),
         recorded: false,
     })
@@ -52,17 +56,19 @@ fn from_record(halt: &HaltRecord) -> HaltView {
     } else {
         (halt.cause.code(), None)
     };
+    let cause = match step.zip(halt.error.as_ref()) {
+        Some((step, (member, text))) => {
+            format!("step {step} failed on {member}: {}", crate::wording::failure(text))
+        }
+        None => halt.cause.describe(),
+    };
     HaltView {
         since: halt.since.0,
         ended: halt.end.as_ref().map(|end| end.at.0),
         code: code.to_owned(),
         step,
-        cause: match step.zip(halt.error.as_ref()) {
-            Some((step, (member, text))) => {
-                format!("step {step} failed on {member}: {}", crate::wording::failure(text))
-            }
-            None => halt.cause.describe(),
-        },
+        output: crate::output::of(&cause).to_owned(),
+        cause,
         ended_by: halt.end.as_ref().map(ended_by).unwrap_or_default(),
         recorded: true,
     }

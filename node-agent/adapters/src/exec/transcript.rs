@@ -18,9 +18,10 @@ const STREAM_MAX: usize = 32 << 20;
 /// A line that is longer is written in parts.
 const LINE_MAX: usize = 64 << 10;
 
-/// Passwords that Lockkeeper does not know, in a URL or after their key.
+/// Passwords that Lockkeeper does not know, in a URL or after their key. One in a URL may contain slashes; only a number that
+/// is followed by a path such as `/@scope` is taken for a port.
 static PASSWORDS: LazyLock<Option<Regex>> = LazyLock::new(|| {
-    Regex::new(r#"(?i-u)(://[^\s:/@]*:)[^\s/]+(@)|((?:password|passwd|;pwd|_pwd|secret|_token|api_?key)["']?[ ]*[=:][ ]*|--password[ ]+)(?:"[^"\n]*"|'[^'\n]*'|[^\s;&]+)"#).ok()
+    Regex::new(r#"(?i-u)(://[^\s:/@]*:)(?:\d*[^\s\d/][^\s/]*(?:/[^\s"]*)?|\d+/[^\s"]*[^\s"/]|/[^\s"]*|\d+)(@)|((?:password|passwd|;pwd|_pwd|secret|_token|api_?key)["']?[ ]*[=:][ ]*|--password[ ]+)(?:"[^"\n]*"|'[^'\n]*'|[^\s;&]+)"#).ok()
 });
 
 /// A text without what looks like a password.
@@ -101,7 +102,7 @@ impl Transcript {
     pub fn follow(&mut self) {
         let Some((path, copied)) = self.source.as_mut().filter(|_| self.written < STREAM_MAX) else { return };
         let mut more = Vec::new();
-        let _not_there_yet = File::open(path).and_then(|mut file| {
+        let _not_there_yet = crate::files::trusted::open(path).and_then(|mut file| {
             file.seek(SeekFrom::Start(*copied))?;
             file.take((STREAM_MAX - self.written + LINE_MAX) as u64).read_to_end(&mut more)
         });
@@ -151,6 +152,17 @@ mod tests {
             );
         }
         assert!(kept(&"s3cr3t".repeat(LINE_MAX), 8191) == "[redacted]".repeat(LINE_MAX));
+    }
+
+    #[test]
+    fn a_password_in_a_url_may_contain_slashes() {
+        for password in ["ab/cd", "/abcd", "abcd/", "12/cd", "1234", "a@b/c@d", "a\"b@c", "a//b+c=="] {
+            let text = format!("cannot reach pg://app:{password}@db:5432/shop now");
+            assert_eq!(masked(text.as_bytes()), "cannot reach pg://app:[redacted]@db:5432/shop now");
+        }
+        for text in ["http://npm:4873/@scope/name", r#"{"url":"http://db:80/x","mail":"a@b"}"#] {
+            assert_eq!(masked(text.as_bytes()), text);
+        }
     }
 
     #[test]

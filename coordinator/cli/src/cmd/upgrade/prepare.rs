@@ -8,18 +8,18 @@ use crate::{
     render::{self, moment::Moment},
 };
 use lockkeeper_core::{
-    plan::{
-        Plan, Strategy,
-        trial::{TrialWay, Tried, against, order},
+    plan::{Plan, Strategy, render as plan_file, trial::Tried},
+    preflight::{
+        Finding, FindingVerdict,
+        trial::{TrialNeed, need},
     },
-    preflight::{Finding, FindingVerdict, gate},
-    spec::trial::TrialSettings,
     time::LogTime,
 };
 use lockkeeper_proto::{
     client::operator::{OperatorClient, Planned},
     pb::OperatorTrialRequest,
 };
+use serde::Deserialize;
 
 impl Upgrade<'_> {
     /// Checks, tests and shows the upgrade. Returns the plan and its file.
@@ -99,29 +99,24 @@ impl Upgrade<'_> {
 
     /// Says why not, if not.
     async fn needs_trial(&self, plan: &Plan) -> Result<bool, Stop> {
-        let member = plan.bound.members.keys().next();
-        if let Some(report) = member.and_then(|member| order(plan, member, &TrialSettings::default()).err()) {
-            let reasons: Vec<&str> = report.faults.iter().map(|fault| fault.found.as_str()).collect();
-            out::say(&format!("Skipped, because no trial is possible: {}.", reasons.join("; ")));
-            return Ok(false);
-        }
-        let known = self.ask_trial(OperatorTrialRequest::default()).await?;
-        let mut history = known.earlier.with([&known.trials]);
-        if history.unexpected(plan).is_some_and(|trial| trial.precedes(plan)) {
+        let (outdated, objections) = match self.trial_need(plan).await? {
+            TrialNeed::Impossible { reasons } => {
+                out::say(&format!("Skipped, because no trial is possible: {}.", reasons.join("; ")));
+                return Ok(false);
+            }
+            TrialNeed::Passed => {
+                out::say("Skipped: a recent trial of this upgrade passed; `lockkeeper trial` shows it.");
+                return Ok(false);
+            }
+            TrialNeed::Needed { outdated, objections } => (outdated, objections),
+        };
+        if outdated {
             out::say("The last trial no longer counts: its release has been changed or rolled back since.");
-            history = history.without(&TrialWay::of(plan));
-        }
-        let now = LogTime(Moment::system().now);
-        if against(plan, &history, now, true).is_empty() {
-            out::say("Skipped: a recent trial of this upgrade passed; `lockkeeper trial` shows it.");
-            return Ok(false);
         }
         if self.args.no_trial {
             out::say("Skipped (--no-trial).");
             // Nobody shall approve a plan that cannot start.
-            if let Some(found) =
-                gate::trials(plan, &history, now, false).iter().find(|found| !self.skips(found))
-            {
+            if let Some(found) = objections.iter().find(|found| !self.skips(found)) {
                 out::say(&format!(
                     "rejected[{}] {}: {}\n{NOT_STARTED} Run it without --no-trial.",
                     found.code, found.subject, found.text
@@ -132,11 +127,26 @@ impl Upgrade<'_> {
         Ok(!self.args.no_trial)
     }
 
+    async fn trial_need(&self, plan: &Plan) -> Result<TrialNeed, Stop> {
+        #[derive(Deserialize)]
+        struct Answer {
+            need: Option<TrialNeed>,
+        }
+        let request = OperatorTrialRequest { plan: plan_file(plan), ..OperatorTrialRequest::default() };
+        let json = self.ask_trial(request).await?;
+        if let Answer { need: Some(need) } = parse_visible("the trial", &json)? {
+            return Ok(need);
+        }
+        // Agents up to 0.3.0 ignore the plan, and list the trials that they know.
+        let known: Tried = parse_visible("the trial", &json)?;
+        Ok(need(plan, known.earlier.with([&known.trials]), LogTime(Moment::system().now), false))
+    }
+
     async fn trial(&self) -> Result<(), Stop> {
         out::say("The application stays in service. Ctrl-C cancels the trial.");
         let request = self.args.trial.request(self.args.to.to_string());
         let state = format!("{NOT_STARTED} A trial may be running; check with: lockkeeper trial");
-        let begun = interruptible(&state, self.ask_trial(request)).await?;
+        let begun = parse_visible("the trial", &interruptible(&state, self.ask_trial(request)).await?)?;
         let (mut ended, cancelled) = trial::followed(&self.session, begun, false).await?;
         // The checks have just passed or were skipped on purpose, and `apply` repeats them.
         ended.in_the_way.clear();
@@ -159,9 +169,9 @@ impl Upgrade<'_> {
         }
     }
 
-    async fn ask_trial(&self, request: OperatorTrialRequest) -> Result<Tried, Stop> {
+    async fn ask_trial(&self, request: OperatorTrialRequest) -> Result<String, Stop> {
         match trial::begin(&self.session, request).await? {
-            Ok(json) => Ok(parse_visible("the trial", &json)?),
+            Ok(json) => Ok(json),
             Err(faults) => {
                 out::say(&faults);
                 Err(self.stop(Exit::Error, "The trial could not start.", [self.without_trial()]))

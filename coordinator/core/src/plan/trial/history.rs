@@ -23,6 +23,10 @@ impl TrialHistory {
         self.0.iter().flat_map(|(database, trials)| trials.iter().map(move |trial| (database, trial)))
     }
 
+    pub(crate) fn trials_mut(&mut self) -> impl Iterator<Item = &mut Trial> {
+        self.0.values_mut().flatten()
+    }
+
     /// Whether this trial is known, whatever was known of it then.
     pub fn has(&self, database: &DatabaseName, trial: &Trial) -> bool {
         self.of(database).iter().any(|known| known.is_same(trial))
