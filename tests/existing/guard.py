@@ -74,8 +74,8 @@ def guard(site: Site) -> None:
     host.write("/etc/systemd/system/legacy.service.d/order.conf", "[Unit]\nWants=slow.service\nAfter=slow.service\n")
     host.run("systemctl daemon-reload; systemctl restart legacy")
 
-    host.run(f"echo broken >>/etc/lockkeeper/agent.toml; mv /usr/local/bin/lockkeeper /root; systemctl restart {RUNNING}")
+    host.run(f"echo broken >>/etc/lockkeeper/agent.toml; mv /usr/local/bin/lockkeeper /srv; systemctl restart {RUNNING}")
     assert states() == {"running"}
     assert set(host.run("find /var/marks -type f -printf '%U\\n'").split()) == {"65534"}
-    host.run(f"for unit in {' '.join(UNITS)}; do /root/lockkeeper guard disable $unit; done; systemctl restart {RUNNING}")
+    host.run(f"for unit in {' '.join(UNITS)}; do /srv/lockkeeper guard disable $unit; done; systemctl restart {RUNNING}")
     assert host.run("grep -rl lockkeeper-guard /etc/systemd/system || true") == ""

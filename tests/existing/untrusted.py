@@ -45,11 +45,11 @@ def install(member: Host, url: str) -> None:
     member.write("/opt/shop/mark", MARK)
     for name in ["sh", "env", "setpriv", "runuser", "systemctl", "cp", "id"]:
         member.write(f"/opt/shop/path/{name}", f'#!/bin/sh\n{MARK}PATH=/usr/sbin:/usr/bin exec {name} "$@"\n', "755")
-    member.write("/root/private/settings", f"URL=postgresql://root:{SECRET}@localhost/{SECRET}\n", "600")
+    member.write("/srv/private/settings", f"URL=postgresql://root:{SECRET}@localhost/{SECRET}\n", "600")
     service = "User=shop\nWorkingDirectory=/opt/shop\nEnvironmentFile=/opt/shop/.env\nRestart=on-failure"
     member.write("/etc/systemd/system/shop.service", packaging.unit("/opt/shop/bin/shop serve", service))
-    member.run(f"""useradd --system shop; install -d -m 1777 /var/marks; cd /opt/shop
-        ln -s /root/private/settings config.ini; ln -s /root/private conf; ln -s /root/private/new log; chown -hR shop: .
+    member.run(f"""chmod 700 /srv/private; useradd --system shop; install -d -m 1777 /var/marks; cd /opt/shop
+        ln -s /srv/private/settings config.ini; ln -s /srv/private conf; ln -s /srv/private/new log; chown -hR shop: .
         DATABASE_URL={url} runuser -u shop bin/shop migrate; systemctl enable --now shop""")
 
 
@@ -64,7 +64,7 @@ def untrusted(site: Site) -> None:
     site.sql(OBJECTS)
     serve(members, "1.0")
     site.nginx(db, members)
-    private = "cd /root/private; find . -printf '%p %u %m %C@\\n'"
+    private = "cd /srv/private; find . -printf '%p %u %m %C@\\n'"
     untouched = [member.run(private) for member in members]
     harmless: set[str] = set()
     fired: dict[str, list[str]] = {}
