@@ -85,7 +85,8 @@ pub fn assignments_for(state: &State, me: &MemberName) -> Vec<Assignment> {
         .iter()
         .filter_map(|(id, record)| match &record.phase {
             StepPhase::Assigned { member, at, .. } if member == me => {
-                let step = rollout.step(*id)?.clone();
+                let mut step = rollout.step(*id)?.clone();
+                step.deadline.hard = super::old_processes::time_limit(rollout, &step);
                 let attempt = attempt_at(rollout, *id)?;
                 let captured = step
                     .settles

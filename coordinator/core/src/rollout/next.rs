@@ -4,6 +4,7 @@ use super::{
     apply::{is_shutting, may_finish, may_regrant},
     assignment::attempt_at,
     command::{BlockedReport, Command, HaltCause},
+    old_processes::time_limit,
     outlook::{Outlook, outlook},
     rules::{
         Survey, health,
@@ -198,7 +199,7 @@ fn lost(rollout: &Rollout, facts: &Facts) -> Option<Command> {
             && !step.action.reboots()
         {
             HaltCause::MemberLost { member: member.clone(), step: *id }
-        } else if facts.now.since(since).0 > step.deadline.hard.0 + ANSWER_GRACE.0 {
+        } else if facts.now.since(since).0 > time_limit(rollout, step).0.saturating_add(ANSWER_GRACE.0) {
             HaltCause::NoAnswer { member: member.clone(), step: *id }
         } else if said.is_some() {
             return Some(Command::ReportBlocked { attempt: attempt_at(rollout, *id)?, blocked: None });

@@ -15,13 +15,23 @@ pub const OLD_PROCESSES: &str = "old-processes";
 const INTERPRETERS: [&str; 13] =
     ["sh", "bash", "dash", "zsh", "python", "php", "node", "ruby", "perl", "java", "dotnet", "pwsh", "deno"];
 
+/// How long a switch waits for them, beyond its own time limit and the time after which the plan ends them.
+const WAIT: Millis = Millis::from_secs(600);
+
+fn are_awaited(rollout: &Rollout, step: &Step) -> bool {
+    matches!(step.action, Action::SwitchRelease(_))
+        && rollout.owed.iter().any(|(key, owed)| key.0.ends_with("/door") && owed.state.is_open())
+}
+
 pub(super) fn input(rollout: &Rollout, step: &Step) -> Option<(String, String)> {
-    let is_locked =
-        || rollout.owed.iter().any(|(key, owed)| key.0.ends_with("/door") && owed.state.is_open());
-    (matches!(step.action, Action::SwitchRelease(_)) && is_locked()).then(|| {
-        let wait = rollout.plan.policy.end_old_processes.map(|wait| wait.0.to_string());
-        (OLD_PROCESSES.to_owned(), wait.unwrap_or_default())
-    })
+    let wait = || rollout.plan.policy.end_old_processes.map(|wait| wait.0.to_string());
+    are_awaited(rollout, step).then(|| (OLD_PROCESSES.to_owned(), wait().unwrap_or_default()))
+}
+
+/// The time limit of a step's attempt.
+pub(super) fn time_limit(rollout: &Rollout, step: &Step) -> Millis {
+    let wait = WAIT.0.saturating_add(rollout.plan.policy.end_old_processes.unwrap_or_default().0);
+    Millis(step.deadline.hard.0.saturating_add(if are_awaited(rollout, step) { wait } else { 0 }))
 }
 
 /// How long they may go on before they are ended; none if the plan does not end them.

@@ -95,3 +95,29 @@ fn it_is_not_moved_past_a_command_of_the_profile() {
     assert_eq!(LockoutGaps::of(&plan), LockoutGaps { during_backup: true, before_switch: false });
     assert_eq!(report.warnings.iter().filter(|fault| fault.code == FaultCode::LockoutGap).count(), 1);
 }
+
+#[test]
+fn only_a_switch_waits_for_old_processes_and_ends_them_only_by_policy() {
+    use lockkeeper_core::{
+        rollout::old_processes::{OLD_PROCESSES, ended_after},
+        time::Millis,
+    };
+    for (policy, wanted) in [("", None), ("end_old_processes = \"30s\"", Some(Millis::from_secs(30)))] {
+        let mut group = Group::new(&SAMPLE.replacen("[policy]", &format!("[policy]\n{policy}"), 1));
+        let (plan, mut switches) = (group.plan("26.5.0"), 0);
+        group.approve_and_start(&plan);
+        for _ in 0..100 {
+            group.lead();
+            for assignment in group.assignments() {
+                let planned = plan.steps.iter().find(|step| step.id == assignment.step.id).unwrap();
+                let is_switch = planned.action.kind() == SwitchRelease;
+                assert_eq!(assignment.inputs.contains_key(OLD_PROCESSES), is_switch);
+                assert_eq!(assignment.step.deadline.hard > planned.deadline.hard, is_switch);
+                assert_eq!(ended_after(&assignment.inputs), wanted.filter(|_| is_switch));
+                switches += usize::from(is_switch);
+                group.finish(&assignment);
+            }
+        }
+        assert_eq!(switches, plan.bound.members.len());
+    }
+}

@@ -36,7 +36,8 @@ pub(in crate::rollout) fn wait(rollout: &Rollout, facts: &Facts, step: &Step) ->
     let spent = facts.assigned.get(&(step.id, record.attempt)).map(|since| facts.now.since(*since));
     // Past it people shall know; only the hard limit ends the attempt.
     let late = if spent.is_some_and(|spent| spent >= step.deadline.soft) {
-        format!("; slower than the expected {}, times out after {}", step.deadline.soft, step.deadline.hard)
+        let hard = crate::rollout::old_processes::time_limit(rollout, step);
+        format!("; slower than the expected {}, times out after {hard}", step.deadline.soft)
     } else {
         String::new()
     };
