@@ -21,7 +21,7 @@ fn host(unit: &str) -> Host {
     let systemctl = home.path().join("systemctl");
     let script = r#"#!/bin/sh
 cd "${0%/*}"
-drop_ins=$(ls "$PWD"/root/etc/systemd/system/app.service.d/*.conf 2>/dev/null)
+drop_ins=$(ls "$PWD/root"/etc/systemd/system/app.service.d/*.conf 2>/dev/null)
 case $1 in
 --version) cat version 2>/dev/null || echo 'systemd 252 (252.1)' ;;
 show) cat unit; echo DropInPaths=$drop_ins
