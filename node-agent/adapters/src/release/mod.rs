@@ -43,6 +43,8 @@ use std::{
 const DIGEST: &str = "digest";
 /// Beside it: what people are told about the staged release, also when it is reused.
 const NOTES: &str = "notes";
+/// Beside it, for people: every file that goes out of use and may be the site's, one a line.
+pub(crate) const UNCERTAIN_FILES: &str = "uncertain-files.txt";
 
 /// Tells a task's lines for people from the output of the commands that it runs.
 pub(crate) const TASK_NOTE: &str = "lockkeeper: note: ";
@@ -208,7 +210,7 @@ fn switch(release: &Release) -> io::Result<()> {
         store::record_previous(release)?;
         expect_version(release)?;
     }
-    reload_units()
+    crate::systemd::reload()
 }
 
 /// Leaves one version wholly installed. It begins no switch, because a rollback may be under way by now.
@@ -222,14 +224,7 @@ fn recover(release: &Release) -> io::Result<()> {
     if kind.installed()? == release.version.as_str() {
         store::record_previous(release)?;
     }
-    reload_units()
-}
-
-fn reload_units() -> io::Result<()> {
-    if crate::systemd::is_running() && !crate::exec::apart::is_inside() {
-        crate::exec::blocking::run(&["systemctl", "daemon-reload"])?;
-    }
-    Ok(())
+    crate::systemd::reload()
 }
 
 fn expect_version(release: &Release) -> io::Result<()> {

@@ -42,9 +42,11 @@ pub(super) fn warnings(step: &StageRelease, switch: Option<&SwitchRelease>) -> V
 fn doubtful(step: &StageRelease) -> Option<Failure> {
     let (paths, kept) = release::doubtful(step.release.as_ref()?).ok()??;
     Some(HostCode::FilesConflict.failure(format!(
-        "{} replaces or removes files that may be the site's, and will be kept in {}; name those of the site as release.data: {}",
+        "{} replaces or removes files that may be the site's, and will be kept in {}; {}/{} lists all. Name those of the site as release.data: {}",
         step.version,
         kept.display(),
+        step.directory,
+        release::UNCERTAIN_FILES,
         listed(&paths)
     )))
 }

@@ -163,11 +163,14 @@ def what_the_installer_deletes_stays_in_use_if_it_is_the_sites(home: Path) -> No
 def without_the_old_archive_only_what_came_later_or_is_another_accounts_stays(home: Path) -> None:
     site = Installation(home, RELEASES, before="rm -rf ./*")
     site.run("rm ../app-1.0.tar; chown -R 0:0 .; printf a >unknown; mkdir uploads; printf b >uploads/one; chown -R 4711 uploads")
+    site.run("chmod 600 settings")
     site.stage("1.0", "2.0")
+    assert f"{site.path}/unknown" in (site.store / "2.0/uncertain-files.txt").read_text().splitlines()
     site.run("printf c >later")
     site.upgrade("1.0", "2.0")
     assert site.files() == RELEASES["2.0"] | {"VERSION": "2.0", "uploads/one": "b", "later": "c"}
     assert (site.store / "2.0/1/tree/unknown").read_text() == "a"
+    assert tree(site.path)["settings"][1] == 0o600
 
 
 def libraries_that_the_old_run_could_not_fetch_do_not_stay(home: Path) -> None:

@@ -5,7 +5,7 @@ use crate::{
     exec::{apart, blocking::run},
     files::wildcard,
     release::{
-        NOTES, expect_version, fail, store,
+        NOTES, UNCERTAIN_FILES, expect_version, fail, store,
         tree::{Root, Scan, Writer},
         with,
     },
@@ -76,6 +76,7 @@ impl Installation<'_> {
         }
         let mut change =
             release_change(&old.shipped, &first, &before, &after.clone().into_iter().chain(kept).collect());
+        keep_private(&mut change, &old.undecided);
         let digest = self.digest(&change, &copy.root, &inputs)?;
 
         disposable.extend(old.shipped.values().map(|entry| entry.content.clone()));
@@ -94,6 +95,9 @@ impl Installation<'_> {
                 .get(path)
                 .is_some_and(|edit| edit.changes_content() && !edit.conflicts_with(before.get(path)))
         });
+        let lines =
+            live.show_all(&doubtful).into_iter().map(|path| path.replace(char::is_control, "?") + "\n");
+        fs::write(directory.0.join(UNCERTAIN_FILES), lines.collect::<String>())?;
         fs::write(directory.0.join(NOTES), notes.join("\n"))?;
 
         store::sync(self.release)?;
@@ -181,6 +185,21 @@ fn release_change(shipped: &Tree, first: &Tree, copied: &Tree, installed: &Tree)
         edit.old.take_if(|_| !first.contains_key(path) && !shipped.contains_key(path));
     }
     change
+}
+
+/// Where the old release's permissions are unknown, a file that fewer accounts can read than the new one was made so by the site.
+fn keep_private(change: &mut Change, undecided: &BTreeSet<Name>) {
+    const OTHERS_READ: u32 = 0o044;
+    const OWNERS: u32 = 0o700;
+    for (_, edit) in change.iter_mut().filter(|(path, _)| undecided.contains(*path)) {
+        if let (Some(old), Some(new)) = (&mut edit.old, &edit.new)
+            && new.mode & !old.mode & OTHERS_READ != 0
+            && new.mode & OWNERS == old.mode & OWNERS
+        {
+            // The merge keeps what differs from the old entry.
+            (old.mode, old.owner, old.group) = (new.mode, new.owner, new.group);
+        }
+    }
 }
 
 /// The paths that a command has written since it `began`. An archive's file is new, even if it equals the one that it replaces.
