@@ -26,11 +26,9 @@ fn directories(command: &[String], start: &Path) -> Vec<PathBuf> {
 
 /// An account that can change a program or script of the command.
 pub(super) fn foreign_program(command: &[String], start: &Path) -> Option<Account> {
-    directories(command, start).iter().find_map(|directory| {
-        let job = Job { dir: directory.display().to_string(), ..Job::look(command.to_vec(), Millis(0)) };
-        let [user, group] = owner_of(&job)?;
-        user.parse().ok().zip(group.parse().ok())
-    })
+    let job = Job { dir: start.display().to_string(), ..Job::look(command.to_vec(), Millis(0)) };
+    let [user, group] = owner_of(&job)?;
+    user.parse().ok().zip(group.parse().ok())
 }
 
 /// An account that can change any file that a command names, which might be a link to a secret. For commands that only read.

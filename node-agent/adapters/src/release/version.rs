@@ -3,7 +3,7 @@
 use super::{account, directories::link};
 use crate::{
     code::HostCode,
-    exec::{Job, direct},
+    exec::{Job, direct, launch::Command},
     files::{failed, trusted},
 };
 use lockkeeper_agent::host::{Failure, VersionQuery};
@@ -51,11 +51,7 @@ pub async fn version(query: &VersionQuery) -> Result<String, Failure> {
 
 /// Has the command run by the account that can change its program or the files that it names, if there is one. Blocks.
 fn without_root(job: Job) -> Job {
-    let mut argv = job.argv.clone();
-    if job.shell && !argv.is_empty() {
-        argv.insert(1, "sh".to_owned());
-        argv.splice(..0, ["/bin/sh", "-c"].map(str::to_owned));
-    }
+    let argv = Command::of(&job).argv;
     let directory = Path::new("/").join(&job.dir);
     let Some(account) = account::foreign_input(&argv, &directory) else { return job };
     let argv = [account::prefix(account, &directory), argv].concat();

@@ -157,5 +157,6 @@ fn lend(service: &mut Service, user: &str) -> Result<Vec<String>, String> {
     Ok(service.lend_to(user, uid).into_iter().map(note).collect())
 }
 
-#[cfg(all(test, target_os = "linux"))]
+#[cfg(test)]
+#[cfg(target_os = "linux")]
 mod tests;

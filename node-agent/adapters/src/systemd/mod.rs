@@ -21,6 +21,11 @@ pub(crate) fn is_running() -> bool {
     cfg!(unix) && Path::new("/run/systemd/system").is_dir() && !crate::exec::apart::is_inside()
 }
 
+/// Has systemd read its units again, if it runs. Blocks.
+pub(crate) fn reload() -> std::io::Result<()> {
+    if is_running() { crate::exec::blocking::run(&["systemctl", "daemon-reload"]) } else { Ok(()) }
+}
+
 fn manager(program: &str) -> Option<&str> {
     let name = ["/usr/local/bin/", "/usr/bin/", "/usr/sbin/", "/bin/", "/sbin/", ""]
         .iter()

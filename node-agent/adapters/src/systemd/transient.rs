@@ -5,10 +5,11 @@ use super::{
     environment::{self, Environment},
     service::{Exec, Service, Source},
 };
-use std::path::Path;
+use crate::exec::blocking::ask;
+use std::{io, path::Path};
 
 /// Begins the name of each.
-pub(crate) const PREFIX: &str = "lockkeeper-command-";
+const PREFIX: &str = "lockkeeper-command-";
 
 /// The first systemd that appends a transient unit's output to a file.
 pub(crate) const SINCE: u32 = 240;
@@ -41,6 +42,35 @@ pub(crate) fn name(mark: &str) -> String {
 /// Whether systemd has this transient unit.
 pub(crate) fn exists(name: &str) -> bool {
     Path::new("/run/systemd/transient").join(name).exists()
+}
+
+/// How a unit's command has failed.
+pub(crate) enum Failed {
+    Status(u8),
+    Signal(u8),
+    /// It never began, or somebody stopped the unit.
+    Unfinished,
+}
+
+/// Reads that, and removes the unit. Blocks.
+pub(crate) fn collect(name: &str) -> io::Result<Failed> {
+    let shown = ask(&["systemctl", "show", "--property=ExecMainCode,ExecMainStatus", name]);
+    for verb in ["stop", "reset-failed"] {
+        let _may_be_gone = ask(&["systemctl", verb, name]);
+    }
+    let shown = shown?;
+    let number = |key: &str| shown.lines().find_map(|line| line.strip_prefix(key)?.parse::<u8>().ok());
+    // The codes are those of waitid.
+    Ok(match (number("ExecMainCode="), number("ExecMainStatus=")) {
+        (Some(1), Some(status @ 1..)) => Failed::Status(status),
+        (Some(2 | 3), Some(signal)) => Failed::Signal(signal),
+        _ => Failed::Unfinished,
+    })
+}
+
+/// Removes the failed units that nobody has collected. Blocks.
+pub(crate) fn collect_all() {
+    let _none_may_have_failed = ask(&["systemctl", "reset-failed", &format!("{PREFIX}*")]);
 }
 
 fn quoted(word: &str) -> String {

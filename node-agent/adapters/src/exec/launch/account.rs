@@ -7,7 +7,6 @@ use crate::{
     systemd::environment::Environment,
 };
 use lockkeeper_core::rollout::old_processes::is_interpreter;
-use lockkeeper_platform::fs::MetadataExt as _;
 use nix::unistd::{Gid, Group, Uid, User, getgrouplist};
 use std::{
     ffi::CString,
@@ -98,55 +97,76 @@ fn name(word: &str) -> &str {
     word.rsplit('/').next().unwrap_or_default()
 }
 
-/// The words that stand where a program or a script does, each with whether it is a script.
-fn programs(argv: &[String]) -> Vec<(&str, bool)> {
-    let runs_others = |word: &str| is_interpreter(word) || WRAPPERS.contains(&name(word));
-    let Some((first, _)) = argv.split_first().filter(|(first, _)| runs_others(first)) else {
-        return argv.iter().take(1).map(|program| (program.as_str(), false)).collect();
-    };
-    // Any argument may be a shell's script, or else a path with spaces in it.
-    let (mut found, mut is_script) = (vec![(first.as_str(), false)], false);
-    for argument in argv {
-        found.extend(argument.contains(' ').then_some((argument.as_str(), is_script)));
-        for (nth, command) in argument.split(|c| ";|&()`{}\n".contains(c)).enumerate() {
-            is_script &= nth == 0;
-            for word in command.split(|c: char| c.is_whitespace() || "\"'".contains(c)) {
-                found.extend((is_script && word == "-m").then_some((".", true)));
-                if word.is_empty()
-                    || word.contains('=')
-                    || word.starts_with(|c: char| c == '-' || c.is_ascii_digit())
-                {
-                    continue;
-                }
-                found.push((word, is_script));
-                is_script = is_interpreter(word) || [".", "source"].contains(&word);
-                if !is_script && !runs_others(word) {
-                    break;
-                }
-            }
+/// Where a word of a command stands.
+#[derive(Clone, Copy, PartialEq)]
+enum Role {
+    Program,
+    Script,
+    /// After `cd`.
+    Directory,
+}
+
+/// The words that say what a command runs.
+fn programs(argv: &[String]) -> Vec<(&str, Role)> {
+    let (mut found, mut role) = (Vec::new(), Some(Role::Program));
+    let mut next = |word, role: Role| {
+        let is_module = role == Role::Script && word == "-m";
+        found.extend(is_module.then_some((".", role)));
+        let is_option = |word: &str| {
+            word.starts_with('-')
+                || (!word.starts_with('/') && word.contains('='))
+                || word.trim_end_matches('s').parse::<f64>().is_ok()
+        };
+        if is_option(word) {
+            return Some(role).filter(|_| !is_module);
         }
+        found.push((word, role));
+        match word {
+            _ if is_interpreter(word) => Some(Role::Script),
+            "." | "source" if role != Role::Directory => Some(Role::Script),
+            "cd" => Some(Role::Directory),
+            _ => WRAPPERS.contains(&name(word)).then_some(Role::Program),
+        }
+    };
+    for (nth, argument) in argv.iter().enumerate() {
+        let Some(now) = role else { break };
+        let option = nth.checked_sub(1).and_then(|before| argv[before].strip_prefix('-'));
+        if !option.is_some_and(|option| option.ends_with('c') && !option.starts_with('-')) {
+            role = next(argument.as_str(), now);
+            continue;
+        }
+        // A shell's script.
+        for command in argument.split(|c| ";|&()`\n".contains(c)) {
+            let mut words = command
+                .split(|c: char| c.is_whitespace() || "\"'{".contains(c))
+                .filter(|word| !word.is_empty());
+            words.try_fold(Role::Program, |role, word| next(word, role));
+        }
+        break;
     }
     found
 }
 
-/// The programs and scripts that a command names. What they run in turn cannot be known.
+/// The programs and scripts that a command names, also missing ones: they could be there by the time it runs. What they run in
+/// turn cannot be known.
 fn code_of(command: &Command) -> Vec<PathBuf> {
     let programs = programs(&command.argv);
     if programs.iter().any(|(word, _)| CHOOSERS.contains(&name(word))) {
         return Vec::new();
     }
-    let dir = Path::new("/").join(&command.dir);
+    let (mut code, mut dir) = (Vec::new(), Path::new("/").join(&command.dir));
     let search = command.env.get("PATH").map_or(SEARCH_PATH, String::as_str);
-    let file = |(word, is_script): (&str, bool)| {
-        let here = (is_script || word.contains('/')).then(|| dir.join(word));
-        let searched =
-            search.split(':').filter(|_| !word.contains('/')).map(|place| dir.join(place).join(word));
-        let counts = |found: std::fs::Metadata| {
-            word == "." || (found.is_file() && (is_script || found.mode() & 0o111 != 0))
-        };
-        here.into_iter().chain(searched).find(|path| path.metadata().is_ok_and(counts))
-    };
-    programs.into_iter().filter(|found| *found != (".", false)).filter_map(file).collect()
+    for (word, role) in programs.into_iter().filter(|(word, _)| !word.contains(['$', '}', '<', '>'])) {
+        match role {
+            Role::Directory => dir = dir.join(word),
+            Role::Program if !word.contains('/') => {
+                let mut places = search.split(':').map(|place| dir.join(place).join(word));
+                code.extend(places.find(|path| path.is_file()));
+            }
+            Role::Program | Role::Script => code.push(dir.join(word)),
+        }
+    }
+    code
 }
 
 /// The unprivileged account that can change what a command of root would run: the numbers of user and group.
@@ -203,6 +223,10 @@ mod tests {
             ("env A=b timeout 5 TOOL", true),
             ("sh -c 'cd /; A=b exec \"TOOL\" >log'", true),
             ("sh -c 'if true; then . TOOL; fi'", true),
+            ("TOOL-missing", true),
+            ("bash -ec 'cd /; cd TOOL/.. && ./tool'", true),
+            ("timeout 5s cp TOOL /backup", false),
+            ("sh -c 'cd / && ls' sh TOOL", false),
             ("cp TOOL /backup", false),
             ("sh -c 'test -x TOOL && cp TOOL /backup'", false),
             ("runuser -u shop TOOL", false),

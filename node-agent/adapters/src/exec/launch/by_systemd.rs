@@ -5,7 +5,7 @@ use crate::{
     exec::{UNIT_MARK, blocking, proc},
     systemd::{
         service::Service,
-        transient::{self, Transient},
+        transient::{self, Failed, Transient},
     },
 };
 use nix::sys::signal::{SigSet, Signal};
@@ -41,8 +41,7 @@ fn remove_leftovers() {
         let pid = entry.file_name().to_str().and_then(|name| name.parse().ok());
         if pid.is_some_and(|pid| pid == std::process::id() || proc::process(pid).is_none()) {
             let _tried_again_next_time = fs::remove_dir_all(entry.path());
-            let _none_may_have_failed =
-                blocking::ask(&["systemctl", "reset-failed", &format!("{}*", transient::PREFIX)]);
+            transient::collect_all();
         }
     }
 }
@@ -74,18 +73,9 @@ fn start(launch: &Launch, service: &Service, private: &str, mark: String) -> io:
     if started.status.success() {
         return Ok(ExitCode::SUCCESS);
     }
-    let shown = blocking::ask(&["systemctl", "show", "--property=ExecMainCode,ExecMainStatus", &name]);
-    for verb in ["stop", "reset-failed"] {
-        let _may_be_gone = blocking::ask(&["systemctl", verb, &name]);
-    }
-    let shown = shown?;
-    let number = |key: &str| {
-        shown.lines().find_map(|line| line.strip_prefix(key)?.parse::<u8>().ok()).unwrap_or_default()
-    };
     let journal = format!("journalctl -u {name}");
-    // The codes are those of waitid.
-    match (number("ExecMainCode="), number("ExecMainStatus=")) {
-        (1, status) if NOT_SET_UP.contains(&status) => {
+    match transient::collect(&name)? {
+        Failed::Status(status) if NOT_SET_UP.contains(&status) => {
             writeln!(
                 io::stderr(),
                 "lockkeeper: systemd may have failed to apply the settings of {}; see {journal}",
@@ -93,12 +83,12 @@ fn start(launch: &Launch, service: &Service, private: &str, mark: String) -> io:
             )?;
             Ok(ExitCode::from(status))
         }
-        (1, status @ 1..) => Ok(ExitCode::from(status)),
-        (2 | 3, signal) => {
+        Failed::Status(status) => Ok(ExitCode::from(status)),
+        Failed::Signal(signal) => {
             writeln!(io::stderr(), "lockkeeper: the command was killed by signal {signal}")?;
             Ok(ExitCode::from(signal.saturating_add(128)))
         }
-        _ => Err(io::Error::other(format!(
+        Failed::Unfinished => Err(io::Error::other(format!(
             "systemd did not finish the command with the settings of {}; see {journal}: {}",
             service.name(),
             String::from_utf8_lossy(&started.stderr).lines().next().unwrap_or_default()
