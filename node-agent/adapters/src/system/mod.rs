@@ -346,15 +346,15 @@ impl Host for SystemHost {
             Action::StageRelease(step @ StageRelease { release: Some(release), .. }) => {
                 proven(self.prove_fetched(work, step, release).await)
             }
-            Action::SwitchRelease(SwitchRelease { release: Some(release), .. }) => proven(
-                self.without_old_processes(work, proven(self.prove_installed(work, release).await)).await,
-            ),
+            Action::SwitchRelease(SwitchRelease { release: Some(release), .. }) => {
+                proven(self.without_old_processes(work, self.prove_installed(work, release)).await)
+            }
             Action::Run(_) if work.action.reboots() => {
                 Postcheck::NotYet("the host has not rebooted yet".to_owned())
             }
             Action::StageRelease(step) => proven(self.prove_staged(work, step).await),
             Action::SwitchRelease(step) => {
-                proven(self.without_old_processes(work, proven(self.prove_switched(work, step))).await)
+                proven(self.without_old_processes(work, async { self.prove_switched(work, step) }).await)
             }
             Action::Drain(server) => proven(self.prove_drained(work, server).await),
             Action::Admit(server) => proven(self.prove_admitted(work, server).await),

@@ -31,6 +31,7 @@ use std::{
 };
 
 const RECORD: &str = "old-processes.json";
+const STILL_RUNS: &str = "the replaced release still runs, so the database stays locked";
 const POLL: Duration = Duration::from_millis(200);
 
 /// So many are named; the others are counted.
@@ -198,15 +199,25 @@ impl SystemHost {
     pub(super) async fn without_old_processes(
         &self,
         work: &Work,
-        switched: Postcheck,
+        switched: impl Future<Output = Result<Postcheck, Failure>>,
     ) -> Result<Postcheck, Failure> {
-        let Postcheck::Proven(mut done) = switched else { return Ok(switched) };
-        let alive = self.old_processes(work).await?;
-        if !alive.is_empty() {
-            return Ok(Postcheck::NotYet(format!(
-                "the replaced release still runs, so the database stays locked: {}",
-                names(&alive)
-            )));
+        let waiting = async || {
+            let alive = self.old_processes(work).await?;
+            let why = format!("{STILL_RUNS}: {}; wait for these processes, or kill them", names(&alive));
+            Ok::<_, Failure>((!alive.is_empty()).then_some(Postcheck::NotYet(why)))
+        };
+        // The switch has been verified before, and that may run the version command.
+        if self.replaced(work)?.is_some_and(|record| record.before.is_some())
+            && let Some(not_yet) = waiting().await?
+        {
+            return Ok(not_yet);
+        }
+        let mut done = match switched.await? {
+            Postcheck::Proven(done) => done,
+            other => return Ok(other),
+        };
+        if let Some(not_yet) = waiting().await? {
+            return Ok(not_yet);
         }
         done.evidence.insert_str(0, &self.replaced(work)?.map(|record| record.ended).unwrap_or_default());
         Ok(Postcheck::Proven(done))
@@ -228,10 +239,7 @@ impl SystemHost {
         } else {
             Precheck::Blocked(Blocked {
                 code: Word::ByHand.into(),
-                text: format!(
-                    "the replaced release still runs, so the database stays locked: {}",
-                    names(&alive)
-                ),
+                text: format!("{STILL_RUNS}: {}", names(&alive)),
                 remedy: "wait until these processes end, or kill them; the rollout then goes on".to_owned(),
             })
         })

@@ -14,6 +14,10 @@ pub(super) fn is_off(unit: &Properties) -> bool {
     ["inactive", "failed"].contains(&unit.text("ActiveState"))
 }
 
+fn is_running_job(unit: &Properties) -> bool {
+    unit.text("Type") == "oneshot" && unit.text("ActiveState") == "activating"
+}
+
 /// Whether it starts another unit when a time or a file comes.
 pub(super) fn is_scheduler(unit: &str) -> bool {
     unit.ends_with(".timer") || unit.ends_with(".path")
@@ -34,7 +38,7 @@ impl Graph {
     pub(super) async fn around(own: &[Properties]) -> Result<Self, Failure> {
         let asked = format!("ActiveState,Type,Triggers,TriggeredBy,WantedBy,{}", DEPENDENTS.join(","));
         let own: BTreeSet<&str> = own.iter().map(|unit| unit.text("Id")).collect();
-        let mut found = BTreeMap::<String, Properties>::new();
+        let (mut found, mut jobs) = (BTreeMap::<String, Properties>::new(), Vec::new());
         let (mut seen, mut next) =
             (BTreeSet::new(), Vec::from_iter(own.iter().map(|name| (*name).to_owned())));
         while !next.is_empty() {
@@ -47,7 +51,11 @@ impl Graph {
             // A service that only wants the application goes on running. But its next start would start the application too.
             let wanting = units.iter().flat_map(|unit| unit.list("WantedBy"));
             let wanting: Vec<String> = wanting.filter(|name| name.ends_with(".service")).collect();
-            for service in show(&wanting, "ActiveState,TriggeredBy").await? {
+            for service in show(&wanting, "ActiveState,Type,TriggeredBy").await? {
+                let is_scheduled = service.list("TriggeredBy").iter().any(|by| is_scheduler(by));
+                jobs.extend(
+                    (is_scheduled && is_running_job(&service)).then(|| service.text("Id").to_owned()),
+                );
                 more.extend(
                     service.list("TriggeredBy").into_iter().filter(|by| is_scheduler(by) || is_off(&service)),
                 );
@@ -55,11 +63,11 @@ impl Graph {
             next = more.into_iter().filter(|name| !seen.contains(name) && !is_guard(name)).collect();
             found.extend(units.into_iter().map(|unit| (unit.text("Id").to_owned(), unit)));
         }
-        Ok(Self::of(&own, &found))
+        Ok(Self::of(&own, &found, jobs))
     }
 
-    fn of(own: &BTreeSet<&str>, found: &BTreeMap<String, Properties>) -> Self {
-        let mut graph = Self::default();
+    fn of(own: &BTreeSet<&str>, found: &BTreeMap<String, Properties>, jobs: Vec<String>) -> Self {
+        let mut graph = Self { jobs, ..Self::default() };
         for (name, unit) in found {
             let is_own = own.contains(name.as_str());
             if is_own && !name.ends_with(".service") {
@@ -76,7 +84,7 @@ impl Graph {
             if is_own {
                 continue;
             }
-            if unit.text("Type") == "oneshot" && unit.text("ActiveState") == "activating" {
+            if is_running_job(unit) {
                 graph.jobs.push(name.clone());
             } else {
                 graph.running.insert(name.clone());

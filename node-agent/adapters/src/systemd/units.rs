@@ -96,7 +96,7 @@ impl Units {
             units.extend(earlier.units);
         }
         let others = Vec::from_iter(units.iter().map(String::as_str)).join(", ");
-        let mut told = if units.is_empty() { String::new() } else { format!("stopped with it: {others}\n") };
+        let mut told = if units.is_empty() { String::new() } else { format!("stopped with it: {others}.\n") };
         write_json(&self.record, &Stopped { rollout: self.rollout, units })?;
 
         let (schedulers, sockets): (Vec<_>, Vec<_>) =
@@ -108,7 +108,7 @@ impl Units {
             }
         });
         if finished.await.is_err() {
-            told += &format!("{} was stopped after {}, unfinished\n", graph.jobs.join(" or "), self.wait);
+            told += &format!("{} was stopped after {}, unfinished.\n", graph.jobs.join(" or "), self.wait);
         }
         systemctl(&["stop"], &[sockets, graph.jobs].concat(), self.wait).await.map(|_| told)
     }
@@ -143,9 +143,11 @@ impl Units {
         let _read_back_below = systemctl(&["start"], &units, self.wait).await;
         let told = match self.missing().await?.join(", ") {
             _ if units.is_empty() => String::new(),
-            failed if failed.is_empty() => format!("started with it: {}", units.join(", ")),
+            failed if failed.is_empty() => format!("started with it: {}.", units.join(", ")),
             failed => {
-                format!("{NOTE}these units ran before, but did not start again: {failed}; see journalctl")
+                format!(
+                    "{NOTE}these units ran before, but did not start again: {failed}; the journal has the reason."
+                )
             }
         };
         write_json(&self.record, &Stopped::default())?;

@@ -60,7 +60,7 @@ OnActiveSec=1h
 Wants=shop.service
 [Service]
 Type=oneshot
-ExecStart=/bin/true
+ExecStart=/bin/sh -c 'sleep 3; echo polled >>/srv/report'
 == proxy.service
 [Unit]
 Wants=shop.service
@@ -104,8 +104,9 @@ async fn nothing_starts_a_stopped_service_and_what_ran_runs_again() {
         ["start", "stop", "is-active"].map(|verb| command(&["systemctl", verb, "shop"]));
     for service in [by_units(), ServiceSpec::Command { start, stop, status, log: String::new() }] {
         let (data, (stop, start)) = (tempfile::tempdir().unwrap(), steps(service));
-        sh("rm -f /srv/report; systemctl start --no-block report");
+        sh("rm -f /srv/report; systemctl start --no-block report poll");
         carry_out(&host(data.path()), &stop).await.unwrap();
+        assert_eq!(sh("sort /srv/report"), "done\npolled\n", "running jobs finish first");
         assert!(std::net::TcpStream::connect("127.0.0.1:5000").is_err());
         sh("date >/srv/wake; while systemctl is-active --quiet digest; do sleep 0.05; done");
         assert_eq!(active(), "proxy.service\n");
@@ -113,7 +114,7 @@ async fn nothing_starts_a_stopped_service_and_what_ran_runs_again() {
         host(data.path()).perform(&again(&stop), &|_| {}).await.unwrap();
         carry_out(&host(data.path()), &start).await.unwrap();
         assert_eq!(active(), before);
-        assert_eq!(sh("cat /srv/report; systemctl show --value -p ActiveState report"), "done\ninactive\n");
+        assert_eq!(sh("wc -l </srv/report; systemctl show --value -p ActiveState report"), "2\ninactive\n");
     }
 }
 
