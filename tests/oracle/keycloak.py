@@ -20,7 +20,7 @@ import sys
 from collections.abc import Generator, Iterator
 from typing import Any
 
-from kinto import Check, digest, json_lines, judge_traffic, payload, read_csvlog, read_haproxy, sql_of, table, utc, who, writes
+from kinto import Check, digest, json_lines, judge_traffic, payload, read_csvlog, read_haproxy, sql_of, table, utc, who, without_rolled_back, writes
 
 Line = dict[str, Any]
 Span = tuple[float, float]
@@ -38,7 +38,7 @@ PEOPLE = {"user_entity", "credential"}
 
 def judge_migration(entries: list[Line], restored: bool) -> Generator[Check, None, Span | None]:
     """Checks; what it returns is the span of the migration."""
-    told = [(entry, sql) for entry in entries if (sql := sql_of(entry))]
+    told = [(entry, sql) for entry in without_rolled_back(entries, COORDINATOR) if (sql := sql_of(entry))]
     sets = [entry for entry, sql in told if CHANGE_SET.search(sql)]
     holders = sorted({"{}@{}".format(*who(entry)) for entry in sets})
     yield Check("one_migration", len(holders) == 1 and holders[0].startswith("lk_"),

@@ -150,6 +150,22 @@ def writes(sql):
     return bool(WRITING.search(sql) or WRITING_WITH.search(sql))
 
 
+def without_rolled_back(entries, login):
+    """Leaves out the transactions that this login began and then rolled back. They wrote nothing."""
+    begun, undone = {}, set()
+    for number, entry in enumerate(entries):
+        sql, session = (sql_of(entry) or "").lower(), entry["session_id"]
+        if entry["user_name"] != login:
+            continue
+        if re.search(r"(?:^|;)\s*(?:commit|end|prepare\s+transaction)\s*(?:$|;|'|and\b|work\b|transaction\b)", sql):
+            begun.pop(session, None)
+        elif sql == "rollback":
+            undone.update(begun.pop(session, []))
+        elif session in begun or re.match(r"begin\b", sql):
+            begun.setdefault(session, []).append(number)
+    return [entry for number, entry in enumerate(entries) if number not in undone]
+
+
 def judge_takeover(entries, steps, taken_over):
     """Yields checks of logins that were shut out, and returns the last login, whose migration is the one that counts.
     Taken over means: its first word in the log. Of the earlier ones everything after that must have been refused."""
@@ -195,8 +211,8 @@ def judge_database(entries, schema, coordinator, final, taken_over=False, restor
     span = (own[0]["at"], own[-1]["at"])
     within = [entry for entry in entries if span[0] <= entry["at"] <= span[1]]
     writers = {}
-    for entry in within:
-        if (sql := sql_of(entry)) and writes(sql):
+    for entry in without_rolled_back(entries, coordinator):
+        if span[0] <= entry["at"] <= span[1] and (sql := sql_of(entry)) and writes(sql):
             writers.setdefault(entry["user_name"], set()).add(entry["session_id"])
     told = ", ".join(f"{login} ({len(of)} session(s))" for login, of in sorted(writers.items()))
     yield Check("one_writer", len(sessions) == 1 and list(writers) == logins and set(sessions) == set.union(*writers.values()),

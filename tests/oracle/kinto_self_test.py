@@ -118,6 +118,11 @@ def second_writer(run):
     run.statement("6920.9", "kinto", 14.0, "UPDATE objects SET data = '{}'")
 
 
+def coordinator_writes(run, end="COMMIT"):
+    for nth, sql in enumerate(["BEGIN", "CREATE FUNCTION f() RETURNS int RETURN 1", end, "ROLLBACK"]):
+        run.statement("6920.a", "lockkeeper", 14.0 + nth / 100, sql)
+
+
 def hidden_writer(run):
     run.statement("6920.9", "kinto", 14.0, "WITH gone AS (DELETE FROM objects RETURNING id) SELECT count(*) FROM gone")
 
@@ -226,6 +231,7 @@ PLANTS = [
     ("a second upgrade beside the first", second_upgrade, {"one_migration", "one_writer"}),
     ("a second upgrade later, same login", late_second_upgrade, {"one_migration", "one_writer"}),
     ("a second writer during the migration", second_writer, {"one_writer"}),
+    ("the coordinator commits a write", coordinator_writes, {"one_writer"}),
     ("a writer hidden in a WITH", hidden_writer, {"one_writer"}),
     ("a session that only reads", silent_session, {"door_shut"}),
     ("an upgrade that stopped half way", half_an_upgrade, {"one_migration", "schema_after"}),
@@ -257,6 +263,7 @@ def violated(run, shut_out=False):
 def main():
     run = Run()
     taken_over(run)
+    coordinator_writes(run, "ROLLBACK")
     caught, good = 0, violated(Run()) | violated(run, True)
     print(f"{'ok  ' if not good else 'FAIL'}  a good run, plain and taken over: violated {sorted(good) or 'nothing'}")
     plants = [(*plant, False) for plant in PLANTS] + [(*plant, True) for plant in TAKEN_OVER]

@@ -154,6 +154,6 @@ fn the_oracle_catches_what_is_planted() -> Result<()> {
     let oracle = concat!(env!("CARGO_MANIFEST_DIR"), "/oracle/kinto.py");
     let table = process::run(Duration::from_secs(60), &["python3", oracle, "--self-test"])?.ok()?;
     println!("\n{table}");
-    ensure!(table.contains("planted 24, caught 24; good run judged good"), "{table}");
+    ensure!(table.contains("planted 25, caught 25; good run judged good"), "{table}");
     Ok(())
 }
