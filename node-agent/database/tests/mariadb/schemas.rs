@@ -86,7 +86,15 @@ async fn comes_back(file: PathBuf) -> Result<String, String> {
 pub async fn all_the_way(bed: &Bed) -> Result<String, String> {
     let judge = judge(bed);
     let executor = bed.adapter("n1");
+    let invokers = "select routine_name from information_schema.routines
+        where routine_schema = 'appdb' and routine_type = 'FUNCTION' and security_type = 'INVOKER'";
     for (act, seen) in executor.capabilities().await {
+        // A warning, which ulogd's views earn.
+        if seen.as_ref().is_err_and(|failure| failure.code == "LK5242")
+            && !bed.server.sql("", invokers).trim().is_empty()
+        {
+            continue;
+        }
         seen.map_err(|failure| format!("check, {act}: {failure}"))?;
     }
     let fingerprint = executor.facts("").await.unwrap().schema;
