@@ -398,3 +398,8 @@ impl Host for SystemHost {
         self.look_at_host(query).await
     }
 }
+
+#[cfg(test)]
+#[cfg(target_os = "linux")]
+#[path = "../../tests/systemd/host.rs"]
+mod test_host;

@@ -1,14 +1,11 @@
 //! Migrations on a host with a real systemd, which says what is right.
 
-#[path = "../../../tests/systemd/host.rs"]
-mod host;
-
 use super::*;
+use crate::system::test_host::{install, is_on_host, sh};
 use crate::{
     exec::{End, RunResult, apart::Apart, proc, unit::Units},
     systemd,
 };
-use host::{install, is_on_host, sh};
 use lockkeeper_core::{
     ids::DatabaseName,
     plan::action::{CommandSpec, SchemaJudge},

@@ -18,7 +18,7 @@ use crate::{
 };
 use lockkeeper_core::{
     plan::{
-        action::{CommandSpec, OnAgentLoss, ServiceSpec},
+        action::{CommandSpec, OnAgentLoss, Probe, ServiceSpec},
         trial::TrialStart,
     },
     time::Millis,
@@ -59,7 +59,14 @@ impl Run<'_> {
             if let Some(why) = service.not_started_because() {
                 return Ok(Err(format!("the unit {name} {why}")));
             }
-            self.can_supply(&service, start).await?;
+            let private: Vec<u16> =
+                self.order.setup.settings.services.iter().map(|private| private.port).collect();
+            let (service, probes) = (service.clone(), start.until.probes.clone());
+            if let Some(why) =
+                blocking(move || Ok(lacking(&service, &probes, &private))).await.map_err(open)?
+            {
+                return Err(open(HostCode::NotApart.failure(format!("the migration passed, but {why}"))));
+            }
         }
         Ok(self.unit_job(service, start).await)
     }
@@ -94,33 +101,64 @@ impl Run<'_> {
         };
         launch.job(program, job)
     }
+}
 
-    async fn can_supply(&self, service: &Service, start: &TrialStart) -> Outcome<()> {
-        let (name, lacks) = (service.name(), |why: String| open(HostCode::NotApart.failure(why)));
-        if let Some(setting) = service.needs_systemd() {
-            return Err(lacks(format!(
-                "the migration passed, but the sandbox cannot give {name} {setting}; name a command as trial.start, or set it to false"
-            )));
-        }
-        let probes = start.until.probes.clone();
-        let served = blocking(move || Ok(probe::release::services_behind(&probes))).await.map_err(open)?;
-        for (port, units) in served {
-            let is_supplied = self.order.setup.settings.services.iter().any(|private| private.port == port)
-                || service.listeners().any(|(_, address, _)| address.ends_with(&format!(":{port}")))
-                || units.iter().any(|unit| unit == name);
-            if let Some(other) = units.first().filter(|_| !is_supplied) {
-                return Err(lacks(format!(
-                    "the migration passed, but the health check asks port {port}, which {other} serves, and the sandbox starts only \
-                     {name}; point the check at {name}, or add {other}'s command to trial.services"
-                )));
-            }
-        }
-        Ok(())
+/// What a service's start or health check needs and the sandbox lacks, with the remedy. `private` are the ports of
+/// `trial.services`. Blocks.
+fn lacking(service: &Service, probes: &[Probe], private: &[u16]) -> Option<String> {
+    let name = service.name();
+    if let Some(setting) = service.needs_systemd() {
+        return Some(format!(
+            "the sandbox cannot give {name} {setting}; name a command as trial.start, or set it to false"
+        ));
     }
+    probe::release::services_behind(probes).into_iter().find_map(|(port, units)| {
+        let is_supplied = private.contains(&port)
+            || service.listeners().any(|(_, address, _)| address.ends_with(&format!(":{port}")))
+            || units.iter().any(|unit| unit == name);
+        let other = units.first().filter(|_| !is_supplied)?;
+        Some(format!(
+            "the health check asks port {port}, which {other} serves, and the sandbox starts only {name}; point the \
+             check at {name}, or add {other}'s command to trial.services"
+        ))
+    })
 }
 
 fn job(command: &CommandSpec) -> Result<Job, String> {
     let mut values = Values::default();
     values.plain("token", "trial");
     values.command(command).map(|command| Job::of_site(&command, Vec::new())).map_err(|failure| failure.text)
+}
+
+#[cfg(test)]
+#[cfg(target_os = "linux")]
+mod tests {
+    use super::*;
+    use crate::system::test_host::{install, is_on_host, sh};
+
+    #[tokio::test]
+    async fn a_proxys_port_and_a_root_directory_are_known_to_be_lacking() {
+        if !is_on_host() {
+            return;
+        }
+        let serves = |port| format!("[Service]\nExecStart=/usr/bin/socat TCP-LISTEN:{port},fork /dev/null\n");
+        install(&format!(
+            "== shop.service\n{}== proxy.service\n{}== shop.socket\n[Socket]\nListenStream=127.0.0.1:82\n\
+             == jailed.service\n{}RootDirectory=/srv\n",
+            serves(81),
+            serves(80),
+            serves(83)
+        ));
+        sh(
+            "systemctl start shop.socket; systemctl start shop proxy; until [ $(ss -Hltn | wc -l) = 3 ]; do sleep 0.05; done",
+        );
+        let asks = |port| [Probe::Tcp { address: format!("127.0.0.1:{port}"), timeout: STOP_WITHIN }];
+        let shop = Service::read("shop").await.unwrap();
+        assert!(lacking(&shop, &asks(80), &[]).is_some_and(|why| why.contains("proxy.service")));
+        for (port, private) in [(80, &[80][..]), (81, &[]), (82, &[]), (83, &[])] {
+            assert_eq!(lacking(&shop, &asks(port), private), None, "{port}");
+        }
+        let jailed = Service::read("jailed").await.unwrap();
+        assert!(lacking(&jailed, &[], &[]).is_some_and(|why| why.contains("RootDirectory=")));
+    }
 }
