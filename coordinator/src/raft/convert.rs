@@ -8,7 +8,7 @@ use lockkeeper_core::ids::{LogIndex, NodeId};
 use lockkeeper_proto::wire::raft as wire;
 use openraft::AsyncRuntime;
 use openraft::raft::{
-    AppendEntriesRequest, StreamAppendError, StreamAppendResult, TransferLeaderError, TransferLeaderRequest,
+    AppendEntriesRequest, AppendResult, StreamAppendError, TransferLeaderError, TransferLeaderRequest,
     TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 
@@ -105,14 +105,20 @@ pub(super) fn vote_request_to_wire<Rt: AsyncRuntime>(request: VoteRequest<Types<
     wire::VoteRequest {
         vote: vote_to_wire(request.vote),
         last_log: request.last_log_id.map(log_id_to_wire),
-        leadership_transfer: request.leadership_transfer,
+        leadership_transfer: request.leadership_transfer_from.is_some(),
     }
 }
 
-pub(super) fn vote_request_from_wire<Rt: AsyncRuntime>(request: wire::VoteRequest) -> VoteRequest<Types<Rt>> {
+/// `own` is the vote that the receiver holds. The wire says that a leader asked for the election, but not
+/// which one. Its successor campaigns in the next term, so the request overrides the lease of no other leader.
+pub(super) fn vote_request_from_wire<Rt: AsyncRuntime>(
+    request: wire::VoteRequest,
+    own: OrVote,
+) -> VoteRequest<Types<Rt>> {
+    let succeeds = own.leader_id.term.checked_add(1) == Some(request.vote.term.0);
     let mut converted =
         VoteRequest::new(vote_from_wire(request.vote), request.last_log.map(log_id_from_wire));
-    converted.leadership_transfer = request.leadership_transfer;
+    converted.leadership_transfer_from = (request.leadership_transfer && succeeds).then_some(own);
     converted
 }
 
@@ -159,9 +165,10 @@ pub(super) fn append_request_from_wire<Rt: AsyncRuntime>(
 }
 
 pub(super) fn append_result_to_wire<Rt: AsyncRuntime>(
-    result: StreamAppendResult<Types<Rt>>,
+    result: AppendResult<Types<Rt>>,
 ) -> wire::AppendResponse {
-    match result {
+    // The wire has no hint for a conflict; older agents could not read one.
+    match result.map_err(StreamAppendError::<Types<Rt>>::from) {
         Ok(last) => wire::AppendResponse::Matched(last.map(log_id_to_wire)),
         Err(StreamAppendError::Conflict(id)) => wire::AppendResponse::Conflict(log_id_to_wire(id)),
         Err(StreamAppendError::HigherVote(vote)) => wire::AppendResponse::HigherVote(vote_to_wire(vote)),
@@ -170,11 +177,13 @@ pub(super) fn append_result_to_wire<Rt: AsyncRuntime>(
 
 pub(super) fn append_result_from_wire<Rt: AsyncRuntime>(
     response: wire::AppendResponse,
-) -> StreamAppendResult<Types<Rt>> {
+) -> AppendResult<Types<Rt>> {
     match response {
         wire::AppendResponse::Matched(last) => Ok(last.map(log_id_from_wire)),
-        wire::AppendResponse::Conflict(id) => Err(StreamAppendError::Conflict(log_id_from_wire(id))),
-        wire::AppendResponse::HigherVote(vote) => Err(StreamAppendError::HigherVote(vote_from_wire(vote))),
+        wire::AppendResponse::Conflict(id) => Err(StreamAppendError::Conflict(log_id_from_wire(id)).into()),
+        wire::AppendResponse::HigherVote(vote) => {
+            Err(StreamAppendError::HigherVote(vote_from_wire(vote)).into())
+        }
     }
 }
 

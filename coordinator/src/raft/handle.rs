@@ -124,7 +124,10 @@ async fn start_node<Rt: AsyncRuntime>(setup: Setup) -> Result<RaftHandle, StartE
         machine,
     )
     .await
-    .map_err(|error| StartError::Restore(super::node::fatal(error)))?;
+    .map_err(|error| match error {
+        openraft::errors::RaftError::APIError(error) => StartError::Tuning(BadTuning(error.to_string())),
+        openraft::errors::RaftError::Fatal(error) => StartError::Restore(super::node::fatal(error)),
+    })?;
     let (failed, seen_failed) = watch::channel(None);
     let status = watch_status::<Rt>(&raft, peers.clone(), failed, setup.store.fatal());
     let node = Arc::new(Node { raft });

@@ -17,8 +17,8 @@ use openraft::base::{BoxFuture, BoxStream};
 use openraft::errors::{RPCError, ReplicationClosed, StreamingError, Unreachable};
 use openraft::network::{RPCOption, v2::RaftNetworkV2};
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendResult, TransferLeaderRequest,
-    TransferLeaderResponse, VoteRequest, VoteResponse,
+    AppendEntriesRequest, AppendResult, SnapshotResponse, TransferLeaderRequest, TransferLeaderResponse,
+    VoteRequest, VoteResponse,
 };
 use openraft::{AsyncRuntime, OptionalSend, RaftNetworkFactory};
 use std::future::Future;
@@ -101,14 +101,12 @@ impl<Rt: AsyncRuntime> RaftNetworkV2<Types<Rt>> for Connection {
         &mut self,
         request: AppendEntriesRequest<Types<Rt>>,
         option: RPCOption,
-    ) -> Result<AppendEntriesResponse<Types<Rt>>, RPCError<Types<Rt>>> {
+    ) -> Result<AppendResult<Types<Rt>>, RPCError<Types<Rt>>> {
         // The library streams; this is here because its trait asks for it.
         let input = futures::stream::iter([request]);
         let mut answers = RaftNetworkV2::stream_append(self, input, option).await?;
-        match futures::StreamExt::next(&mut answers).await {
-            Some(answer) => answer.map(Into::into),
-            None => Err(unreachable("the stream ended without an answer")),
-        }
+        let answer = futures::StreamExt::next(&mut answers).await;
+        answer.unwrap_or_else(|| Err(unreachable("the stream ended without an answer")))
     }
 
     fn stream_append<'s, S>(
@@ -117,10 +115,7 @@ impl<Rt: AsyncRuntime> RaftNetworkV2<Types<Rt>> for Connection {
         _: RPCOption,
     ) -> BoxFuture<
         's,
-        Result<
-            BoxStream<'s, Result<StreamAppendResult<Types<Rt>>, RPCError<Types<Rt>>>>,
-            RPCError<Types<Rt>>,
-        >,
+        Result<BoxStream<'s, Result<AppendResult<Types<Rt>>, RPCError<Types<Rt>>>>, RPCError<Types<Rt>>>,
     >
     where
         S: Stream<Item = AppendEntriesRequest<Types<Rt>>> + OptionalSend + Unpin + 'static,

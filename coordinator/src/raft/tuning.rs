@@ -38,7 +38,7 @@ impl Default for Tuning {
 /// A tuning no group can run with.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("the tuning is impossible: {0}")]
-pub struct BadTuning(String);
+pub struct BadTuning(pub(super) String);
 
 fn millis(duration: Duration) -> u64 {
     u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)

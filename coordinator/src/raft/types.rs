@@ -41,12 +41,12 @@ pub struct Node {
 pub(super) type OrLeaderId = LeaderId<u64, u64>;
 pub(super) type OrLogId = openraft::LogId<OrLeaderId>;
 pub(super) type OrVote = openraft::Vote<OrLeaderId>;
-pub(super) type OrPayload = openraft::EntryPayload<Command, u64, Node>;
+pub(super) type OrPayload = openraft::EntryPayload<Command, OrMembership>;
 pub(super) type OrEntry = openraft::Entry<OrLeaderId, OrPayload>;
 pub(super) type OrMembership = openraft::Membership<u64, Node>;
-pub(super) type OrStoredMembership = openraft::StoredMembership<OrLeaderId, u64, Node>;
-pub(super) type OrSnapshotMeta = openraft::storage::SnapshotMeta<OrLeaderId, u64, Node>;
-pub(super) type OrSnapshot = openraft::storage::Snapshot<OrLeaderId, u64, Node, bytes::Bytes>;
+pub(super) type OrStoredMembership = openraft::StoredMembership<OrLeaderId, OrMembership>;
+pub(super) type OrSnapshotMeta = openraft::storage::SnapshotMeta<OrLeaderId, OrMembership>;
+pub(super) type OrSnapshot = openraft::storage::Snapshot<OrLeaderId, OrMembership, bytes::Bytes>;
 
 impl<Rt: AsyncRuntime> RaftTypeConfig for Types<Rt> {
     type D = Command;
@@ -56,6 +56,8 @@ impl<Rt: AsyncRuntime> RaftTypeConfig for Types<Rt> {
     type Term = u64;
     type LeaderId = OrLeaderId;
     type Vote = OrVote;
+    type Membership = OrMembership;
+    type MembershipEdit = openraft::ChangeMembers<u64, Node>;
     type Payload = OrPayload;
     type Entry = OrEntry;
     type AsyncRuntime = Rt;

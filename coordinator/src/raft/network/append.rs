@@ -10,14 +10,14 @@ use lockkeeper_proto::pb;
 use lockkeeper_proto::wire::raft::{AppendFrame, AppendRequest, Entry, Payload};
 use openraft::base::BoxStream;
 use openraft::errors::RPCError;
-use openraft::raft::{AppendEntriesRequest, StreamAppendResult};
+use openraft::raft::{AppendEntriesRequest, AppendResult};
 use openraft::{AsyncRuntime, OptionalSend};
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use tokio::time::Instant;
 use tonic::Streaming;
 
-type Answer<Rt> = Result<StreamAppendResult<Types<Rt>>, RPCError<Types<Rt>>>;
+type Answer<Rt> = Result<AppendResult<Types<Rt>>, RPCError<Types<Rt>>>;
 
 /// Requests under way.
 #[derive(Clone)]

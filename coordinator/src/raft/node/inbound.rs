@@ -2,7 +2,7 @@
 
 use super::super::convert;
 use super::super::fatal::Fatal;
-use super::super::types::OrSnapshot;
+use super::super::types::{OrSnapshot, OrVote};
 use super::{Inbound, InstallError, Node, fatal};
 use async_trait::async_trait;
 use bytes::Bytes;
@@ -10,12 +10,19 @@ use futures::StreamExt;
 use futures::stream::BoxStream;
 use lockkeeper_proto::wire::raft as wire;
 use openraft::AsyncRuntime;
+use openraft::async_runtime::WatchReceiver;
 use openraft::errors::RaftError as OrError;
+
+impl<Rt: AsyncRuntime> Node<Rt> {
+    fn own_vote(&self) -> OrVote {
+        self.raft.metrics().borrow_watched().vote
+    }
+}
 
 #[async_trait]
 impl<Rt: AsyncRuntime> Inbound for Node<Rt> {
     async fn vote(&self, request: wire::VoteRequest) -> Result<wire::VoteResponse, Fatal> {
-        match self.raft.vote(convert::vote_request_from_wire(request)).await {
+        match self.raft.vote(convert::vote_request_from_wire(request, self.own_vote())).await {
             Ok(response) => Ok(convert::vote_response_to_wire(response)),
             Err(OrError::APIError(never)) => match never {},
             Err(OrError::Fatal(error)) => Err(fatal(error)),
@@ -23,7 +30,7 @@ impl<Rt: AsyncRuntime> Inbound for Node<Rt> {
     }
 
     async fn pre_vote(&self, request: wire::VoteRequest) -> Result<wire::VoteResponse, Fatal> {
-        match self.raft.pre_vote(convert::vote_request_from_wire(request)).await {
+        match self.raft.pre_vote(convert::vote_request_from_wire(request, self.own_vote())).await {
             Ok(response) => Ok(convert::vote_response_to_wire(response)),
             Err(OrError::APIError(never)) => match never {},
             Err(OrError::Fatal(error)) => Err(fatal(error)),

@@ -7,8 +7,8 @@ use async_trait::async_trait;
 use lockkeeper_core::ids::{LogIndex, NodeId};
 use lockkeeper_proto::wire::raft::Seat;
 use openraft::errors::{
-    ChangeMembershipError, ClientWriteError, ForwardReason, ForwardToLeader, InitializeError,
-    LinearizableReadError, RaftError as OrError,
+    ChangeMembershipError, ClientWriteError, ForwardReason, ForwardToLeader, LinearizableReadError,
+    RaftError as OrError,
 };
 use openraft::raft::ReadPolicy;
 use openraft::{AsyncRuntime, ChangeMembers};
@@ -21,12 +21,7 @@ impl<Rt: AsyncRuntime> Outbound for Node<Rt> {
             members.into_iter().map(|(node, seat)| (node.0, seat.into())).collect();
         match self.raft.initialize(members).await {
             Ok(()) => Ok(()),
-            Err(OrError::APIError(error @ InitializeError::NotAllowed(_))) => {
-                Err(RaftError::Refused(error.to_string()))
-            }
-            Err(OrError::APIError(error @ InitializeError::NotInMembers(_))) => {
-                Err(RaftError::Refused(error.to_string()))
-            }
+            Err(OrError::APIError(error)) => Err(RaftError::Refused(error.to_string())),
             Err(OrError::Fatal(error)) => Err(RaftError::Fatal(fatal(error))),
         }
     }
@@ -109,6 +104,9 @@ fn write_error<Rt: AsyncRuntime>(error: OrError<Types<Rt>, ClientWriteError<Type
             }
             error @ (ChangeMembershipError::EmptyMembership(_)
             | ChangeMembershipError::UnsupportedMembershipTransition(_)
+            | ChangeMembershipError::UnprovenReadWriteIntersection(_)
+            | ChangeMembershipError::WriteVoterWithoutReceiveLogs(_)
+            | ChangeMembershipError::UserDefined(_)
             | ChangeMembershipError::NodeMetadataChanged(_)) => RaftError::Refused(error.to_string()),
         },
     }
