@@ -78,7 +78,7 @@ def jar(artifact: str, cache: pathlib.Path) -> pathlib.Path:
 
 def python(name: str, date: str, packages: list[str], cache: pathlib.Path) -> pathlib.Path:
     """An environment with these packages, their dependencies as of a date."""
-    script = HERE.parent / "bed" / "venvs.sh"
+    script = HERE.parent / "system/scripts/venvs.sh"
     run([str(script), str(cache / "python"), name, date, *packages], f"installing {' '.join(packages)} with pip",
         env={**os.environ, "UV_COMPILE_BYTECODE": "0"})
     return cache / "python" / name

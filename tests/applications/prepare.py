@@ -160,7 +160,7 @@ def main() -> int:
         return 0
     if not options.into:
         parser.error("into which directory?")
-    cache = pathlib.Path(subprocess.check_output([HERE.parent / "lib" / "cache-directory"], text=True).strip()) / "schemas"
+    cache = pathlib.Path(subprocess.check_output([HERE.parent / "runner" / "cache-directory"], text=True).strip()) / "schemas"
     cache.mkdir(parents=True, exist_ok=True)
     wrong = []
     with (cache / "lock").open("w") as lock:

@@ -10,9 +10,11 @@ import shutil
 import subprocess
 import sys
 import tempfile
-import time
 from collections.abc import Iterator
 from typing import Any, Self
+
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "kit"))
+from testkit import kit, wait_for
 
 
 class Refused(Exception):
@@ -42,14 +44,9 @@ class Server:
 
     def __init__(self) -> None:
         self.directory = pathlib.Path(tempfile.mkdtemp(prefix="lkapp", dir="/tmp"))
-        self.root = os.geteuid() == 0
-        if self.root:
+        if os.geteuid() == 0:
             shutil.chown(self.directory, self.user)
         self.directory.chmod(0o755)
-
-    def as_user(self, argv: list[str]) -> list[str]:
-        # The caller's directory for temporary files may be closed to this user.
-        return ["runuser", "-u", self.user, "--", "env", f"TMPDIR={self.directory}", *argv] if self.root else argv
 
     def __enter__(self) -> Self:
         try:
@@ -99,22 +96,16 @@ class Postgres(Server):
                "log_directory=log", "log_filename=server.log", "log_rotation_size=0")
 
     def start(self) -> None:
-        programs = sorted(pathlib.Path("/usr/lib/postgresql").glob("*/bin/initdb"))
-        if not programs:
-            raise Refused("PostgreSQL's server is missing (Debian's package postgresql; tests/run installs it)")
-        self.bin = programs[-1].parent
         self.data = self.directory / "data"
-        run(self.as_user([str(self.bin / "initdb"), "-A", "trust", "-U", "postgres", "-E", "UTF8", "--locale=C.UTF-8", "-N",
-                          "-D", str(self.data)]), "a scratch server of PostgreSQL", cwd="/")
-        options = " ".join(f"-c {option}" for option in (*self.options, f"unix_socket_directories={self.directory}"))
-        run(self.as_user([str(self.bin / "pg_ctl"), "-D", str(self.data), "-l", str(self.directory / "out"), "-w", "-t", "120",
-                          "-o", options, "start"]), "a scratch server of PostgreSQL", cwd="/")
+        run([kit(), "postgres-create", str(self.data)], "a scratch server of PostgreSQL")
+        run([kit(), "postgres-start", str(self.data), str(self.directory / "out"), *self.options, f"unix_socket_directories={self.directory}"],
+            "a scratch server of PostgreSQL")
         # The roles that the tests' own server has.
         self.psql("postgres", ["-c", "create role appowner; create role app login in role appowner; create role reporting login"])
 
     def stop(self) -> None:
         if (self.directory / "data" / "postmaster.pid").exists():
-            run(self.as_user([str(self.bin / "pg_ctl"), "-D", str(self.data), "-m", "immediate", "-w", "stop"]), "stopping", cwd="/")
+            run([kit(), "postgres-stop", str(self.data)], "stopping")
 
     def psql(self, name: str, more: list[str], what: str = "psql", **options: Any) -> str:
         argv = ["psql", "-X", "-w", "-q", "-A", "-t", "-v", "ON_ERROR_STOP=1", "-U", "postgres", "-h", str(self.directory), "-d", name]
@@ -170,23 +161,9 @@ class MariaDb(Server):
     user = "mysql"
 
     def start(self) -> None:
-        data = self.directory / "data"
-        run(self.as_user(["mariadb-install-db", "--no-defaults", f"--datadir={data}", "--auth-root-authentication-method=normal",
-                          "--skip-test-db"]), "a scratch server of MariaDB", cwd="/")
-        server = shutil.which("mariadbd") or "/usr/sbin/mariadbd"
-        options = [f"--datadir={data}", f"--socket={self.socket}", f"--log-error={self.directory / 'log'}", "--skip-networking",
-                   "--innodb-flush-log-at-trx-commit=0", "--innodb-buffer-pool-size=64M", f"--pid-file={self.directory / 'pid'}"]
-        self.process = subprocess.Popen(self.as_user([server, "--no-defaults", *options]), cwd="/", stdin=subprocess.DEVNULL,
+        self.process = subprocess.Popen([kit(), "mariadb", self.directory, "--skip-networking", "--innodb-buffer-pool-size=64M"],
                                         stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
-        until = time.monotonic() + 120
-        while True:
-            try:
-                self.client("mysql", ["-e", "select 1"])
-                return
-            except Refused:
-                if self.process.poll() is not None or time.monotonic() > until:
-                    raise
-                time.sleep(0.1)
+        wait_for("a scratch server of MariaDB", lambda: self.client("mysql", ["-e", "select 1"]), ignore=(Refused,))
 
     @property
     def socket(self) -> pathlib.Path:

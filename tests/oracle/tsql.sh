@@ -7,7 +7,7 @@ set -euo pipefail
 root=${1:?directory}
 here=$(cd "$(dirname "$0")" && pwd)
 # The parsers come in a client program for SQL Server, with a .NET runtime; nothing else of it is used, so its dependencies stay out.
-"$here/../bed/venvs.sh" "$root" tsql 2026-11-10 --no-deps pythonnet clr-loader cffi pycparser mssql-cli==1.0.0
+"$here/../system/scripts/venvs.sh" "$root" tsql 2026-11-10 --no-deps pythonnet clr-loader cffi pycparser mssql-cli==1.0.0
 [ "${2:-}" != --install ] || exit 0
 service=$(echo "$root"/tsql/lib/python*/site-packages/mssqlcli/mssqltoolsservice/bin)
 exec "$root/tsql/bin/python" -B "$here/tsql.py" "$service"

@@ -45,13 +45,8 @@ fn of_the_demo(keep: &Path) -> Vec<String> {
         .collect()
 }
 
-#[expect(clippy::disallowed_methods, reason = "polls conditions of other processes")]
 fn wait_for(what: &str, limit: Duration, mut done: impl FnMut() -> bool) {
-    let deadline = Instant::now() + limit;
-    while !done() {
-        assert!(Instant::now() < deadline, "waited in vain for {what}");
-        std::thread::sleep(Duration::from_millis(20));
-    }
+    lockkeeper_kit::wait::wait_for(what, limit, || Ok(done().then_some(()))).unwrap();
 }
 
 fn succeeds(fault: &str) {

@@ -11,6 +11,7 @@ use lockkeeper_core::{
     rollout::{Command, Reply, State, TrustCommand, state::Node, trust::CertificateReport},
     time::{BootTime, LogTime, Millis},
 };
+use lockkeeper_kit::wait::eventually as until;
 use lockkeeper_proto::{
     port::{Clock, Group, GroupError, Instance, Proposal, View},
     transport::{
@@ -23,7 +24,7 @@ use std::{
         Arc, Mutex,
         atomic::{AtomicU64, Ordering},
     },
-    time::{Duration, Instant, UNIX_EPOCH},
+    time::{Duration, UNIX_EPOCH},
 };
 use tempfile::TempDir;
 use tokio::sync::watch;
@@ -195,14 +196,6 @@ impl Rig {
         };
         tokio::spawn(keeper.run());
         (tls, store, group)
-    }
-}
-
-async fn until(what: &str, holds: impl Fn() -> bool) {
-    let begun = Instant::now();
-    while !holds() {
-        assert!(begun.elapsed() < Duration::from_secs(30), "waited in vain: {what}");
-        tokio::time::sleep(Duration::from_millis(10)).await;
     }
 }
 

@@ -1,11 +1,9 @@
 //! What the host asks of a database for `check`, on a real PostgreSQL.
 #![allow(clippy::unwrap_used, reason = "a test that cannot go on fails")]
-#![allow(dead_code, reason = "the helpers are those of the database's tests")]
+#![allow(dead_code, unused_imports, reason = "the helpers are those of the database's tests")]
 
 #[path = "../../database/tests/postgres/bed.rs"]
 mod bed;
-#[path = "../../database/tests/postgres/server.rs"]
-mod server;
 #[path = "../../database/tests/support/steps.rs"]
 mod steps;
 

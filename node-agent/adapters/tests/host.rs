@@ -49,8 +49,6 @@ mod steps;
 mod support;
 #[path = "host/systemd.rs"]
 mod systemd;
-#[path = "systemd/host.rs"]
-mod systemd_host;
 #[path = "../../database/tests/support/tsql.rs"]
 mod tsql;
 #[path = "host/units.rs"]

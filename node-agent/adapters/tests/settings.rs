@@ -1,9 +1,7 @@
 //! Settings as steps: by plain files, and the replication of a real PostgreSQL by `deploy/replication/postgres`.
 #![allow(clippy::unwrap_used, reason = "a test that cannot go on fails")]
-#![allow(dead_code, reason = "the helpers are those of the host's and the database's tests")]
+#![allow(dead_code, unused_imports, reason = "the helpers are those of the host's and the database's tests")]
 
-#[path = "../../database/tests/postgres/server.rs"]
-mod server;
 #[path = "../../database/tests/support/steps.rs"]
 mod steps;
 #[path = "host/support.rs"]
@@ -18,7 +16,7 @@ use lockkeeper_core::{
     },
     time::Millis,
 };
-use server::Server;
+use lockkeeper_kit::postgres::Server;
 use std::{
     collections::BTreeMap,
     fs,

@@ -13,16 +13,21 @@ mod drill;
 mod judge;
 #[path = "support/lock_wait.rs"]
 mod lock_wait;
-#[path = "support/stay.rs"]
-mod stay;
 #[path = "support/steps.rs"]
 mod steps;
+
+mod contract;
+
+mod engine {
+    pub use crate::mariadb::{bed::*, contract::*};
+}
 
 mod mariadb {
     mod alfresco;
     mod backup;
-    mod bed;
+    pub mod bed;
     mod capable;
+    pub mod contract;
     mod crash;
     mod cycle;
     mod damage;
@@ -30,7 +35,6 @@ mod mariadb {
     mod disks;
     mod drill;
     mod fence;
-    mod flavor;
     mod foreign;
     mod galera;
     mod galera_bed;
@@ -43,12 +47,9 @@ mod mariadb {
     mod replication;
     mod restore;
     mod schemas;
-    mod server;
     mod shared;
     mod site;
-    mod stay;
     mod strangers;
-    mod tls;
     mod topology;
     mod trial;
     mod untrusted;

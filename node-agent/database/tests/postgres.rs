@@ -13,18 +13,22 @@ mod drill;
 mod judge;
 #[path = "support/lock_wait.rs"]
 mod lock_wait;
-#[path = "support/stay.rs"]
-mod stay;
 #[path = "support/steps.rs"]
 mod steps;
+
+mod contract;
+
+mod engine {
+    pub use crate::postgres::{bed::*, contract::*};
+}
 
 mod postgres {
     mod alfresco;
     mod backup;
-    mod bed;
+    pub mod bed;
     mod capable;
+    pub mod contract;
     mod copied;
-    mod crash;
     mod cycle;
     mod damage;
     mod differences;
@@ -46,11 +50,8 @@ mod postgres {
     mod restore;
     mod restore_point;
     mod schemas;
-    mod server;
-    mod stay;
     mod strangers;
     mod surroundings;
-    mod tls;
     mod trial;
     mod trial_server;
     mod untrusted;

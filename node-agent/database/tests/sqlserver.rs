@@ -7,7 +7,7 @@
 #[path = "support/certificates.rs"]
 mod certificates;
 #[path = "support/steps.rs"]
-#[allow(dead_code, reason = "other engines need more of them")]
+#[allow(dead_code, unused_imports, reason = "other engines need more of them")]
 mod steps;
 
 #[path = "support/tsql.rs"]

@@ -2,6 +2,7 @@
 
 use lockkeeper_core::identity::Role;
 use lockkeeper_core::ids::{ActorName, ClusterId, Incarnation, MemberName};
+pub use lockkeeper_kit::wait::eventually_async as wait_for;
 use lockkeeper_proto::pb::enrol_server::{Enrol, EnrolServer};
 use lockkeeper_proto::pb::{JoinRequest, JoinResponse};
 use lockkeeper_proto::transport::*;
@@ -322,13 +323,4 @@ pub fn raw_channel(port: &Port, config: Arc<rustls::ClientConfig>) -> Channel {
             tokio_rustls::TlsConnector::from(config).connect(name, stream).await
         }
     })
-}
-
-/// Waits until `condition` holds, at most a minute.
-pub async fn wait_for<F: Future<Output = bool>>(what: &str, mut condition: impl FnMut() -> F) {
-    let started = std::time::Instant::now();
-    while !condition().await {
-        assert!(started.elapsed() < Duration::from_secs(60), "waited in vain: {what}");
-        tokio::time::sleep(Duration::from_millis(20)).await;
-    }
 }

@@ -57,7 +57,7 @@ def media(directory, real=None):
                 write(package.parent / folder / f"{package.stem}.msp", json.dumps({"code": code, "DisplayVersion": f"{release}.{build}"}))
             if real:
                 # No tool here builds a patch. Instead the package refuses unless it is given one, and the property with its blanks.
-                run(ROOT / "tests/bed/windows/package.sh", package)
+                run(ROOT / "tests/system/scripts/windows/package.sh", package)
                 condition = f'Installed OR (PATCH >< "{package.stem}.msp" AND ARPCOMMENTS = "{COMMENT}")'
                 run("msibuild", package, "-q", f"INSERT INTO `LaunchCondition` (`Condition`, `Description`) VALUES ('{condition}', 'bare')")
             else:

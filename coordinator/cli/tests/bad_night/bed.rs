@@ -1,5 +1,6 @@
 //! A demo that is broken in the middle of its upgrade, and the binary run beside it.
 
+pub use lockkeeper_kit::wait::until_some as wait_for;
 use std::{
     path::{Path, PathBuf},
     process::{Child, Command, Output, Stdio},
@@ -7,11 +8,7 @@ use std::{
         Mutex, MutexGuard, PoisonError,
         atomic::{AtomicUsize, Ordering},
     },
-    time::{Duration, Instant},
 };
-
-/// For one condition on a machine that builds beside us.
-const PATIENCE: Duration = Duration::from_secs(120);
 
 pub fn show(data: &Path, more: &[&str]) -> Output {
     let mut command = Command::new(env!("CARGO_BIN_EXE_lockkeeper"));
@@ -21,18 +18,6 @@ pub fn show(data: &Path, more: &[&str]) -> Output {
 
 pub fn text(output: &Output) -> String {
     format!("{}{}", String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr))
-}
-
-#[expect(clippy::disallowed_methods, reason = "polls conditions of other processes")]
-pub fn wait_for<T>(what: &str, mut look: impl FnMut() -> Option<T>) -> T {
-    let deadline = Instant::now() + PATIENCE;
-    loop {
-        if let Some(found) = look() {
-            return found;
-        }
-        assert!(Instant::now() < deadline, "waited in vain for {what}");
-        std::thread::sleep(Duration::from_millis(20));
-    }
 }
 
 /// Each is held while a demo runs: two at a time, more would starve each other on two cores.

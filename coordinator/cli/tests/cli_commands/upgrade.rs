@@ -1,4 +1,4 @@
-//! `upgrade` against a scripted agent: where it stops. Whole upgrades run in `tests/tests/agents/upgrade.rs`.
+//! `upgrade` against a scripted agent: where it stops. Whole upgrades run in `tests/system/tests/agents/upgrade.rs`.
 
 use crate::{
     agent::Agent,

@@ -1,5 +1,6 @@
 //! Starting the parts, talking to them, waiting for conditions. Everything started dies with its handle.
 
+pub use lockkeeper_kit::wait::until_some as wait_for;
 use std::io::{Read as _, Write as _};
 use std::net::{SocketAddr, TcpStream};
 use std::os::unix::net::UnixStream;
@@ -20,24 +21,18 @@ pub struct Part {
     child: Child,
 }
 
+impl From<Child> for Part {
+    fn from(child: Child) -> Self {
+        Self { child }
+    }
+}
+
 /// An HTTP answer.
 #[derive(Debug)]
 pub struct Answer {
     pub status: u16,
     pub head: String,
     pub body: String,
-}
-
-/// Waits until `check` gives a value.
-pub fn wait_for<T>(what: &str, mut check: impl FnMut() -> Option<T>) -> T {
-    let deadline = Instant::now() + PATIENCE;
-    loop {
-        if let Some(found) = check() {
-            return found;
-        }
-        assert!(Instant::now() < deadline, "waited in vain for {what}");
-        pause(Duration::from_millis(5));
-    }
 }
 
 /// Waits until somebody answers on a socket: the file is there a moment before that.

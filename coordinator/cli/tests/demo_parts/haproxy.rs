@@ -3,9 +3,9 @@
 
 use crate::bed::{Bed, Part, command, http, part, ports, wait_for, wait_for_listener};
 use crate::held::Held;
+use lockkeeper_kit::haproxy;
 use std::net::SocketAddr;
 use std::path::PathBuf;
-use std::process::{Command, Stdio};
 
 struct Side {
     name: &'static str,
@@ -141,13 +141,7 @@ fn real(bed: &Bed) -> Side {
         socket.display()
     );
     std::fs::write(&file, configuration).unwrap();
-    let mut haproxy = Command::new("haproxy");
-    haproxy.arg("-db").arg("-f").arg(&file).stdin(Stdio::null()).stderr(Stdio::null());
-    assert!(
-        Command::new("haproxy").arg("-v").stdout(Stdio::null()).status().is_ok(),
-        "this test needs the Debian package haproxy; tests/run installs it"
-    );
-    let process = Part::start(&mut haproxy);
+    let process = Part::from(haproxy::spawn(haproxy::ALONE, &file));
     wait_for_listener(&socket);
     Side { name: "haproxy", socket, front, server, held: Some(held), _process: process }
 }

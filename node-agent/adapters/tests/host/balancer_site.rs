@@ -2,7 +2,7 @@
 //! process, which a test may reload, end and start.
 
 use super::{
-    front::{HAPROXY, free_address},
+    front::free_address,
     support::{member, send, targets, work},
     web::{Page, Web, get},
 };
@@ -13,11 +13,12 @@ use lockkeeper_core::{
     plan::{Action, action::BalancerServer},
     time::Millis,
 };
+use lockkeeper_kit::haproxy;
 use rustix::process::Signal;
 use std::{
     collections::BTreeMap,
     net::SocketAddr,
-    process::{Child, Command, Stdio},
+    process::Child,
     sync::{
         Arc,
         atomic::{AtomicBool, Ordering},
@@ -93,15 +94,12 @@ impl Site {
         site
     }
 
-    /// Starts HAProxy, again where a client of another test was given one of its ports first.
+    /// Starts HAProxy unless it runs.
     pub async fn begin(&mut self) {
-        let mut command = Command::new(HAPROXY);
-        command.arg("-W").arg("-db").arg("-f").arg(self.root.path().join("haproxy.cfg"));
+        if self.child.as_mut().is_none_or(|child| child.try_wait().unwrap().is_some()) {
+            self.child = Some(haproxy::spawn(haproxy::WITH_MASTER, &self.root.path().join("haproxy.cfg")));
+        }
         for _ in 0..1500 {
-            if self.child.as_mut().is_none_or(|child| child.try_wait().unwrap().is_some()) {
-                let log = std::fs::File::create(self.root.path().join("haproxy.log")).unwrap();
-                self.child = Some(command.stdout(Stdio::null()).stderr(log).spawn().unwrap());
-            }
             if self.pid().await.is_some() && self.hears() {
                 return;
             }

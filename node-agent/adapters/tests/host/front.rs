@@ -7,15 +7,10 @@ use lockkeeper_core::{
     cluster::BalancerKind,
     plan::{Action, action::BalancerServer},
 };
-use std::{
-    net::{Ipv4Addr, SocketAddr},
-    process::{Child, Command, Stdio},
-    sync::atomic::{AtomicU32, Ordering},
-    time::Duration,
-};
+pub use lockkeeper_kit::ports::free_address;
+use lockkeeper_kit::{haproxy, wait::eventually_async};
+use std::{net::SocketAddr, process::Child};
 use tempfile::TempDir;
-
-pub const HAPROXY: &str = "/usr/sbin/haproxy";
 
 /// HAProxy in front of n1 and n2.
 pub struct Front {
@@ -35,21 +30,8 @@ impl Drop for Front {
     }
 }
 
-/// An address that nobody else on this machine is given, now or later: every one has a host of its own on the loopback.
-pub fn free_address() -> SocketAddr {
-    static NEXT: AtomicU32 = AtomicU32::new(1);
-    let [_, _, high, low] = NEXT.fetch_add(1, Ordering::Relaxed).to_be_bytes();
-    let program = u8::try_from(std::process::id() % 250).unwrap();
-    let host = Ipv4Addr::new(127, program + 1, high, low);
-    std::net::TcpListener::bind((host, 0)).unwrap().local_addr().unwrap()
-}
-
 impl Front {
     fn run(fall: u32, n1: SocketAddr, n2: SocketAddr) -> Self {
-        assert!(
-            std::path::Path::new(HAPROXY).exists(),
-            "{HAPROXY} is missing; this test needs a real HAProxy: apt-get install haproxy"
-        );
         let root = tempfile::tempdir().unwrap();
         let (address, control, sorry) = (free_address(), free_address(), free_address());
         let dir = root.path().display();
@@ -64,36 +46,16 @@ impl Front {
         );
         let file = root.path().join("haproxy.cfg");
         std::fs::write(&file, configuration).unwrap();
-        let child = Command::new(HAPROXY)
-            .arg("-f")
-            .arg(&file)
-            .arg("-db")
-            .stdout(Stdio::null())
-            .stderr(Stdio::null())
-            .spawn()
-            .unwrap();
+        let child = haproxy::spawn(haproxy::ALONE, &file);
         Self { root, address, control, servers: [n1, n2], sorry, child }
     }
 
     pub async fn start(fall: u32, n1: SocketAddr, n2: SocketAddr) -> Self {
-        let mut front = Self::run(fall, n1, n2);
-        let mut up = false;
-        for _ in 0..500 {
-            if front.child.try_wait().unwrap().is_some() {
-                // A client of another test was given one of its ports first.
-                front = Self::run(fall, n1, n2);
-            }
-            let balancer = front.balancer();
-            up = match (balancer.read("n1").await, balancer.read("n2").await) {
-                (Ok(a), Ok(b)) => a.check_passed() && b.check_passed(),
-                _ => false,
-            };
-            if up {
-                break;
-            }
-            tokio::time::sleep(Duration::from_millis(20)).await;
-        }
-        assert!(up, "HAProxy did not come up with both servers");
+        let front = Self::run(fall, n1, n2);
+        let balancer = front.balancer();
+        let passed = async |server| balancer.read(server).await.is_ok_and(|read| read.check_passed());
+        eventually_async("HAProxy with both servers", async || passed("n1").await && passed("n2").await)
+            .await;
         front
     }
 

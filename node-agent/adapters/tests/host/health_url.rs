@@ -18,7 +18,7 @@ async fn start(check: &str) -> (Proxy, BalancerKind) {
          timeout check 10s\nlisten app\n bind FRONT\n option httpchk GET /health\n \
          default-server {check} port {port} inter 500ms fall 4 rise 3\n server n1 N1\n server n2 N2\n"
     );
-    let proxy = Proxy::start(&["/usr/sbin/haproxy", "-db", "-f"], &text).await;
+    let proxy = Proxy::start(lockkeeper_kit::haproxy::ALONE, &text).await;
     for (nth, web) in proxy.webs.iter().enumerate() {
         let (server, file) = (web.address.to_string(), proxy.path(&format!("{nth}.json")));
         Entry { server, port, path: "/check".into(), fall: 4, rise: 3, ..Entry::default() }

@@ -49,7 +49,7 @@ fn off(at: BalancerServer) -> Action {
 impl Site {
     async fn haproxy(text: &str, budget: u64, retries: u64) -> Self {
         let proxy =
-            Proxy::start(&["/usr/sbin/haproxy", "-db", "-f"], &text.replace("RETRIES", &retries.to_string()))
+            Proxy::start(lockkeeper_kit::haproxy::ALONE, &text.replace("RETRIES", &retries.to_string()))
                 .await;
         let kind = BalancerKind::Haproxy {
             socket: format!("unix:{}", proxy.path("sock").display()),

@@ -14,6 +14,7 @@ use lockkeeper_core::{
     },
     time::Millis,
 };
+pub use lockkeeper_kit::wait::eventually as wait_for;
 use rustix::process::{Pid, Signal, kill_process};
 use std::{
     collections::BTreeMap,
@@ -23,24 +24,12 @@ use std::{
     time::{Duration, Instant},
 };
 
-/// How long a condition may take on a loaded machine.
-const PATIENCE: Duration = Duration::from_secs(30);
-
 /// The program that knows `step-runner`; an example of this crate.
 pub fn program() -> PathBuf {
     let test = std::env::current_exe().unwrap();
     let program = test.parent().unwrap().parent().unwrap().join("examples/step-runner");
     assert!(program.exists(), "{} is missing: `tests/quick adapters` builds it", program.display());
     program
-}
-
-/// Waits until `condition` holds; fails with `what` otherwise.
-pub async fn wait_for(what: &str, mut condition: impl FnMut() -> bool) {
-    let begin = Instant::now();
-    while !condition() {
-        assert!(begin.elapsed() < PATIENCE, "waited {PATIENCE:?} for: {what}");
-        tokio::time::sleep(Duration::from_millis(10)).await;
-    }
 }
 
 /// A host below `data`.
@@ -74,6 +63,7 @@ pub fn command(argv: &[&str]) -> CommandSpec {
         success: vec![0],
         restart: Vec::new(),
         busy: Vec::new(),
+        unit: String::new(),
         on_agent_loss: OnAgentLoss::Kill,
     }
 }
@@ -157,12 +147,12 @@ pub async fn cut_off(host: &SystemHost, work: &Work, made: &Path) {
 }
 
 pub async fn proven(host: &SystemHost, work: &Work) -> Result<Done, Failure> {
-    let begin = Instant::now();
+    let (begin, limit) = (Instant::now(), lockkeeper_kit::wait::scaled(Duration::from_secs(30)));
     loop {
         match host.postcheck(work).await {
             Postcheck::Proven(done) => return Ok(done),
             Postcheck::Refuted(failure) => return Err(failure),
-            Postcheck::NotYet(why) => assert!(begin.elapsed() < PATIENCE, "not proven: {why}"),
+            Postcheck::NotYet(why) => assert!(begin.elapsed() < limit, "not proven: {why}"),
         }
         tokio::time::sleep(Duration::from_millis(20)).await;
     }

@@ -1,9 +1,6 @@
 //! Stop and start by a real systemd's graph.
 
-use super::{
-    support::{again, carry_out, command, host, member, work},
-    systemd_host::{install, is_on_host, sh},
-};
+use super::support::{again, carry_out, command, host, member, work};
 use lockkeeper_agent::host::{Host, Precheck, Work};
 use lockkeeper_core::{
     ids::StepId,
@@ -15,6 +12,7 @@ use lockkeeper_core::{
     time::Millis,
     version::Version,
 };
+use lockkeeper_kit::systemd::{install, is_on_host, sh};
 
 const UNITS: &str = "
 == shop.service

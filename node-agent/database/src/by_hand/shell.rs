@@ -44,7 +44,13 @@ pub fn command(plan: &Plan, spec: &CommandSpec) -> String {
         if env.is_empty() { String::new() } else { format!("env {}", env.concat()) },
         argv.join(" ")
     );
-    if spec.dir.is_empty() { call } else { format!("(cd {} && {call})", word(&filled(plan, &spec.dir))) }
+    let call =
+        if spec.dir.is_empty() { call } else { format!("(cd {} && {call})", word(&filled(plan, &spec.dir))) };
+    if spec.unit.is_empty() {
+        call
+    } else {
+        format!("{call}   # with the user and environment of {}", spec.unit)
+    }
 }
 
 #[cfg(test)]

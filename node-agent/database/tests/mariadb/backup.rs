@@ -1,26 +1,14 @@
 //! Sets that are damaged, stale or not equal are refused, and scratch databases never stay.
 
 use super::bed::*;
-use lockkeeper_agent::host::Precheck;
+use crate::contract::backup::{prove, with_set};
 use lockkeeper_core::{
     ids::{Digest, RolloutId},
     plan::Action,
 };
 use lockkeeper_database::DatabaseAdapter;
 use serde_json::Value;
-use std::path::{Path, PathBuf};
-
-async fn with_set() -> (Bed, Rollout, PathBuf) {
-    let bed = Bed::new();
-    let mut rollout = Rollout::new("c-1");
-    let done = rollout.step(&bed.adapter("n1"), "n1", Do::Backup, token(12)).await;
-    let set = PathBuf::from(&done.outputs["backup.main.set"]);
-    (bed, rollout, set)
-}
-
-async fn prove(bed: &Bed, rollout: &Rollout) -> String {
-    act_refused(&bed.adapter("n1"), &rollout.work("n1", Do::Prove, token(13))).await.code
-}
+use std::path::Path;
 
 fn manifest(set: &Path) -> Value {
     serde_json::from_slice(&std::fs::read(set.join("manifest.json")).unwrap()).unwrap()
@@ -66,23 +54,6 @@ async fn truncated_and_flipped_dumps_are_refused() {
     std::fs::remove_file(&dump).unwrap();
     assert_eq!(prove(&bed, &rollout).await, "LK5221");
     assert_eq!(bed.databases("lk"), "");
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn a_write_after_the_backup_voids_it() {
-    let (bed, mut rollout, set) = with_set().await;
-    bed.server.sql("appdb", "update record set body = 'changed' where id = 7");
-    assert_eq!(prove(&bed, &rollout).await, "LK5223");
-    let executor = bed.adapter("n1");
-    let work = rollout.work("n1", Do::Shut, token(14));
-    executor.perform(&work).await.unwrap();
-    let after = format!("{:?}", executor.postcheck(&work).await);
-    assert!(after.contains("LK5223"), "{after}");
-    let again = executor.precheck(&rollout.work("n1", Do::Backup, token(15))).await;
-    assert!(matches!(again, Precheck::Ready { .. }), "{again:?}");
-    rollout.step(&executor, "n1", Do::Backup, token(15)).await;
-    rollout.step(&executor, "n1", Do::Prove, token(16)).await;
-    assert!(set.with_file_name("set-7.aside-1-15").exists());
 }
 
 /// The server keeps the time of a write to the second: one in the same second as the reading must show.
@@ -138,19 +109,6 @@ async fn a_copy_that_differs_in_anything_is_refused() {
         }
     }
     assert_eq!(bed.databases("lk"), "");
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn a_scratch_database_of_a_crashed_proof_is_swept_and_a_foreign_one_is_not() {
-    let (bed, mut rollout, _set) = with_set().await;
-    // Several databases of one server are proven at the same time.
-    for (name, from) in [("lk_scratch_main_1_9", "main"), ("lk_scratch_site_1_10", "site")] {
-        let mark = format!("restored by lockkeeper for group c-1 from {from}");
-        bed.server.sql("", &format!("create database {name} comment '{mark}'"));
-    }
-    bed.server.sql("", "create database lk_scratch_theirs");
-    rollout.step(&bed.adapter("n1"), "n1", Do::Prove, token(13)).await;
-    assert_eq!(bed.databases("lk"), "lk_scratch_site_1_10,lk_scratch_theirs");
 }
 
 #[tokio::test(flavor = "multi_thread")]

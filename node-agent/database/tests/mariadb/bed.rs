@@ -1,9 +1,9 @@
 //! A small application database on a server of its own, and adapters for it.
 
-pub use super::{flavor::*, server::*};
 pub use crate::steps::*;
 use lockkeeper_core::cluster::{AdminLogin, DatabaseSpec, Door, Engine, Infrastructure, SecretRef};
 use lockkeeper_database::{Means, mariadb::MariaDb};
+pub use lockkeeper_kit::mariadb::{Server, engine, is_mysql, mysql_programs, pick, spelled};
 use std::{
     path::{Path, PathBuf},
     process::{Child, Stdio},
@@ -27,7 +27,11 @@ impl Bed {
 
     /// With further options of the server.
     pub fn with(options: &[&str]) -> Self {
-        let server = Server::start(options);
+        Self::on(Server::start(options))
+    }
+
+    /// On an empty server.
+    pub fn on(server: Server) -> Self {
         server.sql(
             "",
             "delete from mysql.global_priv where user = 'root' and host <> 'localhost'; flush privileges;

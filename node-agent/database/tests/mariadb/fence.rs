@@ -1,17 +1,10 @@
 //! The holder: what it can do, what is left of it afterwards, and which acts are refused.
 
-use super::{bed::*, cycle::upgrade};
-use lockkeeper_agent::host::{Postcheck, Precheck};
+use super::bed::*;
+use crate::contract::{cycle::upgrade, fence::open_grant};
+use lockkeeper_agent::host::Postcheck;
 use lockkeeper_database::DatabaseAdapter;
 use secrecy::ExposeSecret;
-
-async fn open_grant(bed: &Bed, index: u64) -> Rollout {
-    let mut rollout = Rollout::new("c-1").granted("n2", token(index));
-    rollout.step(&bed.adapter("n1"), "n1", Do::Shut, token(index - 6)).await;
-    rollout.step(&bed.adapter("n2"), "n2", Do::Mint, token(index)).await;
-    rollout.step(&bed.adapter("n1"), "n1", Do::Admit, token(index)).await;
-    rollout
-}
 
 /// The password of the grant, as only the holder's host has it.
 async fn password(bed: &Bed, rollout: &Rollout) -> String {
@@ -48,51 +41,6 @@ async fn the_holder_has_its_database_and_cannot_open_the_door() {
     }
     // The secret is nowhere but on the holder's host: the ledger and the server's log have the verifier at most.
     assert!(!bed.server.log().contains(&password));
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn stale_tokens_are_refused_at_every_act() {
-    let bed = Bed::new();
-    let executor = bed.adapter("n1");
-    let mut rollout = open_grant(&bed, 20).await;
-    rollout.step(&executor, "n1", Do::Close, token(20)).await;
-    let mut next = Rollout::new("c-1").granted("n3", token(40));
-    next.step(&bed.adapter("n3"), "n3", Do::Mint, token(40)).await;
-    next.step(&executor, "n1", Do::Admit, token(40)).await;
-    let before = bed.logins();
-    for (what, at, code) in [
-        (Do::Shut, 14, "LK5201"),
-        (Do::Admit, 20, "LK5207"),
-        (Do::Close, 20, "LK5201"),
-        (Do::Open, 30, "LK5201"),
-    ] {
-        let work = rollout.work("n1", what, token(at));
-        assert_eq!(refused(&executor, &work).await, code, "{what:?}");
-        assert_eq!(act_refused(&executor, &work).await.code, code, "{what:?}");
-        assert!(!matches!(executor.postcheck(&work).await, Postcheck::Proven(_)), "{what:?}");
-    }
-    // Nor may the door open while the grant is open, whatever the token.
-    let work = next.work("n1", Do::Open, token(90));
-    assert_eq!(refused(&executor, &work).await, "LK5206");
-    assert_eq!(act_refused(&executor, &work).await.code, "LK5206");
-    assert_eq!(bed.logins(), before);
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn a_grant_closed_before_it_opened_never_opens() {
-    let bed = Bed::new();
-    let executor = bed.adapter("n1");
-    let mut rollout = Rollout::new("c-1").granted("n2", token(20));
-    rollout.step(&executor, "n1", Do::Shut, token(14)).await;
-    rollout.step(&bed.adapter("n2"), "n2", Do::Mint, token(20)).await;
-    // Somebody else's account of that name is left alone.
-    bed.server.sql("", "create user lk_main_1_20@'%' identified by 'lk_main_1_20-secret'");
-    rollout.step(&executor, "n1", Do::Close, token(20)).await;
-    let work = rollout.work("n1", Do::Admit, token(20));
-    assert_eq!(refused(&executor, &work).await, "LK5207");
-    assert_eq!(act_refused(&executor, &work).await.code, "LK5207");
-    assert!(bed.logins().contains("lk_main_1_20"));
-    assert!(!bed.can_enter("lk_main_1_20"), "it has no right in the database");
 }
 
 /// Views and routines act as who made them, and break when that account goes.
@@ -135,59 +83,6 @@ async fn an_event_that_the_holder_leaves_keeps_the_grant_from_being_proven_close
     assert!(after.contains("LK5202") && after.contains("event appdb.late"), "{after}");
     bed.server.sql("appdb", "drop event late");
     assert!(matches!(executor.postcheck(&work).await, Postcheck::Proven(_)));
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn a_prepared_transaction_of_the_holder_keeps_the_grant_closing() {
-    let bed = Bed::new();
-    let executor = bed.adapter("n1");
-    let mut rollout = open_grant(&bed, 20).await;
-    let mut tool = bed.server.client("lk_main_1_20", "appdb");
-    tool.env("MYSQL_PWD", password(&bed, &rollout).await);
-    let half =
-        "xa start 'left'; update record set body = 'half' where id = 1; xa end 'left'; xa prepare 'left'";
-    assert!(tool.args(["-e", half]).output().unwrap().status.success());
-    assert_eq!(act_refused(&executor, &rollout.work("n1", Do::Close, token(20))).await.code, "LK5203");
-    // Its account is locked all the same, and no further grant opens.
-    assert!(!bed.logins().contains("lk_"));
-    let mut next = Rollout::new("c-1").granted("n3", token(40));
-    next.step(&bed.adapter("n3"), "n3", Do::Mint, token(40)).await;
-    assert_eq!(act_refused(&executor, &next.work("n1", Do::Admit, token(40))).await.code, "LK5203");
-    bed.server.sql("", "xa rollback 'left'");
-    assert_eq!(refused(&executor, &next.work("n1", Do::Admit, token(40))).await, "LK5206");
-    rollout.step(&executor, "n1", Do::Close, token(20)).await;
-    next.step(&executor, "n1", Do::Admit, token(40)).await;
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn what_cannot_be_a_grant_is_refused() {
-    let bed = Bed::new();
-    let executor = bed.adapter("n1");
-    let mut rollout = Rollout::new("c-1").granted("n2", token(20));
-    // Without a verifier, with a plain password in its place, without a shut door, by the holder itself.
-    assert_eq!(refused(&executor, &rollout.work("n1", Do::Admit, token(20))).await, "LK5212");
-    rollout.inputs.insert("grant.main.verifier".into(), "hunter2".into());
-    assert_eq!(refused(&executor, &rollout.work("n1", Do::Admit, token(20))).await, "LK5212");
-    rollout.step(&bed.adapter("n2"), "n2", Do::Mint, token(20)).await;
-    assert_eq!(refused(&executor, &rollout.work("n1", Do::Admit, token(20))).await, "LK5208");
-    rollout.step(&executor, "n1", Do::Shut, token(14)).await;
-    assert_eq!(refused(&executor, &rollout.work("n2", Do::Admit, token(20))).await, "LK5233");
-    // An account of that name that is not ours.
-    bed.server.sql("", "create user lk_main_1_20@'%'");
-    assert_eq!(act_refused(&executor, &rollout.work("n1", Do::Admit, token(20))).await.code, "LK5213");
-    bed.server.sql("", "drop user lk_main_1_20@'%'");
-    // Somebody made an account after the door was shut.
-    bed.server.sql("", "create user friend; grant insert on appdb.record to friend");
-    assert_eq!(act_refused(&executor, &rollout.work("n1", Do::Admit, token(20))).await.code, "LK5234");
-    bed.server.sql("", "drop user friend");
-    // On a host without the secret there are no values for the tool.
-    let failure =
-        bed.adapter("n4").holder_values(&rollout.work("n4", Do::Mint, token(20))).await.unwrap_err();
-    assert_eq!(failure.code, "LK5232");
-    assert!(matches!(
-        executor.precheck(&rollout.work("n1", Do::Admit, token(20))).await,
-        Precheck::Ready { .. }
-    ));
 }
 
 /// What the upgrade needs beside its database is given by a role, which must not open the door.

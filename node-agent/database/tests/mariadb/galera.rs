@@ -2,9 +2,9 @@
 
 use super::{
     bed::*,
-    cycle::upgrade,
     galera_bed::{Galera, until_status},
 };
+use crate::contract::cycle::upgrade;
 use lockkeeper_agent::host::{Failure, Precheck};
 use lockkeeper_database::{Copied, DatabaseAdapter};
 use std::process::{Child, Command, Stdio};

@@ -1,10 +1,7 @@
 //! The bed's server as the first of three Galera nodes.
 
 use super::bed::*;
-use std::net::TcpListener;
-
-/// Ports of a node: clients, group communication, incremental and full state transfer.
-type Ports = [u16; 4];
+use lockkeeper_kit::{mariadb::GaleraPorts as Ports, ports};
 
 pub struct Galera {
     /// Its `instances` lists all nodes.
@@ -18,12 +15,9 @@ pub struct Galera {
 impl Galera {
     /// Unless it `announces`, a node on loopback reports its client address as `AUTO`.
     pub fn start(announces: bool) -> Self {
-        let listeners = [[(); 4]; 4].map(|node| node.map(|()| TcpListener::bind("127.0.0.1:0").unwrap()));
-        let ports = listeners.map(|node| node.map(|listener| listener.local_addr().unwrap().port()));
-        let first = options(&ports, 0, announces);
-        let mut bed =
-            Bed::with(&first.iter().map(String::as_str).chain(["--wsrep-new-cluster"]).collect::<Vec<_>>());
-        bed.server.port = ports[0][0];
+        let ports = [[(); 4]; 4].map(|node| node.map(|()| ports::free()));
+        let first = [options(&ports, 0, announces), vec!["--wsrep-new-cluster".into()]].concat();
+        let bed = Bed::on(Server::start_at(ports[0][0], &first));
         let mut galera = Self { bed, others: Vec::new(), ports, announces };
         galera.bed.spec.instances = [2, 0, 1].map(|at| galera.address(at)).to_vec();
         for at in [1, 2] {
@@ -55,11 +49,7 @@ impl Galera {
     }
 
     fn join(&self, at: usize) -> Server {
-        let options = options(&self.ports, at, self.announces);
-        let mut node = Server::start(&options.iter().map(String::as_str).collect::<Vec<_>>());
-        node.port = self.ports[at][0];
-        until_status(&node, "local_state_comment", "Synced");
-        node
+        Server::start_at(self.ports[at][0], &options(&self.ports, at, self.announces))
     }
 
     /// Whether the application can write on a node.
@@ -76,15 +66,7 @@ pub fn until_status(node: &Server, name: &str, value: &str) {
 }
 
 fn options(ports: &[Ports], at: usize, announces: bool) -> Vec<String> {
-    let [client, group, incremental, full] = ports[at];
-    let members: Vec<String> = ports[..3].iter().map(|node| format!("127.0.0.1:{}", node[1])).collect();
-    let incoming = if announces { format!("127.0.0.1:{client}") } else { "AUTO".to_owned() };
-    let options = format!(
-        "--port={client} --binlog-format=ROW --innodb-autoinc-lock-mode=2 --wsrep-on=ON
-         --wsrep-provider=/usr/lib/galera/libgalera_smm.so --wsrep-cluster-address=gcomm://{} --wsrep-node-name=g{at}
-         --wsrep-node-address=127.0.0.1:{group} --wsrep-sst-receive-address=127.0.0.1:{full} --wsrep-node-incoming-address={incoming}
-         --wsrep-provider-options=gmcast.listen_addr=tcp://127.0.0.1:{group};ist.recv_addr=127.0.0.1:{incremental};gcache.size=16M",
-        members.join(",")
-    );
-    options.split_whitespace().map(str::to_owned).collect()
+    let incoming = if announces { format!("127.0.0.1:{}", ports[at][0]) } else { "AUTO".to_owned() };
+    let own = [format!("--wsrep-node-name=g{at}"), format!("--wsrep-node-incoming-address={incoming}")];
+    lockkeeper_kit::mariadb::galera(ports[at], &ports[..3]).into_iter().chain(own).collect()
 }

@@ -1,6 +1,6 @@
 //! A log-in by hand, packet by packet, that can stop in the middle.
 
-use super::flavor::{is_mysql, pick};
+use super::bed::{is_mysql, pick};
 use sha1::{Digest, Sha1};
 use std::{
     io::{Read, Write},

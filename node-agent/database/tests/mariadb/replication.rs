@@ -1,9 +1,6 @@
 //! The shipped programs `deploy/replication/mariadb` and `mysql`, on a primary and its replica.
 
-use super::{
-    flavor::{engine, pick},
-    server::Server,
-};
+use super::bed::{Server, engine, pick};
 use crate::steps::wait_for;
 use std::{fs, process::Command};
 

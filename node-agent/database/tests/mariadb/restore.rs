@@ -1,53 +1,19 @@
 //! The way back after the point of no return: the proven set is there again, the failed tables are kept, the ledger goes on,
 //! and nothing but the set of this rollout is ever restored. And the same way by hand.
 
-use super::{bed::*, cycle::upgrade};
-use lockkeeper_agent::host::{Postcheck, Precheck};
-use lockkeeper_core::{
-    cluster::DatabaseSpec,
-    plan::{Plan, action::DatabaseAction},
+use crate::contract::{
+    cycle::upgrade,
+    restore::{half_way, plan, touched},
 };
+use crate::engine::*;
+use lockkeeper_agent::host::{Postcheck, Precheck};
+use lockkeeper_core::plan::action::DatabaseAction;
 use lockkeeper_database::{DatabaseAdapter, by_hand};
-use serde_json::{Value, json};
+use serde_json::Value;
 use std::{
     path::PathBuf,
     process::{Command, Stdio},
 };
-
-/// Everything the application holds, as one text, without our code.
-const CONTENT: &str = "
-    select md5(group_concat(concat_ws('|', r.id, r.body, r.at) order by r.id)), (select count(*) from recent), twice(4),
-           (select count(*) from part join record on part.record = record.id),
-           (select value from metadata where name = 'schema_version') from record r";
-
-/// A rollout whose migration broke half-way: grant open, door shut, schema touched.
-async fn half_way() -> (Bed, Rollout, PathBuf, String) {
-    let bed = Bed::new();
-    let before = bed.server.sql("appdb", CONTENT);
-    let executor = bed.adapter("n1");
-    let mut rollout = Rollout::new("c-1").granted("n2", token(20));
-    rollout.step(&executor, "n1", Do::Shut, token(11)).await;
-    let done = rollout.step(&executor, "n1", Do::Backup, token(12)).await;
-    rollout.step(&executor, "n1", Do::Prove, token(13)).await;
-    rollout.step(&bed.adapter("n2"), "n2", Do::Mint, token(20)).await;
-    rollout.step(&executor, "n1", Do::Admit, token(20)).await;
-    bed.server.sql(
-        "appdb",
-        "update metadata set value = '24' where name = 'schema_version'; delete from part where id > 10;
-         create table added (n int); create view half as select * from added; drop view recent;
-         create table lost (n int); create view dangling as select * from lost; drop table lost;
-         alter database appdb character set latin1",
-    );
-    (bed, rollout, PathBuf::from(&done.outputs["backup.main.set"]), before)
-}
-
-/// The same, and the grant is closed.
-async fn touched() -> (Bed, Rollout, PathBuf, String) {
-    let (bed, mut rollout, set, before) = half_way().await;
-    rollout.step(&bed.adapter("n1"), "n1", Do::Close, token(20)).await;
-    rollout.grants.clear();
-    (bed, rollout, set, before)
-}
 
 fn tables(bed: &Bed, database: &str) -> String {
     let tables = "select group_concat(table_name order by table_name) from information_schema.tables where table_schema = ";
@@ -154,36 +120,6 @@ async fn a_restore_that_was_cut_anywhere_is_finished_by_its_repetition() {
     assert!(cut > 8, "only {cut} restores were cut, so the test says little");
 }
 
-/// Whatever is wrong with the set, or the door, the failed database stays as it is and nothing is left beside it.
-#[tokio::test(flavor = "multi_thread")]
-async fn what_is_not_this_rollouts_proven_set_is_not_restored() {
-    let (bed, rollout, set, _before) = touched().await;
-    let executor = bed.adapter("n1");
-    let restore = rollout.work("n1", Do::Restore, token(33));
-    let (dump, proof) = (set.join("tables.sql"), set.join("proof.json"));
-    let (bytes, text) = (std::fs::read(&dump).unwrap(), std::fs::read_to_string(&proof).unwrap());
-    let mut flipped = bytes.clone();
-    flipped[bytes.len() / 2] ^= 1;
-    for (damaged, code) in [(bytes[..bytes.len() / 2].to_vec(), "LK5235"), (flipped, "LK5236")] {
-        std::fs::write(&dump, damaged).unwrap();
-        assert_eq!(act_refused(&executor, &restore).await.code, code);
-    }
-    std::fs::write(&dump, &bytes).unwrap();
-    let mut value: Value = serde_json::from_str(&text).unwrap();
-    for (found, code) in [("", "LK5238"), ("0123", "LK5222")] {
-        value["content"] = found.into();
-        std::fs::write(&proof, serde_json::to_vec(&value).unwrap()).unwrap();
-        assert_eq!(act_refused(&executor, &restore).await.code, code, "content {found:?}");
-    }
-    std::fs::write(&proof, &text).unwrap();
-    let mut open = rollout.clone().granted("n2", token(35));
-    open.step(&bed.adapter("n2"), "n2", Do::Mint, token(35)).await;
-    open.step(&executor, "n1", Do::Admit, token(35)).await;
-    assert_eq!(act_refused(&executor, &rollout.work("n1", Do::Restore, token(36))).await.code, "LK5206");
-    assert_eq!(bed.databases("appdb"), "appdb");
-    assert_eq!(bed.server.sql("appdb", SCHEMA), "24");
-}
-
 /// Whether the application wrote after the door was reopened is told when everybody is out again.
 #[tokio::test(flavor = "multi_thread")]
 async fn writes_since_the_door_was_reopened_are_noticed() {
@@ -195,24 +131,6 @@ async fn writes_since_the_door_was_reopened_are_noticed() {
     bed.server.sql("appdb", "insert into record (body) values ('new')");
     let some = rollout.step(&executor, "n1", Do::Quiet, token(33)).await;
     assert_eq!(some.outputs["loss.main"], "uncounted");
-}
-
-/// A plan in which nothing but the connection to the database matters.
-pub fn plan(database: &DatabaseSpec) -> Plan {
-    let plan = json!({
-        "format": 1, "hash": "", "parent": null, "cluster": "library", "strategy": "offline",
-        "from": "1", "to": "2", "hops": [], "observed": 0, "steps": [], "undo": [], "restore": [],
-        "bound": {
-            "cluster_id": "c-1", "cluster_version": 1, "cluster_digest": "", "members": {}, "databases": {},
-            "profile": "generic", "profile_digest": ""
-        },
-        "targets": { "balancers": {}, "databases": { "main": database }, "members": {} },
-        "policy": {
-            "on_upgrader_loss": "halt", "lost_after": 10_000, "max_failures": 0, "approvals": 0,
-            "four_eyes": false, "upgraders": {}, "executors": []
-        }
-    });
-    serde_json::from_value(plan).unwrap()
 }
 
 /// Pastes a line of the sheet into a shell where the password is known. Those with `#` are for the reader.

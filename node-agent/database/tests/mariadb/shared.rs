@@ -1,9 +1,7 @@
 //! Accounts that use other databases of the server too: they go on there, and have everything back afterwards.
 
-use super::{
-    bed::*,
-    restore::{paste, plan},
-};
+use super::{bed::*, restore::paste};
+use crate::contract::restore::plan;
 use lockkeeper_database::{DatabaseAdapter, by_hand};
 use std::process::Stdio;
 

@@ -67,7 +67,7 @@ async fn history_by_numbers_of_transactions_is_refused_by_day() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_galera_node_that_keeps_schema_changes_to_itself_is_refused_and_still_read() {
-    let port = std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port();
+    let port = lockkeeper_kit::ports::free();
     let bed = Bed::with(&[
         "--wsrep-on=ON",
         "--wsrep-provider=/usr/lib/galera/libgalera_smm.so",

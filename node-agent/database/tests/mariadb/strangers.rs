@@ -1,16 +1,9 @@
 //! Sessions nobody expected, declared infrastructure, administrators, events, and what the door takes.
 
 use super::bed::*;
-use lockkeeper_agent::host::{Blocked, Precheck};
+use crate::contract::strangers::blocked;
 use lockkeeper_core::cluster::Infrastructure;
 use lockkeeper_database::DatabaseAdapter;
-
-async fn blocked(adapter: &dyn DatabaseAdapter, what: Do) -> Blocked {
-    match adapter.precheck(&Rollout::new("c-1").work("n1", what, token(9))).await {
-        Precheck::Blocked(blocked) => blocked,
-        other => panic!("{what:?}: {other:?}"),
-    }
-}
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_forgotten_node_is_named_and_left_alone_until_its_address_is_given_up() {
@@ -47,22 +40,6 @@ async fn a_name_is_told_as_an_address() {
     let _forgotten = Session::open(&bed, "app");
     let told = blocked(&bed.adapter("n1"), Do::Quiet).await;
     assert!(told.text.contains("address 127.0.0.1"), "{}", told.text);
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn a_reader_does_not_block_and_is_ended_when_the_door_shuts() {
-    let bed = Bed::new();
-    let executor = bed.adapter("n1");
-    let mut reader = Session::open(&bed, "reporting");
-    let mut rollout = Rollout::new("c-1");
-    let quiet = rollout.step(&executor, "n1", Do::Quiet, token(8)).await;
-    assert!(
-        quiet.evidence.contains("cannot write") && quiet.evidence.contains("login reporting"),
-        "{}",
-        quiet.evidence
-    );
-    rollout.step(&executor, "n1", Do::Shut, token(9)).await;
-    wait_for("the reader is ended", || reader.was_ended());
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -142,21 +119,6 @@ async fn an_undeclared_administrator_blocks_the_door() {
     let failure = act_refused(&executor, &Rollout::new("c-1").work("n1", Do::Shut, token(9))).await;
     assert_eq!(failure.code, "LK5209");
     assert_eq!(bed.logins(), "app,lockkeeper,other,reporting,root");
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn a_prepared_transaction_blocks() {
-    let bed = Bed::new();
-    bed.server.sql(
-        "appdb",
-        "xa start 'night job'; insert into part values (99, 9); xa end 'night job'; xa prepare 'night job'",
-    );
-    let executor = bed.adapter("n1");
-    for what in [Do::Quiet, Do::Shut, Do::Backup] {
-        let told = blocked(&executor, what).await;
-        assert_eq!(told.code, "LK5203", "{what:?}");
-        assert!(told.text.contains("night job"), "{}", told.text);
-    }
 }
 
 /// The scheduler writes without a session.

@@ -33,7 +33,7 @@ async fn a_source_is_served_and_its_writable_replica_is_refused() {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "run by tests/mysql"]
 async fn group_replication_is_refused_and_still_read() {
-    let port = std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port();
+    let port = lockkeeper_kit::ports::free();
     let bed = Bed::with(&[
         "--gtid-mode=ON",
         "--enforce-gtid-consistency=ON",

@@ -1,22 +1,10 @@
 //! Sets that are damaged, stale or not equal are refused, and scratch databases never stay.
 
 use super::bed::*;
-use lockkeeper_agent::host::Precheck;
+use crate::contract::backup::{prove, with_set};
 use lockkeeper_core::ids::{ClusterId, Digest};
 use lockkeeper_database::DatabaseAdapter;
 use std::path::{Path, PathBuf};
-
-async fn with_set() -> (Bed, Rollout, PathBuf) {
-    let bed = Bed::new();
-    let mut rollout = Rollout::new("c-1");
-    let done = rollout.step(&bed.adapter("n1"), "n1", Do::Backup, token(12)).await;
-    let set = PathBuf::from(&done.outputs["backup.main.set"]);
-    (bed, rollout, set)
-}
-
-async fn prove(bed: &Bed, rollout: &Rollout) -> String {
-    act_refused(&bed.adapter("n1"), &rollout.work("n1", Do::Prove, token(13))).await.code
-}
 
 fn scratch(bed: &Bed) -> String {
     bed.server.sql("postgres", "select count(*) from pg_database where datname like 'lk\\_scratch\\_%'")
@@ -83,25 +71,6 @@ async fn parts_of_two_sets_are_refused() {
         std::fs::write(set.join(part), own).unwrap();
     }
     assert_eq!(scratch(&bed), "0");
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn a_write_after_the_backup_voids_it() {
-    let (bed, mut rollout, set) = with_set().await;
-    bed.server.sql("appdb", "update record set body = 'changed' where id = 7");
-    assert_eq!(prove(&bed, &rollout).await, "LK5223");
-    let executor = bed.adapter("n1");
-    let work = rollout.work("n1", Do::Shut, token(14));
-    executor.perform(&work).await.unwrap();
-    let after = format!("{:?}", executor.postcheck(&work).await);
-    assert!(after.contains("LK5223"), "{after}");
-    assert!(matches!(
-        executor.precheck(&rollout.work("n1", Do::Backup, token(15))).await,
-        Precheck::Ready { .. }
-    ));
-    rollout.step(&executor, "n1", Do::Backup, token(15)).await;
-    rollout.step(&executor, "n1", Do::Prove, token(16)).await;
-    assert!(set.with_file_name("set-7.aside-1-15").exists());
 }
 
 /// Somebody who only reads may have tables of his own for a moment, and an administrator looks after the disk. The server counts both.
@@ -172,23 +141,6 @@ async fn counter(bed: &Bed, adapter: &dyn DatabaseAdapter, rollout: &Rollout) ->
     let manifest = std::fs::read(Path::new(&bed.spec.backups).join("counter/manifest.json")).unwrap();
     let value: serde_json::Value = serde_json::from_slice(&manifest).unwrap();
     value["after"]["counter"].as_str().unwrap().to_owned()
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn a_scratch_database_of_a_crashed_proof_is_swept_and_a_foreign_one_is_not() {
-    let (bed, mut rollout, _set) = with_set().await;
-    let made_from = |name: &str, from: &str| {
-        let mark = format!("restored by lockkeeper for group c-1 from {from}");
-        bed.server.sql("postgres", &format!("create database {name}"));
-        bed.server.sql("postgres", &format!("comment on database {name} is '{mark}'"));
-    };
-    made_from("lk_scratch_main_1_9", "main");
-    // Several databases of one server are proven at the same time.
-    made_from("lk_scratch_site_1_10", "site");
-    bed.server.sql("postgres", "create database lk_scratch_theirs");
-    rollout.step(&bed.adapter("n1"), "n1", Do::Prove, token(13)).await;
-    let left = "select string_agg(datname, ',' order by datname) from pg_database where datname like 'lk%'";
-    assert_eq!(bed.server.sql("postgres", left), "lk_scratch_site_1_10,lk_scratch_theirs");
 }
 
 #[tokio::test(flavor = "multi_thread")]

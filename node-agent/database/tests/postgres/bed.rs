@@ -1,9 +1,9 @@
 //! A small application database on a server of its own, and works to give an adapter.
 
-pub use super::server::*;
 pub use crate::steps::*;
 use lockkeeper_core::cluster::{AdminLogin, DatabaseSpec, Door, Engine, Infrastructure, SecretRef};
 use lockkeeper_database::{Means, Programs, postgres::Postgres};
+pub use lockkeeper_kit::postgres::{Server, bin, give_away, major};
 use std::{path::Path, sync::Arc, time::Duration};
 use tempfile::TempDir;
 

@@ -1,12 +1,12 @@
 //! `check` tries real acts: what they find, and that they leave nothing.
 
-use super::bed::{Bed, wait_for};
+use super::bed::*;
 use lockkeeper_core::cluster::{AdminLogin, SecretRef};
 use lockkeeper_database::DatabaseAdapter;
 
 impl Bed {
     /// Every role and database, as the catalog has them.
-    fn everything(&self) -> String {
+    pub fn everything(&self) -> String {
         self.server.sql(
             "postgres",
             "select string_agg(name, ',' order by name) from (
@@ -14,29 +14,6 @@ impl Bed {
              ) everything (name)",
         )
     }
-}
-
-#[tokio::test]
-async fn who_can_do_everything_does_it_and_leaves_nothing() {
-    let bed = Bed::new();
-    let before = bed.everything();
-    let acts = bed.adapter("n1").capabilities().await;
-    let names: Vec<&str> = acts.iter().map(|(act, _)| *act).collect();
-    let wanted = [
-        "rights of the login",
-        "make and drop a login",
-        "keep everybody out",
-        "end a session",
-        "work with the engine's programs",
-        "dump and restore its structure",
-        "room for two copies",
-        "room on the server",
-    ];
-    assert_eq!(names, wanted);
-    for (act, seen) in acts {
-        assert!(seen.is_ok(), "{act}: {seen:?}");
-    }
-    assert_eq!(bed.everything(), before);
 }
 
 /// The structure alone would come back, and no dump with rows.
@@ -140,33 +117,6 @@ async fn a_superuser_that_nobody_declared_is_told_by_day() {
 }
 
 #[tokio::test]
-async fn a_server_that_is_away_is_told_once() {
-    let bed = Bed::new();
-    bed.server.stop();
-    let acts = bed.adapter("n1").capabilities().await;
-    let [(act, Err(failure))] = acts.as_slice() else { panic!("{acts:?}") };
-    assert_eq!((*act, failure.code.as_str()), ("reach every instance", "LK5215"));
-}
-
-#[tokio::test]
-async fn what_a_crashed_check_left_is_removed_when_it_is_old_and_ours() {
-    let bed = Bed::new();
-    for (name, comment) in [
-        ("lk_check_old", "lockkeeper check 1000"),
-        ("lk_check_young", "lockkeeper check 99999999999"),
-        ("lk_check_theirs", "of somebody else"),
-    ] {
-        bed.server.sql("postgres", &format!("create database {name}"));
-        bed.server.sql("postgres", &format!("comment on database {name} is '{comment}'"));
-    }
-    bed.adapter("n1").capabilities().await;
-    let left = || {
-        bed.server.sql("postgres", "select string_agg(datname, ',' order by datname) from pg_database where datname like 'lk_check%'")
-    };
-    wait_for("the old one to go", || left() == "lk_check_theirs,lk_check_young");
-}
-
-#[tokio::test]
 async fn a_structure_that_cannot_be_restored_is_found_by_day() {
     let bed = Bed::new();
     // The index needs a function that is named without its schema, and not even the application's search path leads there.
@@ -185,14 +135,4 @@ async fn a_structure_that_cannot_be_restored_is_found_by_day() {
         "{failure}"
     );
     assert_eq!(bed.everything(), before);
-}
-
-/// People ask while the leader takes its last look, and all come to the same agent.
-#[tokio::test(flavor = "multi_thread")]
-async fn checks_at_once_leave_each_other_alone() {
-    let bed = Bed::new();
-    let adapter = bed.adapter("n1");
-    let all = futures::future::join_all((0..3).map(|_| adapter.capabilities())).await;
-    let refused: Vec<_> = all.iter().flatten().filter(|(_, seen)| seen.is_err()).collect();
-    assert!(refused.is_empty(), "{refused:#?}");
 }

@@ -1,7 +1,7 @@
 //! The holder: what it can do, what is left of it afterwards, and that a frozen one writes nothing.
 
 use super::bed::*;
-use lockkeeper_agent::host::{Postcheck, Precheck};
+use crate::contract::fence::open_grant;
 use lockkeeper_database::DatabaseAdapter;
 use rustix::process::{Pid, Signal, kill_process};
 use secrecy::ExposeSecret;
@@ -52,14 +52,6 @@ impl Drop for Tool {
         self.child.kill().unwrap();
         self.child.wait().unwrap();
     }
-}
-
-async fn open_grant(bed: &Bed, index: u64) -> Rollout {
-    let mut rollout = Rollout::new("c-1").granted("n2", token(index));
-    rollout.step(&bed.adapter("n1"), "n1", Do::Shut, token(index - 6)).await;
-    rollout.step(&bed.adapter("n2"), "n2", Do::Mint, token(index)).await;
-    rollout.step(&bed.adapter("n1"), "n1", Do::Admit, token(index)).await;
-    rollout
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -149,70 +141,6 @@ async fn the_holder_acts_as_the_owner_and_cannot_open_the_door() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn stale_tokens_are_refused_at_every_act() {
-    let bed = Bed::new();
-    let executor = bed.adapter("n1");
-    let mut rollout = open_grant(&bed, 20).await;
-    rollout.step(&executor, "n1", Do::Close, token(20)).await;
-    let mut next = Rollout::new("c-1").granted("n3", token(40));
-    next.step(&bed.adapter("n3"), "n3", Do::Mint, token(40)).await;
-    next.step(&executor, "n1", Do::Admit, token(40)).await;
-    let before = bed.logins();
-    for (what, at, code) in [
-        (Do::Shut, 14, "LK5201"),
-        (Do::Admit, 20, "LK5207"),
-        (Do::Close, 20, "LK5201"),
-        (Do::Open, 30, "LK5201"),
-    ] {
-        let work = rollout.work("n1", what, token(at));
-        assert_eq!(refused(&executor, &work).await, code, "{what:?}");
-        assert_eq!(act_refused(&executor, &work).await.code, code, "{what:?}");
-        assert!(!matches!(executor.postcheck(&work).await, Postcheck::Proven(_)), "{what:?}");
-    }
-    // Nor may the door open while the grant is open, whatever the token.
-    let work = next.work("n1", Do::Open, token(90));
-    assert_eq!(refused(&executor, &work).await, "LK5206");
-    assert_eq!(act_refused(&executor, &work).await.code, "LK5206");
-    assert_eq!(bed.logins(), before);
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn a_grant_closed_before_it_opened_never_opens() {
-    let bed = Bed::new();
-    let executor = bed.adapter("n1");
-    let mut rollout = Rollout::new("c-1").granted("n2", token(20));
-    rollout.step(&executor, "n1", Do::Shut, token(14)).await;
-    rollout.step(&bed.adapter("n2"), "n2", Do::Mint, token(20)).await;
-    rollout.step(&executor, "n1", Do::Close, token(20)).await;
-    let work = rollout.work("n1", Do::Admit, token(20));
-    assert_eq!(refused(&executor, &work).await, "LK5207");
-    assert_eq!(act_refused(&executor, &work).await.code, "LK5207");
-    assert!(!bed.can_enter("lk_main_1_20"));
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn a_prepared_transaction_of_the_holder_keeps_the_grant_closing() {
-    let bed = Bed::new();
-    let executor = bed.adapter("n1");
-    let mut rollout = open_grant(&bed, 20).await;
-    let mut tool = Tool::start(&bed, &bed.adapter("n2"), &rollout.work("n2", Do::Mint, token(20))).await;
-    tool.tell("begin; create table half (n int); prepare transaction 'left behind';");
-    tool.ends();
-    let work = rollout.work("n1", Do::Close, token(20));
-    assert_eq!(act_refused(&executor, &work).await.code, "LK5203");
-    // Its login is disabled all the same, and no further grant opens.
-    let role = "select rolcanlogin from pg_roles where rolname = 'lk_main_1_20'";
-    assert_eq!(bed.server.sql("postgres", role), "f");
-    let mut next = Rollout::new("c-1").granted("n3", token(40));
-    next.step(&bed.adapter("n3"), "n3", Do::Mint, token(40)).await;
-    assert_eq!(act_refused(&executor, &next.work("n1", Do::Admit, token(40))).await.code, "LK5203");
-    bed.server.sql("appdb", "rollback prepared 'left behind'");
-    assert_eq!(refused(&executor, &next.work("n1", Do::Admit, token(40))).await, "LK5206");
-    rollout.step(&executor, "n1", Do::Close, token(20)).await;
-    next.step(&executor, "n1", Do::Admit, token(40)).await;
-}
-
-#[tokio::test(flavor = "multi_thread")]
 async fn a_login_that_owns_objects_is_kept_without_log_in() {
     let bed = Bed::new();
     let executor = bed.adapter("n1");
@@ -240,39 +168,12 @@ async fn an_open_grant_is_seen_although_the_schema_cannot_be_read() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_cannot_be_a_grant_is_refused() {
+async fn an_owner_who_may_create_roles_is_refused() {
     let bed = Bed::new();
     let executor = bed.adapter("n1");
     let mut rollout = Rollout::new("c-1").granted("n2", token(20));
-    // Without a verifier, with a plain password in its place, without a shut door, by the holder itself.
-    assert_eq!(refused(&executor, &rollout.work("n1", Do::Admit, token(20))).await, "LK5212");
-    rollout.inputs.insert("grant.main.verifier".into(), "hunter2".into());
-    assert_eq!(refused(&executor, &rollout.work("n1", Do::Admit, token(20))).await, "LK5212");
-    rollout.step(&bed.adapter("n2"), "n2", Do::Mint, token(20)).await;
-    assert_eq!(refused(&executor, &rollout.work("n1", Do::Admit, token(20))).await, "LK5208");
     rollout.step(&executor, "n1", Do::Shut, token(14)).await;
-    assert_eq!(refused(&executor, &rollout.work("n2", Do::Admit, token(20))).await, "LK5233");
-    // A role of that name that is not ours.
-    bed.server.sql("postgres", "create role lk_main_1_20");
-    assert_eq!(act_refused(&executor, &rollout.work("n1", Do::Admit, token(20))).await.code, "LK5213");
-    bed.server.sql("postgres", "drop role lk_main_1_20; alter role appowner createrole");
+    rollout.step(&bed.adapter("n2"), "n2", Do::Mint, token(20)).await;
+    bed.server.sql("postgres", "alter role appowner createrole");
     assert_eq!(refused(&executor, &rollout.work("n1", Do::Admit, token(20))).await, "LK5214");
-    bed.server.sql("postgres", "alter role appowner nocreaterole");
-    // Somebody lets a login in after the door was shut.
-    let friend =
-        "create role friend login password 'friend-secret'; grant connect on database appdb to friend";
-    bed.server.sql("postgres", friend);
-    assert_eq!(act_refused(&executor, &rollout.work("n1", Do::Admit, token(20))).await.code, "LK5234");
-    // On a host without the secret there are no values for the tool.
-    let failure =
-        bed.adapter("n4").holder_values(&rollout.work("n4", Do::Mint, token(20))).await.unwrap_err();
-    assert_eq!(failure.code, "LK5232");
-    // The log's grant has another token than the step.
-    let other = rollout.clone().granted("n2", token(21));
-    assert_eq!(refused(&executor, &other.work("n1", Do::Admit, token(20))).await, "LK5201");
-    bed.server.sql("postgres", "revoke connect on database appdb from friend; drop role friend");
-    assert!(matches!(
-        executor.precheck(&rollout.work("n1", Do::Admit, token(20))).await,
-        Precheck::Ready { .. }
-    ));
 }

@@ -1,6 +1,6 @@
 //! Other databases on the same server, and their users: the door of one database is none of their business.
 
-use super::{bed::*, cycle::TAKEN};
+use crate::engine::*;
 use std::{
     process::{Command, Stdio},
     sync::{

@@ -3,10 +3,8 @@
 use super::bed::*;
 use lockkeeper_agent::host::Precheck;
 use lockkeeper_database::DatabaseAdapter;
-use std::{
-    path::Path,
-    process::{Child, Stdio},
-};
+use lockkeeper_kit::{postgres, process};
+use std::process::{Child, Stdio};
 use tempfile::TempDir;
 
 /// A pooler on a port of its own; ends with the test.
@@ -19,7 +17,7 @@ struct Pooler {
 impl Pooler {
     fn start(bed: &Bed, more: &str) -> Self {
         let home = tempfile::Builder::new().prefix("lkpool").tempdir_in("/tmp").unwrap();
-        let port = std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port();
+        let port = lockkeeper_kit::ports::free();
         let at = |name: &str| home.path().join(name).display().to_string();
         std::fs::write(at("users"), "\"app\" \"app-secret\"\n\"lockkeeper\" \"lockkeeper-secret\"\n")
             .unwrap();
@@ -32,9 +30,8 @@ impl Pooler {
         );
         std::fs::write(at("settings"), settings).unwrap();
         give_away(home.path());
-        let mut command = of_postgres(Path::new("/usr/sbin/pgbouncer"));
-        let process =
-            command.arg(at("settings")).stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap();
+        let mut command = process::command(&postgres::program("/usr/sbin/pgbouncer", &[&at("settings")]));
+        let process = command.stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap();
         wait_for("the pooler listens", || std::net::TcpStream::connect(("127.0.0.1", port)).is_ok());
         Self { process, _home: home, port }
     }
@@ -42,9 +39,7 @@ impl Pooler {
 
 impl Drop for Pooler {
     fn drop(&mut self) {
-        // runuser hands a SIGTERM on, and nobody a SIGKILL.
-        let pid = rustix::process::Pid::from_raw(i32::try_from(self.process.id()).unwrap()).unwrap();
-        rustix::process::kill_process(pid, rustix::process::Signal::TERM).unwrap();
+        self.process.kill().unwrap();
         self.process.wait().unwrap();
     }
 }

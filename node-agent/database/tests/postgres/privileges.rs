@@ -1,6 +1,7 @@
 //! Who may connect to the database comes back as it was, whatever that was, and whoever shut the door.
 
-use super::{bed::*, cycle::upgrade};
+use super::bed::*;
+use crate::contract::cycle::upgrade;
 use lockkeeper_agent::host::{Postcheck, Precheck};
 use lockkeeper_database::DatabaseAdapter;
 
@@ -98,7 +99,7 @@ async fn a_door_that_an_older_build_shut_opens() {
     // The agents were replaced in the middle: a grant goes on behind it.
     rollout.step(&bed.adapter("n2"), "n2", Do::Mint, token(20)).await;
     rollout.step(&executor, "n1", Do::Admit, token(20)).await;
-    upgrade(&bed, &bed.adapter("n2"), &rollout.work("n2", Do::Mint, token(20))).await;
+    upgrade(&bed.adapter("n2"), &rollout.work("n2", Do::Mint, token(20))).await;
     rollout.step(&executor, "n1", Do::Close, token(20)).await;
     assert!(!bed.can_enter("app"));
     let opened = rollout.step(&executor, "n1", Do::Open, token(30)).await;

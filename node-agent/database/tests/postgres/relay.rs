@@ -18,7 +18,7 @@ async fn copied(bed: &Bed) -> Box<dyn TrialCopy> {
 async fn client(copy: &dyn TrialCopy, [user, password]: [&str; 2], sql: &str) -> Result<String, String> {
     let place = tempfile::tempdir().unwrap();
     let arrivals = Arrivals::bind(place.path().join(".s.PGSQL.5432")).unwrap();
-    let mut psql = tokio::process::Command::new(super::server::bin().join("psql"));
+    let mut psql = tokio::process::Command::new(super::bed::bin().join("psql"));
     psql.args(["-XqAtw", "-p5432", "-dappdb", "-U", user, "-c", sql, "-h"])
         .arg(place.path())
         .env("PGPASSWORD", password);

@@ -1,12 +1,15 @@
 //! The way back after the point of no return: the proven set takes the name, the failed database is kept and closed,
 //! the ledger goes on, and nothing but the set of this rollout is ever restored. And the same way by hand.
 
-use super::{bed::*, cycle::upgrade};
-use lockkeeper_agent::host::{Postcheck, Precheck};
-use lockkeeper_core::{cluster::DatabaseSpec, plan::Plan};
+use crate::contract::{
+    cycle::upgrade,
+    restore::{half_way, plan, touched},
+};
+use crate::engine::*;
+use lockkeeper_agent::host::Precheck;
 use lockkeeper_database::{DatabaseAdapter, by_hand};
 use secrecy::ExposeSecret;
-use serde_json::{Value, json};
+use serde_json::Value;
 use std::{
     path::PathBuf,
     process::{Command, Stdio},
@@ -15,39 +18,6 @@ use std::{
         atomic::{AtomicBool, Ordering},
     },
 };
-
-/// Everything the application holds, as one text, without our code.
-const CONTENT: &str = "select md5(string_agg(r::text, ',' order by r.id)) || (select value from metadata where name = 'schema_version') from record r";
-
-/// A rollout whose migration broke half-way: grant open, door shut, schema touched.
-async fn half_way() -> (Bed, Rollout, PathBuf, String) {
-    let bed = Bed::new();
-    bed.server.sql(
-        "postgres",
-        "alter database appdb connection limit 70; comment on database appdb is 'the application'",
-    );
-    let before = bed.server.sql("appdb", CONTENT);
-    let executor = bed.adapter("n1");
-    let mut rollout = Rollout::new("c-1").granted("n2", token(20));
-    rollout.step(&executor, "n1", Do::Shut, token(11)).await;
-    let done = rollout.step(&executor, "n1", Do::Backup, token(12)).await;
-    rollout.step(&executor, "n1", Do::Prove, token(13)).await;
-    rollout.step(&bed.adapter("n2"), "n2", Do::Mint, token(20)).await;
-    rollout.step(&executor, "n1", Do::Admit, token(20)).await;
-    bed.server.sql(
-        "appdb",
-        "update metadata set value = '24' where name = 'schema_version'; delete from record where id > 300; drop view recent",
-    );
-    (bed, rollout, PathBuf::from(&done.outputs["backup.main.set"]), before)
-}
-
-/// The same, and the grant is closed.
-async fn touched() -> (Bed, Rollout, PathBuf, String) {
-    let (bed, mut rollout, set, before) = half_way().await;
-    rollout.step(&bed.adapter("n1"), "n1", Do::Close, token(20)).await;
-    rollout.grants.clear();
-    (bed, rollout, set, before)
-}
 
 fn databases(bed: &Bed) -> String {
     bed.server.sql("postgres", "select string_agg(datname, ',' order by datname) from pg_database where datname like '%appdb%' or datname like 'lk%'")
@@ -144,7 +114,7 @@ async fn after_the_set_is_back_another_grant_upgrades_it() {
     // The restore raised the ledger, so the lost holder stays out, whatever wakes up.
     assert_eq!(act_refused(&executor, &rollout.work("n1", Do::Admit, token(20))).await.code, "LK5201");
     rollout.step(&executor, "n1", Do::Admit, token(40)).await;
-    upgrade(&bed, &holder, &rollout.work("n3", Do::Mint, token(40))).await;
+    upgrade(&holder, &rollout.work("n3", Do::Mint, token(40))).await;
     let closed = rollout.step(&executor, "n1", Do::Close, token(40)).await;
     assert_eq!(closed.outputs["judge.main"], "26");
     assert!(!bed.can_enter("app"), "the door was shut all the time");
@@ -153,44 +123,6 @@ async fn after_the_set_is_back_another_grant_upgrades_it() {
     assert_eq!(opened.read_back, rollout.captured);
     assert!(bed.can_enter("app") && bed.can_enter("reporting"));
     assert_eq!(databases(&bed), "appdb,appdb_failed_set-7");
-}
-
-/// Whatever is wrong with the set, or the door, the failed database keeps its name and nothing is left beside it.
-#[tokio::test(flavor = "multi_thread")]
-async fn what_is_not_this_rollouts_proven_set_is_not_restored() {
-    let (bed, rollout, set, before) = touched().await;
-    let executor = bed.adapter("n1");
-    let restore = rollout.work("n1", Do::Restore, token(33));
-    let (dump, proof) = (set.join("database.dump"), set.join("proof.json"));
-    let (bytes, text) = (std::fs::read(&dump).unwrap(), std::fs::read_to_string(&proof).unwrap());
-    let mut flipped = bytes.clone();
-    flipped[bytes.len() / 2] ^= 1;
-    for (damaged, code) in [(bytes[..bytes.len() / 2].to_vec(), "LK5235"), (flipped, "LK5236")] {
-        std::fs::write(&dump, damaged).unwrap();
-        assert_eq!(act_refused(&executor, &restore).await.code, code);
-    }
-    std::fs::write(&dump, &bytes).unwrap();
-    let mut value: serde_json::Value = serde_json::from_str(&text).unwrap();
-    let content = value["content"].as_str().unwrap().to_owned();
-    for (found, code) in [("", "LK5238"), ("0123", "LK5222")] {
-        value["content"] = found.into();
-        std::fs::write(&proof, serde_json::to_vec(&value).unwrap()).unwrap();
-        assert_eq!(act_refused(&executor, &restore).await.code, code, "content {found:?}");
-    }
-    value["content"] = content.into();
-    std::fs::write(&proof, serde_json::to_vec(&value).unwrap()).unwrap();
-    let mut open = rollout.clone().granted("n2", token(35));
-    open.step(&bed.adapter("n2"), "n2", Do::Mint, token(35)).await;
-    open.step(&executor, "n1", Do::Admit, token(35)).await;
-    assert_eq!(act_refused(&executor, &rollout.work("n1", Do::Restore, token(36))).await.code, "LK5206");
-    open.step(&executor, "n1", Do::Close, token(35)).await;
-    assert_eq!(databases(&bed), "appdb");
-    executor.perform(&rollout.work("n1", Do::Restore, token(37))).await.unwrap();
-    assert!(matches!(
-        executor.postcheck(&rollout.work("n1", Do::Restore, token(37))).await,
-        Postcheck::Proven(_)
-    ));
-    assert_eq!(bed.server.sql("appdb", CONTENT), before);
 }
 
 /// What the application writes after the door was reopened is counted when everybody is out again.
@@ -209,24 +141,6 @@ async fn rows_written_since_the_door_was_reopened_are_counted() {
     bed.server.sql("appdb", "select pg_stat_reset()");
     let unknown = rollout.step(&executor, "n1", Do::Quiet, token(34)).await;
     assert_eq!(unknown.outputs["loss.main"], "uncounted");
-}
-
-/// A plan in which nothing but the connection to the database matters.
-fn plan(database: &DatabaseSpec) -> Plan {
-    let plan = json!({
-        "format": 1, "hash": "", "parent": null, "cluster": "library", "strategy": "offline",
-        "from": "1", "to": "2", "hops": [], "observed": 0, "steps": [], "undo": [], "restore": [],
-        "bound": {
-            "cluster_id": "c-1", "cluster_version": 1, "cluster_digest": "", "members": {}, "databases": {},
-            "profile": "generic", "profile_digest": ""
-        },
-        "targets": { "balancers": {}, "databases": { "main": database }, "members": {} },
-        "policy": {
-            "on_upgrader_loss": "halt", "lost_after": 10_000, "max_failures": 0, "approvals": 0,
-            "four_eyes": false, "upgraders": {}, "executors": []
-        }
-    });
-    serde_json::from_value(plan).unwrap()
 }
 
 /// Pastes a line of the sheet into a shell where the password is known. Those with `#` are for the reader.

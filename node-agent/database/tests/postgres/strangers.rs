@@ -1,16 +1,17 @@
 //! Sessions nobody expected, declared infrastructure, superusers, and what the door takes.
 
-use super::{bed::*, cycle::TAKEN};
-use lockkeeper_agent::host::{Blocked, Precheck};
+use crate::contract::strangers::blocked;
+use crate::engine::*;
+use lockkeeper_agent::host::Precheck;
 use lockkeeper_core::cluster::Infrastructure;
 use lockkeeper_database::DatabaseAdapter;
 use std::process::{Child, Stdio};
 
 /// A session that stays until it is ended.
-struct Session(Child);
+pub struct Session(Child);
 
 impl Session {
-    fn open(bed: &Bed, user: &str, program: &str) -> Self {
+    pub fn open(bed: &Bed, user: &str, program: &str) -> Self {
         Self::open_at(bed, user, program, Some("127.0.0.1"))
     }
 
@@ -33,7 +34,7 @@ impl Session {
         Self(child)
     }
 
-    fn was_ended(&mut self) -> bool {
+    pub fn was_ended(&mut self) -> bool {
         self.0.try_wait().unwrap().is_some()
     }
 }
@@ -42,13 +43,6 @@ impl Drop for Session {
     fn drop(&mut self) {
         self.0.kill().unwrap();
         self.0.wait().unwrap();
-    }
-}
-
-async fn blocked(adapter: &dyn DatabaseAdapter, what: Do) -> Blocked {
-    match adapter.precheck(&Rollout::new("c-1").work("n1", what, token(9))).await {
-        Precheck::Blocked(blocked) => blocked,
-        other => panic!("{what:?}: {other:?}"),
     }
 }
 
@@ -100,22 +94,6 @@ async fn a_stranger_is_ended_only_where_its_address_is_given_up() {
     let mut again = Session::open(&bed, "app", "old node");
     rollout.step(&executor, "n1", Do::Shut, token(9)).await;
     wait_for("it is ended again", || again.was_ended());
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn a_reader_does_not_block_and_is_ended_when_the_door_shuts() {
-    let bed = Bed::new();
-    let executor = bed.adapter("n1");
-    let mut reader = Session::open(&bed, "reporting", "chart");
-    let mut rollout = Rollout::new("c-1");
-    let quiet = rollout.step(&executor, "n1", Do::Quiet, token(8)).await;
-    assert!(
-        quiet.evidence.contains("cannot write") && quiet.evidence.contains("login reporting"),
-        "{}",
-        quiet.evidence
-    );
-    rollout.step(&executor, "n1", Do::Shut, token(9)).await;
-    wait_for("the reader is ended", || reader.was_ended());
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -180,18 +158,6 @@ async fn an_undeclared_superuser_blocks_the_door() {
     let failure = act_refused(&executor, &Rollout::new("c-1").work("n1", Do::Shut, token(9))).await;
     assert_eq!(failure.code, "LK5209");
     assert_eq!(bed.logins(), "app,lockkeeper,postgres,reporting");
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn a_prepared_transaction_blocks() {
-    let bed = Bed::new();
-    bed.server.sql("appdb", "begin; create table half (n int); prepare transaction 'night job'");
-    let executor = bed.adapter("n1");
-    for what in [Do::Quiet, Do::Shut, Do::Backup] {
-        let told = blocked(&executor, what).await;
-        assert_eq!(told.code, "LK5203", "{what:?}");
-        assert!(told.text.contains("night job"), "{}", told.text);
-    }
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -1,6 +1,7 @@
 //! The login of an upgrade: what it finds, how many sessions it may have, and whether the server lets it in at all.
 
-use super::{bed::*, cycle::upgrade};
+use super::bed::*;
+use crate::contract::cycle::upgrade;
 use lockkeeper_database::DatabaseAdapter;
 use secrecy::ExposeSecret;
 
@@ -57,7 +58,7 @@ async fn it_may_have_as_many_sessions_as_the_cluster_file_says() {
     rollout.step(&bed.adapter("n2"), "n2", Do::Mint, token(40)).await;
     let admitted = rollout.step(&executor, "n1", Do::Admit, token(40)).await;
     assert!(admitted.evidence.contains("at most 250 sessions"), "{}", admitted.evidence);
-    upgrade(&bed, &bed.adapter("n2"), &rollout.work("n2", Do::Mint, token(40))).await;
+    upgrade(&bed.adapter("n2"), &rollout.work("n2", Do::Mint, token(40))).await;
 }
 
 /// What `check` asks of every member that may upgrade.

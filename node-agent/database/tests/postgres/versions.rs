@@ -1,7 +1,8 @@
 //! Check, trial, a broken migration, its restore and an upgrade, on the major version that `LOCKKEEPER_POSTGRES` names.
 //! `tests/run postgres-versions` runs them on each. What only newer servers have is left out on older ones.
 
-use super::{bed::*, cycle::upgrade, schemas::night};
+use super::{bed::*, schemas::night};
+use crate::contract::cycle::upgrade;
 use async_trait::async_trait;
 use lockkeeper_agent::host::Failure;
 use lockkeeper_core::cluster::WayBack;
@@ -56,7 +57,7 @@ async fn all_the_way(bed: &Bed) {
     }
     rollout.step(&holder, "n2", Do::Mint, token(60)).await;
     rollout.step(&executor, "n1", Do::Admit, token(60)).await;
-    upgrade(bed, &holder, &rollout.work("n2", Do::Mint, token(60))).await;
+    upgrade(&holder, &rollout.work("n2", Do::Mint, token(60))).await;
     rollout.step(&executor, "n1", Do::Close, token(60)).await;
     rollout.step(&executor, "n1", Do::Open, token(65)).await;
     assert_eq!(executor.query_value(SCHEMA).await.unwrap(), "26");

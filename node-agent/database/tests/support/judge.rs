@@ -64,8 +64,7 @@ pub fn applications(engine: &str) -> Vec<PathBuf> {
     if let Some(directory) = std::env::var_os("LOCKKEEPER_SCHEMAS") {
         return schemas(Path::new(&directory));
     }
-    let cache = Command::new(tests("lib/cache-directory")).output().unwrap().stdout;
-    let into = Path::new(String::from_utf8(cache).unwrap().trim_end()).join("schemas/core");
+    let into = lockkeeper_kit::files::cache().unwrap().join("schemas/core");
     let mut prepare = Command::new("python3");
     prepare.arg(tests("applications/prepare.py")).args(["--core", "--engine", engine]).arg(&into);
     let output = prepare.stdin(Stdio::null()).output().expect("python3 is missing");

@@ -12,6 +12,7 @@ use lockkeeper_core::{
     rollout::ClientAddress,
 };
 use lockkeeper_database::{DatabaseAdapter, ProgramEnd, ProgramRun, Programs, Secrets};
+pub use lockkeeper_kit::wait::until as wait_for;
 use secrecy::SecretString;
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -214,7 +215,7 @@ async fn proven(adapter: &dyn DatabaseAdapter, work: &Work) -> Done {
     loop {
         match adapter.postcheck(work).await {
             Postcheck::Proven(done) => return done,
-            Postcheck::NotYet(_) if begun.elapsed() < WAIT => {
+            Postcheck::NotYet(_) if begun.elapsed() < lockkeeper_kit::wait::scaled(WAIT) => {
                 tokio::time::sleep(Duration::from_millis(20)).await;
             }
             other => panic!("{:?}: {other:?}", work.action.kind()),
@@ -250,11 +251,8 @@ pub fn probe() -> SchemaJudge {
     SchemaJudge { query: SCHEMA.into(), before: "23".into(), after: "26".into() }
 }
 
-/// Waits for a condition.
-pub fn wait_for(what: &str, mut condition: impl FnMut() -> bool) {
-    let begun = Instant::now();
-    while !condition() {
-        assert!(begun.elapsed() < WAIT, "waited in vain for: {what}");
-        std::thread::park_timeout(Duration::from_millis(20));
-    }
+/// The `credential.*` values that the migrating node is given.
+pub async fn credential(holder: &dyn DatabaseAdapter, work: &Work) -> BTreeMap<String, String> {
+    let values = holder.holder_values(work).await.unwrap().into_iter();
+    values.map(|(key, value)| (key, secrecy::ExposeSecret::expose_secret(&value).to_owned())).collect()
 }

@@ -10,8 +10,7 @@ use std::{
 pub fn faults(batches: &[String]) -> Option<String> {
     assert!(!batches.is_empty(), "nothing to parse");
     let tests = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../../tests");
-    let cache = Command::new(tests.join("lib/cache-directory")).output().unwrap().stdout;
-    let installed = PathBuf::from(String::from_utf8(cache).unwrap().trim_end()).join("bed/venv");
+    let installed = lockkeeper_kit::files::cache().unwrap().join("bed/venv");
     let script = tests.join("oracle/tsql.sh");
     let mut judge = Command::new(script)
         .arg(installed)

@@ -1,0 +1,12 @@
+//! What every engine with logins must do. The test program of each engine runs it, with that engine's bed as `crate::engine`.
+
+pub mod backup;
+mod capable;
+mod crash;
+pub mod cycle;
+pub mod fence;
+mod ledger;
+pub mod restore;
+mod stay;
+pub mod strangers;
+mod tls;

@@ -1,0 +1,112 @@
+//! The grant of a first start that stays in service, the same for every engine that allows it.
+
+use crate::engine::*;
+use lockkeeper_database::DatabaseAdapter;
+use std::{
+    collections::BTreeMap,
+    process::{Child, Stdio},
+};
+
+const UNIT: &str = "stay.main.unit";
+const LOGIN: &str = "stay.main.login";
+
+/// A rollout whose upgrade is done.
+struct Upgraded {
+    bed: Bed,
+    executor: Adapter,
+    rollout: Rollout,
+    credential: BTreeMap<String, String>,
+    /// A session that the first start has had since before its grant was closed.
+    session: Child,
+    logins_before: String,
+}
+
+impl Upgraded {
+    async fn start() -> Self {
+        let bed = Bed::new();
+        let (executor, holder) = (bed.adapter("n1"), bed.adapter("n2"));
+        let logins_before = bed.accounts();
+        let mut rollout = Rollout::new("c-1").granted("n2", token(20));
+        for (what, index) in [(Do::Shut, 11), (Do::Backup, 12), (Do::Prove, 13)] {
+            rollout.step(&executor, "n1", what, token(index)).await;
+        }
+        rollout.step(&holder, "n2", Do::Mint, token(20)).await;
+        rollout.step(&executor, "n1", Do::Admit, token(20)).await;
+        let credential = credential(&holder, &rollout.work("n2", Do::Mint, token(20))).await;
+        let mut sleeper = client(&credential, SLEEP);
+        let session = sleeper.stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap();
+        wait_for("its session", || bed.temporary_sessions() == "1");
+        rollout.inputs.insert("schema.main.query".into(), SCHEMA.into());
+        let upgraded = Self { bed, executor, rollout, credential, session, logins_before };
+        assert!(upgraded.writes());
+        upgraded
+    }
+
+    fn writes(&self) -> bool {
+        let write = "update metadata set value = '26' where name = 'schema_version'";
+        client(&self.credential, write).output().unwrap().status.success()
+    }
+
+    async fn step(&mut self, what: Do, index: u64) -> BTreeMap<String, String> {
+        self.rollout.step(&self.executor, "n1", what, token(index)).await.outputs
+    }
+
+    /// Closes the grant as for a first start that runs on; answers the login that was kept.
+    async fn close(&mut self) -> Option<String> {
+        self.rollout.inputs.insert(UNIT.into(), "r7-s13-a1-t1-20".into());
+        self.step(Do::Close, 20).await.remove(LOGIN)
+    }
+
+    fn is_out(&mut self) {
+        assert!(!self.writes());
+        wait_for("its session's end", || self.session.try_wait().unwrap().is_some());
+    }
+}
+
+/// Its sessions go on through the closing and the opening, and nothing of it is left in the end.
+#[tokio::test(flavor = "multi_thread")]
+async fn the_login_is_kept_until_the_second_closing() {
+    let mut night = Upgraded::start().await;
+    assert_eq!(night.close().await.as_deref(), Some("lk_main_1_20"));
+    night.step(Do::Open, 30).await;
+    // A late attempt at the first closing is not told of the login.
+    let mut late = night.rollout.clone();
+    late.inputs.remove(LOGIN);
+    night.executor.perform(&late.work("n1", Do::Close, token(20))).await.unwrap();
+    assert!(night.writes() && night.session.try_wait().unwrap().is_none());
+    assert_eq!(night.executor.before_start("").await.unwrap().busy, Vec::<String>::new());
+    for _twice in 0..2 {
+        night.step(Do::Close, 40).await;
+        night.is_out();
+        assert_eq!(night.bed.accounts(), night.logins_before);
+    }
+}
+
+/// The rollout halted before the door was reopened.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_restore_shuts_it_out_behind_the_shut_door() {
+    let mut night = Upgraded::start().await;
+    assert!(night.close().await.is_some());
+    for (what, index) in [(Do::Close, 30), (Do::Quiet, 31), (Do::Restore, 33), (Do::Open, 34)] {
+        night.step(what, index).await;
+    }
+    night.is_out();
+    assert_eq!(night.executor.facts(SCHEMA).await.unwrap().schema, "23");
+    assert_eq!(night.bed.accounts(), night.logins_before);
+}
+
+/// The holder was taken for lost, and its outcome arrived when the executor had locked it out already.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_holder_that_is_half_out_is_not_kept() {
+    let mut night = Upgraded::start().await;
+    let unaware = night.rollout.work("n1", Do::Close, token(20));
+    for polls in 1.. {
+        assert!(!dies_after(&night.executor, &unaware, polls).await, "it was never seen half-way");
+        let busy = night.executor.before_start("").await.unwrap().busy;
+        if busy.iter().any(|told| told.contains("is closing")) {
+            break;
+        }
+    }
+    assert_eq!(night.close().await, None);
+    night.is_out();
+}

@@ -1,0 +1,131 @@
+//! What the contract of engines needs to know about PostgreSQL.
+
+use super::{
+    bed::{Bed, bin},
+    strangers::Session,
+};
+use std::{collections::BTreeMap, process::Command};
+
+pub type Adapter = lockkeeper_database::postgres::Postgres;
+
+/// What is taken of a database with the default privileges.
+pub const TAKEN: &str = r#"{"connect":["appowner","public"],"template":false}"#;
+pub const LOGINS: &str = "app,lockkeeper,postgres,reporting";
+pub const LOGINS_LOCKED_OUT: &str = LOGINS;
+/// Verification reports one of these.
+pub const ROWS: [&str; 2] = ["550 rows", "551 rows"];
+pub const DUMP: &str = "database.dump";
+pub const RESERVED_NAMES: [&str; 1] = ["lockkeeper"];
+/// After how many polls acts are cut.
+pub const CUTS: [u32; 11] = [1, 4, 9, 14, 19, 24, 29, 34, 40, 50, 70];
+pub const ACTS: [&str; 8] = [
+    "rights of the login",
+    "make and drop a login",
+    "keep everybody out",
+    "end a session",
+    "work with the engine's programs",
+    "dump and restore its structure",
+    "room for two copies",
+    "room on the server",
+];
+
+/// Everything the application holds, as one text, without our code.
+pub const CONTENT: &str = "select md5(string_agg(r::text, ',' order by r.id)) || (select value from metadata where name = 'schema_version') from record r";
+pub const HALF_A_MIGRATION: &str = "update metadata set value = '24' where name = 'schema_version'; delete from record where id > 300; drop view recent";
+pub const PREPARE: &str = "begin; create table half (n int); prepare transaction 'night job'";
+pub const ROLL_BACK_PREPARED: &str = "rollback prepared 'night job'";
+pub const DELETE: &str = "delete from record returning 1";
+pub const SLEEP: &str = "select pg_sleep(3600)";
+pub const AUDIT: &str = "ledger_1.audit";
+/// A query about the table that the upgrade adds, and its answer.
+pub const ADDED_TABLE: (&str, &str) =
+    ("select tableowner from pg_tables where tablename = 'added'", "appowner");
+pub const FORGET_GROUP: &str = "delete from ledger_1.mark where grp = 'c-1'";
+
+/// The engine's client, logged in by `credential.*`, with a statement.
+pub fn client(credential: &BTreeMap<String, String>, statement: &str) -> Command {
+    let value = |key: &str| credential[&format!("credential.{key}")].as_str();
+    let mut client = Command::new(bin().join("psql"));
+    client.args(["-X", "-w", "-h", value("host"), "-p", value("port"), "-U", value("user")]);
+    client.args(["-d", value("database"), "-c", statement]).env("PGPASSWORD", value("password"));
+    client
+}
+
+pub fn session(bed: &Bed, user: &str) -> Session {
+    Session::open(bed, user, "chart")
+}
+
+impl Bed {
+    pub fn stopped() -> Self {
+        let bed = Self::new();
+        bed.server.stop();
+        bed
+    }
+
+    /// It takes no connection by TCP that is not encrypted.
+    pub fn encrypted(certificate: &str, key: &str) -> Self {
+        let bed = Self::new();
+        bed.server.encrypt(certificate, key);
+        bed
+    }
+
+    fn admin(&self, sql: &str) -> String {
+        self.server.sql("postgres", sql)
+    }
+
+    pub fn identity_part(&self) -> String {
+        "/".into()
+    }
+
+    /// Databases whose name begins so.
+    pub fn databases(&self, prefix: &str) -> String {
+        self.admin(&format!(
+            "select string_agg(datname, ',' order by datname) from pg_database where starts_with(datname, '{prefix}')"
+        ))
+    }
+
+    pub fn create_database(&self, name: &str, comment: &str) {
+        self.admin(&format!("create database {name}"));
+        self.admin(&format!("comment on database {name} is '{comment}'"));
+    }
+
+    /// Gives the application's database properties that a restore must keep.
+    pub fn describe_database(&self) {
+        self.admin(
+            "alter database appdb connection limit 70; comment on database appdb is 'the application'",
+        );
+    }
+
+    pub fn create_login(&self, name: &str) {
+        self.admin(&format!("create role {name} login password '{name}-secret'"));
+    }
+
+    pub fn let_in(&self, name: &str) {
+        self.admin(&format!("grant connect on database appdb to {name}"));
+    }
+
+    pub fn drop_login(&self, name: &str) {
+        self.admin(&format!("revoke connect on database appdb from {name}; drop role {name}"));
+    }
+
+    /// Every role, and who may do what.
+    pub fn accounts(&self) -> String {
+        self.admin("select string_agg(rolname, ',' order by rolname) from pg_roles") + &self.privileges()
+    }
+
+    pub fn temporary_logins(&self) -> String {
+        self.admin("select count(*) from pg_roles where starts_with(rolname, 'lk_')")
+    }
+
+    pub fn temporary_sessions(&self) -> String {
+        self.admin("select count(*) from pg_stat_activity where starts_with(usename, 'lk_')")
+    }
+
+    pub fn audit(&self) -> String {
+        self.server.sql("lockkeeper", "select string_agg(act, ',' order by id) from ledger_1.audit")
+    }
+
+    pub fn assert_locked_out(&self, _evidence: &str) {
+        assert_eq!(self.logins(), LOGINS, "no login is touched");
+    }
+}

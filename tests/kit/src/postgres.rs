@@ -1,0 +1,76 @@
+//! PostgreSQL: its programs, the commands that create and start a server, and a whole [`Server`] on loopback.
+
+mod server;
+
+pub use server::Server;
+
+use crate::{files, process};
+use anyhow::{Context as _, Result};
+use std::{
+    path::{Path, PathBuf},
+    process::Command,
+    sync::LazyLock,
+};
+
+const USER: &str = "postgres";
+
+static PROGRAMS: LazyLock<PathBuf> = LazyLock::new(|| {
+    if let Some(named) = std::env::var_os("LOCKKEEPER_POSTGRES") {
+        return named.into();
+    }
+    let installed = std::fs::read_dir("/usr/lib/postgresql").into_iter().flatten().flatten();
+    let servers =
+        installed.map(|version| version.path().join("bin")).filter(|bin| bin.join("initdb").exists());
+    servers.max().expect("PostgreSQL is not installed: apt-get install postgresql (tests/run does it)")
+});
+
+/// The server's programs: those in `LOCKKEEPER_POSTGRES`, else Debian's.
+pub fn bin() -> PathBuf {
+    PROGRAMS.clone()
+}
+
+/// The server's version, such as `15.20`.
+fn version() -> String {
+    let said = Command::new(bin().join("postgres")).arg("--version").output().unwrap().stdout;
+    String::from_utf8(said).unwrap().split_whitespace().nth(2).unwrap().to_owned()
+}
+
+/// The server's major version.
+pub fn major() -> u32 {
+    version().split('.').next().unwrap().parse().unwrap()
+}
+
+/// Gives a tree to the server's account.
+pub fn give_away(tree: &Path) {
+    files::give_to(USER, tree);
+}
+
+/// The command for a program under the server's account, since the server refuses to run as root. A name is one of [`bin`].
+pub fn program(name: &str, arguments: &[&str]) -> Vec<String> {
+    let program = bin().join(name).display().to_string();
+    process::as_user(USER, &[&[program.as_str()], arguments].concat())
+}
+
+/// The command that creates a data directory, with more options of `initdb`.
+pub fn create(data: &str, more: &[&str]) -> Vec<String> {
+    program(
+        "initdb",
+        &[&["-D", data, "-U", USER, "-A", "trust", "-E", "UTF8", "--locale=C.UTF-8", "-N"], more].concat(),
+    )
+}
+
+/// The command that runs a server in the foreground.
+pub fn serve(data: &str) -> Vec<String> {
+    program("postgres", &["-D", data])
+}
+
+/// The command that does something to a server in the background, such as `["start"]`, and waits until it is done.
+pub fn control(data: &str, log: &str, words: &[&str]) -> Vec<String> {
+    let seconds = crate::wait::scaled(std::time::Duration::from_secs(120)).as_secs().to_string();
+    program("pg_ctl", &[&["-D", data, "-l", log, "-w", "-t", &seconds], words].concat())
+}
+
+/// Runs one of these commands here.
+pub fn run(argv: &[String]) -> Result<()> {
+    process::finish(&mut process::command(argv))?.ok().with_context(|| argv.join(" ")).map(drop)
+}

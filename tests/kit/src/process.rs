@@ -1,0 +1,72 @@
+//! Running other programs with a deadline. Knows no host and no product.
+
+pub use crate::wait::wait_for;
+use crate::{files::is_root, wait::scaled};
+use anyhow::{Context, Result, bail};
+use std::{
+    process::{Command, Stdio},
+    time::Duration,
+};
+
+/// What a program that ran to its end left behind.
+#[derive(Debug)]
+pub struct Ran {
+    /// Exit status; 124 when the deadline ended it.
+    pub code: i32,
+    /// Its standard output.
+    pub stdout: String,
+    /// Its standard error.
+    pub stderr: String,
+}
+
+impl Ran {
+    /// The standard output of a success; anything else is an error that holds both streams.
+    pub fn ok(self) -> Result<String> {
+        if self.code != 0 {
+            bail!("exit {}\n--- stdout\n{}\n--- stderr\n{}", self.code, self.stdout, self.stderr);
+        }
+        Ok(self.stdout)
+    }
+}
+
+/// A command that `timeout` ends after `within`: TERM first, KILL two seconds later.
+pub fn limited(within: Duration, argv: &[&str]) -> Vec<String> {
+    let mut all =
+        vec!["timeout".into(), "-k".into(), "2".into(), format!("{:.1}", scaled(within).as_secs_f64())];
+    all.extend(argv.iter().map(|word| (*word).to_owned()));
+    all
+}
+
+/// Runs `argv` here (on the machine, not on a host) to its end, at most `within`.
+pub fn run(within: Duration, argv: &[&str]) -> Result<Ran> {
+    let words = limited(within, argv);
+    finish(Command::new(&words[0]).args(&words[1..])).with_context(|| format!("running {argv:?}"))
+}
+
+/// Runs a command that carries its own deadline to its end.
+pub fn finish(command: &mut Command) -> Result<Ran> {
+    let output = command.stdin(Stdio::null()).output()?;
+    Ok(Ran {
+        code: output.status.code().unwrap_or(-1),
+        stdout: String::from_utf8_lossy(&output.stdout).into_owned(),
+        stderr: String::from_utf8_lossy(&output.stderr).into_owned(),
+    })
+}
+
+/// The words that run `argv` under an account. Without root it runs as the caller.
+pub fn as_user(user: &str, argv: &[&str]) -> Vec<String> {
+    let change = ["setpriv", "--reuid", user, "--regid", user, "--init-groups"];
+    change.iter().filter(|_| is_root()).chain(argv).map(ToString::to_string).collect()
+}
+
+/// A command without input, in a directory that every account may enter.
+pub fn command(argv: &[String]) -> Command {
+    let mut command = Command::new(&argv[0]);
+    command.args(&argv[1..]).current_dir("/").stdin(Stdio::null());
+    command
+}
+
+/// A command's words, for functions that borrow them.
+pub fn words(argv: &[String]) -> Vec<&str> {
+    argv.iter().map(String::as_str).collect()
+}

@@ -1,0 +1,74 @@
+"""Hosts under systemd-nspawn, on a bridge in this process's own network."""
+
+import subprocess
+import threading
+from pathlib import Path
+from typing import Any
+
+from testkit import SYSTEMD_HOST, eventually
+
+NET = "10.94.0"
+REBOOTED = 133
+# Overlays cannot be stacked on the overlay that is the root.
+ON_DISK = ["/opt", "/var/lib/lockkeeper", "/var/lib/containers"]
+
+
+def shell(command: str | list[str], **options: Any) -> str:
+    argv = ["bash", "-eo", "pipefail", "-c", command] if isinstance(command, str) else command
+    done = subprocess.run(argv, text=True, capture_output=True, timeout=1200, **{"input": "", **options})
+    assert done.returncode == 0, f"{command} ended with {done.returncode}:\n{done.stdout}{done.stderr}"
+    return done.stdout.strip()
+
+
+class Host:
+    def __init__(self, cache: Path, run: Path, name: str, number: int) -> None:
+        self.name, self.address, self.boots = name, f"{NET}.{number}", 0
+        self.home, self.disk = run / name, run / name / "disk"
+        for path in ON_DISK:
+            (self.home / path[1:]).mkdir(parents=True)
+        shell(f"""
+            {SYSTEMD_HOST} make {self.home} {cache}/base
+            ip netns add {name}
+            ip link add to-{name} master bridge0 up type veth peer eth0 netns {name}
+            ip -n {name} address add {self.address}/24 dev eth0
+            ip -n {name} link set eth0 up; ip -n {name} link set lo up
+            cd {self.disk}/etc
+            rm -f systemd/system/*.wants/{{haproxy,nginx,postgresql,podman,apt-,dpkg-,e2scrub,fstrim}}*
+            echo 127.0.0.1 localhost {name} >hosts; : >apt/sources.list
+            cp {run}/key.pub ssh/admin; echo AuthorizedKeysFile /etc/ssh/admin >ssh/sshd_config.d/keys.conf
+            echo {self.address} $(cat ssh/ssh_host_ed25519_key.pub) >>{run}/known_hosts
+            printf 'Host {name}\\n HostName {self.address}\\n' >>{run}/ssh_config""")
+        binds = [f"--bind={self.home}{path}:{path}" for path in ON_DISK]
+        binds += [f"--bind-ro={cache}/wheels:/mnt/wheels", f"--bind={run}/shared:/mnt/shared"]
+        self.options = [f"--network-namespace-path=/run/netns/{name}", "--capability=CAP_NET_ADMIN", *binds]
+        self.ended = threading.Event()
+        self.boot()
+        self.thread = threading.Thread(target=self.reboot_when_asked, daemon=True)
+        self.thread.start()
+
+    def boot(self) -> None:
+        self.boots += 1
+        self.process = subprocess.Popen([SYSTEMD_HOST, "boot", self.home, *self.options], start_new_session=True)
+
+    def reboot_when_asked(self) -> None:
+        # The pause is longer than an agent may otherwise be silent.
+        while self.process.wait() == REBOOTED and not self.ended.wait(12):
+            self.boot()
+
+    def init(self) -> str:
+        return shell(["pgrep", "-P", str(self.process.pid), "-x", "systemd"])
+
+    def run(self, command: str, text: str = "") -> str:
+        enter = ["nsenter", "-t", self.init(), "-a", "env", "-i", "PATH=/usr/local/bin:/usr/sbin:/usr/bin"]
+        return shell([*enter, "bash", "-eo", "pipefail", "-c", f"export HOME=~; {command}"], input=text)
+
+    def wait(self, command: str) -> str:
+        return eventually(lambda: self.run(command))
+
+    def write(self, path: str, text: str, mode: str = "644") -> None:
+        self.run(f"install -D -m {mode} /dev/stdin {path}", text)
+
+    def end(self) -> None:
+        self.ended.set()
+        shell([str(SYSTEMD_HOST), "end", str(self.home)])
+        self.thread.join()

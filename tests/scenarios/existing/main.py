@@ -1,0 +1,56 @@
+"""Discovers, sets up and upgrades sites of hosts with systemd."""
+
+import argparse
+import shutil
+import signal
+import subprocess
+import sys
+import tempfile
+import time
+import traceback
+from pathlib import Path
+
+from .cases import CASES, bare
+from .hosts import shell
+from .site import Site
+
+
+def play(name: str, cache: Path, keep: bool) -> bool:
+    signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))
+    run, began, passed = Path(tempfile.mkdtemp(prefix=f"{name}.", dir=cache)), time.monotonic(), False
+    site = Site(cache, run)
+    try:
+        try:
+            CASES.get(name, bare)(site)
+            passed = True
+        except Exception:
+            traceback.print_exc()
+        print(f"{name}: {'ok' if passed else 'FAILED'} after {time.monotonic() - began:.0f} s")
+        if keep:
+            print(f"kept; {site.shared} is /mnt/shared on the hosts; enter with: {site.entrance()}")
+            signal.pause()
+    finally:
+        for host in site.hosts:
+            host.end()
+        shutil.rmtree(run)
+    return passed
+
+
+def main() -> bool:
+    parser = argparse.ArgumentParser("tests/existing-sites", description=__doc__)
+    parser.add_argument("cases", nargs="*", metavar="CASE", default=list(CASES), help=f"{', '.join(CASES)} (default: all of these), or bare")
+    parser.add_argument("--keep", action="store_true", help="keep the hosts until this is ended")
+    parser.add_argument("--inside", action="store_true", help=argparse.SUPPRESS)
+    options, cache = parser.parse_args(), Path(shell("tests/runner/cache-directory"), "existing")
+    if unknown := set(options.cases) - {*CASES, "bare"}:
+        parser.error(f"no such case: {', '.join(unknown)}")
+    if options.inside:
+        return play(options.cases[0], cache, options.keep)
+    for part in ["base", *({"mlflow", "wagtail"} & {case.split("-")[0] for case in options.cases})]:
+        subprocess.run(["tests/scenarios/existing/prepare", cache, part], check=True)
+    alone = ["unshare", "--net", "--mount", sys.executable, "-Bum", "existing.main", "--inside", *["--keep"] * options.keep]
+    return not [case for case in options.cases if subprocess.call([*alone, case])]
+
+
+if __name__ == "__main__":
+    sys.exit(0 if main() else 1)
