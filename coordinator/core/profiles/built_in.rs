@@ -24,24 +24,24 @@ pub const ADDED: [&str; 2] = ["linux", "keycloak"];
 /// Edits that only accept more cluster files, as (digest of the text, released digest). Such a profile keeps its released digest,
 /// by which stored trials and timings refer to it.
 pub const COMPATIBLE_EDITS: [(&str, &str); 4] = [
-    // generic, with release.data and an optional schema.query.
+    // generic, with release.data, units for commands and an optional schema.query.
     (
-        "c5cff9894c8c7076806a7c6c879bce05e143315696b4c058c80bdc41351ec7bc",
+        "6a3be3e0143d1eb96b9fce59b796c40f33b23c54edf729f0875e47f1402a4120",
         "ce5ce692f7321d7d7bc37a1da836e4fcdfe4682e85b1b299d8be3c565ccac422",
     ),
-    // linux, with release.data.
+    // linux, with release.data and units for commands.
     (
-        "3e4aac354aca9d05d24482eb30d6dda04400d98084750504f5342b00e9cb5f5d",
+        "d313dd7323a98179bfa3b8163cc161e25a8dfd845cfbb5661bdba39f38686919",
         "0f645211130fbc6803c66b10cf4cbd0b03df5de1ca961711ca415f3d007000e9",
     ),
-    // keycloak, with release.data.
+    // keycloak, with release.data and units for commands.
     (
-        "663ff171d5df0f2533b2bdb69a59246784c3fe5cb1cf0030ac7aae093b049ec3",
+        "21b799374d7d3655dd30f287533618b1bcfa094bbb9249d9f47280471c0ec06a",
         "7c5e01dc9706cc28744ba5f24e903b4c86df5c291eda7ae4448475a1bca153a1",
     ),
-    // alfresco-v2, with release.data.
+    // alfresco-v2, with release.data and units for commands.
     (
-        "c540ece51d744adb3bf40e0d3154da7dfcb4f6b20b3902b9f0ffbdfd933d9d96",
+        "f72bf1d60de6454add454601a21fbfacde977d4e0f783336710e059e687440ec",
         "8cf8c0fc959f2cdf2874800066300189ca6326ab3b94db7603fef903ac72d331",
     ),
 ];

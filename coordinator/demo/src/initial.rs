@@ -125,6 +125,7 @@ impl Installed<'_> {
             success: vec![0],
             restart: Vec::new(),
             busy: Vec::new(),
+            unit: String::new(),
             on_agent_loss: OnAgentLoss::Finish,
         };
         let log = text(&self.layout.home(member).join("app.out"));

@@ -72,7 +72,7 @@ pub async fn run(scene: &Scene, args: Args) -> Result<Exit, CliError> {
         tokio::time::sleep(ASK_AGAIN).await;
     }
     #[cfg(unix)]
-    Systemd::default().ask(&["restart", &args.unit])?;
+    Systemd::default().manager.restart(&args.unit)?;
     #[cfg(windows)]
     {
         if args.wait_only {
@@ -87,7 +87,7 @@ pub async fn run(scene: &Scene, args: Args) -> Result<Exit, CliError> {
 fn is_active(unit: &str) -> Result<bool, CliError> {
     let systemd = Systemd::default();
     systemd.needed()?;
-    Ok(systemd.unit(unit)?.active == "active")
+    Ok(systemd.manager.unit(unit)?.active == "active")
 }
 
 #[cfg(windows)]

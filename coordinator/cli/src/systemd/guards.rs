@@ -57,7 +57,7 @@ fn remove(path: &Path) -> Result<bool, CliError> {
 /// Answers what was done, for people.
 pub fn enable(systemd: &Systemd, unit: &str, guard: &Guard) -> Result<String, CliError> {
     systemd.needed()?;
-    let found = systemd.unit(unit)?;
+    let found = systemd.manager.unit(unit)?;
     if found.load != "loaded" {
         return Err(UnitError::NoUnit { unit: unit.to_owned(), load: found.load }.into());
     }
@@ -68,7 +68,7 @@ fn install(systemd: &Systemd, unit: &Unit, guard: &Guard) -> Result<String, CliE
     if let Some(path) = guard.unfit() {
         return Err(UnitError::OddPath { path: path.to_owned() }.into());
     }
-    let version = systemd.version()?;
+    let version = systemd.manager.version()?;
     if version < OLDEST {
         return Err(UnitError::Old { version, needed: OLDEST }.into());
     }
@@ -81,17 +81,17 @@ fn install(systemd: &Systemd, unit: &Unit, guard: &Guard) -> Result<String, CliE
     let mut changed = put(&own_unit(systemd, name), &guard.unit(name))?;
     if !unit.guarded {
         // What runs now needs the file for its ExecStop= and ExecReload=. The next start asks the guard all the same.
-        for instance in systemd.instances(name)? {
+        for instance in systemd.manager.instances(name)? {
             put(&systemd.root.join(allowed(&instance)), "")?;
         }
     }
     changed |= put(&path, &wanted)?;
     if changed || unit.stale {
-        systemd.reload()?;
+        systemd.manager.reload()?;
     }
     if emptied_by(systemd, name)?.is_some() {
         changed |= put(&path.with_file_name(LAST_DROP_IN), &format!("[Service]\n{GATE}\n"))?;
-        systemd.reload()?;
+        systemd.manager.reload()?;
     }
     if let Some(path) = emptied_by(systemd, name)? {
         return Err(UnitError::Emptied { path, unit: name.clone() }.into());
@@ -102,7 +102,7 @@ fn install(systemd: &Systemd, unit: &Unit, guard: &Guard) -> Result<String, CliE
 
 /// The file that takes our drop-in's guard away again, if systemd says that there is none.
 fn emptied_by(systemd: &Systemd, unit: &str) -> Result<Option<PathBuf>, CliError> {
-    let found = systemd.unit(unit)?;
+    let found = systemd.manager.unit(unit)?;
     let mut files = found.drop_ins.into_iter().rev().filter(|_| !found.guarded);
     Ok(files.find(|file| fs::read_to_string(file).is_ok_and(|text| empties(&text))))
 }
@@ -114,7 +114,9 @@ pub fn update(systemd: &Systemd) -> Vec<Result<String, CliError>> {
         let guard = one.guard?;
         Some(
             systemd
+                .manager
                 .unit(&one.unit)
+                .map_err(CliError::from)
                 .and_then(|unit| install(systemd, &Unit { name: one.unit, ..unit }, &guard)),
         )
     })
@@ -125,7 +127,7 @@ pub fn update(systemd: &Systemd) -> Vec<Result<String, CliError>> {
 pub fn disable(systemd: &Systemd, unit: &str) -> Result<String, CliError> {
     systemd.needed()?;
     // Of a unit that is gone the drop-in is still there.
-    let found = systemd.unit(unit)?;
+    let found = systemd.manager.unit(unit)?;
     let path = place(systemd, &found.name);
     let there = text_of(&path)?.filter(|text| guards(text));
     let mut changed = remove(&path.with_file_name(LAST_DROP_IN))? || there.is_some();
@@ -147,13 +149,13 @@ pub fn disable(systemd: &Systemd, unit: &str) -> Result<String, CliError> {
     // A copy of the drop-in under another name still needs the guard's unit.
     changed |= other.is_none() && remove(&own_unit(systemd, &found.name))?;
     if changed || found.stale {
-        systemd.reload()?;
+        systemd.manager.reload()?;
     }
     if let Some(other) = other {
         return Err(UnitError::Foreign { path: other.file, unit: found.name }.into());
     }
     // An instance may have a guard of its own and its template's.
-    if !systemd.unit(&found.name)?.guarded && !found.name.contains("@.") {
+    if !systemd.manager.unit(&found.name)?.guarded && !found.name.contains("@.") {
         remove(&systemd.root.join(allowed(&found.name)))?;
     }
     Ok(said)

@@ -3,8 +3,8 @@
 use super::{
     Systemd,
     drop_in::{PREFIX, allowed},
-    value,
 };
+use lockkeeper_adapters::systemd::Properties;
 use std::time::Duration;
 
 /// Names the guard's unit. A build that does not know it still decides.
@@ -29,15 +29,12 @@ pub fn guarded_unit() -> Option<String> {
 }
 
 /// From the unit's properties and the list of jobs; none while the application itself would still wait.
-fn turn(unit: &str, shown: &str, jobs: &str) -> Option<Turn> {
-    // Only newer versions quote a name with a backslash.
-    let bare = |name: &str| name.replace(['"', '\\'], "");
-    let before: Vec<String> = value(shown, "After").split_whitespace().map(bare).collect();
-    let mut busy = jobs.lines().filter_map(|job| job.split_whitespace().nth(1));
-    if busy.any(|other| other.strip_prefix(PREFIX) != Some(unit) && before.contains(&bare(other))) {
+fn turn(unit: &str, shown: &Properties, jobs: &[String]) -> Option<Turn> {
+    let before = shown.list("After");
+    if jobs.iter().any(|other| other.strip_prefix(PREFIX) != Some(unit) && before.contains(other)) {
         return None;
     }
-    match (value(shown, "ActiveState"), value(shown, "SubState")) {
+    match (shown.text("ActiveState"), shown.text("SubState")) {
         ("deactivating", _) => None,
         (_, "auto-restart") => Some(Turn::Later),
         ("active" | "reloading" | "refreshing", _)
@@ -51,9 +48,8 @@ impl Systemd {
     pub async fn wait_for_turn(&self, unit: &str) -> Turn {
         let found = loop {
             // If systemd does not answer, the guard decides at once.
-            let jobs = self.ask(&["list-jobs", "--no-legend", "--full"]).unwrap_or_default();
-            let shown =
-                self.ask(&["show", "--property=ActiveState,SubState,After", unit]).unwrap_or_default();
+            let jobs = self.manager.jobs().unwrap_or_default();
+            let shown = self.manager.show(unit, "ActiveState,SubState,After").unwrap_or_default();
             match turn(unit, &shown, &jobs) {
                 Some(found) => break found,
                 None => tokio::time::sleep(POLL).await,
@@ -85,16 +81,15 @@ impl Systemd {
 mod tests {
     use super::*;
 
-    fn shown(active: &str, sub: &str) -> String {
+    fn shown(active: &str, sub: &str) -> Properties {
         let after = r#"lockkeeper-guard-app.service network-online.target "srv-my\\x2dapp.mount""#;
-        format!("ActiveState={active}\nSubState={sub}\nAfter={after}\n")
+        Properties::of(&format!("ActiveState={active}\nSubState={sub}\nAfter={after}\n"))
     }
 
     #[test]
     fn the_guard_waits_for_what_the_application_is_ordered_after() {
-        let own = "7 app.service start waiting\n8 lockkeeper-guard-app.service start running\n";
-        let with =
-            |job| turn("app.service", &shown("inactive", "dead"), &format!("{own}9 {job} start running\n"));
+        let jobs = |other: &str| ["app.service", "lockkeeper-guard-app.service", other].map(str::to_owned);
+        let with = |job| turn("app.service", &shown("inactive", "dead"), &jobs(job));
         assert_eq!(with("network-online.target"), None);
         assert_eq!(with(r"srv-my\x2dapp.mount"), None);
         assert_eq!(with("multi-user.target"), Some(Turn::Decide));
@@ -111,7 +106,7 @@ mod tests {
             ("active", "running", Some(Turn::Running)),
             ("deactivating", "stop-post", None),
         ] {
-            assert_eq!(turn("app.service", &shown(active, sub), ""), wanted, "{sub}");
+            assert_eq!(turn("app.service", &shown(active, sub), &[]), wanted, "{sub}");
         }
     }
 }

@@ -170,5 +170,6 @@ pub(crate) fn command_spec(
         restart: command.restart.clone(),
         busy: command.busy.clone(),
         on_agent_loss,
+        unit: super::units::service_name(&scope.text(&command.unit)?)?,
     })
 }

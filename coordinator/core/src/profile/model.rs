@@ -220,6 +220,8 @@ pub struct CommandTemplate {
     pub restart: Vec<i32>,
     /// Codes that mean that something else is being installed.
     pub busy: Vec<i32>,
+    /// The systemd service whose settings it gets; empty: none.
+    pub unit: Template,
 }
 
 /// A table of texts.

@@ -22,6 +22,15 @@ fn full_name(name: &str) -> Result<String, Unfilled> {
     }
 }
 
+/// The full name of the service that a command runs like; empty stays empty.
+pub(super) fn service_name(name: &str) -> Result<String, Unfilled> {
+    if name.is_empty() {
+        return Ok(String::new());
+    }
+    let service = Some(full_name(name)?).filter(|unit| unit.ends_with(".service"));
+    service.ok_or_else(|| Unfilled::NotA(name.to_owned(), "a service"))
+}
+
 impl Scope<'_> {
     /// The unit that serves users; none unless systemd runs the application.
     pub(crate) fn main_unit(&self) -> Option<String> {

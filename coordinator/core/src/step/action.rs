@@ -249,14 +249,17 @@ pub struct CommandSpec {
     pub busy: Vec<i32>,
     /// What becomes of it when its agent dies.
     pub on_agent_loss: OnAgentLoss,
+    /// The systemd service whose user, environment and directories it gets; empty: none.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub unit: String,
 }
 
 impl CommandSpec {
     /// A program with arguments and nothing else.
     pub fn plain(argv: Vec<String>, timeout: Millis) -> Self {
-        let (env, dir, restart, busy) = Default::default();
+        let (env, dir, restart, busy, unit) = Default::default();
         let on_agent_loss = OnAgentLoss::Kill;
-        Self { argv, env, dir, shell: false, timeout, success: vec![0], restart, busy, on_agent_loss }
+        Self { argv, env, dir, shell: false, timeout, success: vec![0], restart, busy, on_agent_loss, unit }
     }
 }
 

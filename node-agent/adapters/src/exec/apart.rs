@@ -5,6 +5,7 @@
 use super::{
     SEARCH_PATH,
     job::{Job, RunResult},
+    launch::like_service,
     spool::{Spool, write_json},
     starting::{Guard, lead_group},
 };
@@ -91,7 +92,8 @@ impl Apart {
             return Err(failed("the agent is not root, which the trial sandbox needs".to_owned()));
         }
         write_json(&dir.join(PLACE), self)?;
-        let mut line = serde_json::to_vec(job).map_err(|error| failed(error.to_string()))?;
+        let job = Job { services: like_service::services_for(job).await?, ..job.clone() };
+        let mut line = serde_json::to_vec(&job).map_err(|error| failed(error.to_string()))?;
         line.push(b'\n');
         let log = dir.join("runner.log");
         let said = File::create(&log).map_err(|error| failed(format!("{}: {error}", log.display())))?;

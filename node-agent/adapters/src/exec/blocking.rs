@@ -43,6 +43,14 @@ pub(crate) fn report(argv: &[&str]) -> io::Result<(bool, String)> {
     }
 }
 
+/// Runs a tool with this process's environment, in the C locale.
+pub(crate) fn with_own_environment(
+    program: &std::path::Path,
+    arguments: &[&str],
+) -> io::Result<std::process::Output> {
+    Command::new(program).args(arguments).env("LC_ALL", "C").output()
+}
+
 /// Runs a command whose output is this process's.
 pub(crate) fn run(argv: &[&str]) -> io::Result<()> {
     let status =

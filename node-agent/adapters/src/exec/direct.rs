@@ -16,6 +16,9 @@ use lockkeeper_platform::process::ExitStatusExt as _;
 use std::{process::Stdio, sync::Mutex};
 use tokio::{io::AsyncWriteExt as _, process::Command};
 
+/// The variable that marks the processes of one such command.
+pub(super) const LOOK_MARK: &str = "LOCKKEEPER_LOOK";
+
 /// Runs a command to its end or its limit. The error is only that it could not be run; how it ended is in the result.
 pub async fn run(job: &Job) -> Result<RunResult, Failure> {
     // On the heap: callers ask in many places, and each would make room for it.
@@ -50,7 +53,7 @@ async fn with_stdin(
     let began_ms = clock::wall_ms();
     let std_command = command(&job.argv, job.shell, &job.env, &job.dir).map_err(not_started)?;
     let mut command = Command::from(std_command);
-    let mark = ("LOCKKEEPER_LOOK".to_owned(), uuid::Uuid::now_v7().to_string());
+    let mark = (LOOK_MARK.to_owned(), uuid::Uuid::now_v7().to_string());
     command.env(&mark.0, &mark.1).stdout(Stdio::piped()).stderr(Stdio::piped());
     lead_group(&mut command);
     if let Some(stdin) = stdin {

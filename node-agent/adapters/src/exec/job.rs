@@ -4,7 +4,7 @@
 //! hold a secret. A result is spooled; secrets are blacked out of its texts before that.
 
 use super::{TAIL_MAX, UNIT_MARK};
-use crate::code::HostCode;
+use crate::{code::HostCode, systemd::service::Service};
 use lockkeeper_agent::host::Failure;
 use lockkeeper_core::{
     plan::action::{CommandSpec, OnAgentLoss, Until},
@@ -41,6 +41,9 @@ pub struct Job {
     pub secrets: Vec<String>,
     /// For a command that would go on serving: when it has done its work.
     pub until: Option<Until>,
+    /// For a sandbox: the services that its health check names.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub services: Vec<Service>,
 }
 
 /// Where a command's output goes.
@@ -109,13 +112,18 @@ impl Job {
             output: Output::Tail,
             secrets,
             until: None,
+            services: Vec::new(),
         }
     }
 
-    /// The same for a command of the profile or the cluster file. If an unprivileged account can change its program, it runs as
-    /// that account.
+    /// The same for a command of the profile or the cluster file. It runs with the settings of its unit. Without one, if an
+    /// unprivileged account can change its program, it runs as that account.
     pub(crate) fn of_site(command: &CommandSpec, secrets: Vec<String>) -> Self {
-        super::launch::account::as_owner(Self::new(command, secrets))
+        let job = Self::new(command, secrets);
+        match command.unit.as_str() {
+            "" => super::launch::account::as_owner(job),
+            unit => super::launch::like_service::job(unit, job),
+        }
     }
 
     /// A program of ours and its arguments, asked for a moment.
@@ -132,6 +140,7 @@ impl Job {
             output: Output::Tail,
             secrets: Vec::new(),
             until: None,
+            services: Vec::new(),
         }
     }
 

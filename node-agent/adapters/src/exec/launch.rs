@@ -10,6 +10,7 @@ pub(crate) mod account;
 mod by_systemd;
 #[cfg(unix)]
 mod here;
+pub(crate) mod like_service;
 #[cfg(unix)]
 mod modes;
 #[cfg(unix)]
@@ -20,7 +21,7 @@ pub(super) use modes::{as_user, launch};
 
 use super::Job;
 use crate::systemd::{environment::Environment, service::Service};
-use lockkeeper_core::login::Substitute;
+use lockkeeper_core::{login::Substitute, time::Millis};
 use serde::{Deserialize, Serialize};
 use std::path::Path;
 
@@ -28,6 +29,12 @@ const VARIABLE: &str = "LOCKKEEPER_LAUNCH";
 
 /// The kernel's limit for one variable, in bytes.
 const VARIABLE_MAX: usize = 128 * 1024 - VARIABLE.len() - 2;
+
+/// Whether a command with this program chooses its user itself, and so would not work without root.
+pub(crate) fn chooses_user(program: &str) -> bool {
+    let choosers = ["sudo", "doas", "su", "runuser", "setpriv", "systemd-run", "docker", "podman", "chroot"];
+    choosers.contains(&program.rsplit('/').next().unwrap_or_default())
+}
 
 /// A login that takes the place of the application's. Not `Debug`: it holds a password.
 #[derive(Clone, Default, Serialize, Deserialize)]
@@ -86,6 +93,10 @@ pub(crate) struct Launch {
     /// Without arguments: the service's own start.
     pub command: Command,
     pub service: Option<Service>,
+    /// A service that may be running. `--launch` reads it unless `service` has it, and leaves its files as they are.
+    pub unit: String,
+    /// systemd ends the command after this time, also if its caller is gone.
+    pub limit: Option<Millis>,
     /// Who runs it if there is no service; empty: the agent's user.
     pub user: String,
     /// Its group; empty: the usual one.
@@ -133,6 +144,7 @@ impl Launch {
         let (mut argv, env) = call(program, "--launch", self)?;
         let has_mounts = !self.files.is_empty()
             || self.handed.is_some()
+            || !self.unit.is_empty()
             || self.service.as_ref().is_some_and(|service| {
                 let binds = ["BindPaths", "BindReadOnlyPaths"].map(|name| service.shown.text(name)).concat();
                 !service.credentials.is_empty() || !binds.is_empty()

@@ -85,7 +85,10 @@ fn has_mark(pid: u32, mark: &(String, String)) -> bool {
 
 /// The services of systemd in whose control groups a process is.
 pub fn units(pid: u32) -> Vec<String> {
-    let groups = std::fs::read_to_string(format!("/proc/{pid}/cgroup")).unwrap_or_default();
+    units_in(&std::fs::read_to_string(format!("/proc/{pid}/cgroup")).unwrap_or_default())
+}
+
+fn units_in(groups: &str) -> Vec<String> {
     let of_system = groups.lines().filter_map(|line| line.rsplit_once("/system.slice/"));
     of_system
         .filter_map(|(_, path)| path.split('/').find(|part| part.ends_with(".service")))
@@ -129,6 +132,13 @@ impl Identity {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_service_is_found_in_both_versions_of_control_groups() {
+        assert_eq!(units_in("0::/system.slice/lockkeeper.service\n"), ["lockkeeper.service"]);
+        assert_eq!(units_in("1:name=systemd:/system.slice/lk.service\n0::/\n"), ["lk.service"]);
+        assert_eq!(units_in("0::/user.slice/user-0.slice/session-4.scope\n"), [""; 0]);
+    }
 
     #[test]
     fn this_process_lives_and_another_start_time_does_not() {

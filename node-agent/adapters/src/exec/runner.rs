@@ -255,6 +255,7 @@ async fn read_job(agent: &mut (impl AsyncBufRead + Unpin)) -> Result<Job, Runner
     if job.form != FORM {
         return Err(RunnerError::Job(format!("format {}, expected {FORM}", job.form)));
     }
+    super::launch::like_service::use_services(&job.services);
     Ok(job)
 }
 

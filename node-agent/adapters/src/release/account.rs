@@ -1,14 +1,15 @@
 //! As whom the commands of a release run: never as root if another account decides what they do.
 
 use crate::{
-    exec::{Job, blocking::ask, launch::account::owner_of},
+    exec::{
+        Job,
+        blocking::ask,
+        launch::{account::owner_of, chooses_user},
+    },
     files::trusted::{self, Account},
 };
 use lockkeeper_core::time::Millis;
 use std::path::{Path, PathBuf};
-
-/// A command with one of these would not work without root.
-const NEEDS_ROOT: [&str; 8] = ["sudo", "runuser", "su", "doas", "setpriv", "systemd-run", "podman", "docker"];
 
 /// The words of a command. An argument may be a script for a shell.
 pub(super) fn words(command: &[String]) -> impl Iterator<Item = &str> {
@@ -33,7 +34,7 @@ pub(super) fn foreign_program(command: &[String], start: &Path) -> Option<Accoun
 
 /// An account that can change any file that a command names, which might be a link to a secret. For commands that only read.
 pub(super) fn foreign_input(command: &[String], start: &Path) -> Option<Account> {
-    if words(command).any(|word| NEEDS_ROOT.contains(&word.rsplit('/').next().unwrap_or(word))) {
+    if words(command).any(chooses_user) {
         return None;
     }
     let named = |directory: &PathBuf| words(command).find_map(|word| trusted::writer(&directory.join(word)));

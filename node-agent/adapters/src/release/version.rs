@@ -40,8 +40,13 @@ pub async fn version(query: &VersionQuery) -> Result<String, Failure> {
             crate::system::blocking(move || crate::release::installed(&release)).await
         }
         VersionQuery::Command(command) => {
-            let job = Job::new(command, Vec::new());
-            let result = direct::run(&crate::system::blocking(move || Ok(without_root(job))).await?).await?;
+            let job = if command.unit.is_empty() {
+                let job = Job::new(command, Vec::new());
+                crate::system::blocking(move || Ok(without_root(job))).await?
+            } else {
+                Job::of_site(command, Vec::new())
+            };
+            let result = direct::run(&job).await?;
             let what = command.argv.join(" ");
             result.judge(&what, &command.success)?;
             line(&result.stdout, &what)

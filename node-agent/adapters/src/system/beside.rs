@@ -113,6 +113,7 @@ pub(super) mod tests {
             success: vec![],
             restart: vec![],
             busy: vec![],
+            unit: String::new(),
             on_agent_loss: OnAgentLoss::Kill,
         }
     }

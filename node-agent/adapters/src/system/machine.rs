@@ -1,25 +1,16 @@
 //! How this machine is, for `doctor`: its clock, its room, and what its identity proves. Looks only.
 
-use crate::{
-    clock,
-    exec::{Job, direct},
-};
+use crate::{clock, exec::proc, systemd};
 use lockkeeper_agent::{
     identity::{Identity, Signal, Strength, WEAK},
     journal::FsDisk,
 };
-use lockkeeper_core::{
-    observe::{MachineFacts, Room},
-    time::Millis,
-};
+use lockkeeper_core::observe::{MachineFacts, Room};
 use lockkeeper_database::backup::space;
 use std::{
     net::{IpAddr, UdpSocket},
     path::{Path, PathBuf},
 };
-
-/// For systemd to answer.
-const ANSWER: Millis = Millis::from_secs(2);
 
 /// Looks at the agent's data directory and those where backup sets go.
 pub async fn look(data: PathBuf, backups: Vec<String>) -> MachineFacts {
@@ -50,21 +41,9 @@ pub fn is_own(ip: IpAddr) -> bool {
 
 /// How systemd ends this agent's unit, if that ends what the agent started too. None without systemd.
 async fn ends_steps() -> Option<String> {
-    let groups = std::fs::read_to_string("/proc/self/cgroup").ok()?;
-    let unit = own_unit(&groups)?;
-    let show = ["systemctl", "show", "--property=KillMode", unit];
-    let told = direct::run(&Job::look(show.map(str::to_owned).to_vec(), ANSWER)).await.ok()?.stdout;
-    ends_all(told.trim()).then(|| format!("{unit}: {}", told.trim()))
-}
-
-/// The service that a process belongs to, by its control groups.
-fn own_unit(groups: &str) -> Option<&str> {
-    groups.lines().filter_map(|line| line.rsplit('/').next()).find(|unit| unit.ends_with(".service"))
-}
-
-/// Whether a unit's end is that of all its processes.
-fn ends_all(kill_mode: &str) -> bool {
-    matches!(kill_mode, "KillMode=control-group" | "KillMode=mixed")
+    let unit = proc::units(std::process::id()).into_iter().next()?;
+    let mode = systemd::kill_mode(&unit).await?;
+    matches!(mode.as_str(), "control-group" | "mixed").then(|| format!("{unit}: KillMode={mode}"))
 }
 
 /// Whether the identity is weak, and the digest of the installation's id. One that cannot be read is told by the agent's own
@@ -80,21 +59,4 @@ fn identity(file: &Path) -> (Option<String>, String) {
 fn room(directory: &Path) -> Result<Room, String> {
     let (free, size) = space::room(directory).map_err(|refusal| refusal.text)?;
     Ok(Room { directory: directory.display().to_string(), free, size })
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_unit_that_ends_with_all_it_started_is_named() {
-        assert_eq!(own_unit("0::/system.slice/lockkeeper.service\n"), Some("lockkeeper.service"));
-        let older = "12:pids:/system.slice/lk.service\n1:name=systemd:/system.slice/lk.service\n0::/\n";
-        assert_eq!(own_unit(older), Some("lk.service"));
-        assert_eq!(own_unit("0::/user.slice/user-0.slice/session-4.scope\n"), None);
-        for (mode, ends) in [("control-group", true), ("mixed", true), ("process", false), ("none", false)] {
-            assert_eq!(ends_all(&format!("KillMode={mode}")), ends, "{mode}");
-        }
-        assert!(!ends_all(""), "nobody answered");
-    }
 }

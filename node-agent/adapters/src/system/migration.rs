@@ -47,6 +47,7 @@ impl Place<'_> {
             }
             _ => ("", "", Vec::new()),
         };
+        let unit = if step.command.unit.is_empty() { unit } else { &step.command.unit };
         let login = self.login(step, &mut job);
         let mut launch = Launch { command: Command::of(&job), files, ..Launch::default() };
         launch.command.login =
@@ -75,9 +76,9 @@ impl Place<'_> {
             user.clone_into(&mut launch.user);
         } else if let Some(owner) = account::owner_of(&job) {
             [launch.user, launch.group] = owner;
-            launch.handed = matches!(step.credential, CredentialDelivery::FileTemplate { .. })
-                .then(|| self.credential.display().to_string());
         }
+        launch.handed = matches!(step.credential, CredentialDelivery::FileTemplate { .. })
+            .then(|| self.credential.display().to_string());
         if !unit.is_empty() || !launch.user.is_empty() || !launch.files.is_empty() {
             job = launch.job(self.program, job)?;
         }

@@ -100,6 +100,7 @@ impl SystemHost {
     /// Removes the rests of very old attempts from the spool, and touches nothing else until it is asked.
     pub fn new(settings: Settings) -> Self {
         attempt::prune(&settings.data_dir.join("spool"));
+        crate::exec::launch::like_service::use_program(&settings.program);
         let units = Units::new(&settings.program, settings.data_dir.join("spool"));
         let engines = Engines::new(&settings);
         let (member, program) = (settings.member.clone(), settings.program.clone());
@@ -398,8 +399,3 @@ impl Host for SystemHost {
         self.look_at_host(query).await
     }
 }
-
-#[cfg(test)]
-#[cfg(target_os = "linux")]
-#[path = "../../tests/systemd/host.rs"]
-mod test_host;

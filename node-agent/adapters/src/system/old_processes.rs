@@ -25,7 +25,7 @@ use lockkeeper_platform::fs::file_id;
 use serde::{Deserialize, Serialize};
 use std::{
     collections::BTreeSet,
-    fs,
+    fs, io,
     path::{Path, PathBuf},
     time::Duration,
 };
@@ -96,14 +96,17 @@ fn seen(pid: u32) -> Seen {
 }
 
 /// The processes that run code from these places, each with its description.
-fn running(places: &BTreeSet<PathBuf>, spares_commands: bool) -> Vec<(Identity, String)> {
+fn running(places: &BTreeSet<PathBuf>, spares_commands: bool) -> io::Result<Vec<(Identity, String)>> {
+    if places.is_empty() {
+        return Ok(Vec::new());
+    }
     let place_of =
         |path: &str| Path::new(path).ancestors().find(|above| places.contains(*above)).map(Path::to_owned);
     let of_rollout = |pid: u32| {
         let variables = fs::read(format!("/proc/{pid}/environ")).unwrap_or_default();
         variables.split(|byte| *byte == 0).any(|variable| variable.starts_with(UNIT_MARK.as_bytes()))
     };
-    let processes = proc::all().unwrap_or_default().into_iter().filter(|_| !places.is_empty());
+    let processes = proc::all()?.into_iter();
     let found = processes.filter(|process| process.pid != std::process::id()).filter_map(|process| {
         let (pid, seen) = (process.pid, seen(process.pid));
         // In a container or a sandbox the same path is another file.
@@ -116,20 +119,20 @@ fn running(places: &BTreeSet<PathBuf>, spares_commands: bool) -> Vec<(Identity, 
         (!(spares_commands && of_rollout(pid)))
             .then_some((proc::identity(pid).ok()?, format!("{} (pid {pid}) in {path}", name.trim())))
     });
-    found.collect()
+    Ok(found.collect())
 }
 
 impl Replaced {
     /// Only after the switch. Blocks.
-    fn alive(&mut self) -> Vec<(Identity, String)> {
-        let mut shared = running(&self.shared, self.spares_commands);
+    fn alive(&mut self) -> io::Result<Vec<(Identity, String)>> {
+        let mut shared = running(&self.shared, self.spares_commands)?;
         let before =
             self.before.get_or_insert_with(|| shared.iter().map(|(process, _)| process.clone()).collect());
         shared.retain(|(process, _)| before.contains(process));
-        let mut all = running(&self.directory.iter().cloned().collect(), false);
+        let mut all = running(&self.directory.iter().cloned().collect(), false)?;
         shared.retain(|(process, _)| all.iter().all(|(other, _)| other != process));
         all.extend(shared);
-        all
+        Ok(all)
     }
 }
 
@@ -169,7 +172,8 @@ impl SystemHost {
             return Ok(Vec::new());
         };
         blocking(move || {
-            let (is_first, alive) = (record.before.is_none(), record.alive());
+            let is_first = record.before.is_none();
+            let alive = record.alive().map_err(crate::files::failed("reading", Path::new("/proc")))?;
             if is_first {
                 write_json(&file, &record)?;
             }

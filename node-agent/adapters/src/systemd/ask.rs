@@ -24,10 +24,11 @@ pub(super) async fn systemctl(words: &[&str], units: &[String], limit: Millis) -
 
 /// What `systemctl show` prints of one unit.
 #[derive(Clone, Default, Serialize, Deserialize)]
-pub(crate) struct Properties(Vec<(String, String)>);
+pub struct Properties(Vec<(String, String)>);
 
 impl Properties {
-    fn of(text: &str) -> Self {
+    /// From what it has printed.
+    pub fn of(text: &str) -> Self {
         let lines = text.lines().filter_map(|line| line.split_once('='));
         Self(lines.map(|(name, value)| (name.to_owned(), value.to_owned())).collect())
     }
@@ -39,12 +40,12 @@ impl Properties {
     }
 
     /// Empty if it is not set, or this systemd does not know it.
-    pub(crate) fn text(&self, name: &str) -> &str {
+    pub fn text(&self, name: &str) -> &str {
         self.all(name).next().unwrap_or_default()
     }
 
     /// The members of a list.
-    pub(crate) fn list(&self, name: &str) -> Vec<String> {
+    pub fn list(&self, name: &str) -> Vec<String> {
         self.all(name).flat_map(words).collect()
     }
 

@@ -3,10 +3,13 @@
 mod ask;
 pub(crate) mod environment;
 mod graph;
+mod manager;
 pub(crate) mod service;
 pub(crate) mod transient;
 mod units;
 
+pub use ask::Properties;
+pub use manager::{Manager, Refusal, UnitFacts};
 pub use units::{Units, state};
 
 use lockkeeper_core::plan::action::CommandSpec;
@@ -24,6 +27,14 @@ pub(crate) fn is_running() -> bool {
 /// Has systemd read its units again, if it runs. Blocks.
 pub(crate) fn reload() -> std::io::Result<()> {
     if is_running() { crate::exec::blocking::run(&["systemctl", "daemon-reload"]) } else { Ok(()) }
+}
+
+/// How systemd ends a unit's processes, such as `control-group`.
+pub(crate) async fn kill_mode(unit: &str) -> Option<String> {
+    let shown =
+        tokio::time::timeout(std::time::Duration::from_secs(2), ask::show(&[unit.to_owned()], "KillMode"))
+            .await;
+    Some(shown.ok()?.ok()?.pop()?.text("KillMode").to_owned())
 }
 
 fn manager(program: &str) -> Option<&str> {

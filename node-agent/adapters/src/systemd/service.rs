@@ -71,20 +71,24 @@ impl Directory {
 
 /// Not `Debug`: it may hold secrets.
 #[derive(Clone, Default, Serialize, Deserialize)]
-pub(crate) struct Service {
-    pub shown: Properties,
+pub struct Service {
+    pub(crate) shown: Properties,
     /// Of systemd.
-    pub version: u32,
+    pub(crate) version: u32,
     /// What systemd gives to all services, and this one's `PassEnvironment=`.
     inherited: Environment,
-    pub credentials: Vec<Credential>,
+    pub(crate) credentials: Vec<Credential>,
     /// Without the boot guard.
-    pub prepare: Vec<Exec>,
+    pub(crate) prepare: Vec<Exec>,
     /// Empty on a host without D-Bus, where commands cannot be read exactly.
-    pub start: Vec<Exec>,
-    pub sockets: Vec<Properties>,
+    pub(crate) start: Vec<Exec>,
+    pub(crate) sockets: Vec<Properties>,
     /// Another user runs the command, and must not be given the service's directories.
-    pub is_borrowed: bool,
+    pub(crate) is_borrowed: bool,
+    /// It may be running, and its directories must stay as they are.
+    pub(crate) may_run: bool,
+    /// The name by which a command asks for it, which may be an alias.
+    pub(crate) asked_as: String,
 }
 
 /// The elements of an array on the bus.

@@ -127,8 +127,9 @@ impl Transient<'_> {
             set.push(format!("{kind}Directory={}", quoted(&directory.name)));
             set.push(format!("{kind}DirectoryMode={:04o}", directory.mode));
             // One that has outlasted the service's stop belongs to another unit too.
-            let stays =
-                shown.text("RuntimeDirectoryPreserve") == "yes" || Path::new(&directory.path()).exists();
+            let stays = self.service.may_run
+                || shown.text("RuntimeDirectoryPreserve") == "yes"
+                || Path::new(&directory.path()).exists();
             set.extend((kind == "Runtime" && stays).then(|| "RuntimeDirectoryPreserve=yes".to_owned()));
         }
 

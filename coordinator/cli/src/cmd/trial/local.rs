@@ -161,6 +161,7 @@ impl LocalArgs {
             success: vec![0],
             restart: Vec::new(),
             busy: Vec::new(),
+            unit: String::new(),
             on_agent_loss: OnAgentLoss::Kill,
         })
     }

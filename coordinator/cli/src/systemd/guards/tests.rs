@@ -31,7 +31,7 @@ esac
 "#;
     fs::write(&systemctl, script).unwrap();
     fs::set_permissions(&systemctl, fs::Permissions::from_mode(0o755)).unwrap();
-    Host { systemd: Systemd { root, systemctl }, home }
+    Host { systemd: Systemd { root, manager: lockkeeper_adapters::systemd::Manager { systemctl } }, home }
 }
 
 impl Host {
@@ -133,7 +133,7 @@ fn a_guard_outlasts_a_reset_of_the_environment_files_or_that_is_told() {
     fs::create_dir_all(other.parent().unwrap()).unwrap();
     fs::write(&other, "[Service]\nEnvironmentFile=\nEnvironmentFile=/etc/app\n").unwrap();
     enable(&host.systemd, "app.service", &by("/usr/bin/lockkeeper")).unwrap();
-    assert!(host.systemd.unit("app.service").unwrap().guarded);
+    assert!(host.systemd.manager.unit("app.service").unwrap().guarded);
     assert_eq!(standing(&host.systemd).len(), 1);
     fs::rename(&other, other.with_file_name("zzz.conf")).unwrap();
     let refused = enable(&host.systemd, "app.service", &by("/usr/bin/lockkeeper")).unwrap_err();
@@ -155,7 +155,7 @@ fn an_update_replaces_our_old_guards_and_leaves_a_persons() {
     assert!(matches!(update(&host.systemd).as_slice(), [Ok(_)]));
     assert_eq!(outdated(), ["worker.service"]);
     assert!(host.guards_unit().contains("|| /opt/lockkeeper agent guard --config /srv/a.toml;"));
-    assert!(host.systemd.unit("app.service").unwrap().guarded && host.may_start());
+    assert!(host.systemd.manager.unit("app.service").unwrap().guarded && host.may_start());
     // The guard has refused since.
     fs::remove_file(host.systemd.root.join(allowed("app.service"))).unwrap();
     assert!(matches!(update(&host.systemd).as_slice(), [Ok(_)]));

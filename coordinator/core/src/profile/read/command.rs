@@ -41,6 +41,7 @@ impl Context {
                 success: vec![0],
                 restart: Vec::new(),
                 busy: Vec::new(),
+                unit: Template::literal(""),
             });
         }
         let table = item.table()?;
@@ -49,6 +50,7 @@ impl Context {
             .and_then(|item| self.list(&item, arguments));
         let env = table.get("env").and_then(|item| self.table(&item, place));
         let dir = self.text_or(&table, "dir", "", place.with_runtime(RuntimeUse::Nothing));
+        let unit = self.text_or(&table, "unit", "", place.with_runtime(RuntimeUse::Nothing));
         let shell = table.get("shell").and_then(|item| item.flag()).unwrap_or(false);
         let timeout = table.get("timeout").and_then(|item| self.template(&item, Place::PLAIN));
         let success = codes(&table, "success", 255).unwrap_or_else(|| vec![0]);
@@ -74,6 +76,7 @@ impl Context {
             success,
             restart,
             busy,
+            unit,
         })
     }
 }

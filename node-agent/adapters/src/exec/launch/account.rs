@@ -14,10 +14,6 @@ use std::{
     path::{Path, PathBuf},
 };
 
-/// With these a command chooses its user itself.
-const CHOOSERS: [&str; 9] =
-    ["sudo", "doas", "su", "runuser", "setpriv", "systemd-run", "docker", "podman", "chroot"];
-
 /// The command that follows one of these is run.
 const WRAPPERS: [&str; 13] =
     ["env", "timeout", "nice", "flock", "nohup", "setsid", "exec", "if", "then", "else", "do", "while", "!"];
@@ -151,7 +147,7 @@ fn programs(argv: &[String]) -> Vec<(&str, Role)> {
 /// turn cannot be known.
 fn code_of(command: &Command) -> Vec<PathBuf> {
     let programs = programs(&command.argv);
-    if programs.iter().any(|(word, _)| CHOOSERS.contains(&name(word))) {
+    if programs.iter().any(|(word, _)| super::chooses_user(word)) {
         return Vec::new();
     }
     let (mut code, mut dir) = (Vec::new(), Path::new("/").join(&command.dir));

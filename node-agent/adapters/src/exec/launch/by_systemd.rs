@@ -2,7 +2,7 @@
 
 use super::{Launch, modes::SCRATCH};
 use crate::{
-    exec::{UNIT_MARK, blocking, proc},
+    exec::{UNIT_MARK, blocking, direct::LOOK_MARK, proc},
     systemd::{
         service::Service,
         transient::{self, Failed, Transient},
@@ -23,13 +23,13 @@ const PROGRAM: &str = "/run/lockkeeper-commands/lockkeeper";
 /// systemd's own exit statuses, for settings that it could not apply.
 const NOT_SET_UP: std::ops::RangeInclusive<u8> = 200..=245;
 
-pub(super) fn run(launch: &Launch, service: &Service) -> io::Result<ExitCode> {
+pub(super) fn run(launch: Launch, service: &Service) -> io::Result<ExitCode> {
     remove_leftovers();
     let private = format!("{SCRATCH}/{}", std::process::id());
     fs::create_dir_all(SCRATCH)?;
     fs::DirBuilder::new().mode(0o700).create(&private)?;
-    let mark =
-        std::env::var_os(UNIT_MARK).map_or(private.clone(), |mark| mark.to_string_lossy().into_owned());
+    let mark = std::env::var_os(LOOK_MARK).or_else(|| std::env::var_os(UNIT_MARK));
+    let mark = mark.map_or(private.clone(), |mark| mark.to_string_lossy().into_owned());
     let ended = start(launch, service, &private, mark);
     let _gone_with_the_next_launch = fs::remove_dir_all(&private);
     ended
@@ -46,8 +46,18 @@ fn remove_leftovers() {
     }
 }
 
-fn start(launch: &Launch, service: &Service, private: &str, mark: String) -> io::Result<ExitCode> {
+fn start(mut launch: Launch, service: &Service, private: &str, mark: String) -> io::Result<ExitCode> {
     let (name, mut replaced) = (transient::name(&mark), launch.copy_files(private)?);
+    if let Some(file) = launch.handed.clone() {
+        // Only the unit sees the copy. Others see an empty file in its place.
+        let name = Path::new(&file).file_name().unwrap_or_default().display().to_string();
+        let (copy, seen) = (format!("{private}/handed"), format!("{SCRATCH}/{name}"));
+        fs::copy(&file, &copy)?;
+        fs::set_permissions(&copy, fs::Permissions::from_mode(0o644))?;
+        fs::write(&seen, "")?;
+        launch.hand_over(&seen);
+        replaced.push((seen, copy));
+    }
     let mut program = std::env::current_exe()?;
     // A service with a dynamic user has a /tmp of its own.
     let is_public = |path: &Path| path.metadata().is_ok_and(|found| found.permissions().mode() & 0o1001 == 1);
@@ -65,6 +75,13 @@ fn start(launch: &Launch, service: &Service, private: &str, mark: String) -> io:
     for (descriptor, stream) in [(1, "Output"), (2, "Error")] {
         let path = format!("/proc/{}/fd/{descriptor}", std::process::id());
         arguments.push(format!("--property=Standard{stream}=append:{path}"));
+    }
+    if let Some(limit) = launch.limit {
+        // Health checks are frequent, and would fill the journal.
+        arguments.extend([
+            format!("--property=TimeoutStartSec={}ms", limit.0),
+            "--property=LogLevelMax=notice".to_owned(),
+        ]);
     }
 
     // Whoever ends the job ends the unit's processes too. This one stays to clean up after them.

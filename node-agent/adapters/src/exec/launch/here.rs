@@ -33,6 +33,7 @@ pub(super) fn run(mut launch: Launch) -> io::Result<ExitCode> {
     };
     let account = supply::account(&service)?;
     supply::directories(&service, &account.identity)?;
+    launch.command.identity = Some(account.identity.clone());
     show_copies(&mut launch)?;
     supply::credentials(&service, &account.identity)?;
     supply::limits(&service);
@@ -65,9 +66,7 @@ fn show_copies(launch: &mut Launch) -> io::Result<()> {
         fs::copy(file, &copy).map_err(about(file))?;
         fs::set_permissions(&copy, fs::Permissions::from_mode(0o600))?;
         chown(&copy, Some(identity.uid), Some(identity.gid))?;
-        for text in launch.command.argv.iter_mut().chain(launch.command.env.values_mut()) {
-            *text = text.replace(file.as_str(), &copy);
-        }
+        launch.hand_over(&copy);
     }
     Ok(())
 }

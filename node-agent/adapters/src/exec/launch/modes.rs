@@ -4,7 +4,7 @@ use super::{Command, Launch, VARIABLE, by_systemd, here};
 use crate::{
     exec::blocking::run,
     files::trusted,
-    systemd::{self, environment::Environment, transient},
+    systemd::{self, environment::Environment, service::Service, transient},
 };
 use nix::unistd::{Gid, Uid, setgid, setgroups, setuid};
 use serde::de::DeserializeOwned;
@@ -37,16 +37,27 @@ pub(super) fn about(path: &str) -> impl Fn(io::Error) -> io::Error {
 
 /// `--launch`: ends as the command does.
 pub(in crate::exec) fn launch() -> io::Result<ExitCode> {
-    let launch: Launch = order()?;
+    let mut launch: Launch = order()?;
+    if !launch.unit.is_empty() {
+        let mut service = launch.service.take().map_or_else(|| read(&launch.unit), Ok)?;
+        service.prepare.clear();
+        service.may_run = true;
+        launch.service = Some(service);
+    }
     launch.notes.iter().try_for_each(|note| writeln!(io::stdout(), "lockkeeper: {note}"))?;
     match &launch.service {
         Some(service)
             if !launch.stays_here && systemd::is_running() && service.version >= transient::SINCE =>
         {
-            by_systemd::run(&launch, service)
+            by_systemd::run(launch.clone(), service)
         }
         _ => here::run(launch),
     }
+}
+
+fn read(unit: &str) -> io::Result<Service> {
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+    runtime.block_on(Service::read(unit)).map_err(|failure| io::Error::other(failure.text))
 }
 
 /// `--as-user`: returns only if the command cannot be started.
@@ -100,6 +111,14 @@ pub(super) fn own_environment() -> Environment {
 }
 
 impl Launch {
+    /// Has the command name `copy` wherever it names [`Launch::handed`].
+    pub(super) fn hand_over(&mut self, copy: &str) {
+        let Some(file) = &self.handed else { return };
+        for text in self.command.argv.iter_mut().chain(self.command.env.values_mut()) {
+            *text = text.replace(file.as_str(), copy);
+        }
+    }
+
     /// Copies [`Launch::files`] into `directory` with the login in them. Returns each file with its copy.
     pub(super) fn copy_files(&self, directory: &str) -> io::Result<Vec<(String, String)>> {
         let login = self.command.login.clone().unwrap_or_default();

@@ -90,7 +90,11 @@ fn add_dynamic_user(service: &Service, user: &str, group: &str) -> io::Result<()
 pub(super) fn directories(service: &Service, owner: &Identity) -> io::Result<()> {
     for directory in service.directories().iter().filter(|_| !service.is_borrowed) {
         let (is_runtime, mut path) = (directory.kind == "Runtime", directory.path());
-        if is_runtime && is_inside() && service.shown.text("RuntimeDirectoryPreserve") != "yes" {
+        if is_runtime
+            && is_inside()
+            && !service.may_run
+            && service.shown.text("RuntimeDirectoryPreserve") != "yes"
+        {
             // The stop will have removed what the running service has there.
             in_memory(&path, directory.mode)?;
         } else {

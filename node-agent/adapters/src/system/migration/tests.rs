@@ -1,16 +1,17 @@
 //! Migrations on a host with a real systemd, which says what is right.
 
 use super::*;
-use crate::system::test_host::{install, is_on_host, sh};
 use crate::{
-    exec::{End, RunResult, apart::Apart, proc, unit::Units},
+    exec::{End, RunResult, apart::Apart, direct, launch::like_service, proc, unit::Units},
     systemd,
 };
+use lockkeeper_agent::host::VersionQuery;
 use lockkeeper_core::{
     ids::DatabaseName,
-    plan::action::{CommandSpec, SchemaJudge},
+    plan::action::{CommandSpec, Probe, SchemaJudge, Until},
     time::Millis,
 };
+use lockkeeper_kit::systemd::{install, is_on_host, sh};
 use std::{collections::BTreeMap, fs};
 
 const WITHIN: Millis = Millis::from_secs(60);
@@ -31,7 +32,17 @@ fn like(unit: &str, user: &str, files: &[&str]) -> CredentialDelivery {
 }
 
 async fn migration(credential: CredentialDelivery, argv: &[&str]) -> Job {
-    let command = CommandSpec::plain(argv.iter().map(|word| (*word).to_owned()).collect(), WITHIN);
+    migration_by(credential, with_unit("", argv)).await
+}
+
+fn with_unit(unit: &str, argv: &[&str]) -> CommandSpec {
+    CommandSpec {
+        unit: unit.into(),
+        ..CommandSpec::plain(argv.iter().map(|word| (*word).to_owned()).collect(), WITHIN)
+    }
+}
+
+async fn migration_by(credential: CredentialDelivery, command: CommandSpec) -> Job {
     let mut job = Job::new(&command, Vec::new());
     job.env.extend(Login::VARIABLES.map(str::to_owned).into_iter().zip(["temp", "new"].map(str::to_owned)));
     let database = DatabaseName::new("main").unwrap();
@@ -211,4 +222,56 @@ async fn a_transient_unit_ends_as_its_command_does_and_with_its_job() {
         ),
         ""
     );
+}
+
+#[tokio::test]
+async fn any_command_that_names_a_unit_gets_its_settings() {
+    if !is_on_host() {
+        return;
+    }
+    like_service::use_program(&program());
+    sh(&format!("install -d -m 700 /srv/private; echo temporary >{CREDENTIAL}; chmod 600 {CREDENTIAL}"));
+    install(
+        "== shop.service\n[Service]\nUser=www-data\nEnvironment=SHOP=open\nRuntimeDirectory=shop\n\
+         ExecStartPre=/bin/sh -c 'echo started >>/run/shop/state'\nExecStart=/bin/sleep infinity\n",
+    );
+    sh("systemctl start shop");
+    let tell = ["/bin/sh", "-c", "echo $USER $SHOP $(cat $0)"];
+    let check = with_unit("shop.service", &[&tell[..], &["/run/shop/state"]].concat());
+
+    // A health check and a version command, beside the running service.
+    let asked = direct::run(&Job::of_site(&check, Vec::new())).await.unwrap();
+    assert_eq!(output(asked), "www-data open started\n");
+    let version =
+        crate::release::version::version(&VersionQuery::Command(with_unit("shop.service", &["id", "-u"])))
+            .await;
+    assert_eq!(version.unwrap(), "33");
+    assert_eq!(sh("cat /run/shop/state"), "started\n", "its runtime directory is as it was");
+
+    let hangs =
+        CommandSpec { timeout: Millis::from_secs(3), ..with_unit("shop.service", &["sleep", "4711"]) };
+    assert_ne!(direct::run(&Job::of_site(&hangs, Vec::new())).await.unwrap().end, End::Exited(0));
+    assert_eq!(sh("pgrep -cfx 'sleep 4711' || true"), "0\n");
+    let unknown = direct::run(&Job::of_site(&with_unit("none.service", &["true"]), Vec::new())).await;
+    assert_eq!(unknown.unwrap().end, End::Exited(1));
+
+    // The same check in a trial.
+    let probes = vec![Probe::Command { command: check, contains: "www-data open started".into() }];
+    let (settle, interval, stop_wait) = (Millis(0), Millis(100), Millis(100));
+    let until = Until { probes, settle, interval, stop_wait, log: String::new(), stays: false };
+    let start = Launch { service: Some(Service::read("shop").await.unwrap()), ..Launch::default() };
+    let start = start.job(&program(), Job::look(Vec::new(), WITHIN)).unwrap().until(Some(until));
+    let tried = in_trial(start).await;
+    assert!(matches!(tried.end, End::Through(_)), "{tried:?}");
+
+    // A migration whose login is in a file.
+    sh("systemctl stop shop");
+    for is_trial in [true, false] {
+        let template = CredentialDelivery::FileTemplate { template: String::new() };
+        let job =
+            migration_by(template, with_unit("shop.service", &[&tell[..], &[CREDENTIAL]].concat())).await;
+        let ended = if is_trial { in_trial(job).await } else { for_real(job).await };
+        assert_eq!(output(ended), "www-data open temporary\n");
+    }
+    assert_eq!(sh("grep -rl temporary /run/lockkeeper-commands || true"), "");
 }

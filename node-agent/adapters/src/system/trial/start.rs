@@ -134,7 +134,7 @@ fn job(command: &CommandSpec) -> Result<Job, String> {
 #[cfg(target_os = "linux")]
 mod tests {
     use super::*;
-    use crate::system::test_host::{install, is_on_host, sh};
+    use lockkeeper_kit::systemd::{install, is_on_host, sh};
 
     #[tokio::test]
     async fn a_proxys_port_and_a_root_directory_are_known_to_be_lacking() {

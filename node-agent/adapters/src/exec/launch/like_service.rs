@@ -1,0 +1,55 @@
+//! Commands that name a `unit`: health checks, version commands and other steps that run with a service's settings.
+
+use super::{Command, Launch};
+use crate::{exec::Job, systemd::service::Service};
+use lockkeeper_agent::host::Failure;
+use lockkeeper_core::plan::action::Probe;
+use std::{
+    path::{Path, PathBuf},
+    sync::OnceLock,
+};
+
+/// The program that knows `step-runner`. Unset in a step-runner, which is that program.
+static PROGRAM: OnceLock<PathBuf> = OnceLock::new();
+
+/// In a sandbox, where systemd cannot be asked: the services that the agent has read for its job.
+static SERVICES: OnceLock<Vec<Service>> = OnceLock::new();
+
+pub(crate) fn use_program(program: &Path) {
+    PROGRAM.get_or_init(|| program.to_owned());
+}
+
+pub(in crate::exec) fn use_services(services: &[Service]) {
+    SERVICES.get_or_init(|| services.to_vec());
+}
+
+/// The services that the health check of a job names.
+pub(in crate::exec) async fn services_for(job: &Job) -> Result<Vec<Service>, Failure> {
+    let mut services = Vec::new();
+    for probe in job.until.iter().flat_map(|until| &until.probes) {
+        if let Probe::Command { command, .. } = probe
+            && !command.unit.is_empty()
+        {
+            let mut service = Service::read(&command.unit).await?;
+            service.asked_as.clone_from(&command.unit);
+            services.push(service);
+        }
+    }
+    Ok(services)
+}
+
+/// The job with the settings of `unit`.
+pub(in crate::exec) fn job(unit: &str, job: Job) -> Job {
+    let known = SERVICES.get().into_iter().flatten().find(|service| service.asked_as == unit);
+    let launch = Launch {
+        command: Command::of(&job),
+        service: known.cloned(),
+        unit: unit.to_owned(),
+        limit: Some(job.timeout),
+        ..Launch::default()
+    };
+    let program = PROGRAM.get().cloned().or_else(|| std::env::current_exe().ok()).unwrap_or_default();
+    // It must never run with the agent's rights instead.
+    let failing = Job { argv: Vec::new(), ..job.clone() };
+    launch.job(&program, job).inspect_err(|why| tracing::warn!(unit, why)).unwrap_or(failing)
+}
