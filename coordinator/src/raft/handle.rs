@@ -269,7 +269,18 @@ impl RaftHandle {
     /// [`RaftError::Busy`] while another change is not committed. A change that ran into the deadline
     /// ([`CHANGE_TIMEOUT`]) goes on; look at the status.
     pub async fn set_voters(&self, voters: BTreeSet<NodeId>) -> Result<LogIndex, RaftError> {
-        self.change(Change::Voters(voters)).await
+        let own = self.inner.local.party.node;
+        let demotes = !voters.contains(&own);
+        let index = self.change(Change::Voters(voters)).await?;
+        // The library would go on leading as a learner.
+        let hand_over = async {
+            let _stopped = self.status().wait_for(|status| !status.voters().contains(&own)).await.map(drop);
+            self.hand_over().await;
+        };
+        if demotes && timeout(HAND_OVER_TIMEOUT, hand_over).await.is_err() {
+            tracing::warn!("this node leads without a vote: no voter took over in time");
+        }
+        Ok(index)
     }
 
     /// Hands the leadership to a voter that has every entry, and returns when it leads.
@@ -358,7 +369,7 @@ impl RaftHandle {
         for candidate in candidates {
             match self.transfer_leader(candidate).await {
                 Ok(()) => {
-                    tracing::info!(node = %candidate, "leadership handed over before stopping");
+                    tracing::info!(node = %candidate, "leadership handed over");
                     return;
                 }
                 Err(error) => tracing::warn!(node = %candidate, %error, "could not hand over the leadership"),
