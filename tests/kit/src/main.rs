@@ -14,12 +14,14 @@ enum Kit {
     /// Print the directory of PostgreSQL's programs
     PostgresPrograms,
     /// Create a data directory; further arguments go to initdb
+    ///
+    /// Give absolute paths in a directory that the account postgres can write. The login is postgres, without a password.
     PostgresCreate {
         data: String,
         #[arg(allow_hyphen_values = true)]
         options: Vec<String>,
     },
-    /// Start its server in the background; further arguments are settings, NAME=VALUE
+    /// Start its server in the background; further arguments are settings such as port=5433
     PostgresStart { data: String, log: String, settings: Vec<String> },
     /// Stop its server at once
     PostgresStop { data: String },

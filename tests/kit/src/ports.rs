@@ -44,6 +44,13 @@ pub fn free_address() -> SocketAddr {
     (Ipv4Addr::LOCALHOST, free()).into()
 }
 
+/// The same with a loopback address of its own, for a server that stands for a host.
+pub fn own_address() -> SocketAddr {
+    let port = free();
+    let [high, low] = port.to_be_bytes();
+    (Ipv4Addr::new(127, high, low, 1), port).into()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -7,7 +7,7 @@ use lockkeeper_core::{
     cluster::BalancerKind,
     plan::{Action, action::BalancerServer},
 };
-pub use lockkeeper_kit::ports::free_address;
+pub use lockkeeper_kit::ports::own_address as free_address;
 use lockkeeper_kit::{haproxy, wait::eventually_async};
 use std::{net::SocketAddr, process::Child};
 use tempfile::TempDir;
