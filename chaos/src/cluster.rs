@@ -57,7 +57,14 @@ impl Shape {
     /// The cluster of this shape: the sample file that operators get, with its figures set.
     pub fn cluster(self) -> Cluster {
         let loss = if self.regrants { "restore-and-regrant" } else { "halt" };
+        let on_failure = match self.story {
+            Story::Unattended => {
+                format!("on_failure = \"rollback\"\nlongest_outage = \"{}s\"", self.lost_after * 3)
+            }
+            _ => String::new(),
+        };
         let mut text = SAMPLE
+            .replace("on_failure       = \"rollback\"", &on_failure)
             .replace("lost_after       = \"10s\"", &format!("lost_after       = \"{}s\"", self.lost_after))
             .replace("max_failures     = 0", &format!("max_failures     = {}", self.max_failures))
             .replace("on_upgrader_loss = \"halt\"", &format!("on_upgrader_loss = \"{loss}\""))

@@ -69,11 +69,12 @@ pub enum Path {
     RestoreLost,
     UnlockLost,
     InstanceExcluded,
+    RolledBackAlone,
 }
 
 impl Path {
     /// Every path.
-    pub const ALL: [Path; 55] = [
+    pub const ALL: [Path; 56] = [
         Path::FaultInGrant,
         Path::FaultOnHolder,
         Path::LeaderChangedInGrant,
@@ -129,6 +130,7 @@ impl Path {
         Path::RestoreLost,
         Path::UnlockLost,
         Path::InstanceExcluded,
+        Path::RolledBackAlone,
     ];
 
     /// The words in tables.
@@ -188,6 +190,7 @@ impl Path {
             Path::MigrationLost => "failover lost statements of the migration",
             Path::RestoreLost => "failover lost the restore",
             Path::UnlockLost => "failover lost the unlock",
+            Path::RolledBackAlone => "restored automatically",
             Path::InstanceExcluded => "dead database server excluded",
         }
     }
@@ -284,6 +287,11 @@ impl Evidence<'_> {
             Path::RestoreLost => self.fact(|f| matches!(f, Fact::FailedOver { lost_restore: true, .. })),
             Path::UnlockLost => self.fact(|f| matches!(f, Fact::FailedOver { lost_unlock: true, .. })),
             Path::InstanceExcluded => self.deed("excludes instance", "applied"),
+            Path::RolledBackAlone => {
+                self.events("automatic rollback begins") > 0
+                    && self.events("restore by") == 0
+                    && self.bed.people.outcome() == Some(Outcome::Restored)
+            }
             Path::StayEnded => self.fact(|fact| *fact == Fact::StayEnded),
             Path::StayedInVain => self.fact(|f| *f == Fact::Stayed) && !self.fact(|f| *f == Fact::StayEnded),
         }

@@ -97,11 +97,13 @@ pub enum Planted {
     FailoverTrusted,
     /// The core does not put back a lockout that a failover has lifted.
     LockoutForgotten,
+    /// An automatic rollback counts writes only if users were admitted.
+    WorkersUncounted,
 }
 
 impl Planted {
     /// Every bug.
-    pub const ALL: [Planted; 43] = [
+    pub const ALL: [Planted; 44] = [
         Planted::LostIsOut,
         Planted::CloseLeavesSessions,
         Planted::CloseResetsSchema,
@@ -145,6 +147,7 @@ impl Planted {
         Planted::StandbysIgnored,
         Planted::FailoverTrusted,
         Planted::LockoutForgotten,
+        Planted::WorkersUncounted,
     ];
 
     /// The word on the command line.
@@ -193,6 +196,7 @@ impl Planted {
             Planted::StandbysIgnored => "standbys-ignored",
             Planted::FailoverTrusted => "failover-trusted",
             Planted::LockoutForgotten => "lockout-forgotten",
+            Planted::WorkersUncounted => "workers-uncounted",
         }
     }
 
@@ -218,6 +222,7 @@ impl Planted {
             Planted::LeftOutRuns => Story::LeftOut,
             Planted::ProofUnread => Story::Product(Product::Alfresco),
             Planted::StayUntold => Story::Stay,
+            Planted::WorkersUncounted => Story::Unattended,
             Planted::StandbysIgnored | Planted::FailoverTrusted | Planted::LockoutForgotten => {
                 Story::Failover
             }
@@ -271,6 +276,7 @@ impl Planted {
             Planted::LeftOutRuns => Name::VersionMatch,
             Planted::ProofUnread => Name::BackupBefore,
             Planted::StayUntold => Name::OwedSettled,
+            Planted::WorkersUncounted => Name::NoWriteLost,
             Planted::StandbysIgnored | Planted::FailoverTrusted | Planted::LockoutForgotten => {
                 Name::SurvivesFailover
             }

@@ -31,11 +31,13 @@ pub enum Story {
     Stay,
     /// An upgrade of a replicated database whose primary changes.
     Failover,
+    /// An upgrade that fails with `on_failure = "rollback"`.
+    Unattended,
 }
 
 impl Story {
     /// Every story, in the order of their seeds.
-    pub const ALL: [Story; 12] = [
+    pub const ALL: [Story; 13] = [
         Story::Upgrade,
         Story::Restart,
         Story::Ladder,
@@ -48,6 +50,7 @@ impl Story {
         Story::LeftOut,
         Story::Stay,
         Story::Failover,
+        Story::Unattended,
     ];
 
     /// The story of a seed.
@@ -72,7 +75,8 @@ impl Story {
             | Story::Product(_)
             | Story::LeftOut
             | Story::Stay
-            | Story::Failover => NEW.0,
+            | Story::Failover
+            | Story::Unattended => NEW.0,
         }
     }
 
@@ -87,7 +91,8 @@ impl Story {
             | Story::Product(_)
             | Story::LeftOut
             | Story::Stay
-            | Story::Failover => self.target(),
+            | Story::Failover
+            | Story::Unattended => self.target(),
         }
     }
 
@@ -102,7 +107,8 @@ impl Story {
             | Story::Product(_)
             | Story::LeftOut
             | Story::Stay
-            | Story::Failover => Strategy::Offline,
+            | Story::Failover
+            | Story::Unattended => Strategy::Offline,
         }
     }
 }

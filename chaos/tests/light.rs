@@ -45,13 +45,14 @@ const MUST: [Path; 23] = [
 
 /// Seeds of each later story, and the path that each of them is there for.
 const STORY_SEEDS: u64 = 200;
-const STORIES: [(Story, Path); 6] = [
+const STORIES: [(Story, Path); 7] = [
     (Story::Restart, Path::Completed),
     (Story::Ladder, Path::Completed),
     (Story::Twin, Path::TwinRefused),
     (Story::Restore, Path::Restored),
     (Story::LeftOut, Path::HeldForLeftOut),
     (Story::Stay, Path::StayEnded),
+    (Story::Unattended, Path::RolledBackAlone),
 ];
 
 #[test]

@@ -12,8 +12,8 @@ use lockkeeper_core::{
     ids::{BalancerName, Digest, MemberName},
     plan::{SharedTarget, Step, Target},
     profile::{Profile, ProfileCatalog},
-    rollout::{State, StepPhase, health},
-    time::{BootTime, Millis},
+    rollout::{State, StepPhase, health, responses},
+    time::{BootTime, LogTime, Millis},
 };
 use lockkeeper_proto::port::{Group, Observer, View};
 use std::{collections::BTreeMap, sync::Arc};
@@ -112,10 +112,17 @@ pub async fn keep(
                 .await
                 .balancers
         };
+        let responses = responses::queries(&view.state, &me, LogTime(clock.wall_ms()));
+        let often = !watched.is_empty() || (view.state.rollout.is_some() && !responses.is_empty());
+        facts.responses = if responses.is_empty() {
+            BTreeMap::new()
+        } else {
+            observer.observe(&FactsQuery { responses, ..FactsQuery::default() }).await.responses
+        };
         whole = Some((seen, at, facts.clone()));
         sights.send_replace(Some(Sight { facts, at: began, as_of_ms: clock.wall_ms() }));
         tokio::select! {
-            () = clock.sleep(if watched.is_empty() { LOOK_EVERY } else { WATCH_EVERY }) => {}
+            () = clock.sleep(if often { WATCH_EVERY } else { LOOK_EVERY }) => {}
             changed = follow.wait_for(|now| occasion(now, &me) != seen || health::round(&now.state, &me) != round) => if changed.is_err() { return },
             () = sights.closed() => return,
         }

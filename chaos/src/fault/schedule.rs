@@ -135,6 +135,10 @@ impl Schedule {
                 faults.extend(of_the_matrix(seed));
                 faults.push(Fault { trigger: Trigger::ByHand, kind: Kind::Kill(Victim::ByHand), lasts: 0 });
             }
+            Story::Unattended => {
+                faults.truncate(2);
+                faults.push(failure(seed, lost));
+            }
             Story::Stay => faults.extend(in_the_stay(seed, lost)),
             Story::Failover => {
                 // With more, few runs would reach their last steps while faults last.
@@ -186,6 +190,23 @@ fn holder_lost(seed: u64, lost: u64) -> Fault {
     let kinds = [Kind::Power(Victim::Holder), Kind::Suspend(Victim::Holder), Kind::Partition(Victim::Holder)];
     let kind = *pick(&mut random, &kinds);
     Fault { trigger, kind, lasts: lost + random.random_range(1_000..4_000) }
+}
+
+/// The migration is cut off, steps go wrong from some step on, or the new release does not become healthy.
+fn failure(seed: u64, lost: u64) -> Fault {
+    let mut random = StdRng::seed_from_u64(seed ^ 0xfa11);
+    match seed % 4 {
+        0 => cut_off(seed),
+        1 => holder_lost(seed, lost),
+        2 => Fault {
+            trigger: Trigger::On(*pick(&mut random, &EARLY), 0),
+            kind: Kind::Misfortune(500),
+            lasts: 700,
+        },
+        _ => {
+            Fault { trigger: Trigger::On(ActionKind::OpenDoor, 0), kind: Kind::Misfortune(500), lasts: 1_500 }
+        }
+    }
 }
 
 /// All members are copied while the database is made ready; their copies wake up at once or when everything is over.

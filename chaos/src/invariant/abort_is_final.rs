@@ -40,7 +40,7 @@ impl AbortIsFinal {
         match line.told {
             Told::Started => (self.turned, self.paused) = (None, None),
             Told::Paused => self.paused = Some(line.moment.index),
-            Told::Decided(Decision::Abort | Decision::Restore) => {
+            Told::Decided(Decision::Abort | Decision::Restore | Decision::Automatic) => {
                 self.turned.get_or_insert(line.moment);
                 self.paused = None;
             }

@@ -55,7 +55,7 @@ fn is_asked(wish: Wish, decision: Decision) -> bool {
         Decision::Abort => wish == Wish::Abort,
         Decision::Restore => matches!(wish, Wish::Restore(_)),
         Decision::Exclude => wish == Wish::Exclude,
-        Decision::Plan => false,
+        Decision::Plan | Decision::Automatic => false,
     }
 }
 
@@ -69,7 +69,7 @@ impl GatesHold {
                 let asked = self.wishes.iter().position(|wish| is_asked(*wish, decision));
                 match asked {
                     Some(at) => drop(self.wishes.swap_remove(at)),
-                    None if decision == Decision::Plan => {}
+                    None if matches!(decision, Decision::Plan | Decision::Automatic) => {}
                     None => return Err(Broken::Unasked { index: line.moment.index, decision }),
                 }
             }

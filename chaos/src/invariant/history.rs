@@ -34,6 +34,8 @@ pub enum Decision {
     Restore,
     /// The approved plan lets another grant follow a lost one.
     Plan,
+    /// The approved plan turns back after a failure.
+    Automatic,
     /// A person goes on without a member.
     Exclude,
 }
@@ -101,6 +103,8 @@ fn read(step: Option<StepId>, text: &str) -> Option<Told<'_>> {
         ("retry by ", Told::Decided(Decision::Retry)),
         ("aborted by ", Told::Decided(Decision::Abort)),
         ("restore by ", Told::Decided(Decision::Restore)),
+        ("automatic rollback begins", Told::Decided(Decision::Automatic)),
+        ("automatic rollback continues", Told::Decided(Decision::Automatic)),
     ];
     if let Some((_, told)) = begins.into_iter().find(|(word, _)| text.starts_with(word)) {
         return Some(told);

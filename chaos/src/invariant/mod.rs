@@ -17,6 +17,7 @@ mod history;
 mod hop_limit;
 mod no_double_vote;
 mod no_silent_way_back;
+mod no_write_lost;
 mod nobody_forgotten;
 mod one_executor;
 mod one_group;
@@ -101,6 +102,7 @@ pub enum Name {
     AbortIsFinal,
     VersionMatch,
     NoSilentWayBack,
+    NoWriteLost,
     SuccessIsProven,
     GatesHold,
     StaleRefused,
@@ -120,7 +122,7 @@ pub enum Name {
 
 impl Name {
     /// Every invariant.
-    pub const ALL: [Name; 30] = [
+    pub const ALL: [Name; 31] = [
         Name::OneUpgrader,
         Name::TokenMonotone,
         Name::SchemaForward,
@@ -136,6 +138,7 @@ impl Name {
         Name::AbortIsFinal,
         Name::VersionMatch,
         Name::NoSilentWayBack,
+        Name::NoWriteLost,
         Name::SuccessIsProven,
         Name::GatesHold,
         Name::StaleRefused,
@@ -171,6 +174,7 @@ impl Name {
             Name::AbortIsFinal => "abort_is_final",
             Name::VersionMatch => "version_match",
             Name::NoSilentWayBack => "no_silent_way_back",
+            Name::NoWriteLost => "no_write_lost",
             Name::SuccessIsProven => "success_is_proven",
             Name::GatesHold => "gates_hold",
             Name::StaleRefused => "stale_refused",
@@ -246,6 +250,7 @@ impl Default for Invariants {
             Box::<abort_is_final::AbortIsFinal>::default(),
             Box::<version_match::VersionMatch>::default(),
             Box::<no_silent_way_back::NoSilentWayBack>::default(),
+            Box::<no_write_lost::NoWriteLost>::default(),
             Box::<success_is_proven::SuccessIsProven>::default(),
             Box::<gates_hold::GatesHold>::default(),
             Box::<stale_refused::StaleRefused>::default(),

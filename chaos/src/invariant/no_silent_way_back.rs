@@ -1,5 +1,5 @@
 //! Once an upgrade has begun in the database, nothing goes back by itself: no undoing at all, and the way back over the
-//! restored set only after a person asked for it.
+//! restored set only after a person asked for it, or the approved plan has `on_failure = "rollback"`.
 //!
 //! Between two grants the database alone may get its set back: where a person asked for it, or the approved plan answers
 //! the loss of its upgrader so.
@@ -45,6 +45,8 @@ impl Invariant for NoSilentWayBack {
         self.asked |= case.wishes.iter().any(|wish| matches!(wish, Wish::Restore(_)));
         self.renewed |= case.wishes.contains(&Wish::RestoreFirst);
         let Some((plan, _)) = case.approved else { return Ok(()) };
+        self.asked |= !plan.policy.on_failure.is_halt()
+            && lines(case).any(|line| line.told == Told::Decided(Decision::Automatic));
         let by_plan = |told| matches!(told, Told::Decided(Decision::Plan));
         self.renewed |= plan.policy.on_upgrader_loss == OnUpgraderLoss::RestoreAndRegrant
             && lines(case).any(|line| by_plan(line.told));

@@ -1,4 +1,5 @@
 mod audit;
+mod automatic;
 mod failover;
 mod left_out;
 

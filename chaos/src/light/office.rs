@@ -103,7 +103,10 @@ impl LightOffice {
     /// Starts a plan.
     pub async fn apply(&self, id: String, text: &str) -> Result<Answer, Status> {
         match read_plan("the plan", text) {
-            Ok(plan) => self.change(id, Command::Apply { plan: Box::new(plan), skipped: [].into() }).await,
+            Ok(plan) => {
+                self.change(id, Command::Apply { plan: Box::new(plan), skipped: [].into(), start_at: None })
+                    .await
+            }
             Err(report) => Ok(Answer::Faults(report.text())),
         }
     }

@@ -254,6 +254,9 @@ impl Inside {
             strayed: Vec::new(),
             window: None,
             last_look: None,
+            wall: None,
+            responses: [].into(),
+            rollback_look: None,
             health: lockkeeper_coordinator::peers::sight::health(&view.state, &self.sightings.view(now)),
         });
         let voters = self.local.consensus().leadership().borrow().voter_names();

@@ -85,6 +85,9 @@ impl Node {
             strayed: Vec::new(),
             window: None,
             last_look: None,
+            wall: None,
+            responses: [].into(),
+            rollback_look: None,
             health: None,
         }
     }

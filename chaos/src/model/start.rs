@@ -90,7 +90,7 @@ pub fn start() -> Result<(Vec<MemberName>, State), String> {
     match commit(
         &mut state,
         person("ola", Role::Operator),
-        Command::Apply { plan: Box::new(plan), skipped: [].into() },
+        Command::Apply { plan: Box::new(plan), skipped: [].into(), start_at: None },
     ) {
         Reply::Applied { .. } => Ok((cluster.members, state)),
         Reply::Rejected(rejection) => Err(rejection.to_string()),

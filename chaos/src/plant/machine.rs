@@ -175,6 +175,7 @@ impl InMachine {
                     .stop
                     .take_if(|stop| matches!(stop, Stop::Halted { cause: HaltCause::MemberLost { .. }, .. }));
             }
+            (Planted::WorkersUncounted, Command::AutoRollback { .. }) => rollout.automatic.cause = None,
             (Planted::StandbysIgnored, _) => {
                 let facts = rollout.databases.values_mut().flat_map(|history| history.facts.values_mut());
                 facts.for_each(|fact| fact.replicated = true);

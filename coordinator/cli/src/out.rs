@@ -2,7 +2,20 @@
 //! wanted; knows nothing of what is said.
 
 use crate::{error::CliError, render::fold};
-use std::io::{self, IsTerminal as _, Write as _};
+use std::{
+    io::{self, IsTerminal as _, Write as _},
+    sync::atomic::{AtomicBool, Ordering},
+};
+
+/// The widest line of a question.
+const QUESTION_WIDTH: usize = 80;
+
+static DIVERTED: AtomicBool = AtomicBool::new(false);
+
+/// While this is on, data goes to stderr too. For a command that prints one result after the output of several others.
+pub fn divert(on: bool) {
+    DIVERTED.store(on, Ordering::Relaxed);
+}
 
 /// How to write for whoever reads.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -42,6 +55,10 @@ pub fn view(text: &str) -> Result<(), CliError> {
 
 /// Writes data to the byte.
 pub fn exactly(text: &str) -> Result<(), CliError> {
+    if DIVERTED.load(Ordering::Relaxed) {
+        say(text);
+        return Ok(());
+    }
     let mut out = io::stdout().lock();
     match out.write_all(text.as_bytes()).and_then(|()| out.flush()) {
         Err(error) if error.kind() == io::ErrorKind::BrokenPipe => Ok(()),
@@ -63,7 +80,7 @@ pub fn require_terminal() -> Result<(), CliError> {
 /// Asks a question that only `y` or `yes` answers with yes; the default is no. `LK7011` without a person to ask.
 pub fn confirm(question: &str) -> Result<(), CliError> {
     require_terminal()?;
-    let _ = write!(io::stderr().lock(), "{question} [y/N] ");
+    let _ = write!(io::stderr().lock(), "{} ", fold::lines(&format!("{question} [y/N]"), QUESTION_WIDTH));
     let mut answer = String::new();
     io::stdin()
         .read_line(&mut answer)

@@ -5,6 +5,7 @@
 //! starting for want of an agent or a quorum, as long as what was last known is young. Knows nothing about how things
 //! are looked at.
 
+pub mod drift;
 mod fingerprints;
 mod whose;
 
@@ -313,13 +314,14 @@ pub type Pairs = BTreeMap<String, BTreeMap<DatabaseName, BTreeSet<String>>>;
 pub type Learnt = BTreeMap<String, BTreeMap<DatabaseName, String>>;
 
 /// The pairs that the plans of a state's rollouts tell: a plan's source version goes with the schema it was bound to, its
-/// target version with the schema after it, and with the one that an adoption found.
+/// target version with the schema after it, and with the one that an adoption found. Operators may have accepted others.
 pub fn pairs(state: &State) -> Pairs {
     let mut pairs = Pairs::new();
     for rollout in state.history.iter().map(AsRef::as_ref).chain(&state.rollout) {
         add(&mut pairs, rollout);
         fingerprints::add(&mut pairs, rollout);
     }
+    state.accepted.iter().for_each(|accepted| drift::add(&mut pairs, accepted));
     pairs
 }
 

@@ -7,6 +7,7 @@ mod foreign;
 mod health;
 mod output;
 mod replication;
+mod responses;
 mod rollback;
 mod servers;
 
@@ -15,6 +16,7 @@ pub use foreign::{ForeignLock, ForeignLocks, Life, Tool, Writer};
 pub use health::{ExpectedService, Health, HealthQuery, HealthState};
 pub use output::{OutputPart, OutputQuery};
 pub use replication::{Fence, Replication, Standby};
+pub use responses::{Responses, ResponsesQuery};
 pub use rollback::{RollbackFacts, RollbackQuery, WrittenRows};
 pub use servers::{LockoutFacts, ServerFacts};
 
@@ -38,6 +40,9 @@ use std::{
 /// What facts are wanted.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct FactsQuery {
+    /// What to count at balancers. An agent asks only itself for that.
+    #[serde(skip)]
+    pub responses: BTreeMap<String, ResponsesQuery>,
     /// What steps will need of this host.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub requires: Vec<Requirement>,
@@ -152,6 +157,9 @@ pub struct DatabaseQuery {
 /// What was seen, or why not, value by value.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct HostFacts {
+    /// What could be counted of `responses`.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub responses: BTreeMap<String, Responses>,
     /// What the attempt has printed, if that was asked and it ran a command here.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub output: Option<Result<OutputPart, String>>,

@@ -13,6 +13,8 @@ mod members;
 pub mod pending;
 pub mod picture;
 pub mod rollback;
+pub mod service;
+mod step;
 mod trust;
 
 pub use audience::Audience;
@@ -30,12 +32,13 @@ use crate::{
     plan::{OwedKey, Phase},
     rollout::{
         Exclusion, Facts, Opening, Rollout, State, Why,
-        state::{GrantState, Owed, OwedState, StepPhase},
+        state::{GrantState, Owed, OwedState},
         why,
     },
 };
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
+use step::step_view;
 
 /// Whose knowledge a view shows, and how old it is.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -70,6 +73,9 @@ pub struct Sighting {
     /// Whether that isolation is proven.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub isolation_proven: bool,
+    /// The responses that it has counted at balancers.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub responses: crate::rollout::responses::Counts,
     /// Other machines that have its identity.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub copies: Vec<CopyView>,
@@ -187,6 +193,18 @@ pub struct RolloutView {
     /// Whether it was aborted or is being restored.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub goes_back: bool,
+    /// The failure for which `on_failure` has turned it back.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub automatic_rollback: Option<FailureView>,
+    /// Why `on_failure` leaves the present halt to an operator.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub no_automatic_rollback: Option<String>,
+    /// What users have got from the new release, while that is counted.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub responses: Option<crate::rollout::responses::Analysis>,
+    /// The time of `upgrade --at`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub start_at: Option<u64>,
     /// When a restore put users out who had been served again.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub second_outage_began: Option<u64>,
@@ -216,6 +234,15 @@ impl RolloutView {
     pub fn stands_still(&self) -> bool {
         matches!(self.state.as_str(), "halted" | "paused") && self.current.is_empty()
     }
+}
+
+/// Why a rollout failed.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct FailureView {
+    /// A word with a page.
+    pub code: String,
+    /// A sentence.
+    pub text: String,
 }
 
 /// A step an agent has.
@@ -316,6 +343,7 @@ pub fn status(
     let shown = state.rollout.as_ref().or_else(|| state.history.back().map(AsRef::as_ref));
     let rollout = shown.map(|r| {
         let mut view = rollout_view(r);
+        view.responses = crate::rollout::responses::analyse(r, &facts.responses);
         if state.rollout.is_some() {
             view.why = why(state, facts);
         }
@@ -359,6 +387,16 @@ pub fn rollout_view(rollout: &Rollout) -> RolloutView {
             .filter_map(|s| s.began)
             .min(),
         second_outage_ended: admitted.clone().filter(second).filter_map(|s| s.ended).min(),
+        automatic_rollback: rollout.automatic.cause.as_ref().map(|cause| FailureView {
+            code: cause.code().to_owned(),
+            text: crate::rollout::automatic::describe(rollout, cause),
+        }),
+        no_automatic_rollback: match crate::rollout::automatic::stage(rollout) {
+            Some(crate::rollout::automatic::Stage::Declined(reason)) => Some(reason),
+            _ => None,
+        },
+        responses: None,
+        start_at: rollout.start_at.map(|time| time.0),
         hold: rollout.hold_figures(),
         failovers: rollout.failovers(),
         id: rollout.id.0,
@@ -430,55 +468,4 @@ fn owed(key: &str, owed: &Owed) -> OwedView {
         since: owed.since.0,
         step: owed.step.0,
     }
-}
-
-fn step_view(rollout: &Rollout, step: &crate::plan::Step) -> StepView {
-    let record = rollout.record(step.id);
-    let mut view = StepView {
-        id: step.id.0,
-        stage: step.stage.clone(),
-        phase: step.phase,
-        action: step.action.kind().to_string(),
-        target: step.target.to_string(),
-        state: record.map_or("pending", |r| r.phase.word()).to_owned(),
-        attempts: record.map_or(0, |r| r.attempt.0),
-        member: None,
-        token: None,
-        began: None,
-        ended: None,
-        action_ms: None,
-        text: String::new(),
-        not_yet: String::new(),
-        output: String::new(),
-        undo: rollout.way_of(step.id) != crate::plan::Direction::Forward,
-    };
-    let mut by = |member: &MemberName, token: &crate::ids::Token| {
-        view.member = Some(member.to_string());
-        view.token = Some(token.to_string());
-    };
-    match record.map(|r| &r.phase) {
-        Some(StepPhase::Assigned { member, token, at, blocked }) => {
-            by(member, token);
-            view.began = Some(at.0);
-            match blocked {
-                Some(report) if report.goes_on() => view.not_yet.clone_from(&report.text),
-                Some(report) => view.text.clone_from(&report.text),
-                None => {}
-            }
-        }
-        Some(StepPhase::Done { member, token, began, ended, evidence, action_ms }) => {
-            by(member, token);
-            (view.began, view.ended) = (Some(began.0), Some(ended.0));
-            view.action_ms = *action_ms;
-            view.text = crate::wording::failure(evidence);
-        }
-        Some(StepPhase::Failed { member, token, at, code, text, .. }) => {
-            by(member, token);
-            view.ended = Some(at.0);
-            view.text = format!("{code}: {}", crate::wording::failure(text));
-        }
-        Some(StepPhase::Pending | StepPhase::NotNeeded) | None => {}
-    }
-    view.output = crate::output::of(if view.text.is_empty() { &view.not_yet } else { &view.text }).to_owned();
-    view
 }

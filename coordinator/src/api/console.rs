@@ -224,7 +224,13 @@ impl Api {
                 service.approve(self.request(pass, message)).await
             }
             Ask::Apply { plan } => {
-                let message = OperatorApplyRequest { request_id, plan, anyway: false, skip: Vec::new() };
+                let message = OperatorApplyRequest {
+                    request_id,
+                    plan,
+                    anyway: false,
+                    skip: Vec::new(),
+                    start_at: None,
+                };
                 service.apply(self.request(pass, message)).await
             }
             Ask::Withdraw { hash, reason } => {

@@ -282,6 +282,7 @@ fn check_speaker(
         | Command::Abort { .. }
         | Command::Retry { .. }
         | Command::AcceptOwed { .. }
+        | Command::AcceptSchema { .. }
         | Command::Takeover { .. }
         | Command::Exclude { .. }
         | Command::Include { .. }
@@ -298,6 +299,7 @@ fn check_speaker(
         | Command::Halt { .. }
         | Command::Finish { .. }
         | Command::Regrant { .. }
+        | Command::AutoRollback { .. }
         | Command::Notified(_)
         // Applied offline, never proposed.
         | Command::Recover { .. } => false,

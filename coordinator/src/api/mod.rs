@@ -1,5 +1,6 @@
 //! Thin services: who may call, what is asked of the group, what is answered. They decide nothing about rollouts.
 
+mod accept;
 mod announced;
 mod answer;
 mod asked;

@@ -257,7 +257,9 @@ impl Operator for OperatorApi {
         if let Err(faults) = self.0.may_start(&actor, &plan, checks.then(|| skipped.clone())).await? {
             return Ok(faulty(faults));
         }
-        self.changed(r.request_id, actor, span, Command::Apply { plan: Box::new(plan), skipped }).await
+        let start_at = r.start_at.map(lockkeeper_core::time::LogTime);
+        self.changed(r.request_id, actor, span, Command::Apply { plan: Box::new(plan), skipped, start_at })
+            .await
     }
 
     async fn pause(&self, request: Request<OperatorReasonRequest>) -> Changed {
@@ -371,6 +373,12 @@ impl Operator for OperatorApi {
         let member: MemberName = r.name.parse().map_err(|e| bad("member", e))?;
         let command = Command::Include { member, reason: reasoned(r.reason)? };
         self.changed(r.request_id, actor, span, command).await
+    }
+
+    async fn accept_schema(&self, request: Request<OperatorReasonRequest>) -> Changed {
+        let actor = self.actor(&request, Right::Operate)?;
+        let (span, r) = (span(&request, "accept-schema"), request.into_inner());
+        self.changed(r.request_id, actor, span, super::accept::acceptance(&self.0, r.reason).await?).await
     }
 
     async fn accept_owed(&self, request: Request<OperatorAcceptOwedRequest>) -> Changed {

@@ -60,7 +60,7 @@ impl Api {
             time: LogTime(self.clock.wall_ms()),
             actor: Some(actor.clone()),
             trace: String::new(),
-            command: Command::Apply { plan: Box::new(plan.clone()), skipped: [].into() },
+            command: Command::Apply { plan: Box::new(plan.clone()), skipped: [].into(), start_at: None },
         };
         let next = LogIndex(state.applied.0 + 1);
         matches!(apply(&mut state, next, &envelope), Reply::Rejected(_))

@@ -93,7 +93,7 @@ impl Api {
         may_begin(&preview).map_err(|why| precondition(NOT_READY, why.to_string()))
     }
 
-    async fn preview(&self, state: &State, rollout: &Rollout) -> Result<RollbackView, Status> {
+    pub(crate) async fn preview(&self, state: &State, rollout: &Rollout) -> Result<RollbackView, Status> {
         let (config, profile) = in_force(state)?;
         let query = |member: &MemberName| {
             let version = profile

@@ -10,6 +10,7 @@ use lockkeeper_core::{
     identity::Actor,
     ids::MemberName,
     observe::FactsQuery,
+    plan::SharedTarget,
     plan::{
         Plan, read_plan,
         trial::{self, TrialAsk, TrialHistory, TrialOrder, Tried},
@@ -186,6 +187,22 @@ impl Api {
                 let heard = self.sightings.view(self.clock.boot());
                 let lives = |member: &&&MemberName| planning::is_heard(heard.get(**member));
                 let first = may.iter().find(lives).or(may.first());
+                // A database's first executor takes its backup, and so does not migrate if another member can.
+                let executors = || {
+                    let of_databases = plan
+                        .policy
+                        .executors
+                        .iter()
+                        .filter(|(of, _)| matches!(of, SharedTarget::Database(_)));
+                    of_databases.map(|(_, executors)| executors)
+                };
+                let backs_up = |member: &MemberName| executors().any(|all| all.first() == Some(member));
+                let other =
+                    |member: &&&MemberName| !backs_up(member) && executors().all(|all| all.contains(member));
+                let instead = first
+                    .filter(|member| backs_up(member))
+                    .and_then(|_| may.iter().filter(lives).find(other));
+                let first = instead.or(first);
                 first
                     .map(|member| (**member).clone())
                     .ok_or_else(|| "no member may upgrade every database".to_owned())

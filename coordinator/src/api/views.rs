@@ -69,6 +69,9 @@ impl Api {
             strayed: Vec::new(),
             window: window::of(state).map(|window| window::hours(window, self.clock.wall_ms())),
             last_look: None,
+            wall: Some(lockkeeper_core::time::LogTime(self.clock.wall_ms())),
+            responses: crate::peers::sight::responses(state, sightings),
+            rollback_look: None,
             health: crate::peers::sight::health(state, sightings),
         })
     }

@@ -106,6 +106,7 @@ impl Leader {
         voters::tend(&view.state, leadership, self.group.consensus().as_ref()).await;
         let mut facts = self.facts(reign, &view.state, &leadership.voter_names());
         facts.last_look = last_looks.before(&view.state, &facts);
+        facts.rollback_look = last_looks.before_rollback(&view.state, &facts);
         shown.send_replace(Some(facts.clone()));
         let now = facts.now;
         reign.refused.retain(|(_, at)| now.since(*at) < limits::REPEAT_AFTER);
@@ -147,6 +148,7 @@ impl Leader {
         let now = self.clock.boot();
         note_assigned(&mut reign.assigned, state, now);
         let rollout = state.rollout.as_ref();
+        let seen = self.sightings.view(now);
         strayed::note(rollout, &mut reign.drained, now);
         Facts {
             now,
@@ -161,7 +163,10 @@ impl Leader {
                 None => window::hours(window, self.clock.wall_ms()),
             }),
             last_look: None,
-            health: crate::peers::sight::health(state, &self.sightings.view(now)),
+            wall: Some(lockkeeper_core::time::LogTime(self.clock.wall_ms())),
+            responses: crate::peers::sight::responses(state, &seen),
+            rollback_look: None,
+            health: crate::peers::sight::health(state, &seen),
         }
     }
 }

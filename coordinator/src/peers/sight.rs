@@ -9,7 +9,12 @@ use crate::{
 use lockkeeper_core::{
     ids::MemberName,
     observe::{Health, HostFacts},
-    rollout::{MemberSight, State, health::OBSERVED_FEATURE},
+    rollout::{
+        MemberSight, State,
+        automatic::UNATTENDED_FEATURE,
+        health::OBSERVED_FEATURE,
+        responses::{Counts, reported},
+    },
     time::{BootTime, Millis},
     view::{CopyView, Sighting},
 };
@@ -57,6 +62,8 @@ pub struct Seen {
     pub isolation_proven: bool,
     /// The health of the application in them.
     pub health: Option<Health>,
+    /// The responses that it has counted.
+    pub responses: Counts,
     /// When they were observed, on this node's boot clock.
     pub facts_at: BootTime,
     /// Its wall clock minus ours, in milliseconds.
@@ -119,6 +126,11 @@ pub fn health(state: &State, view: &BTreeMap<MemberName, Sighting>) -> Option<BT
     (state.floor() >= OBSERVED_FEATURE).then(|| known.collect())
 }
 
+/// The responses that balancers have counted, once every agent can apply a halt for them.
+pub fn responses(state: &State, view: &BTreeMap<MemberName, Sighting>) -> Counts {
+    if state.floor() >= UNATTENDED_FEATURE { reported(view) } else { Counts::new() }
+}
+
 impl Sightings {
     /// Nobody was heard yet.
     pub fn new(roster: Arc<Roster>) -> Self {
@@ -173,6 +185,7 @@ impl Sightings {
             seen.facts_digest.clone_from(&beat.facts_digest);
             let facts: HostFacts = serde_json::from_slice(beat.facts_json.as_bytes()).unwrap_or_default();
             seen.health = facts.health;
+            seen.responses = facts.responses;
             if seen.health.as_ref().is_some_and(|health| !health.round.is_empty()) {
                 self.health_reported.notify_one();
             }
@@ -293,6 +306,7 @@ impl Seen {
             isolated: self.isolated,
             health: self.health.clone().map(|health| health.aged(now.since(self.facts_at))),
             isolation_proven: self.isolation_proven,
+            responses: self.responses.clone(),
             copies: Vec::new(),
         }
     }
@@ -330,6 +344,7 @@ mod tests {
         let seen = |now| follower.view(BootTime(now)).get(&member("n1")).cloned().unwrap_or_default();
         let known = Sighting {
             health: None,
+            responses: Counts::new(),
             silent_ms: Some(500),
             app_version: Some("26.5.0".into()),
             isolated: true,

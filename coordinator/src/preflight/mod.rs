@@ -2,6 +2,7 @@
 
 mod ask;
 pub mod recheck;
+mod rollback_look;
 
 pub use ask::examine;
 

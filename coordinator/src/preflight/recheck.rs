@@ -2,7 +2,7 @@
 //!
 //! Decides nothing: the core holds the first step that users notice back until this look has ended well.
 
-use super::Preflight;
+use super::{Preflight, rollback_look::RollbackLook};
 use crate::{
     api::{Api, plans::in_force},
     limits,
@@ -30,12 +30,18 @@ pub struct LastLooks {
     api: Option<Api>,
     asked: Option<BoxFuture<'static, LookResult>>,
     seen: Option<LookResult>,
+    rollback: RollbackLook,
 }
 
 impl LastLooks {
     /// None has been made yet.
-    pub const fn new(api: Api) -> Self {
-        Self { api: Some(api), asked: None, seen: None }
+    pub fn new(api: Api) -> Self {
+        Self { api: Some(api), ..Self::default() }
+    }
+
+    /// What the hosts say about an automatic rollback. Asks them where that is due.
+    pub fn before_rollback(&mut self, state: &State, facts: &Facts) -> Option<LastLook> {
+        self.rollback.state(self.api.as_ref()?, state, facts)
     }
 
     /// How the look before the next step stands; none if it needs none. Begins one where it is due.
@@ -62,11 +68,17 @@ impl LastLooks {
 
     /// Ends when a look has ended; never while there is none.
     pub async fn ended(&mut self) {
-        match &mut self.asked {
-            Some(asked) => self.seen = Some(asked.await),
-            None => pending().await,
+        let asked = async {
+            match &mut self.asked {
+                Some(asked) => asked.await,
+                None => pending().await,
+            }
+        };
+        tokio::select! {
+            biased;
+            seen = asked => (self.seen, self.asked) = (Some(seen), None),
+            () = self.rollback.ended() => {}
         }
-        self.asked = None;
     }
 }
 

@@ -37,6 +37,8 @@ mod proxy;
 mod release_files;
 #[path = "host/replication.rs"]
 mod replication;
+#[path = "host/responses.rs"]
+mod responses;
 #[path = "host/service.rs"]
 mod service;
 #[path = "host/site_files.rs"]

@@ -92,7 +92,7 @@ impl Log {
         }
         self.must(Command::SetCluster { text, profile: String::new(), spec: Box::new(spec) });
         self.state.trust.feature_floor = plan.feature();
-        self.must(Command::Apply { plan: Box::new(plan), skipped: [].into() });
+        self.must(Command::Apply { plan: Box::new(plan), skipped: [].into(), start_at: None });
     }
 
     fn must(&mut self, command: Command) {
@@ -136,6 +136,9 @@ impl Log {
             strayed: Vec::new(),
             window: None,
             last_look: None,
+            wall: None,
+            responses: [].into(),
+            rollback_look: None,
             health: None,
         };
         for command in next(&self.state, &facts) {

@@ -9,7 +9,12 @@ use lockkeeper_core::{
     version::Version,
 };
 
-const SAMPLE: &str = include_str!("../../../deploy/sample/cluster.toml");
+/// The sample, but failures wait for an operator.
+const SAMPLE: &str = const_format::str_replace!(
+    include_str!("../../../deploy/sample/cluster.toml"),
+    "on_failure       = \"rollback\"            # or \"halt\": wait for an operator\n",
+    ""
+);
 
 /// What n1, the agent under test, has to do beside its own host.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -287,8 +287,12 @@ impl OperatorClient {
         anyway: bool,
         skip: Vec<String>,
     ) -> Result<Answer, Status> {
-        let request = timed(OperatorApplyRequest { request_id: id, plan, anyway, skip }, LAST_LOOK_DEADLINE);
-        answer(&self.0.clone().apply(request).await?.into_inner())
+        self.apply_request(OperatorApplyRequest { request_id: id, plan, anyway, skip, start_at: None }).await
+    }
+
+    /// The same with every field.
+    pub async fn apply_request(&self, request: OperatorApplyRequest) -> Result<Answer, Status> {
+        answer(&self.0.clone().apply(timed(request, LAST_LOOK_DEADLINE)).await?.into_inner())
     }
 
     /// Pauses, resumes or aborts.
@@ -370,6 +374,12 @@ impl OperatorClient {
     pub async fn include(&self, id: String, member: String, reason: String) -> Result<Answer, Status> {
         let message = OperatorNameRequest { request_id: id, name: member, reason };
         answer(&self.0.clone().include(timed(message, CALL_DEADLINE)).await?.into_inner())
+    }
+
+    /// Accepts the installed release with the present schemas.
+    pub async fn accept_schema(&self, request_id: String, reason: String) -> Result<Answer, Status> {
+        let request = timed(OperatorReasonRequest { request_id, reason }, LAST_LOOK_DEADLINE);
+        answer(&self.0.clone().accept_schema(request).await?.into_inner())
     }
 
     /// Answers for something that stays owed.

@@ -306,6 +306,7 @@ impl Ground for Keycloak {
     /// The sample, by a script in place of systemd's.
     fn cluster_file(&self) -> String {
         format!("{CLUSTER}control = \"{CONTROL}\"\njava = \"{JAVA}\"\n")
+            .replace("on_failure = \"rollback\"", "on_failure = \"halt\"")
     }
 
     fn target(&self) -> &str {

@@ -2,8 +2,11 @@
 
 use super::{Scene, follow, plan, reply};
 use crate::{connect::Session, error::CliError, exit::Exit, out, progress};
-use lockkeeper_core::ids::{LogIndex, RolloutId};
-use lockkeeper_proto::client::operator::OperatorClient;
+use lockkeeper_core::{
+    ids::{LogIndex, RolloutId},
+    time::LogTime,
+};
+use lockkeeper_proto::{client::operator::OperatorClient, pb::OperatorApplyRequest};
 use std::path::PathBuf;
 
 /// Start the rollout of a plan file.
@@ -41,8 +44,8 @@ Changes: runs the preflight checks, then starts the rollout. If a check fails, n
 Ctrl-C: stops watching (exit 130), never the rollout. To stop that: lockkeeper pause, or lockkeeper
   rollback.
 Exit codes: 0 accepted, with --follow completed or aborted; 1 error, or not confirmed; 4 rejected,
-  stale or not ready (LK3003, LK3004, LK3005, LK3006, LK2069); with --follow 5 halted, needs an
-  operator; 64 no terminal and no --yes.
+  stale or not ready (LK3003, LK3004, LK3005, LK3006, LK2069), with --follow also rolled back
+  automatically; with --follow 5 halted, needs an operator; 64 no terminal and no --yes.
 Example:
   lockkeeper apply upgrade.plan --follow
   lockkeeper apply upgrade.plan --yes && lockkeeper status --watch";
@@ -62,7 +65,7 @@ pub async fn run(scene: &Scene, args: Args) -> Result<Exit, CliError> {
     if !args.json {
         out::say(if args.anyway { ANYWAY } else { "running the preflight checks" });
     }
-    let (rollout, index) = match start(scene, &session, &text, args.anyway, &args.skip).await? {
+    let (rollout, index) = match start(scene, &session, &text, args.anyway, &args.skip, None).await? {
         Ok(started) => started,
         Err(exit) => return Ok(exit),
     };
@@ -88,10 +91,16 @@ pub async fn start(
     text: &str,
     anyway: bool,
     skip: &[String],
+    at: Option<LogTime>,
 ) -> Result<Result<(RolloutId, LogIndex), Exit>, CliError> {
-    let id = reply::request_id();
-    let apply =
-        async |client: OperatorClient| client.apply(id.clone(), text.to_owned(), anyway, skip.to_vec()).await;
+    let request = OperatorApplyRequest {
+        request_id: reply::request_id(),
+        plan: text.to_owned(),
+        anyway,
+        skip: skip.to_vec(),
+        start_at: at.map(|time| time.0),
+    };
+    let apply = async |client: OperatorClient| client.apply_request(request.clone()).await;
     let answer =
         progress::during("checking and starting the plan", session.change("apply the plan", apply)).await?;
     // The rollout is named after the entry that started it, so a missing name is that entry.

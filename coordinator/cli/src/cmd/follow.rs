@@ -14,6 +14,7 @@ use crate::{
 };
 use lockkeeper_core::{
     ids::{LogIndex, RolloutId},
+    rollout::Word,
     step::release::NOTE,
     view::{RolloutView, StatusView},
 };
@@ -71,20 +72,30 @@ pub async fn follow(
     from: LogIndex,
     format: Format,
 ) -> Result<Exit, CliError> {
-    Ok(outcome(scene, session, rollout, from, format).await?.0)
+    Ok(outcome(scene, session, (rollout, from), format, Until::End).await?.0)
 }
 
-/// Like [`follow`], and also returns the rollout as it was last seen, unless Ctrl-C ended the watching.
+/// How long a rollout is followed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Until {
+    /// Until it ends or halts.
+    End,
+    /// Also until it has nothing to do before its start time.
+    Staged,
+}
+
+/// Like [`follow`], and also returns the status as it was last seen, unless Ctrl-C ended the watching.
 pub async fn outcome(
     scene: &Scene,
     session: &Session,
-    rollout: RolloutId,
-    from: LogIndex,
+    (rollout, from): (RolloutId, LogIndex),
     format: Format,
-) -> Result<(Exit, Option<RolloutView>), CliError> {
+    until: Until,
+) -> Result<(Exit, Option<StatusView>), CliError> {
     let mut watch = Watch::start(session, from);
     let mut shown = Shown {
         format,
+        until,
         live: (format == Format::Live).then(Live::start),
         last: None,
         noted: BTreeSet::new(),
@@ -110,7 +121,7 @@ pub async fn outcome(
                 }
                 Update::View(view, json) => {
                     if let Some(exit) = shown.view(scene, rollout, *view, &json)? {
-                        return Ok((exit, shown.last.and_then(|(view, _)| view.rollout)));
+                        return Ok((exit, shown.last.map(|(view, _)| view)));
                     }
                 }
             },
@@ -122,6 +133,7 @@ pub async fn outcome(
 /// What stands on the screen.
 struct Shown {
     format: Format,
+    until: Until,
     live: Option<Live>,
     /// The last view of the rollout, and when it came.
     last: Option<(StatusView, Instant)>,
@@ -139,7 +151,10 @@ impl Shown {
     ) -> Result<Option<Exit>, CliError> {
         // The agent may not know of the rollout yet, or know a later one already: then ours is over.
         let end = match &view.rollout {
-            Some(rollout) if rollout.id == wanted.0 => ended(rollout, view.stamp.as_of),
+            Some(rollout) if rollout.id == wanted.0 => {
+                let staged = self.until == Until::Staged && is_staged(rollout);
+                ended(rollout, view.stamp.as_of).or(staged.then_some(Exit::Changes))
+            }
             Some(rollout) if rollout.id > wanted.0 => Some(Exit::Done),
             Some(_) | None => return Ok(None),
         };
@@ -234,8 +249,17 @@ fn ended(rollout: &RolloutView, now: u64) -> Option<Exit> {
         .first()
         .is_some_and(|why| !picture::is_persons(why) && now.abs_diff(why.since.0) < SETTLE_MS);
     match rollout.state.as_str() {
+        "aborted" | "restored" if rollout.automatic_rollback.is_some() => Some(Exit::Rejected),
         "completed" | "aborted" | "restored" => Some(Exit::Done),
-        "halted" if !settling => Some(Exit::Halted),
+        "halted" if !settling && !waits_for(rollout, Word::AutomaticRollback) => Some(Exit::Halted),
         _ => None,
     }
+}
+
+fn is_staged(rollout: &RolloutView) -> bool {
+    rollout.current.is_empty() && waits_for(rollout, Word::StartTime) && !waits_for(rollout, Word::Ready)
+}
+
+fn waits_for(rollout: &RolloutView, word: Word) -> bool {
+    rollout.why.iter().any(|why| why.code == word.as_str())
 }

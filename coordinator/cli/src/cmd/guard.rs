@@ -23,7 +23,23 @@ use std::path::PathBuf;
 #[derive(Debug, clap::Args)]
 pub struct Args {
     #[command(subcommand)]
-    command: Command,
+    command: Top,
+}
+
+#[derive(Debug, Subcommand)]
+enum Top {
+    #[command(flatten)]
+    OnHost(Command),
+    /// Accept the installed release with the present schema.
+    ///
+    /// After a migration by hand, or with an earlier release put back, the guard refuses the application's next start. Run this
+    /// once, on any host, if you know that they work together.
+    #[command(after_long_help = super::guard_accept::HELP)]
+    Accept {
+        /// The reason; recorded in the audit.
+        #[arg(long)]
+        reason: String,
+    },
 }
 
 #[derive(Debug, Subcommand)]
@@ -102,17 +118,21 @@ Exit codes: 0 shown; 2 a guard is outdated (LK7453), or its program or unit is m
 Example:
   lockkeeper guard show";
 
-pub async fn run(_: &Scene, args: Args) -> Result<Exit, CliError> {
+pub async fn run(scene: &Scene, args: Args) -> Result<Exit, CliError> {
+    let command = match args.command {
+        Top::Accept { reason } => return super::guard_accept::run(scene, &reason).await,
+        Top::OnHost(command) => command,
+    };
     #[cfg(windows)]
-    return windows::run(args.command).await;
+    return windows::run(command).await;
     #[cfg(unix)]
-    by_systemd(args)
+    by_systemd(command)
 }
 
 #[cfg_attr(windows, expect(dead_code, reason = "Windows has no systemd"))]
-fn by_systemd(args: Args) -> Result<Exit, CliError> {
+fn by_systemd(command: Command) -> Result<Exit, CliError> {
     let systemd = Systemd::default();
-    match args.command {
+    match command {
         Command::Enable { unit, config } => {
             let guard = Guard { program: program()?, settings: config.display().to_string() };
             out::say(&enable(&systemd, &unit, &guard)?);

@@ -23,6 +23,7 @@ pub mod exclude;
 pub mod explain;
 pub mod follow;
 pub mod guard;
+mod guard_accept;
 pub mod health;
 pub mod history;
 pub mod home;

@@ -2,7 +2,10 @@
 //! itself: a second run finds the trial, the submitted plan or the rollout in the cluster.
 
 mod approval;
+mod ending;
 mod prepare;
+mod rolling;
+mod start_time;
 
 use super::{Scene, apply, follow, pending, status, trial};
 use crate::{
@@ -12,9 +15,11 @@ use crate::{
     out,
     render::{self, moment::Moment, picture},
 };
+use ending::Ending;
 use lockkeeper_core::{
     ids::{LogIndex, RolloutId},
-    plan::Plan,
+    plan::{Plan, Strategy},
+    time::LogTime,
     version::Version,
 };
 
@@ -33,13 +38,21 @@ pub struct Args {
     #[arg(long, value_name = "VERSION", group = "target")]
     to: Version,
     /// offline stops all members for the migration. rolling upgrades one member at a time without downtime, if the schema
-    /// does not change.
-    #[arg(long, value_name = "STRATEGY", default_value = "offline", value_parser = ["offline", "rolling"])]
-    strategy: String,
+    /// does not change. The default is offline, unless policy.prefer_rolling applies.
+    #[arg(long, value_name = "STRATEGY", value_parser = ["offline", "rolling"])]
+    strategy: Option<String>,
     /// Do not ask for confirmation; required without a terminal. Approvals are still needed.
     #[arg(short, long)]
     yes: bool,
-    /// If approvals are missing, submit the plan and exit with 3. Run the command again to start.
+    /// Check, test and stage now, and let the agents upgrade at this time: 02:00, or "2027-03-14 02:00". It is local time
+    /// unless it has an offset, and at most 7 days ahead.
+    #[arg(long, value_name = "TIME", value_parser = start_time::parse)]
+    at: Option<LogTime>,
+    /// Print one JSON object with the result. Everything else goes to stderr.
+    #[arg(long)]
+    json: bool,
+    /// If approvals are missing, submit the plan and exit with 3; run the command again to start. With --at, exit with 2 once
+    /// the release is staged.
     #[arg(long)]
     no_wait: bool,
     /// Continue despite this finding of the preflight checks. Audited; may be repeated.
@@ -56,12 +69,13 @@ const HELP: &str = "\
 Changes: before you confirm, only the trial's copies of the release and of the database, which adds
   load to its server. Afterwards, everything in the plan; an offline upgrade causes downtime.
 Ctrl-C: cancels a trial, leaves a submitted plan waiting, and never stops a rollout.
-Exit codes: 0 the cluster has this version; 1 error, or not confirmed;
+Exit codes: 0 the cluster has this version; 1 error, or not confirmed; 2 staged for --at;
   3 a check or the trial failed, or approvals are missing with --no-wait; 4 rejected, withdrawn or
   rolled back; 5 halted, needs an operator; 64 no terminal and no --yes; 130 Ctrl-C.
 Example:
   lockkeeper upgrade --to 26.5.0
   lockkeeper upgrade --to 26.5.0 --yes --disk-space 80GB
+  lockkeeper upgrade --to 26.5.0 --at 02:00 --no-wait
   lockkeeper upgrade --to 26.5.1 --strategy rolling";
 
 const NOT_STARTED: &str = "The upgrade was not started; the application and its data are unchanged.";
@@ -94,30 +108,33 @@ struct Upgrade<'a> {
 
 pub async fn run(scene: &Scene, args: Args) -> Result<Exit, CliError> {
     let upgrade = Upgrade { scene, session: scene.session()?, args };
-    let (rollout, index) = match upgrade.start().await {
-        Ok(started) => started,
-        Err(Stop::Exit(exit)) => return Ok(exit),
-        Err(Stop::Error(error)) => return Err(error),
-    };
-    let format = follow::Format::for_reader(scene);
-    let (exit, last) = follow::outcome(scene, &upgrade.session, rollout, index, format).await?;
-    if exit != Exit::Done {
-        return Ok(exit);
+    out::divert(upgrade.args.json);
+    let ending = upgrade.run().await;
+    out::divert(false);
+    let ending = ending?;
+    if !ending.text.is_empty() {
+        out::say(&ending.text);
     }
-    let to = &upgrade.args.to;
-    let (exit, text) = match last.filter(|last| last.id == rollout.0) {
-        Some(last) if last.state == "completed" => (Exit::Done, format!("Upgraded to {to}.")),
-        Some(last) => (Exit::Rejected, format!("The upgrade to {to} was rolled back to {}.", last.from)),
-        None => (
-            Exit::Error,
-            format!("Rollout {rollout} has ended and another has started; see lockkeeper history."),
-        ),
-    };
-    out::say(&text);
-    Ok(exit)
+    if upgrade.args.json {
+        out::data(&format!("{:#}", serde_json::json!(ending)))?;
+    }
+    Ok(ending.exit)
 }
 
 impl Upgrade<'_> {
+    async fn run(&self) -> Result<Ending, CliError> {
+        let Args { to, json, no_wait, at, .. } = &self.args;
+        let started = match self.start().await {
+            Ok(started) => started,
+            Err(Stop::Exit(exit)) => return Ok(Ending::early(to, exit)),
+            Err(Stop::Error(error)) => return Err(error),
+        };
+        let format = if *json { follow::Format::Lines } else { follow::Format::for_reader(self.scene) };
+        let until = if *no_wait && at.is_some() { follow::Until::Staged } else { follow::Until::End };
+        let (exit, last) = follow::outcome(self.scene, &self.session, started, format, until).await?;
+        Ok(Ending::of(to, started.0, exit, last.as_ref()))
+    }
+
     /// Starts the rollout, or finds it running.
     async fn start(&self) -> Result<(RolloutId, LogIndex), Stop> {
         if let Some(active) = self.active().await? {
@@ -134,7 +151,7 @@ impl Upgrade<'_> {
             return Ok(started);
         }
         self.heading("Rollout");
-        let start = apply::start(self.scene, &self.session, &file, false, &self.args.skip);
+        let start = apply::start(self.scene, &self.session, &file, false, &self.args.skip, self.args.at);
         let started =
             interruptible("The rollout may have started; check with: lockkeeper status", start).await?;
         started.map_err(|exit| {
@@ -147,10 +164,28 @@ impl Upgrade<'_> {
     /// The active rollout, if it is this upgrade. Any other one ends the command.
     async fn active(&self) -> Result<Option<(RolloutId, LogIndex)>, Stop> {
         let view = status::freshest(&self.session).await?;
+        if let Some(agent) = start_time::too_old(&view).filter(|_| self.args.at.is_some()) {
+            out::say(&format!(
+                "rejected: --at needs agents of 0.4.0 or later, and {agent} has an older one. {NOT_STARTED}"
+            ));
+            return Err(Exit::Rejected.into());
+        }
         let Some(rollout) = view.rollout.as_ref().filter(|rollout| !picture::is_over(rollout)) else {
             return Ok(None);
         };
         let same = Version::new(&rollout.to).is_ok_and(|to| to == self.args.to) && !rollout.goes_back;
+        let waits_until = rollout.start_at.filter(|time| same && *time > view.stamp.as_of);
+        if let Some(time) = waits_until {
+            out::say(&format!(
+                "Rollout {} starts this upgrade at {}.",
+                rollout.id,
+                Moment::system().full(time)
+            ));
+        }
+        if same && self.args.at.is_some_and(|at| Some(at.0) != waits_until) {
+            out::say("rejected[LK3003] --at cannot move a rollout; end it with `lockkeeper abort` first");
+            return Err(Exit::Rejected.into());
+        }
         if same && rollout.state != "halted" {
             out::say(&format!(
                 "The upgrade to {} has already started; attaching to rollout {}.",
@@ -174,7 +209,11 @@ impl Upgrade<'_> {
         let Some(waiting) = pending::open(&self.session).await? else { return Ok(None) };
         let plan = pending::plan_of(&waiting.file)?;
         let ordinary = plan.from != plan.to && plan.adopt.is_none();
-        if ordinary && plan.to == self.args.to && plan.strategy.as_str() == self.args.strategy {
+        if ordinary
+            && plan.to == self.args.to
+            && (plan.strategy == self.strategy()
+                || (self.args.strategy.is_none() && plan.policy.prefer_rolling))
+        {
             // The site may have changed while the plan waited.
             let tried = self.test(&plan).await?;
             let again =
@@ -197,14 +236,21 @@ impl Upgrade<'_> {
         if self.args.yes {
             return Ok(());
         }
-        let start = match (plan.policy.approvals, self.args.no_wait) {
-            (0, _) => "Start now?",
-            (_, false) => "Start as soon as it is approved?",
-            (_, true) => "Submit it, or start now if it is already approved?",
+        let at = self.args.at.map(|time| Moment::system().full(time.0));
+        let start = match (plan.policy.approvals, self.args.no_wait, at) {
+            (0, _, Some(time)) => format!("Start at {time}?"),
+            (_, _, Some(time)) => format!("Start at {time}, once it is approved?"),
+            (0, _, None) => "Start now?".to_owned(),
+            (_, false, None) => "Start as soon as it is approved?".to_owned(),
+            (_, true, None) => "Submit it, or start now if it is already approved?".to_owned(),
         };
         let question = format!("\n{}\n{start}", plan.question());
         // On its own thread, so that Ctrl-C is noticed while it reads.
         tokio::task::spawn_blocking(move || out::confirm(&question)).await.unwrap_or(Err(CliError::Declined))
+    }
+
+    fn strategy(&self) -> Strategy {
+        if self.args.strategy.as_deref() == Some("rolling") { Strategy::Rolling } else { Strategy::Offline }
     }
 
     fn heading(&self, text: &str) {
@@ -213,10 +259,11 @@ impl Upgrade<'_> {
 
     /// The words that run this upgrade again.
     fn again(&self) -> String {
-        let Args { to, strategy, skip, no_trial, .. } = &self.args;
+        let Args { to, strategy, skip, no_trial, at, .. } = &self.args;
         let mut words = format!("upgrade --to {to}");
-        words.extend((strategy != "offline").then(|| format!(" --strategy {strategy}")));
+        words.extend(strategy.iter().map(|strategy| format!(" --strategy {strategy}")));
         words.extend(skip.iter().map(|finding| format!(" --skip '{finding}'")));
+        words.extend(at.map(|time| format!(" --at {}", Moment::system().stamp(time.0))));
         words.extend(no_trial.then_some(" --no-trial"));
         words
     }

@@ -72,6 +72,9 @@ pub fn lines(view: &StatusView, moment: &Moment, paint: Paint, limit: usize) -> 
     }
     lines.extend(impact::data(rollout));
     lines.push(impact::users(view, rollout, moment));
+    let is_said = |reason: &&String| lines.iter().any(|line| line.contains(reason.as_str()));
+    let declined = rollout.no_automatic_rollback.as_ref().filter(|reason| !is_said(reason));
+    lines.extend(declined.map(|reason| format!("No automatic rollback: {reason}.")));
     let lost = failed.iter().filter(|why| why.code == Word::UpgraderLost.as_str());
     lines.extend(lost.filter_map(|why| failed_step(rollout, why)?.member.as_ref()).filter(|name| view.members.iter().any(|member| member.name == **name && member.excluded.is_none())).map(|name| format!("Upgrade and rollback both need {name}: make sure its agent runs, or see lockkeeper exclude --help.")));
     let mut commands = commands(&reasons);

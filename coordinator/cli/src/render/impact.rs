@@ -6,16 +6,12 @@ use super::{
 };
 use lockkeeper_core::{
     rollout::command::Verdict,
-    view::{RolloutView, StatusView, StepView},
+    view::{
+        RolloutView, StatusView, StepView,
+        service::{self, Users},
+    },
 };
 use std::collections::BTreeMap;
-
-/// After this much silence a member's last report no longer shows that it serves.
-const SILENT_MS: u64 = 5_000;
-
-const IN_SERVICE: &str = "in service";
-const STOPPING: &str = "being stopped";
-const UNKNOWN: &str = "in an unknown state (agent unreachable)";
 
 /// One line per database that the rollout migrates.
 pub fn data(rollout: &RolloutView) -> Vec<String> {
@@ -65,33 +61,11 @@ fn finished(rollout: &RolloutView, action: &str, target: &str) -> Option<u64> {
     rollout.steps.iter().filter(done).filter_map(|step| step.ended).max()
 }
 
-/// Whether its stop has begun and not succeeded. It may be down already.
-fn is_stopping(rollout: &RolloutView, member: &str) -> bool {
-    let own = rollout.steps.iter().filter(|step| step.target == member && step.began.is_some());
-    let last = own
-        .filter(|step| ["stop-service", "start-service"].contains(&step.action.as_str()))
-        .max_by_key(|step| step.began);
-    last.is_some_and(|step| {
-        step.action == "stop-service" && ["assigned", "failed"].contains(&step.state.as_str())
-    })
-}
-
 /// Whether anybody is served, and by which members.
 pub fn users(view: &StatusView, rollout: &RolloutView, moment: &Moment) -> String {
     let mut states: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
-    let members = view.members.iter().zip(picture::members(view, moment.now));
-    for (member, picture) in members.filter(|(member, _)| member.role != "witness") {
-        let state = match (picture.service, picture.balancer) {
-            _ if member.excluded.is_some() => "excluded",
-            ("stopped", _) => "stopped",
-            _ if is_stopping(rollout, &member.name) => STOPPING,
-            (_, "out") => "out of the load balancer",
-            _ if member.last_seen.is_some_and(|silence| silence > SILENT_MS) => UNKNOWN,
-            _ if member.health.as_ref().is_some_and(|health| health.state.is_failure()) => "unhealthy",
-            ("started", _) => "started but not yet healthy",
-            _ => IN_SERVICE,
-        };
-        states.entry(state).or_default().push(&member.name);
+    for (name, state) in service::members(view, rollout) {
+        states.entry(state.text()).or_default().push(name);
     }
     let sentence = |(state, names): (&&str, &Vec<&str>)| match names.as_slice() {
         [name] => format!("{name} is {state}"),
@@ -99,11 +73,11 @@ pub fn users(view: &StatusView, rollout: &RolloutView, moment: &Moment) -> Strin
         _ => format!("{} are {state}", names.join(", ")),
     };
     let members = states.iter().map(sentence).collect::<Vec<_>>().join("; ");
-    if states.contains_key(IN_SERVICE) {
-        return format!("Users: the application is up; {members}.");
+    let users = service::users(view, rollout);
+    let down = users.text();
+    if users == Users::Served {
+        return format!("Users: the application {down}; {members}.");
     }
-    let down =
-        if states.contains_key(UNKNOWN) || states.contains_key(STOPPING) { "may be down" } else { "is DOWN" };
     let outage = picture::outage_ms(rollout, moment.now).filter(|_| picture::outage_ended(rollout).is_none());
     let outage = outage.map(|ms| format!(" Outage so far: {}.", span(ms))).unwrap_or_default();
     format!("Users: the application {down}; {members}.{outage}")

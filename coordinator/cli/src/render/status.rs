@@ -8,6 +8,7 @@ use super::{
     source,
     table::Table,
 };
+use lockkeeper_core::rollout::responses::ErrorRate;
 use lockkeeper_core::view::{RolloutView, StatusView};
 
 /// Width of the progress bar, in characters.
@@ -124,7 +125,17 @@ fn progress(rollout: &RolloutView, moment: &Moment) -> Vec<String> {
             None => "a rollback needs no restore".to_owned(),
         });
     }
-    [parts.join("   ")].into_iter().chain(rollout.hold.map(|hold| format!("requests: {hold}"))).collect()
+    let cause =
+        rollout.automatic_rollback.as_ref().map(|cause| format!("automatic rollback: {}", cause.text));
+    let start = rollout.start_at.filter(|time| *time > moment.now && !back);
+    let start = start.map(|time| format!("starts at {}", moment.full(time)));
+    let responses = rollout.responses.as_ref().map(|found| match found.error_rate {
+        ErrorRate::Risen => format!("MORE ERRORS: {}", found.text()),
+        ErrorRate::Steady => format!("errors have not risen: {}", found.text()),
+        ErrorRate::Unknown => format!("too little traffic to compare errors: {}", found.text()),
+    });
+    let hold = rollout.hold.map(|hold| format!("requests: {hold}"));
+    [parts.join("   ")].into_iter().chain(cause).chain(start).chain(hold).chain(responses).collect()
 }
 
 /// The failure screen after an empty line, if something is wrong.

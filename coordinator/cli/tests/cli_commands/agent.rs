@@ -360,6 +360,10 @@ impl Operator for Service {
         Err(Status::unimplemented("tested with real agents"))
     }
 
+    async fn accept_schema(&self, _: Request<OperatorReasonRequest>) -> Answer<OperatorReply> {
+        Err(Status::unimplemented("tested with real agents"))
+    }
+
     async fn cancel(&self, _: Request<OperatorCancelRequest>) -> Answer<OperatorReply> {
         Err(Status::unimplemented("tested with real agents"))
     }

@@ -38,7 +38,12 @@ pub const OWED: &str = include_str!("../../src/render/tests/views/owed.json");
 pub const LOCKS: &str = include_str!("../../src/render/tests/views/locks.json");
 pub const HISTORY: &str = include_str!("../../src/render/tests/views/history.json");
 /// The sample cluster file that operators get.
-pub const SAMPLE: &str = include_str!("../../../../deploy/sample/cluster.toml");
+/// The sample, but failures wait for an operator.
+pub const SAMPLE: &str = const_format::str_replace!(
+    include_str!("../../../../deploy/sample/cluster.toml"),
+    "on_failure       = \"rollback\"            # or \"halt\": wait for an operator\n",
+    ""
+);
 
 /// No command of these tests takes longer, also on a busy machine.
 const LIMIT: Duration = Duration::from_secs(180);

@@ -73,6 +73,7 @@ fn cluster(top: &Section<'_>, profiles: &ProfileCatalog) -> Option<ClusterSpec> 
     let balancers = balancers::read(top);
     let databases = databases::read(top);
     let (parameters, refused) = parameters::read(top, profile.as_ref().and_then(|(_, p)| *p));
+    let parameters_from = parameters::read_from(top, profile.as_ref().and_then(|(_, p)| *p));
     top.check_keys();
     let lost = top.document().has(&[FaultCode::Syntax, FaultCode::DuplicateMember]);
     let agents_known = !lost && !members.missing && !witnesses.missing;
@@ -98,6 +99,7 @@ fn cluster(top: &Section<'_>, profiles: &ProfileCatalog) -> Option<ClusterSpec> 
         balancers: draft.balancers.into_iter().map(|(name, b)| (name, b.spec)).collect(),
         databases: draft.databases.into_iter().map(|(name, d)| (name, d.spec)).collect(),
         parameters: draft.parameters.into_iter().map(|(key, (value, _))| (key, value)).collect(),
+        parameters_from,
         reboot,
     };
     // Only of a file that is right otherwise: a faulty value would be told twice.

@@ -121,6 +121,21 @@ impl<'a> Site<'a> {
         draft.set("profile", literal(if keycloak.is_some() { "keycloak" } else { "linux" }), "ExecStart");
         let roles = self.agents(&mut draft);
         draft.table("policy");
+        draft.set(
+            "on_failure",
+            literal("rollback"),
+            "a failed upgrade is rolled back, unless a write could be lost",
+        );
+        draft.suggest(
+            "longest_outage",
+            literal("10min"),
+            "a longer outage counts as a failure, such as a migration that hangs",
+        );
+        draft.set(
+            "prefer_rolling",
+            literal(true),
+            "no pause for versions in schema.same, if the trial agrees",
+        );
         draft.set("approvals", literal(0), "upgrade asks only you; raise it once hosts.toml has [people]");
         self.balancers(&mut draft);
         self.database(&mut draft);

@@ -184,6 +184,31 @@ impl Configuration {
         found
     }
 
+    /// The files of the `access_log` directives in force where requests are passed to an upstream.
+    pub fn access_logs(&self, upstream: &str) -> BTreeSet<String> {
+        let mut found = BTreeSet::new();
+        let http = self.directives().into_iter().filter(|(_, directive)| directive.word(0) == "http");
+        let mut open: Vec<_> = http.map(|(file, block)| (file, block, Vec::new())).collect();
+        while let Some((file, block, inherited)) = open.pop() {
+            let content = self.content(file, block);
+            let own: Vec<_> = content.iter().map(|(_, d)| *d).filter(|d| d.word(0) == "access_log").collect();
+            let logs = if own.is_empty() { inherited } else { own };
+            for (file, directive) in content {
+                if passes_to(directive) == Some(upstream) {
+                    // A log with a condition may hold only the errors, and a second one holds the same requests.
+                    let whole = |log: &&&Directive| (2..6).all(|at| !log.word(at).starts_with("if="));
+                    let mut paths = logs.iter().filter(whole).map(|log| log.word(1));
+                    found.extend(
+                        paths.find(|path| path.starts_with('/') && !path.contains('$')).map(str::to_owned),
+                    );
+                } else if !directive.block.is_empty() {
+                    open.push((file, directive, logs.clone()));
+                }
+            }
+        }
+        found
+    }
+
     /// Whether a directive is an `include` of this file.
     pub fn includes(&self, directive: &Directive, path: &str) -> bool {
         if directive.word(0) != "include" {

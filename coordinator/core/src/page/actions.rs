@@ -134,8 +134,12 @@ impl Visitor<'_> {
     }
 
     pub(super) fn try_start(&self, plan: &Plan) -> Result<(), Rejection> {
-        dry_run(self.state, self.actor, &Command::Apply { plan: Box::new(plan.clone()), skipped: [].into() })
-            .map(drop)
+        dry_run(
+            self.state,
+            self.actor,
+            &Command::Apply { plan: Box::new(plan.clone()), skipped: [].into(), start_at: None },
+        )
+        .map(drop)
     }
 
     /// Whether the rollback would begin at once. Otherwise it only pauses the rollout, until the migration has ended.

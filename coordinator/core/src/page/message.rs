@@ -32,10 +32,14 @@ impl Message {
     pub fn new(notice: &Notice, link: &str) -> Self {
         let what = match notice.kind {
             NoticeKind::Halt if notice.code == crate::rollout::Word::MemberFailed.as_str() => "MEMBER FAILED",
+            NoticeKind::Halt if notice.code == crate::rollout::Word::ErrorsRose.as_str() => "MORE ERRORS",
             NoticeKind::Halt => "HALTED",
             NoticeKind::Hold => "on hold",
             NoticeKind::Gate => "action needed",
             NoticeKind::OwedAge => "temporary changes not reverted",
+            NoticeKind::Done if notice.code == crate::rollout::Word::AutomaticRollback.as_str() => {
+                "FAILED and rolled back"
+            }
             NoticeKind::Done if notice.code == "restored" => "rolled back",
             NoticeKind::Done => &notice.code,
             NoticeKind::Test => "test notice",
@@ -48,6 +52,10 @@ impl Message {
             NoticeKind::Done | NoticeKind::Test => (notice.text.clone(), ""),
             NoticeKind::OwedAge => (notice.text.clone(), notice.remedy.as_str()),
             _ => (format!("{}: {}", plain_subject(&notice.subject), notice.text), notice.remedy.as_str()),
+        };
+        let text = match notice.kind {
+            NoticeKind::Halt | NoticeKind::Done => format!("The application {}. {text}", notice.users.text()),
+            NoticeKind::Hold | NoticeKind::Gate | NoticeKind::OwedAge | NoticeKind::Test => text,
         };
         Self {
             title: short(&title, TITLE_MAX),
@@ -149,6 +157,7 @@ mod tests {
     fn notice(kind: NoticeKind) -> Notice {
         Notice {
             id: "halt-1-2".into(),
+            users: crate::view::service::Users::NotServed,
             kind,
             cluster: "library".into(),
             rollout: RolloutId(1),
@@ -166,7 +175,7 @@ mod tests {
     fn each_chat_gets_its_form_and_others_text_as_text() {
         let message = Message::new(&notice(NoticeKind::Halt), "https://10.77.0.11:7440/");
         assert_eq!(message.title, "library: HALTED, 20.6.1 → 26.5.0");
-        let said = "step 12 (migrate database: main): <!channel> **it** broke & \"said\"\nno";
+        let said = "The application is DOWN. step 12 (migrate database: main): <!channel> **it** broke & \"said\"\nno";
 
         let slack = message.json(ChatFormat::Slack);
         assert_eq!(slack["text"], message.title);

@@ -47,6 +47,7 @@ pub use hash::{hash, render};
 pub use observed::{Observed, ObservedDatabase, ObservedMember, PlanInput, Proven, Servers};
 pub use planner::plan;
 pub use probes::ready_of;
+pub(crate) use report::utc;
 pub use report::{Glyphs, PlanReport};
 pub(crate) use report::{longest, outage, until_served};
 pub use timings::{Measured, Rehearsed, Slot, TargetRole, Timings, read_timings};
@@ -56,6 +57,7 @@ use crate::{
     ids::{
         BalancerName, ClusterId, ClusterName, DatabaseName, Incarnation, MemberName, PlanHash, ProfileName,
     },
+    spec::OnFailure,
     spec::{BalancerSpec, DatabaseSpec, OnUpgraderLoss, Window},
     time::{LogTime, Millis},
     version::Version,
@@ -156,13 +158,35 @@ impl Plan {
             None => format!("All of its {} steps can be undone.", self.steps.len()),
         };
         format!(
-            "Upgrade {} from {} to {} on {} (plan {})?\n{no_return}",
+            "Upgrade {} from {} to {} on {} (plan {})?\n{no_return}\n{}\nOn failure: {}.",
             self.cluster,
             self.from,
             self.to,
             members.join(", "),
-            self.hash.short()
+            self.hash.short(),
+            self.pause_text(),
+            self.on_failure_text()
         )
+    }
+
+    fn pause_text(&self) -> String {
+        if self.strategy == Strategy::Rolling {
+            return "Expected pause: none.".to_owned();
+        }
+        let outage = report::outage(self);
+        let limit = match self.policy.longest_outage {
+            Some(limit) if limit < outage => format!(" That EXCEEDS the longest outage of {limit}."),
+            Some(limit) => format!(" More than {limit} counts as a failure."),
+            None => String::new(),
+        };
+        format!("Expected pause: {}.{limit}", Millis::from_secs(outage.0.div_ceil(1000)))
+    }
+
+    fn on_failure_text(&self) -> &'static str {
+        match self.policy.on_failure {
+            OnFailure::Halt => "halt, and wait for an operator",
+            OnFailure::Rollback => "roll back automatically; halt if that could lose a write",
+        }
     }
 
     /// The steps of one way.
@@ -286,6 +310,15 @@ pub struct PlanPolicy {
     /// How long processes of the replaced release may go on after a switch, before they are ended; none: they never are.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub end_old_processes: Option<Millis>,
+    /// What happens when the upgrade fails.
+    #[serde(default, skip_serializing_if = "OnFailure::is_halt")]
+    pub on_failure: OnFailure,
+    /// An outage that lasts longer counts as a failure.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub longest_outage: Option<Millis>,
+    /// Whether `upgrade` goes member by member if the trial's migration changes nothing.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub prefer_rolling: bool,
     /// Members that may be elected upgrader of each database.
     pub upgraders: BTreeMap<DatabaseName, Vec<MemberName>>,
     /// Candidates of each shared target's executor, in order.

@@ -213,7 +213,13 @@ fn targets(input: &PlanInput<'_>) -> Targets {
 
 fn policy(input: &PlanInput<'_>, may: &safety::WhoMay) -> PlanPolicy {
     let policy = &input.cluster.policy;
+    // A restart has no release to return to, and an adopted upgrade no backup.
+    let is_upgrade = !input.adopt
+        && input.observed.members.values().any(|m| m.version.as_ref().is_some_and(|v| v != input.to));
     PlanPolicy {
+        on_failure: if is_upgrade { policy.on_failure } else { crate::spec::OnFailure::Halt },
+        longest_outage: policy.longest_outage.filter(|_| is_upgrade && input.strategy == Strategy::Offline),
+        prefer_rolling: policy.prefer_rolling && is_upgrade,
         on_upgrader_loss: policy.on_upgrader_loss,
         lost_after: policy.lost_after,
         max_failures: policy.max_failures,

@@ -23,7 +23,7 @@ use serde::Serialize;
 pub(crate) use forecast::{longest, outage, until_served};
 pub use hold::HoldForecast;
 pub use text::Glyphs;
-pub(super) use text::utc;
+pub(crate) use text::utc;
 
 /// A plan for people.
 #[must_use = "a report that nobody reads helps nobody"]
@@ -195,6 +195,9 @@ impl PlanReport {
             times: words::times(plan),
             exclude: words::exclude(plan),
             stop: match plan.policy.max_failures {
+                0 if !plan.policy.on_failure.is_halt() => {
+                    "at the first failure that cannot be rolled back safely".to_owned()
+                }
                 0 => "at the first failure".to_owned(),
                 n => {
                     format!("at failure number {}; a failed migration step halts at once", u64::from(n) + 1)
@@ -310,6 +313,10 @@ fn loss(plan: &Plan, voters: Option<&[MemberName]>) -> Vec<String> {
     let mut all = Vec::from_iter(plan.policy.end_old_processes.map(|wait| {
         format!("a process of the replaced release still runs {wait} after the switch: it is ended")
     }));
+    if !plan.policy.on_failure.is_halt() {
+        let outage = plan.policy.longest_outage.map(|limit| format!(", or the outage exceeds {limit}"));
+        all.push(format!("a step fails{}: {}", outage.unwrap_or_default(), plan.on_failure_text()));
+    }
     if plan.strategy == Strategy::Offline && !plan.targets.databases.is_empty() && plan.adopt.is_none() {
         all.push(
             match plan.policy.on_upgrader_loss {

@@ -44,3 +44,7 @@ pub const LOGIN_LEFT: &str = "LK8022";
 pub const CHANGE_LOST: &str = "LK8023";
 /// No problem: the database's primary and standbys.
 pub const TOPOLOGY: &str = "LK8024";
+/// The boot guard would refuse a member's next start.
+pub const START_REFUSED: &str = "LK8025";
+/// There is no single release and schema to accept.
+pub const NOT_ACCEPTED: &str = "LK8026";

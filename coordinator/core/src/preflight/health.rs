@@ -6,7 +6,11 @@ use crate::{
     ids::MemberName,
     observe::HealthState,
     plan::{Action, Plan},
-    rollout::Word,
+    rollout::{
+        State, Word,
+        responses::{reported, risen_since},
+    },
+    time::LogTime,
     view::Sighting,
 };
 use std::collections::BTreeMap;
@@ -25,6 +29,24 @@ pub(super) fn failing(sightings: &BTreeMap<MemberName, Sighting>) -> Vec<Finding
         Finding::new(member.as_str(), verdict, Word::MemberFailed, text, remedy)
     });
     failing.collect()
+}
+
+/// A clear rise of server errors since the last upgrade.
+pub(super) fn errors(
+    state: &State,
+    sightings: &BTreeMap<MemberName, Sighting>,
+    now: LogTime,
+) -> Option<Finding> {
+    let (rollout, analysis) = risen_since(state, &reported(sightings), now)?;
+    let remedy =
+        "read the application's log; to return to the previous release: lockkeeper rollback --reason TEXT";
+    Some(Finding::new(
+        format!("rollout {}", rollout.id),
+        FindingVerdict::Warning,
+        Word::ErrorsRose,
+        analysis.text(),
+        remedy,
+    ))
 }
 
 /// A warning about members of which neither the process nor a health check of `plan` tells which release runs.

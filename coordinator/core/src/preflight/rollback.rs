@@ -2,7 +2,7 @@
 
 use crate::{
     identity::Actor,
-    rollout::{Command, Rollout, State, apply::dry_run},
+    rollout::{Command, Rollout, State, apply::dry_run, rollback::Method},
     view::rollback::RollbackView,
 };
 
@@ -28,4 +28,29 @@ pub fn subject<'a>(state: &'a State, actor: &Actor, command: &Command) -> Option
 /// Decides by what the hosts have answered.
 pub fn may_begin(preview: &RollbackView) -> Result<(), NotReady> {
     if preview.problems.is_empty() { Ok(()) } else { Err(NotReady(preview.problems.clone())) }
+}
+
+/// What speaks against a rollback that no operator has seen the preview of. Writes that cannot be counted do. So do files
+/// of unknown fate, if users have written them: a restore begins by itself only while the new release serves nobody.
+pub fn obstacle(preview: &RollbackView) -> Option<String> {
+    let rows = preview.backups.iter().find_map(|(database, backup)| match backup.lost.rows {
+        Some(0) => None,
+        Some(rows) => Some(format!("{rows} rows were written to database {database} since it was unlocked")),
+        None => Some(format!("writes to database {database} since it was unlocked cannot be counted")),
+    });
+    let files = || {
+        preview.files.iter().find_map(|(member, files)| {
+            let unknown = files.unknown.first().filter(|_| preview.method == Method::SwitchBack);
+            match (files.set_aside.first(), unknown) {
+                (Some(path), _) => {
+                    Some(format!("the old release would not see changes to {path} on {member}"))
+                }
+                (None, Some(why)) => {
+                    Some(format!("it is not known what becomes of the files on {member}: {why}"))
+                }
+                (None, None) => None,
+            }
+        })
+    };
+    preview.problems.first().cloned().or(rows).or_else(files)
 }

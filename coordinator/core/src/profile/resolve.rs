@@ -109,9 +109,11 @@ impl<'a> Scope<'a> {
         match condition {
             Condition::Always => true,
             Condition::Set(key) => {
-                parameter(self.profile, self.spec, key).is_some() || !self.entries(key).is_empty()
+                self.released(key).or(parameter(self.profile, self.spec, key)).is_some()
+                    || !self.entries(key).is_empty()
             }
-            Condition::Is(key, value) => match parameter(self.profile, self.spec, key) {
+            Condition::Is(key, value) => match self.released(key).or(parameter(self.profile, self.spec, key))
+            {
                 Some(found) => scalar(found).is_some_and(|text| text == *value),
                 None => false,
             },
@@ -140,7 +142,23 @@ impl<'a> Scope<'a> {
         let engine = self.database.and_then(|name| self.spec.databases.get(name)).map(|spec| spec.engine);
         let defaults = self.profile.parameters.get(key).map_or(&[][..], |decl| &decl.defaults);
         let own = defaults.iter().find(|(of, _)| Some(*of) == engine).map(|(_, value)| value);
-        self.spec.parameters.get(key).or(own).or_else(|| parameter(self.profile, self.spec, key))
+        let written = self.released(key).or(self.spec.parameters.get(key));
+        written.or(own).or_else(|| parameter(self.profile, self.spec, key))
+    }
+
+    /// The tables of `parameters_from` that apply to the version that is meant, oldest first.
+    fn releases(&self) -> impl Iterator<Item = &'a BTreeMap<String, Parameter>> + use<'a> {
+        let meant = self.versions.map(|versions| versions.version);
+        let applies = move |from: &Version| {
+            meant.is_some_and(|meant| {
+                from == meant || from.compared(meant).is_some_and(std::cmp::Ordering::is_le)
+            })
+        };
+        self.spec.parameters_from.iter().filter(move |(from, _)| applies(from)).map(|(_, table)| table)
+    }
+
+    fn released(&self, key: &str) -> Option<&'a Parameter> {
+        self.releases().filter_map(|table| table.get(key)).last()
     }
 
     fn slot(&self, slot: &Slot) -> Result<String, Unfilled> {
@@ -230,7 +248,14 @@ impl<'a> Scope<'a> {
     fn entries(&self, key: &str) -> Vec<(&'a str, &'a Parameter)> {
         let prefix = format!("{key}.");
         let inside = |k: &'a String| k.strip_prefix(prefix.as_str());
-        self.spec.parameters.iter().filter_map(|(k, v)| Some((inside(k)?, v))).collect()
+        let of = |table: &'a BTreeMap<String, Parameter>| -> Vec<_> {
+            table.iter().filter_map(|(k, v)| Some((inside(k)?, v))).collect()
+        };
+        self.releases()
+            .map(of)
+            .filter(|entries| !entries.is_empty())
+            .last()
+            .unwrap_or_else(|| of(&self.spec.parameters))
     }
 
     /// A duration.

@@ -131,7 +131,7 @@ impl Night {
     fn start(&mut self, plan: &Plan) {
         self.commit(
             Some(people::operator()),
-            Command::Apply { plan: Box::new(plan.clone()), skipped: [].into() },
+            Command::Apply { plan: Box::new(plan.clone()), skipped: [].into(), start_at: None },
         );
     }
 
@@ -248,6 +248,9 @@ impl Night {
             bound_differs: None,
             strayed: Vec::new(),
             last_look: None,
+            wall: None,
+            responses: [].into(),
+            rollback_look: None,
             health: None,
             // Whoever begins does so when the window opens.
             window: self.state.rollout.as_ref().and_then(|r| {

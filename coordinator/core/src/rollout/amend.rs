@@ -68,8 +68,12 @@ pub fn as_planned(rollout: &Rollout, now: &Observed) -> Observed {
 /// `floor` is [`State::floor`](super::State::floor): older agents amend nothing between two grants.
 pub fn amendment(rollout: &Rollout, plan: &Plan, floor: u32) -> Result<BTreeSet<StepId>, Rejection> {
     let no = |text: String| Err(Rejection::NotAmended(text));
-    if rollout.way() != Direction::Forward {
+    let way = rollout.way();
+    if way != Direction::Forward && floor < super::automatic::UNATTENDED_FEATURE {
         return no("it goes back".into());
+    }
+    if way != Direction::Forward && rollout.goes_on() {
+        return no("a rollback can be amended only when it has halted".into());
     }
     if rollout.goes_on() {
         return no(format!("it is {}; pause it first", rollout.status().word()));
@@ -86,7 +90,12 @@ pub fn amendment(rollout: &Rollout, plan: &Plan, floor: u32) -> Result<BTreeSet<
         }
     }
     same_course(&rollout.plan, plan).map_err(Rejection::NotAmended)?;
-    for (was, is) in rollout.plan.steps.iter().zip(&plan.steps) {
+    if way != Direction::Forward {
+        same_steps(&rollout.plan.undo, &plan.undo).map_err(Rejection::NotAmended)?;
+        same_steps(&rollout.plan.restore, &plan.restore).map_err(Rejection::NotAmended)?;
+    }
+    let back = rollout.way_steps().iter().zip(plan.way(way)).filter(|_| way != Direction::Forward);
+    for (was, is) in rollout.plan.steps.iter().zip(&plan.steps).chain(back) {
         if rollout.is_done(was.id) && !still_stands(&was.action, &is.action) {
             return no(format!(
                 "step {} ({} {}) is done, and would do something else",
@@ -127,10 +136,14 @@ fn same_course(was: &Plan, is: &Plan) -> Result<(), String> {
     {
         return Err("it is about another cluster, profile, member or database".into());
     }
-    if was.steps.len() != is.steps.len() {
-        return Err(format!("it has {} steps, and had {}", is.steps.len(), was.steps.len()));
+    same_steps(&was.steps, &is.steps)
+}
+
+fn same_steps(was: &[Step], is: &[Step]) -> Result<(), String> {
+    if was.len() != is.len() {
+        return Err(format!("it has {} steps, and had {}", is.len(), was.len()));
     }
-    match was.steps.iter().zip(&is.steps).find(|(was, is)| !same_place(was, is)) {
+    match was.iter().zip(is).find(|(was, is)| !same_place(was, is)) {
         None => Ok(()),
         Some((was, is)) => Err(format!(
             "step {} was {} {}, and is {} {} or waits for others",
@@ -192,8 +205,11 @@ fn again<'a>(
     plan: &'a Plan,
     member: &'a MemberName,
 ) -> impl Iterator<Item = StepId> + 'a {
-    let steps =
-        rollout.plan.steps.iter().zip(&plan.steps).filter(move |(step, _)| about(step) == Some(member));
+    let steps = rollout
+        .way_steps()
+        .iter()
+        .zip(plan.way(rollout.way()))
+        .filter(move |(step, _)| about(step) == Some(member));
     let admitted = |step: &Step| step.action.kind() == ActionKind::Admit && rollout.is_done(step.id);
     let serves = steps.clone().any(|(step, _)| admitted(step))
         || steps.clone().all(|(step, _)| rollout.is_settled(step.id));

@@ -86,6 +86,21 @@ fn about(command: &Command) -> String {
             format!("cluster file {}", crate::ids::Digest::of(text.as_bytes()))
         }
         Command::Approve { plan, .. } | Command::Withdraw { plan, .. } => format!("plan {plan}"),
+        Command::Apply { plan, start_at: Some(time), .. } => {
+            format!(
+                "plan {}: {} {} -> {} at {}",
+                plan.hash,
+                plan.cluster,
+                plan.from,
+                plan.to,
+                crate::plan::utc(*time)
+            )
+        }
+        Command::AutoRollback { rollout, obstacle: Some(_) } => format!("rollout {rollout}, declined"),
+        Command::AcceptSchema { version, schemas, .. } => {
+            crate::guard::drift::describe(version.as_str(), schemas)
+        }
+        Command::AutoRollback { rollout, .. } => format!("rollout {rollout}"),
         Command::Apply { plan, .. } | Command::Submit { plan } => {
             format!("plan {}: {} {} -> {}", plan.hash, plan.cluster, plan.from, plan.to)
         }
@@ -183,6 +198,7 @@ fn why(command: &Command) -> String {
         }
         Command::Pause { reason }
         | Command::Abort { reason }
+        | Command::AcceptSchema { reason, .. }
         | Command::AcceptOwed { reason, .. }
         | Command::Takeover { reason, .. }
         | Command::Restore { reason, .. }
@@ -212,7 +228,9 @@ fn why(command: &Command) -> String {
             }
             HaltCause::UpgraderLost { member, database } => format!("{}: {member}, {database}", cause.code()),
             HaltCause::OwedDiffers { key: OwedKey(key) } => format!("{}: {key}", cause.code()),
-            HaltCause::Recovered { .. } => cause.code().to_owned(),
+            HaltCause::Recovered { .. } | HaltCause::OutageTooLong { .. } | HaltCause::ErrorsRose { .. } => {
+                cause.code().to_owned()
+            }
         },
         Command::Init { .. }
         | Command::Enrol(_)
@@ -230,6 +248,7 @@ fn why(command: &Command) -> String {
         | Command::Resume
         | Command::Retry { .. }
         | Command::Regrant { .. }
+        | Command::AutoRollback { .. }
         | Command::Finish { .. }
         | Command::Notified(_)
         | Command::LateStop { .. }

@@ -90,6 +90,9 @@ pub enum Command {
         /// The findings of the preflight checks that the person has waived.
         #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
         skipped: BTreeSet<String>,
+        /// Until then it only stages the release.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        start_at: Option<LogTime>,
     },
     /// The leader makes one agent the executor of a shared target.
     SetExecutor {
@@ -312,6 +315,22 @@ pub enum Command {
         /// What it saw.
         seen: Box<crate::observe::Replication>,
     },
+    /// The leader takes the next step of an automatic rollback, as the approved plan says.
+    AutoRollback {
+        /// Which rollout.
+        rollout: RolloutId,
+        /// What the hosts have reported against it. The rollout then stays halted.
+        obstacle: Option<String>,
+    },
+    /// An operator says that the installed release works with the present schemas.
+    AcceptSchema {
+        /// The release.
+        version: crate::version::Version,
+        /// The schemas.
+        schemas: crate::guard::drift::Schemas,
+        /// Why.
+        reason: String,
+    },
 }
 
 /// See [`Command::Enrol`].
@@ -427,7 +446,12 @@ impl Command {
     pub fn feature(&self) -> u32 {
         match self {
             Command::Trust(command) => command.feature(),
-            Command::Apply { plan, skipped } if !skipped.is_empty() => plan.feature().max(8),
+            Command::AutoRollback { .. }
+            | Command::Apply { start_at: Some(_), .. }
+            | Command::Halt {
+                cause: HaltCause::OutageTooLong { .. } | HaltCause::ErrorsRose { .. }, ..
+            } => super::automatic::UNATTENDED_FEATURE,
+            Command::Apply { plan, skipped, .. } if !skipped.is_empty() => plan.feature().max(8),
             Command::Apply { plan, .. } => plan.feature(),
             Command::SetCluster { spec, .. } if spec.balancers.values().any(|b| b.admit_at_once) => 6,
             Command::SetCluster { spec, .. } if spec.databases.values().any(|d| d.trial_server.is_some()) => {
@@ -441,6 +465,7 @@ impl Command {
             {
                 4
             }
+            Command::AcceptSchema { .. } => crate::guard::drift::ACCEPT_FEATURE,
             Command::ExcludeBalancer { .. } => 4,
             Command::TrialEnded { .. } => 6,
             Command::ExcludeInstance { .. } | Command::DatabaseObserved { .. } => {

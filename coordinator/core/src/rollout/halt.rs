@@ -64,6 +64,16 @@ pub enum HaltCause {
         /// What its agent observed.
         text: String,
     },
+    /// Users have been out for longer than `policy.longest_outage`.
+    OutageTooLong {
+        /// That limit.
+        limit: crate::time::Millis,
+    },
+    /// Users get clearly more server errors than before the upgrade.
+    ErrorsRose {
+        /// The counts.
+        text: String,
+    },
 }
 
 impl HaltCause {
@@ -78,6 +88,8 @@ impl HaltCause {
             HaltCause::Recovered { .. } => Word::Recovered,
             HaltCause::TwinGroup { .. } => Word::TwinGroup,
             HaltCause::MemberFailed { .. } => Word::MemberFailed,
+            HaltCause::OutageTooLong { .. } => Word::OutageTooLong,
+            HaltCause::ErrorsRose { .. } => Word::ErrorsRose,
         };
         word.as_str()
     }
@@ -85,7 +97,10 @@ impl HaltCause {
     /// The cause as people are shown it. `Display` is what `apply` stores, and must not change.
     pub fn describe(&self) -> String {
         match self {
-            HaltCause::StepFailed { .. } | HaltCause::MemberFailed { .. } => self.to_string(),
+            HaltCause::StepFailed { .. }
+            | HaltCause::MemberFailed { .. }
+            | HaltCause::OutageTooLong { .. }
+            | HaltCause::ErrorsRose { .. } => self.to_string(),
             HaltCause::MemberLost { member, step } => {
                 format!("{member} stopped responding during step {step}")
             }
@@ -122,6 +137,8 @@ impl fmt::Display for HaltCause {
             HaltCause::MemberFailed { member, text, .. } => {
                 write!(f, "{member} passed its health check and has failed since: {text}")
             }
+            HaltCause::OutageTooLong { limit } => write!(f, "the outage has lasted longer than {limit}"),
+            HaltCause::ErrorsRose { text } => write!(f, "users get more errors: {text}"),
             HaltCause::OwedDiffers { key } => write!(f, "{key} was given back but reads differently"),
             HaltCause::Recovered { generation } => write!(
                 f,

@@ -30,8 +30,10 @@ pub struct OpenHold {
     pub round: Token,
     /// The balancer's settings before.
     pub captured: String,
-    /// Whether the rollout is halted.
+    /// Whether the rollout is halted until an operator acts.
     pub halted: bool,
+    /// Whether the budget counts for each request by itself, so that the hold lasts through a rollback.
+    pub per_request: bool,
     /// Whether further steps start.
     pub goes_on: bool,
 }
@@ -79,7 +81,8 @@ impl Rollout {
                 id,
                 round: self.plan.every_step().filter_map(switched_on).max().unwrap_or_default(),
                 captured: owed.captured.clone(),
-                halted: self.halted().is_some(),
+                halted: super::automatic::needs_operator(self),
+                per_request: !self.plan.policy.on_failure.is_halt(),
                 goes_on: self.goes_on(),
             })
         };

@@ -58,11 +58,13 @@ pub enum CommandKind {
     Withdraw,
     ExcludeInstance,
     DatabaseObserved,
+    AutoRollback,
+    AcceptSchema,
 }
 
 impl CommandKind {
     /// Every kind.
-    pub const ALL: [CommandKind; 51] = [
+    pub const ALL: [CommandKind; 53] = [
         CommandKind::Init,
         CommandKind::Enrol,
         CommandKind::TokenCreate,
@@ -114,6 +116,8 @@ impl CommandKind {
         CommandKind::Withdraw,
         CommandKind::ExcludeInstance,
         CommandKind::DatabaseObserved,
+        CommandKind::AutoRollback,
+        CommandKind::AcceptSchema,
     ];
 }
 
@@ -154,6 +158,8 @@ impl Command {
             Command::PermitAddress { .. } => CommandKind::PermitAddress,
             Command::ExcludeBalancer { .. } => CommandKind::ExcludeBalancer,
             Command::TrialEnded { .. } => CommandKind::TrialEnded,
+            Command::AutoRollback { .. } => CommandKind::AutoRollback,
+            Command::AcceptSchema { .. } => CommandKind::AcceptSchema,
             Command::Rollback { .. } => CommandKind::Rollback,
             Command::Cancel { .. } => CommandKind::Cancel,
             Command::Submit { .. } => CommandKind::Submit,

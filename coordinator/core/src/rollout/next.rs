@@ -1,7 +1,7 @@
 //! What the leader proposes now. Runs on the leader alone, on what it observes; `apply` checks all of it again.
 
 use super::{
-    apply::{is_shutting, may_finish, may_regrant},
+    apply::{failed_steps, is_shutting, may_finish, may_regrant},
     assignment::attempt_at,
     command::{BlockedReport, Command, HaltCause},
     old_processes::time_limit,
@@ -18,7 +18,7 @@ use crate::{
     ids::{Attempt, MemberName, StepId},
     observe::Health,
     plan::{ActionKind, Direction, Phase, Step, Target, Who},
-    time::{BootTime, Millis},
+    time::{BootTime, LogTime, Millis},
 };
 use serde::{Deserialize, Serialize};
 use std::{
@@ -58,6 +58,15 @@ pub struct Facts {
     /// What agents last observed of their applications; none while some agent is too old to report that.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub health: Option<BTreeMap<MemberName, Health>>,
+    /// The leader's wall clock, for a start time and the longest outage.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub wall: Option<LogTime>,
+    /// What the hosts say about an automatic rollback; none if nothing speaks against it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub rollback_look: Option<LastLook>,
+    /// The responses that balancers have counted since admissions.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub responses: super::responses::Counts,
 }
 
 /// What the leader knows of one agent.
@@ -112,7 +121,11 @@ pub fn next(state: &State, facts: &Facts) -> Vec<Command> {
     if let Some(database) = rollout.grants.keys().find(|database| may_regrant(rollout, database).is_ok()) {
         return vec![Command::Regrant { rollout: rollout.id, database: database.clone() }];
     }
-    if let Some(cause) = health::failure(rollout, facts) {
+    if let Some(command) = super::automatic::next(rollout, facts) {
+        return vec![command];
+    }
+    if let Some(cause) = health::failure(rollout, facts).or_else(|| super::responses::failure(rollout, facts))
+    {
         return vec![Command::Halt { rollout: rollout.id, cause }];
     }
     if rollout.goes_on() && may_finish(rollout).is_ok() && health::unconfirmed(rollout, facts).is_none() {
@@ -131,7 +144,18 @@ pub fn next(state: &State, facts: &Facts) -> Vec<Command> {
             Outlook::Ready(_) | Outlook::UnderWay | Outlook::Stopped | Outlook::Waits(_) => {}
         }
     }
+    if commands.is_empty() {
+        commands.extend(bad_member(rollout).map(|cause| Command::Halt { rollout: rollout.id, cause }));
+    }
     commands
+}
+
+/// A rollback that has gone on past a bad member halts when nothing else is left to do.
+fn bad_member(rollout: &Rollout) -> Option<HaltCause> {
+    let step = failed_steps(rollout).find(|id| rollout.step(*id).is_some_and(|s| rollout.goes_on_past(s)))?;
+    let Some(StepPhase::Failed { code, .. }) = rollout.phase(step) else { return None };
+    let is_idle = !rollout.steps.values().any(|record| matches!(record.phase, StepPhase::Assigned { .. }));
+    (rollout.goes_on() && is_idle).then(|| HaltCause::StepFailed { step, code: code.clone() })
 }
 
 /// On the way back whoever was never stopped passes a serial run before the others: it only has to be let in, and users wait.

@@ -14,6 +14,10 @@ use crate::{
     cluster::{Mail, NoticeKind, NoticeRoute, Notify, Receiver},
     ids::{RolloutId, StepId},
     time::LogTime,
+    view::{
+        rollout_view,
+        service::{self, Observation, Users},
+    },
 };
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -73,6 +77,8 @@ pub struct Notice {
     pub remedy: String,
     /// Since when, milliseconds since 1970.
     pub since: LogTime,
+    /// Whether users are served now.
+    pub users: Users,
 }
 
 /// A notice that one receiver did not get yet.
@@ -122,13 +128,33 @@ pub fn errands(state: &State, facts: &Facts, now: LogTime) -> Vec<Errand> {
     let Some(config) = state.config.as_ref().filter(|config| !config.spec.notify.is_empty()) else {
         return Vec::new();
     };
-    let notices = notices(state, facts, now);
+    let mut notices = notices(state, facts, now);
+    if !notices.is_empty() {
+        let users = users(state, facts);
+        notices.iter_mut().for_each(|notice| notice.users = users);
+    }
     let receivers = config.spec.notify.iter().enumerate();
     let all = receivers.flat_map(|(at, notify)| {
         let wanted = notices.iter().filter(move |notice| notify.on.contains(&notice.kind));
         wanted.map(move |notice| (format!("{}/{at}", notice.id), notify, notice))
     });
     all.flat_map(|(key, notify, notice)| pending(state, key, notify, notice)).collect()
+}
+
+fn users(state: &State, facts: &Facts) -> Users {
+    let Some(rollout) = state.rollout.as_ref().or(state.history.back().map(AsRef::as_ref)) else {
+        return Users::Unknown;
+    };
+    let view = rollout_view(rollout);
+    Users::of(rollout.plan.bound.members.keys().map(|name| {
+        let seen = Observation {
+            name: name.as_str(),
+            excluded: rollout.excluded.has(name),
+            silence: (*name != facts.me).then(|| facts.silence(name).0),
+            health: facts.health.as_ref().and_then(|all| all.get(name)),
+        };
+        service::member(&view, seen)
+    }))
 }
 
 /// What is left to send of one notice to one `[[notify]]`.
@@ -156,6 +182,7 @@ fn notices(state: &State, facts: &Facts, now: LogTime) -> Vec<Notice> {
         all.extend(done(last, now));
     }
     all.extend(failed_since(state, facts, now));
+    all.extend(errors_since(state, facts, now));
     let Some(rollout) = &state.rollout else { return all };
     all.extend(owed_long(rollout, now));
     let waits = why(state, facts);
@@ -222,6 +249,7 @@ fn notice(rollout: &Rollout, kind: NoticeKind, mark: &str, why: &Why) -> Notice 
         text,
         remedy: why.remedy.clone(),
         since: why.since,
+        users: Users::Unknown,
     }
 }
 
@@ -234,7 +262,16 @@ fn done(rollout: &Rollout, now: LogTime) -> Option<Notice> {
         Status::Restored { .. } => "was rolled back",
         _ => word,
     };
-    let wait = Wait::for_rollout(word, format!("The rollout from {from} to {to} {ended}."));
+    let wait = match &rollout.automatic.cause {
+        Some(cause) => {
+            let cause = super::automatic::describe(rollout, cause);
+            let text = format!(
+                "The upgrade to {to} failed, and was rolled back to {from} automatically. Cause: {cause}."
+            );
+            Wait::for_rollout(Word::AutomaticRollback, text)
+        }
+        None => Wait::for_rollout(word, format!("The rollout from {from} to {to} {ended}.")),
+    };
     let why = Why::new(format!("rollout {}", rollout.id), *at, wait);
     (now.0.saturating_sub(at.0) < NEWS_MS).then(|| notice(rollout, NoticeKind::Done, word, &why))
 }
@@ -258,6 +295,17 @@ fn failed_since(state: &State, facts: &Facts, now: LogTime) -> Vec<Notice> {
         notice(rollout, NoticeKind::Halt, &format!("after-{member}"), &why)
     });
     told.collect()
+}
+
+fn errors_since(state: &State, facts: &Facts, now: LogTime) -> Option<Notice> {
+    let (rollout, analysis) = super::responses::risen_since(state, &facts.responses, now)?;
+    let remedy = manual("read the application's log; to return to the previous release: lockkeeper rollback");
+    let why = Why::new(
+        format!("rollout {}", rollout.id),
+        now,
+        Wait::for_person(Word::ErrorsRose, analysis.text(), [remedy]),
+    );
+    Some(notice(rollout, NoticeKind::Halt, "after-errors", &why))
 }
 
 /// One notice for all that is owed for long, named after the oldest.

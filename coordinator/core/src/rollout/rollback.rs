@@ -77,6 +77,15 @@ impl Rollout {
         self.is_exposed(database) || self.outputs.contains_key(&StepValue::OpenedMark.of(database))
     }
 
+    /// Whether the other members are still brought up when this step of a rollback fails. Users are out, and need only one.
+    pub(super) fn goes_on_past(&self, step: &Step) -> bool {
+        self.plan.strategy == Strategy::Offline
+            && step.serial.is_some()
+            && !step.ends_stay
+            && self.way_of(step.id) != Direction::Forward
+            && matches!(step.action.kind(), ActionKind::StartService | ActionKind::Prove | ActionKind::Admit)
+    }
+
     fn has_tried(&self, kind: ActionKind) -> bool {
         self.plan.steps.iter().any(|step| step.action.kind() == kind && self.is_tried(step.id))
     }

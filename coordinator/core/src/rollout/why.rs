@@ -114,6 +114,11 @@ pub fn why(state: &State, facts: &Facts) -> Vec<Why> {
         Some(why)
     });
     all.extend(steps);
+    if all.first().is_some_and(|whole| whole.code == Word::AutomaticRollback.as_str()) {
+        for why in all.iter_mut().filter(|why| why.owner == Owner::Person) {
+            *why = Why::new(why.subject.clone(), why.since, Wait::for_rollout(&why.code, &why.text));
+        }
+    }
     let back = remedy::rollback(rollout).filter(|_| current);
     let goes_back = |advice: &Advice| matches!(advice.choice, Choice::Rollback { .. } | Choice::Abort);
     for why in all.iter_mut().filter(|why| why.owner == Owner::Person && !why.actions.iter().any(goes_back)) {

@@ -109,6 +109,14 @@ words! {
     Excluded = "excluded";
     /// A member is left out and its application may still run, so an upgraded database stays shut.
     MayRun = "may-run";
+    /// Users have been out for longer than the policy allows.
+    OutageTooLong = "outage-too-long";
+    /// Users get clearly more server errors than before the upgrade.
+    ErrorsRose = "errors-rose";
+    /// The policy answers a failure with a rollback.
+    AutomaticRollback = "automatic-rollback";
+    /// The rollout waits for the time of `upgrade --at`.
+    StartTime = "start-time";
 }
 
 impl fmt::Display for Word {

@@ -43,6 +43,9 @@ pub struct ClusterSpec {
     pub databases: BTreeMap<DatabaseName, DatabaseSpec>,
     /// What the profile asks for, flattened to dotted keys, as typed values.
     pub parameters: BTreeMap<String, Parameter>,
+    /// Parameters of the health check that have other values from a version on.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub parameters_from: BTreeMap<crate::version::Version, BTreeMap<String, Parameter>>,
 }
 
 impl ClusterSpec {
@@ -93,6 +96,24 @@ pub enum OnUpgraderLoss {
     RestoreAndRegrant,
 }
 
+/// What happens when an upgrade fails.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum OnFailure {
+    /// Wait for an operator.
+    #[default]
+    Halt,
+    /// Return to the old release, if no acknowledged write can be lost.
+    Rollback,
+}
+
+impl OnFailure {
+    /// The default is not stored, so that earlier releases can read what does not use the key.
+    pub const fn is_halt(&self) -> bool {
+        matches!(self, OnFailure::Halt)
+    }
+}
+
 /// Policies of the cluster file.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Policy {
@@ -117,6 +138,15 @@ pub struct Policy {
     /// How long processes of the replaced release may go on after a switch, before they are ended; absent: they never are.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub end_old_processes: Option<Millis>,
+    /// What happens when the upgrade fails.
+    #[serde(default, skip_serializing_if = "OnFailure::is_halt")]
+    pub on_failure: OnFailure,
+    /// An outage that lasts longer counts as a failure.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub longest_outage: Option<Millis>,
+    /// Whether `upgrade` goes member by member if the trial's migration changes nothing.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub prefer_rolling: bool,
 }
 
 /// One balancer.

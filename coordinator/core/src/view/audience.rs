@@ -70,6 +70,8 @@ fn withhold_in_rollout(rollout: &mut Rollout) {
     if let Some(Stop::Halted { cause, .. }) = &mut rollout.stop {
         withhold_in_cause(cause);
     }
+    rollout.automatic.cause.iter_mut().for_each(withhold_in_cause);
+    rollout.automatic.declined.iter_mut().for_each(|(_, obstacle)| withhold(obstacle));
     for halt in &mut rollout.incidents.halts {
         withhold_in_cause(&mut halt.cause);
         halt.error.iter_mut().for_each(|(_, text)| withhold(text));

@@ -79,22 +79,34 @@ fn member(view: &StatusView, member: &MemberView, now: u64) -> MemberPicture {
     };
     let Some(rollout) = &view.rollout else { return picture };
     picture.upgrader = rollout.grant.values().any(|g| g.member == member.name);
-    let stays_out = |target: &str| rollout.owed.iter().any(|o| o.key == target && was_out(&o.captured));
-    for step in rollout.steps.iter().filter(|s| s.state == "done" && concerns(s, &member.name)) {
-        match step.action.as_str() {
-            "drain" => picture.balancer = "out",
-            "admit" if !stays_out(&step.target) => picture.balancer = "in",
-            "stop-service" => picture.service = "stopped",
-            "start-service" => picture.service = "started",
-            "prove" => picture.service = "healthy",
-            _ => {}
-        }
+    let (balancer, service) = by_steps(rollout, &member.name);
+    picture.service = service;
+    if !balancer.is_empty() {
+        picture.balancer = balancer;
     }
     picture.doing = doing(rollout, &member.name, now);
     if picture.doing.is_empty() && member.role == "witness" {
         picture.doing = "(witness)".to_owned();
     }
     picture
+}
+
+/// A member's balancer and service, as the finished steps have left them.
+pub(super) fn by_steps(rollout: &RolloutView, member: &str) -> (&'static str, &'static str) {
+    let (mut balancer, mut service) = ("", "");
+    let stays_out = |target: &str| rollout.owed.iter().any(|o| o.key == target && was_out(&o.captured));
+    for step in rollout.steps.iter().filter(|s| s.state == "done" && concerns(s, member)) {
+        match step.action.as_str() {
+            "drain" => balancer = "out",
+            "admit" if !stays_out(&step.target) => balancer = "in",
+            "stop-service" => service = "stopped",
+            "start-service" => service = "started",
+            // Profiles also verify things about a stopped member, such as its files.
+            "prove" if service == "started" => service = "healthy",
+            _ => {}
+        }
+    }
+    (balancer, service)
 }
 
 /// Whether a step acts on this member or its server, or is done by it.

@@ -93,7 +93,7 @@ fn start(night: &mut Night, change: impl FnOnce(&mut Plan)) -> Reply {
     night.group.must(Some(&person("bea", Role::Approver)), approve);
     night.group.commit(
         Some(&person("ola", Role::Operator)),
-        Command::Apply { plan: Box::new(plan), skipped: [].into() },
+        Command::Apply { plan: Box::new(plan), skipped: [].into(), start_at: None },
     )
 }
 
@@ -138,7 +138,8 @@ fn another_way_is_refused_and_named() {
     assert!(found == "LK3038" && text.contains("main is another database"), "{text}");
     let (found, _) = refused(&start(&mut night, |plan| plan.parent = Some(PlanHash("another".into()))));
     assert_eq!(found, "LK3003");
-    let unsigned = Command::Apply { plan: Box::new(night.group.amended()), skipped: [].into() };
+    let unsigned =
+        Command::Apply { plan: Box::new(night.group.amended()), skipped: [].into(), start_at: None };
     let ola = person("ola", Role::Operator);
     assert_eq!(code(&night.group.commit(Some(&ola), unsigned)), "LK3005", "it is approved like any other");
     assert!(night.halted());
@@ -165,6 +166,6 @@ fn an_amended_plan_without_its_rollout_starts_nothing() {
     let mut group = Group::new(SAMPLE);
     let approve = Command::Approve { plan: plan.hash.clone(), reference: "CHG-2".into(), credential: None };
     group.must(Some(&person("bea", Role::Approver)), approve);
-    let apply = Command::Apply { plan: Box::new(plan), skipped: [].into() };
+    let apply = Command::Apply { plan: Box::new(plan), skipped: [].into(), start_at: None };
     assert_eq!(code(&group.commit(Some(&person("ola", Role::Operator)), apply)), "LK3038");
 }

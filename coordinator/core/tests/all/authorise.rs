@@ -64,7 +64,7 @@ impl Site {
             commit(
                 "ola",
                 Role::Operator,
-                Command::Apply { plan: Box::new(plan.clone()), skipped: [].into() }
+                Command::Apply { plan: Box::new(plan.clone()), skipped: [].into(), start_at: None }
             ),
             Reply::Applied { .. }
         )

@@ -58,7 +58,7 @@ fn apply(group: &mut Group, plan: &Plan) -> Reply {
     group.must(Some(&person("bea", Role::Approver)), approve);
     group.commit(
         Some(&person("ola", Role::Operator)),
-        Command::Apply { plan: Box::new(plan.clone()), skipped: [].into() },
+        Command::Apply { plan: Box::new(plan.clone()), skipped: [].into(), start_at: None },
     )
 }
 

@@ -37,7 +37,7 @@ fn content_is_copied_right_before_the_outage_and_finished_in_it() {
     let outage = plan.steps.iter().position(|step| step.phase == Phase::Outage).unwrap();
     assert_eq!(places(&plan), [outage - 1]);
     assert_eq!(
-        Command::Apply { plan: Box::new(plan.clone()), skipped: [].into() }.feature(),
+        Command::Apply { plan: Box::new(plan.clone()), skipped: [].into(), start_at: None }.feature(),
         4,
         "release 0.1.0 cannot read it"
     );

@@ -106,7 +106,7 @@ fn who_is_lost_is_left_out_and_comes_back_through_an_upgrade_of_its_own() {
     let adopt = group.bound_here(adopt);
     let approve = Command::Approve { plan: adopt.hash.clone(), reference: "CHG-2".into(), credential: None };
     group.must(Some(&person("bea", Role::Approver)), approve);
-    let apply = Command::Apply { plan: Box::new(adopt), skipped: [].into() };
+    let apply = Command::Apply { plan: Box::new(adopt), skipped: [].into(), start_at: None };
     let stale = group.commit(Some(&ola), apply.clone());
     assert!(matches!(stale, Reply::Rejected(Rejection::StalePlan(_))), "not while it is excluded: {stale:?}");
     let include = Command::Include { member: member("n2"), reason: "new disk".into() };
@@ -233,8 +233,10 @@ fn a_plan_leaves_out_who_is_excluded_and_says_so() {
     let made = group.bound_here(made);
     let approve = Command::Approve { plan: made.hash.clone(), reference: "CHG-1".into(), credential: None };
     group.must(Some(&person("bea", Role::Approver)), approve);
-    let (ola, apply) =
-        (person("ola", Role::Operator), Command::Apply { plan: Box::new(made), skipped: [].into() });
+    let (ola, apply) = (
+        person("ola", Role::Operator),
+        Command::Apply { plan: Box::new(made), skipped: [].into(), start_at: None },
+    );
     let stale = group.commit(Some(&ola), apply.clone());
     assert!(matches!(stale, Reply::Rejected(Rejection::StalePlan(_))), "{stale:?}");
     group.must(Some(&ola), exclude("n2"));

@@ -27,7 +27,10 @@ fn approve(group: &mut Group, plan: &Plan, actor: &Actor) {
 }
 
 fn start(group: &mut Group, plan: &Plan, actor: &Actor) -> Result<(), Rejection> {
-    match group.commit(Some(actor), Command::Apply { plan: Box::new(plan.clone()), skipped: [].into() }) {
+    match group.commit(
+        Some(actor),
+        Command::Apply { plan: Box::new(plan.clone()), skipped: [].into(), start_at: None },
+    ) {
         Reply::Applied { .. } => Ok(()),
         Reply::Rejected(rejection) => Err(rejection),
     }
@@ -104,7 +107,10 @@ fn an_operator_does_not_sign_and_an_approver_does_not_start() {
         assert!(matches!(start(&mut group, &plan, &person("cid", role)), Err(Rejection::Forbidden { .. })));
     }
     assert!(matches!(
-        group.commit(None, Command::Apply { plan: Box::new(plan.clone()), skipped: [].into() }),
+        group.commit(
+            None,
+            Command::Apply { plan: Box::new(plan.clone()), skipped: [].into(), start_at: None }
+        ),
         Reply::Rejected(_)
     ));
 }
@@ -113,7 +119,7 @@ fn an_operator_does_not_sign_and_an_approver_does_not_start() {
 fn approvals_count_people() {
     let mut group = Group::new(SAMPLE);
     let plan = group.plan("26.5.0");
-    let start = Command::Apply { plan: Box::new(plan.clone()), skipped: [].into() };
+    let start = Command::Apply { plan: Box::new(plan.clone()), skipped: [].into(), start_at: None };
     let sign = Command::Approve { plan: plan.hash.clone(), reference: String::new(), credential: None };
     let code = |reply: Reply| match reply {
         Reply::Rejected(r) => r.code(),
@@ -129,7 +135,7 @@ fn approvals_count_people() {
     assert_eq!(code(group.commit(Some(&person("bea", Role::Approver)), start.clone())), "LK3027");
     let mut altered = plan;
     altered.steps[0].estimate.0 += 1;
-    let altered = Command::Apply { plan: Box::new(altered), skipped: [].into() };
+    let altered = Command::Apply { plan: Box::new(altered), skipped: [].into(), start_at: None };
     assert_eq!(code(group.commit(Some(&person("ola", Role::Operator)), altered)), "LK3030");
     assert_eq!(code(group.commit(Some(&person("ola", Role::Operator)), start)), "applied");
 }

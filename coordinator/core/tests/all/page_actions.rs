@@ -62,7 +62,7 @@ fn approval(plan: &Plan) -> Command {
 }
 
 fn start(plan: &Plan) -> Command {
-    Command::Apply { plan: Box::new(plan.clone()), skipped: [].into() }
+    Command::Apply { plan: Box::new(plan.clone()), skipped: [].into(), start_at: None }
 }
 
 fn survives_storage(group: &Group) {

@@ -88,7 +88,14 @@ impl Team {
     }
 
     fn start(&mut self, who: &str) -> String {
-        self.say(who, Command::Apply { plan: Box::new(self.0.group.plan("26.5.0")), skipped: [].into() })
+        self.say(
+            who,
+            Command::Apply {
+                plan: Box::new(self.0.group.plan("26.5.0")),
+                skipped: [].into(),
+                start_at: None,
+            },
+        )
     }
 }
 

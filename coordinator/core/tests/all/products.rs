@@ -260,7 +260,8 @@ fn an_approval_covers_no_edited_plan() {
         let mut group = Group::new(&text);
         let plan = group.bound_here(planned(product).0);
         group.learn(plan.feature());
-        let start = |plan: &Plan| Command::Apply { plan: Box::new(plan.clone()), skipped: [].into() };
+        let start =
+            |plan: &Plan| Command::Apply { plan: Box::new(plan.clone()), skipped: [].into(), start_at: None };
         let approve =
             Command::Approve { plan: plan.hash.clone(), reference: "CHG-1".into(), credential: None };
         group.must(Some(&person("bea", Role::Approver)), approve);
@@ -286,8 +287,10 @@ fn a_second_operator_starts_no_second_rollout() {
         let plan = group.bound_here(planned(product).0);
         group.approve_and_start(&plan);
         let running = group.state.rollout.as_ref().unwrap().id;
-        let joined =
-            group.commit(Some(&pat), Command::Apply { plan: Box::new(plan.clone()), skipped: [].into() });
+        let joined = group.commit(
+            Some(&pat),
+            Command::Apply { plan: Box::new(plan.clone()), skipped: [].into(), start_at: None },
+        );
         assert!(matches!(joined, Reply::Applied { rollout: Some(id), .. } if id == running), "{joined:?}");
         let mut other = plan;
         other.observed.0 += 1;
@@ -295,7 +298,8 @@ fn a_second_operator_starts_no_second_rollout() {
         let approve =
             Command::Approve { plan: other.hash.clone(), reference: "CHG-2".into(), credential: None };
         group.must(Some(&person("bea", Role::Approver)), approve);
-        let refused = group.commit(Some(&pat), Command::Apply { plan: Box::new(other), skipped: [].into() });
+        let refused = group
+            .commit(Some(&pat), Command::Apply { plan: Box::new(other), skipped: [].into(), start_at: None });
         assert_eq!(code(&refused), "LK3003", "{}", product.0);
     }
 }

@@ -175,15 +175,18 @@ fn the_same_plan_twice_attaches_and_another_is_told_which_one_runs() {
     let (mut play, plan) = Play::new();
     let operator = person("ola", Role::Operator);
     let id = play.group.state.rollout.as_ref().unwrap().id;
-    let reply = play
-        .group
-        .commit(Some(&operator), Command::Apply { plan: Box::new(plan.clone()), skipped: [].into() });
+    let reply = play.group.commit(
+        Some(&operator),
+        Command::Apply { plan: Box::new(plan.clone()), skipped: [].into(), start_at: None },
+    );
     assert!(matches!(reply, Reply::Applied { rollout: Some(found), .. } if found == id), "{reply:?}");
     let mut other = plan;
     other.observed.0 += 1;
     other.hash = lockkeeper_core::plan::hash(&other);
-    let reply =
-        play.group.commit(Some(&operator), Command::Apply { plan: Box::new(other), skipped: [].into() });
+    let reply = play.group.commit(
+        Some(&operator),
+        Command::Apply { plan: Box::new(other), skipped: [].into(), start_at: None },
+    );
     assert!(matches!(reply, Reply::Rejected(ref r) if r.code() == "LK3003"), "{reply:?}");
 }
 

@@ -25,11 +25,11 @@ fn database(change: fn(&mut DatabaseSpec)) -> Command {
 #[test]
 fn a_field_waits_until_every_agent_knows_it() {
     let mut plan = Box::new(Group::new(SAMPLE).plan("26.5.0"));
-    let plain = [Command::Apply { plan: plan.clone(), skipped: [].into() }, set(|_| {})];
+    let plain = [Command::Apply { plan: plan.clone(), skipped: [].into(), start_at: None }, set(|_| {})];
     let Action::StageRelease(stage) = &mut plan.steps[0].action else { panic!() };
     stage.own.push("conf".into());
     for (needs, command) in [
-        (6, Command::Apply { plan, skipped: [].into() }),
+        (6, Command::Apply { plan, skipped: [].into(), start_at: None }),
         (6, set(|spec| spec.policy.trial = true)),
         (6, database(|d| d.access.poolers = ["127.0.0.9".parse().unwrap()].into())),
         (6, database(|d| d.access.application = "app".into())),

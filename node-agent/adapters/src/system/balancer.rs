@@ -435,7 +435,9 @@ impl SystemHost {
                  are not counted"
                 )
             });
-            return Ok(Postcheck::Proven(self.attempt(work).done(evidence + &since)?));
+            let mut done = self.attempt(work).done(evidence + &since)?;
+            super::responses::at_drain(work, server, &balancer, &mut done).await;
+            return Ok(Postcheck::Proven(done));
         }
         Ok(Postcheck::NotYet(evidence))
     }
@@ -452,7 +454,8 @@ impl SystemHost {
         let reading = balancer.read(&server.server).await?;
         let evidence = format!("{}: {reading}{}", balancer.name_of(&server.server), left_out(wanted));
         if is_back(work, server, &reading, wanted) {
-            let done = self.attempt(work).done(evidence)?;
+            let mut done = self.attempt(work).done(evidence)?;
+            super::responses::at_admission(work, server, &balancer, &mut done).await;
             return Ok(Postcheck::Proven(reading_back(work, done, wanted.as_str())));
         }
         Ok(Postcheck::NotYet(evidence))

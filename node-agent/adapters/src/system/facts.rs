@@ -112,6 +112,7 @@ impl SystemHost {
         if let Some(health) = &query.health {
             facts.health = Some(self.health(health).await);
         }
+        facts.responses = super::responses::count(&query.responses).await;
         let looking = Looking::begin(LOOK_WITHIN);
         if let Some(rollback) = &query.rollback {
             facts.rollback = looking.at("", "its backups", self.before_rollback(rollback)).await;

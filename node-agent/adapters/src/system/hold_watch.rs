@@ -91,7 +91,7 @@ impl HoldWatch {
     /// To be called a few times a second, with the rollout's present state.
     pub async fn look(&mut self, open: &OpenHold) -> Result<(), Failure> {
         let haproxy = match &self.holder {
-            Holder::Nginx(nginx) => return nginx.halt_gate(open.halted).await,
+            Holder::Nginx(nginx) => return nginx.steer_gate(open.halted, open.per_request).await,
             Holder::Haproxy(_) if self.ended => return Ok(()),
             Holder::Haproxy(haproxy) => haproxy,
         };
@@ -105,8 +105,9 @@ impl HoldWatch {
         let holds = serving.is_empty() && readings.last().is_some_and(|hold| hold.admin == Admin::Ready);
         self.outage = holds.then(|| self.outage.unwrap_or_else(clock::boot));
 
-        let spent =
-            self.outage.is_some_and(|since| open.halted || clock::boot().since(since) >= self.hold.budget);
+        // HAProxy's `retries` are the limit of each request.
+        let over_budget = |since| !open.per_request && clock::boot().since(since) >= self.hold.budget;
+        let spent = self.outage.is_some_and(|since| open.halted || over_budget(since));
         // No step will lift the pace of a member that is back.
         let throttled =
             !open.goes_on && serving.iter().any(|((server, own), _)| stat.count(server, "slim") != *own);

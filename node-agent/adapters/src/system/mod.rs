@@ -31,6 +31,7 @@ mod precondition;
 mod prove;
 mod reboot;
 mod release;
+mod responses;
 mod rollback;
 mod run;
 mod service;

@@ -91,6 +91,7 @@ impl Site {
             round: work.token,
             captured,
             halted: false,
+            per_request: false,
             goes_on: true,
         };
         let mut watch = HoldWatch::new(&self.proxy.path("data"), &open).unwrap();
@@ -186,6 +187,23 @@ async fn a_spent_budget_or_a_halt_ends_the_wait() {
             let figures = site.end(&open).await;
             assert_eq!((figures.held, figures.failed), (10, 10));
         }
+    }
+}
+
+#[tokio::test]
+async fn with_a_limit_for_each_request_a_late_one_is_still_held() {
+    for site in [Site::haproxy(HAPROXY, 6, 60).await, Site::nginx(6).await] {
+        let (open, mut watch) = site.begin().await;
+        let (open, began) = (OpenHold { per_request: true, ..open }, Instant::now());
+        // The first request starts the clock of a shared budget.
+        let _first = site.so_many_requests(1).await;
+        while began.elapsed() < Duration::from_secs(7) {
+            watch.look(&open).await.unwrap();
+            sleep(Duration::from_millis(100)).await;
+        }
+        let late = site.requests().await;
+        site.run(0, Action::Admit).await;
+        assert!(hold_bounded(late, 10, "n1").await);
     }
 }
 

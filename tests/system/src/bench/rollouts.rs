@@ -71,7 +71,7 @@ pub async fn overhead(trio: &mut Trio, text: &str, count: u32) -> Result<Overhea
         let begun = Instant::now();
         trio.must(
             Some(&person("ola", Role::Operator)),
-            Command::Apply { plan: Box::new(plan), skipped: [].into() },
+            Command::Apply { plan: Box::new(plan), skipped: [].into(), start_at: None },
         )
         .await?;
         let Ok(watched) = watching.await? else {

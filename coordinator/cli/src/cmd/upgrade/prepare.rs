@@ -30,6 +30,9 @@ impl Upgrade<'_> {
             // Now with the trial's timings.
             (plan, planned) = interruptible(NOT_STARTED, self.plan()).await?;
         }
+        if let Some(rolling) = interruptible(NOT_STARTED, self.instead_of(&plan)).await? {
+            (plan, planned) = rolling;
+        }
         self.heading("Plan");
         out::data(&planned.text)?;
         Ok((plan, planned.plan))
@@ -43,19 +46,44 @@ impl Upgrade<'_> {
         self.heading("Preflight checks");
         interruptible(NOT_STARTED, self.check(plan)).await?;
         self.heading("Trial on a copy of the database");
+        if plan.strategy == Strategy::Rolling && self.is_unattended(plan) && !self.args.no_trial {
+            return self.test_rolling().await;
+        }
+        self.try_if_needed(plan).await
+    }
+
+    fn is_unattended(&self, plan: &Plan) -> bool {
+        self.args.at.is_some() || !plan.policy.on_failure.is_halt()
+    }
+
+    pub(super) async fn try_if_needed(&self, plan: &Plan) -> Result<bool, Stop> {
         let needed = interruptible(NOT_STARTED, self.needs_trial(plan)).await?;
         if needed {
-            self.trial().await?;
+            self.trial(self.is_unattended(plan)).await?;
         }
         Ok(needed)
     }
 
-    async fn plan(&self) -> Result<(Plan, Planned), Stop> {
-        let (to, strategy) = (&self.args.to, &self.args.strategy);
+    async fn ask_plan(&self, strategy: Strategy) -> Result<Planned, Stop> {
         let ask = async |client: OperatorClient| {
-            client.rehearsed_plan(to.to_string(), strategy.clone(), false, String::new()).await
+            client
+                .rehearsed_plan(self.args.to.to_string(), strategy.as_str().to_owned(), false, String::new())
+                .await
         };
-        let planned = self.session.look("make a plan", ask).await?;
+        Ok(self.session.look("make a plan", ask).await?)
+    }
+
+    /// The plan with another strategy, if one can be made.
+    pub(super) async fn possible(&self, strategy: Strategy) -> Result<Option<(Plan, Planned)>, Stop> {
+        let planned = interruptible(NOT_STARTED, self.ask_plan(strategy)).await?;
+        if !planned.faults.is_empty() || planned.plan.is_empty() {
+            return Ok(None);
+        }
+        Ok(Some((pending::plan_of(&planned.plan)?, planned)))
+    }
+
+    async fn plan(&self) -> Result<(Plan, Planned), Stop> {
+        let (to, planned) = (&self.args.to, self.ask_plan(self.strategy()).await?);
         if !planned.faults.is_empty() {
             out::say(&planned.faults);
             return Err(self.stop(Exit::Error, "No plan could be made.", []));
@@ -142,7 +170,7 @@ impl Upgrade<'_> {
         Ok(need(plan, known.earlier.with([&known.trials]), LogTime(Moment::system().now), false))
     }
 
-    async fn trial(&self) -> Result<(), Stop> {
+    async fn trial(&self, unattended: bool) -> Result<(), Stop> {
         out::say("The application stays in service. Ctrl-C cancels the trial.");
         let request = self.args.trial.request(self.args.to.to_string());
         let state = format!("{NOT_STARTED} A trial may be running; check with: lockkeeper trial");
@@ -158,6 +186,10 @@ impl Upgrade<'_> {
         let output = ("trial --output".to_owned(), "show the trial's full output");
         match trial::exit(&ended) {
             Exit::Done => Ok(()),
+            Exit::Changes if unattended => {
+                let cause = "The trial was inconclusive, and an upgrade that may run unattended needs one that passed.";
+                Err(self.stop(Exit::Blocked, cause, [output, self.without_trial()]))
+            }
             Exit::Changes => {
                 out::say(
                     "warning: the trial was inconclusive, so this upgrade is untested. It can start unless the cluster \

@@ -6,6 +6,7 @@ use crate::{
     document::{Item, Section, closest},
     fault::{Fault, FaultCode},
     profile::{Profile, model::ParameterKind, place::Place, read_parameter, refused, template},
+    version::Version,
 };
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -39,6 +40,35 @@ pub(super) fn read(top: &Section<'_>, profile: Option<&Profile>) -> (Parameters,
         }
     }
     (out, refused)
+}
+
+/// `[parameters_from."VERSION"]`. Only a health check is always about one release, so other parameters are refused.
+pub(super) fn read_from(
+    top: &Section<'_>,
+    profile: Option<&Profile>,
+) -> BTreeMap<Version, BTreeMap<String, Parameter>> {
+    let mut all = BTreeMap::new();
+    let table = top.get("parameters_from").and_then(|item| item.table());
+    let (Some(table), Some(profile)) = (table, profile) else { return all };
+    for (name, span, item) in table.entries() {
+        let Some(inner) = item.table() else { continue };
+        let mut read = Parameters::new();
+        match Version::new(name) {
+            Ok(version) => {
+                flatten(&inner, "", profile, &mut read, &mut BTreeSet::new());
+                all.insert(
+                    version,
+                    read.iter().map(|(key, (value, _))| (key.clone(), value.clone())).collect(),
+                );
+            }
+            Err(error) => top.document().at(span, Fault::new(FaultCode::OutOfRange, error.to_string())),
+        }
+        for (key, (_, span)) in read.into_iter().filter(|(key, _)| key.split('.').next() != Some("ready")) {
+            let fault = Fault::new(FaultCode::UnknownParameter, format!("{key:?} cannot differ by version"));
+            top.document().at(span, fault.allowed("ready.…").help("move it to [parameters]"));
+        }
+    }
+    all
 }
 
 /// Whether something stands under this key, even if it was refused.

@@ -3,6 +3,7 @@
 use crate::{
     cluster::{OnUpgraderLoss, Policy},
     document::Section,
+    spec::OnFailure,
     time::Millis,
 };
 use std::ops::Range;
@@ -31,6 +32,9 @@ pub(super) fn read(top: &Section<'_>) -> ReadPolicy {
             trial: false,
             watch: None,
             end_old_processes: None,
+            on_failure: OnFailure::Halt,
+            longest_outage: None,
+            prefer_rolling: false,
         },
         capacity_floor_at: 0..0,
         four_eyes_at: 0..0,
@@ -78,8 +82,22 @@ pub(super) fn read(top: &Section<'_>) -> ReadPolicy {
     if let Some(item) = table.get("trial") {
         policy.trial = item.flag().unwrap_or(false);
     }
+    policy.prefer_rolling = table.get("prefer_rolling").and_then(|item| item.flag()).unwrap_or(false);
     policy.watch = table.get("watch").and_then(|item| item.duration());
     policy.end_old_processes = table.get("end_old_processes").and_then(|item| item.duration());
+    let words = [("halt", OnFailure::Halt), ("rollback", OnFailure::Rollback)];
+    let on_failure = table.get("on_failure").map(|item| item.renamed_word(&words));
+    policy.on_failure = on_failure.flatten().unwrap_or_default();
+    if let Some(item) = table.get("longest_outage") {
+        policy.longest_outage = item.duration();
+        let fault = |text| crate::fault::Fault::new(crate::fault::FaultCode::OutOfRange, text);
+        if policy.longest_outage.is_some_and(|limit| limit < Millis::from_secs(1)) {
+            item.fault(fault("\"policy.longest_outage\" is out of range").allowed("1s or more"));
+        } else if matches!(on_failure, None | Some(Some(OnFailure::Halt))) {
+            let help = "write on_failure = \"rollback\" too; a halt would only make the outage longer";
+            item.fault(fault("\"policy.longest_outage\" needs automatic rollback").help(help));
+        }
+    }
     table.finish();
     read
 }

@@ -185,7 +185,7 @@ fn owed(report: &PlanReport) -> String {
 }
 
 /// A log time as `2026-11-20 21:58:04 UTC`.
-pub(in crate::plan) fn utc(time: LogTime) -> String {
+pub(crate) fn utc(time: LogTime) -> String {
     let seconds = time.0 / 1000;
     let (days, rest) = (seconds / 86_400, seconds % 86_400);
     // Days since 1970 to a date of the Gregorian calendar: years begin in March, so that the leap day comes last.

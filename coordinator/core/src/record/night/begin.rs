@@ -96,6 +96,9 @@ fn config(plan: &Plan, at: LogTime) -> Config {
     let policy = Policy {
         watch: None,
         end_old_processes: None,
+        on_failure: crate::spec::OnFailure::Halt,
+        longest_outage: None,
+        prefer_rolling: false,
         capacity_floor: 0,
         max_failures: plan.policy.max_failures,
         on_upgrader_loss: plan.policy.on_upgrader_loss,
@@ -110,6 +113,7 @@ fn config(plan: &Plan, at: LogTime) -> Config {
         text: String::new(),
         profile: String::new(),
         spec: ClusterSpec {
+            parameters_from: BTreeMap::new(),
             trial: Default::default(),
             cluster: plan.cluster.clone(),
             profile: plan.bound.profile.clone(),

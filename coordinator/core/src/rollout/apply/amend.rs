@@ -49,10 +49,11 @@ pub(super) fn amend(state: &mut State, at: &At<'_>, plan: &Plan) -> Result<Rollo
             (database.clone(), steps.map(|record| record.phase.clone()).collect())
         })
         .collect();
-    // The ways back are new ones. Their attempts are counted on: an agent remembers each by its number.
+    // The ways back are new ones, unless one has begun. Their attempts are counted on: an agent remembers each by its number.
     let count = plan.every_step().count();
     rollout.steps.retain(|id, _| usize::try_from(id.0).is_ok_and(|number| number <= count));
-    for step in plan.undo.iter().chain(&plan.restore) {
+    let goes_forward = rollout.way() == crate::plan::Direction::Forward;
+    for step in plan.undo.iter().chain(&plan.restore).filter(|_| goes_forward) {
         let spared = rollout.is_spared(step) || step.ends_stay;
         let record = rollout
             .steps

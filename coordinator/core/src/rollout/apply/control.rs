@@ -41,7 +41,12 @@ pub(super) fn abort(state: &mut State, at: &At<'_>, reason: &str) -> Result<(), 
         Course::Forward { .. } | Course::Restore { .. } => return Err(Rejection::PastPointOfNoReturn),
     }
     rollout.note(at.index, at.time, None, format!("aborted by {by}: {reason}"));
-    rollout.course = Course::Undo(Decision { by, reason: reason.to_owned(), since: at.time });
+    turn_back(rollout, Decision { by, reason: reason.to_owned(), since: at.time });
+    Ok(())
+}
+
+pub(super) fn turn_back(rollout: &mut Rollout, decision: Decision) {
+    rollout.course = Course::Undo(decision);
     rollout.stop = None;
     for grant in rollout.grants.values_mut().filter(|g| g.state == GrantState::Open) {
         grant.state = GrantState::Closing;
@@ -70,7 +75,6 @@ pub(super) fn abort(state: &mut State, at: &At<'_>, reason: &str) -> Result<(), 
             record.phase = StepPhase::Pending;
         }
     }
-    Ok(())
 }
 
 pub(super) fn retry(state: &mut State, at: &At<'_>, id: StepId) -> Result<(), Rejection> {

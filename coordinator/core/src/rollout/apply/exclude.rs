@@ -226,6 +226,8 @@ pub(super) fn is_lost(rollout: &Rollout, member: &MemberName) -> bool {
             HaltCause::StepFailed { .. }
             | HaltCause::OwedDiffers { .. }
             | HaltCause::Recovered { .. }
+            | HaltCause::OutageTooLong { .. }
+            | HaltCause::ErrorsRose { .. }
             | HaltCause::MemberFailed { .. }
             | HaltCause::TwinGroup { .. },
         )

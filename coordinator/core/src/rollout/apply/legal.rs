@@ -65,11 +65,11 @@ pub const fn legality(status: Option<StatusKind>, command: CommandKind) -> Legal
         }
         (C::Recover | C::GuardOpened | C::Notified | C::Exclude | C::LateStop | C::TrialEnded, _) => Possible,
         (C::LinkIssue | C::CredentialRevoke | C::RenewalPermit, _) => Possible,
-        (C::SetCluster | C::Include, None) => Possible,
+        (C::SetCluster | C::Include | C::AcceptSchema, None) => Possible,
         // What the file says of the same members may be mended for an amended plan.
         (C::SetCluster, Some(S::Paused | S::Halted)) => Possible,
         // Whoever comes back needs an upgrade of its own, which the plan that goes on without it does not hold.
-        (C::SetCluster | C::Include, Some(_)) => NeedsNone,
+        (C::SetCluster | C::Include | C::AcceptSchema, Some(_)) => NeedsNone,
         (
             C::OperatorIssue
             | C::OperatorRevoke
@@ -120,8 +120,10 @@ pub const fn legality(status: Option<StatusKind>, command: CommandKind) -> Legal
         // Before the next grant is given, a person may still name another successor.
         (C::Takeover, Some(S::Running | S::Paused | S::Halted)) => Possible,
         (C::Takeover, Some(S::Aborting | S::Restoring)) => WrongState,
-        (C::Regrant, Some(S::Halted)) => Possible,
-        (C::Regrant, Some(S::Running | S::Paused | S::Aborting | S::Restoring)) => WrongState,
+        (C::Regrant | C::AutoRollback, Some(S::Halted)) => Possible,
+        (C::Regrant | C::AutoRollback, Some(S::Running | S::Paused | S::Aborting | S::Restoring)) => {
+            WrongState
+        }
         // Saying it again while it restores is how a counted loss is accepted.
         (C::Restore, Some(S::Paused | S::Halted | S::Restoring)) => Possible,
         (C::Restore, Some(S::Running | S::Aborting)) => WrongState,

@@ -2,9 +2,11 @@
 //!
 //! Everything safety rests on is checked here again, whatever the leader believed when it proposed.
 
+mod accept;
 mod amend;
 mod approvals;
 mod assign;
+mod automatic;
 mod balancer;
 mod contradiction;
 mod control;
@@ -65,6 +67,8 @@ pub(super) struct At<'a> {
     trace: &'a str,
     /// Whether the rules of `health::OBSERVED_FEATURE` hold. Entries from before it apply as they did.
     observes: bool,
+    /// The same for `automatic::UNATTENDED_FEATURE`.
+    unattended: bool,
 }
 
 /// Applies the command at `index`. The same prefix of commands gives the same state on every build.
@@ -89,6 +93,7 @@ pub fn apply_audited(state: &mut State, index: LogIndex, envelope: &Envelope) ->
         actor: actor.as_ref(),
         trace: &envelope.trace,
         observes: state.floor() >= super::health::OBSERVED_FEATURE,
+        unattended: state.floor() >= super::automatic::UNATTENDED_FEATURE,
     };
     let reply = match change(state, &at, &envelope.command) {
         Ok(rollout) => Reply::Applied { index, rollout },
@@ -116,6 +121,7 @@ pub fn dry_run(state: &State, actor: &Actor, command: &Command) -> Result<State,
         actor: Some(&actor),
         trace: "",
         observes: state.floor() >= super::health::OBSERVED_FEATURE,
+        unattended: state.floor() >= super::automatic::UNATTENDED_FEATURE,
     };
     change(&mut next, &at, command).map(|_| next)
 }
@@ -145,7 +151,12 @@ fn change(state: &mut State, at: &At<'_>, command: &Command) -> Result<Option<Ro
         Command::Approve { plan, reference, credential } => {
             approvals::approve(state, at, plan, reference, credential.as_ref())?
         }
-        Command::Apply { plan, skipped } => return plans::start(state, at, plan, skipped).map(Some),
+        Command::Apply { plan, skipped, start_at } => {
+            return plans::start(state, at, plan, skipped, *start_at).map(Some);
+        }
+        Command::AutoRollback { rollout, obstacle } => {
+            automatic::auto_rollback(state, at, *rollout, obstacle.as_deref())?
+        }
         Command::SetExecutor { rollout, target, member } => {
             assign::set_executor(state, at, *rollout, target, member)?;
         }
@@ -160,6 +171,9 @@ fn change(state: &mut State, at: &At<'_>, command: &Command) -> Result<Option<Ro
         Command::Cancel { step, reason } => control::cancel(state, at, *step, reason)?,
         Command::Submit { plan } => submission::submit(state, at, plan)?,
         Command::Withdraw { plan, reason } => submission::withdraw(state, at, plan, reason)?,
+        Command::AcceptSchema { version, schemas, reason } => {
+            accept::accept(state, at, version, schemas, reason)?
+        }
         Command::Resume => control::resume(state, at)?,
         Command::Abort { reason } => control::abort(state, at, reason)?,
         Command::Retry { step } => control::retry(state, at, *step)?,

@@ -193,7 +193,7 @@ fn failed(rollout: &mut Rollout, at: &At<'_>, step: &Step, code: &str, phase: St
         && rollout.failures <= rollout.plan.policy.max_failures
     {
         set(rollout, step, StepPhase::Pending);
-    } else {
+    } else if !(at.unattended && rollout.goes_on_past(step)) {
         halt(rollout, at, HaltCause::StepFailed { step: step.id, code: code.to_owned() });
     }
 }

@@ -7,6 +7,7 @@ use crate::{
     ids::{Digest, MemberName, RolloutId},
     plan::{Plan, Step},
     rollout::{
+        automatic::Automatic,
         clean_up,
         excluded::Excluded,
         rejection::Rejection,
@@ -54,6 +55,7 @@ pub(super) fn start(
     at: &At<'_>,
     plan: &Plan,
     skipped: &std::collections::BTreeSet<String>,
+    start_at: Option<crate::time::LogTime>,
 ) -> Result<RolloutId, Rejection> {
     let actor = at.actor(Right::Operate)?;
     let waived = Vec::from_iter(skipped.iter().map(String::as_str)).join(", ");
@@ -98,6 +100,8 @@ pub(super) fn start(
         by: actor.clone(),
         approvals,
         rollback: None,
+        automatic: Automatic::default(),
+        start_at,
         skipped: skipped.clone(),
         cancelled: BTreeMap::new(),
         started: at.time,

@@ -49,6 +49,12 @@ pub(super) fn restore(
             *course = Course::Restore { no_return, decision };
         }
     }
+    make_ready(rollout, at, begins);
+    Ok(())
+}
+
+/// Lets a restore go on, or begin.
+pub(super) fn make_ready(rollout: &mut Rollout, at: &At<'_>, begins: bool) {
     // What was to stay for the new release's sake is the old one's again.
     for owed in rollout.owed.values_mut().filter(|owed| matches!(owed.state, OwedState::Kept { .. })) {
         owed.state = OwedState::Owed;
@@ -59,7 +65,6 @@ pub(super) fn restore(
     }
     begin_steps(rollout, &ids, begins);
     rollout.stop = None;
-    Ok(())
 }
 
 /// Makes steps of the restore ready: all of them for one that begins, else those that failed. What is not taken because

@@ -68,7 +68,7 @@ fn reopen(state: &mut State, at: &At<'_>, id: RolloutId) -> Result<(), Rejection
 }
 
 /// Locks migrating nodes out, but not in the middle of a migration; a closing that failed is tried again.
-fn close_attempts(rollout: &mut Rollout) {
+pub(super) fn close_attempts(rollout: &mut Rollout) {
     let (plan, busy) = (rollout.plan.clone(), rollout.is_migrating());
     for step in plan.steps.iter().filter(|step| !busy && step.action.kind() == ActionKind::CloseGrant) {
         let grant = step.grant.as_ref().and_then(|database| rollout.grants.get_mut(database));
@@ -83,7 +83,7 @@ fn close_attempts(rollout: &mut Rollout) {
 }
 
 /// An abort leaves members alone that a rolling upgrade is through with; a rollback does not. Failed steps are tried again.
-fn undo_all(rollout: &mut Rollout, at: &At<'_>) {
+pub(super) fn undo_all(rollout: &mut Rollout, at: &At<'_>) {
     let (plan, switched) = (rollout.plan.clone(), rollout.switched());
     for step in plan.undo.iter().filter(|step| about(step).is_some_and(|member| switched.contains(member))) {
         if rollout.phase(step.id) == Some(&StepPhase::NotNeeded) && !rollout.is_spared(step) {

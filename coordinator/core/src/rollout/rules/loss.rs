@@ -31,7 +31,11 @@ pub fn loss(rollout: &Rollout) -> Loss {
     if rollout.databases.values().any(|history| history.exposed) {
         return Loss::Uncounted;
     }
-    if !rollout.has_served() {
+    // Where nobody has decided on the rollback, what workers and starting members wrote counts too.
+    let unlocked = |step: &Step| matches!(step.action, Action::OpenDoor(_)) && rollout.is_tried(step.id);
+    if !(rollout.has_served()
+        || (rollout.automatic.cause.is_some() && rollout.plan.steps.iter().any(unlocked)))
+    {
         return Loss::Rows(0);
     }
     let mut rows = 0_u64;
@@ -70,6 +74,13 @@ pub(super) fn refuses<'a>(survey: &Survey<'a>, step: &Step) -> Option<Refusal<'a
             Wait::for_person(Word::LossNotAccepted, text, [Choice::AcceptLoss { rows }.into()])
         })
     })
+}
+
+/// Whether `step` is a restore that cannot begin until an operator accepts its loss.
+pub(in crate::rollout) fn waits_for_acceptance(rollout: &Rollout, step: &Step) -> bool {
+    matches!(step.action, Action::RestoreDatabase(_))
+        && !rollout.is_settled(step.id)
+        && refuses(&Survey::of(rollout), step).is_some()
 }
 
 /// What a person writes to accept a loss.

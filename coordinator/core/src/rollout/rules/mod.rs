@@ -20,6 +20,7 @@ mod quorum;
 pub(super) mod remedy;
 pub(super) mod serial;
 pub(super) mod standbys;
+mod start_time;
 pub(super) mod stopped;
 mod twin;
 pub(super) mod under_way;
@@ -139,14 +140,23 @@ pub(super) struct Sight<'a> {
     /// None once users are out.
     last_look: Option<&'a last_look::LastLook>,
     unconfirmed: OnceCell<Option<Wait>>,
+    /// Whether more than staging has been done.
+    begun: OnceCell<bool>,
 }
 
 /// Why a step that is due waits; none if this rule lets it go on.
 type SightRule = fn(&Sight<'_>, &Step) -> Option<Wait>;
 
 /// What the log cannot tell, in the order in which people are told.
-const BY_SIGHT: &[SightRule] =
-    &[facts::holds, floor::holds, quorum::holds, window::holds, last_look::holds, health::holds];
+const BY_SIGHT: &[SightRule] = &[
+    start_time::holds,
+    facts::holds,
+    floor::holds,
+    quorum::holds,
+    window::holds,
+    last_look::holds,
+    health::holds,
+];
 
 impl<'a> Sight<'a> {
     pub fn of(rollout: &'a Rollout, facts: &'a Facts) -> Self {
@@ -157,6 +167,7 @@ impl<'a> Sight<'a> {
             budget: window::Budget::of(rollout, facts),
             last_look,
             unconfirmed: OnceCell::new(),
+            begun: OnceCell::new(),
         }
     }
 

@@ -21,7 +21,8 @@ pub(super) fn refuses<'a>(survey: &Survey<'a>, step: &Step) -> Option<Refusal<'a
     let run = survey.runs().0.get(&(rollout.way_of(step.id), serial.run.as_str()))?;
     let holder = |database: &DatabaseName| rollout.grants.get(database).map(|grant| &grant.member);
     let first = serial.first.as_ref().and_then(holder);
-    let is_open = |member: &&MemberName| run.passes.get(*member).is_some_and(|pass| !pass.ended);
+    let is_open =
+        |member: &&MemberName| run.passes.get(*member).is_some_and(|pass| !pass.ended && !pass.given_up);
     let inside = run.goes(first).or(first.filter(is_open)).filter(|member| **member != serial.member)?;
     let rejection = Rejection::SerialBusy { step: step.id, inside: inside.clone() };
     Some(Refusal::new(rejection, |_, text| Wait::for_rollout(Word::Serial, text)))
@@ -58,6 +59,8 @@ struct Pass {
     proven: bool,
     /// Its start is repeated, and the earlier one may still be under way.
     restarts: bool,
+    /// A step of it has failed in a rollback, which goes on with the other members.
+    given_up: bool,
 }
 
 impl Pass {
@@ -70,6 +73,7 @@ impl Pass {
         last_done: false,
         proven: false,
         restarts: false,
+        given_up: false,
     };
 
     fn add(&mut self, record: &StepRecord, is_first: bool) {
@@ -106,6 +110,7 @@ impl<'a> Runs<'a> {
             pass.restarts |= record.attempt > Attempt(0)
                 && !record.phase.is_settled()
                 && rollout.outputs.get(&restart_mark(step.id)).is_some_and(|mark| mark == UNCHECKED);
+            pass.given_up |= matches!(record.phase, StepPhase::Failed { .. }) && rollout.goes_on_past(step);
             pass.proven |= step.action.kind() == ActionKind::Prove && rollout.is_done(step.id);
             if had_ended && !pass.ended {
                 open.push((key, &serial.member));
@@ -113,7 +118,7 @@ impl<'a> Runs<'a> {
         }
         for (key, member) in open {
             if let Some(run) = runs.get_mut(&key)
-                && run.passes.get(member).is_some_and(|pass| pass.begun)
+                && run.passes.get(member).is_some_and(|pass| pass.begun && !pass.given_up)
             {
                 run.inside.push(member);
             }

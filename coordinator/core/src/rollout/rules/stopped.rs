@@ -7,6 +7,7 @@ use crate::{
     plan::ActionKind,
     rollout::{
         apply::failed_steps,
+        automatic::{self, Stage},
         command::HaltCause,
         next::Facts,
         state::{Decision, Rollout, Status, StepPhase},
@@ -23,7 +24,7 @@ pub(in crate::rollout) fn wait(rollout: &Rollout, facts: &Facts) -> Option<(LogT
             let text = format!("paused by {by}: {reason}");
             Some((since, Wait::for_person(Word::Paused, text, [Choice::Resume.into()])))
         }
-        Status::Halted { cause, since } => Some((since, halted(rollout, facts, &cause))),
+        Status::Halted { cause, since } => Some((since, with_policy(rollout, facts, &cause))),
         Status::Running
         | Status::Aborting
         | Status::Restoring
@@ -31,6 +32,21 @@ pub(in crate::rollout) fn wait(rollout: &Rollout, facts: &Facts) -> Option<(LogT
         | Status::Aborted { .. }
         | Status::Restored { .. } => None,
     }
+}
+
+/// Adds what `on_failure` makes of the halt.
+fn with_policy(rollout: &Rollout, facts: &Facts, cause: &HaltCause) -> Wait {
+    let wait = halted(rollout, facts, cause);
+    let more = match (automatic::stage(rollout), automatic::missing(rollout, facts)) {
+        (None, _) => return wait,
+        (Some(Stage::Declined(reason)), _) => format!("no automatic rollback: {reason}"),
+        (Some(_), Some(member)) => format!("the automatic rollback waits for the agent of {member}"),
+        (Some(_), None) => {
+            let text = format!("{}; rolling back automatically", describe(rollout, cause));
+            return Wait::for_rollout(Word::AutomaticRollback, text);
+        }
+    };
+    Wait { text: format!("{}; {more}", wait.text), ..wait }
 }
 
 /// As long as a step is failed, only trying that again helps, whatever the first cause was.
@@ -62,13 +78,18 @@ fn halted(rollout: &Rollout, facts: &Facts, cause: &HaltCause) -> Wait {
         HaltCause::UpgraderLost { member, .. } => (format!("bring {member}'s agent back"), None),
         HaltCause::OwedDiffers { key } => (format!("fix {key} by hand"), None),
         HaltCause::Recovered { .. } => ("join the lost members again".to_owned(), None),
+        HaltCause::OutageTooLong { .. } => return Wait::for_person(code, text, [next.into()]),
+        HaltCause::ErrorsRose { .. } => {
+            let accept = next.after("if the errors are acceptable");
+            return Wait::for_person(code, text, remedy::rollback(rollout).into_iter().chain([accept]));
+        }
         HaltCause::TwinGroup { .. } => return twin::wait(rollout, code, &text),
     };
     Wait::for_person(code, text, remedy::or(next.after(first), without))
 }
 
 /// The cause of a halt; for a failed step also what it does and where it ran.
-fn describe(rollout: &Rollout, cause: &HaltCause) -> String {
+pub(crate) fn describe(rollout: &Rollout, cause: &HaltCause) -> String {
     if let HaltCause::StepFailed { step: id, code } = cause
         && let (Some(step), Some(StepPhase::Failed { member, .. })) = (rollout.step(*id), rollout.phase(*id))
     {
@@ -79,7 +100,7 @@ fn describe(rollout: &Rollout, cause: &HaltCause) -> String {
 }
 
 /// Whether its agent was heard. That it counts as alive is too little: a new leader lets everybody count so for a while.
-pub(super) fn is_back(rollout: &Rollout, facts: &Facts, member: &MemberName) -> bool {
+pub(in crate::rollout) fn is_back(rollout: &Rollout, facts: &Facts, member: &MemberName) -> bool {
     let seen = facts.members.get(member).and_then(|sight| sight.last_seen);
     *member == facts.me || seen.is_some_and(|seen| facts.now.since(seen) < rollout.plan.policy.lost_after)
 }

@@ -54,6 +54,8 @@ struct UpgraderScore {
     comes_back: bool,
     /// It does not keep the database's backup set: one accident shall not cost the upgrade and the way back.
     not_keeper: bool,
+    /// The trial ran there. Another host may have another runtime or configuration.
+    tried: bool,
     /// It works the database's door; changing that costs a hand-over.
     not_executor: bool,
     /// Losing the leader and losing the upgrader should be two accidents, not one.
@@ -84,6 +86,7 @@ fn best(
                 door_worked: other.is_some(),
                 not_lost: lost != Some(m),
                 comes_back,
+                tried: rollout.trials.get(database).is_some_and(|trial| trial.on == *m),
                 not_keeper: rollout.keeper(database) != Some(m),
                 not_executor: at_door != Some(m),
                 not_leader: facts.me != *m,

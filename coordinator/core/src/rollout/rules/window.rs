@@ -4,7 +4,7 @@
 //! What time it is the leader's shell says ([`Hours`]); here it is only compared with the forecasts of the plan. A
 //! member's pass through a rolling plan counts as one piece: once it is out it is brought back in, whatever the clock says.
 
-use super::{Sight, Wait};
+use super::{Sight, Wait, start_time::goes_ahead};
 use crate::rollout::advice::{Advice, Choice, manual};
 use crate::{
     cluster::Window,
@@ -59,7 +59,7 @@ impl Hours {
 
 /// It would not be over, or taken back, before the window closes.
 pub(super) fn holds(sight: &Sight<'_>, step: &Step) -> Option<Wait> {
-    let is_held = || !step.action.is_copy_ahead() && !is_inside(sight.rollout, step);
+    let is_held = || !goes_ahead(sight.rollout, step) && !is_inside(sight.rollout, step);
     let budget = sight.budget.as_ref().filter(|_| is_held())?;
     let window = budget.window;
     let (left, again) = match budget.hours {
@@ -128,7 +128,7 @@ impl<'a> Budget<'a> {
         Some(Self {
             window,
             hours: facts.window.as_ref(),
-            begun: plan.steps.iter().any(|s| !s.action.is_copy_ahead() && tried(s)),
+            begun: plan.steps.iter().any(|s| !goes_ahead(rollout, s) && tried(s)),
             out: plan.steps.iter().any(|s| s.phase == Phase::Outage && tried(s)),
             back: longest(plan.undo.iter().filter(|s| gives(s).is_some_and(|key| owed.contains(key)))),
             undo,

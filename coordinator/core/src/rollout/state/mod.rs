@@ -92,6 +92,9 @@ pub struct State {
     /// The plan that was last submitted for approval, until a rollout starts or ends.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub submission: Option<Submission>,
+    /// Releases and schemas that operators have accepted for the boot guard, oldest first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub accepted: Vec<crate::guard::drift::Accepted>,
 }
 
 /// A plan that the group keeps so that people can approve and start it without its file. Being here permits nothing.

@@ -5,7 +5,9 @@ use crate::{
     identity::Actor,
     ids::{Attempt, DatabaseName, Generation, LogIndex, MemberName, PlanHash, RolloutId, StepId},
     plan::{OwedKey, Plan, SharedTarget, trial::Trials},
-    rollout::{excluded::Excluded, limits, replication::History, rollback::RollbackRecord},
+    rollout::{
+        automatic::Automatic, excluded::Excluded, limits, replication::History, rollback::RollbackRecord,
+    },
     time::LogTime,
 };
 use serde::{Deserialize, Serialize};
@@ -30,6 +32,10 @@ pub struct Rollout {
     pub skipped: std::collections::BTreeSet<String>,
     /// What `lockkeeper rollback` has decided about it.
     pub rollback: Option<RollbackRecord>,
+    /// What `on_failure = "rollback"` has done.
+    pub automatic: Automatic,
+    /// The time of `upgrade --at`.
+    pub start_at: Option<LogTime>,
     /// When.
     pub started: LogTime,
     /// `traceparent` of the call that started it, empty for none.

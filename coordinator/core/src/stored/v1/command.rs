@@ -215,6 +215,21 @@ enum CommandV1 {
         revision: u64,
         seen_json: String,
     },
+    AutoRollback {
+        rollout: u64,
+        obstacle: Option<String>,
+    },
+    /// As `ApplySkipping`, with a start time.
+    ApplyAt {
+        plan_json: String,
+        skipped: Vec<String>,
+        start_at: u64,
+    },
+    AcceptSchema {
+        version: String,
+        schemas: BTreeMap<String, String>,
+        reason: String,
+    },
 }
 
 #[derive(Serialize, Deserialize)]
@@ -282,6 +297,8 @@ enum HaltV1 {
     Recovered { generation: u64 },
     TwinGroup { step: u32 },
     MemberFailed { member: String, step: u32, text: String },
+    OutageTooLong { limit: u64 },
+    ErrorsRose { text: String },
 }
 
 impl EnvelopeV1 {
@@ -420,6 +437,8 @@ impl HaltV1 {
                 HaltV1::UpgraderLost { member: member.into(), database: database.into() }
             }
             HaltCause::NoAnswer { member, step } => HaltV1::NoAnswer { member: member.into(), step: step.0 },
+            HaltCause::OutageTooLong { limit } => HaltV1::OutageTooLong { limit: limit.0 },
+            HaltCause::ErrorsRose { text } => HaltV1::ErrorsRose { text },
             HaltCause::OwedDiffers { key } => HaltV1::OwedDiffers { key: key.0 },
             HaltCause::Recovered { generation } => HaltV1::Recovered { generation: generation.0 },
             HaltCause::TwinGroup { step } => HaltV1::TwinGroup { step: step.0 },
@@ -441,6 +460,8 @@ impl HaltV1 {
             HaltV1::NoAnswer { member: m, step } => {
                 HaltCause::NoAnswer { member: member(&m)?, step: StepId(step) }
             }
+            HaltV1::OutageTooLong { limit } => HaltCause::OutageTooLong { limit: crate::time::Millis(limit) },
+            HaltV1::ErrorsRose { text } => HaltCause::ErrorsRose { text },
             HaltV1::OwedDiffers { key } => HaltCause::OwedDiffers { key: OwedKey(key) },
             HaltV1::Recovered { generation } => HaltCause::Recovered { generation: Generation(generation) },
             HaltV1::TwinGroup { step } => HaltCause::TwinGroup { step: StepId(step) },

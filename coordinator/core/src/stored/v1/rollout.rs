@@ -6,6 +6,7 @@ use crate::{
     plan::{OwedKey, Plan, SharedTarget, trial::Trials},
     rollout::{
         Course, Excluded, Rollout, Status, StepRecord, Stop,
+        automatic::Automatic,
         replication::History,
         rollback::RollbackRecord,
         state::{Approval, Decision, Event, Grant, Incidents, Owed, Restore, pairs},
@@ -30,6 +31,10 @@ struct RolloutV1 {
     skipped: std::collections::BTreeSet<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     rollback: Option<RollbackRecord>,
+    #[serde(default, skip_serializing_if = "Automatic::is_empty")]
+    automatic: Automatic,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    start_at: Option<LogTime>,
     started: LogTime,
     trace: String,
     #[serde(getter = "Rollout::status")]
@@ -113,6 +118,8 @@ impl From<RolloutV1> for Rollout {
             by: stored.by,
             approvals: stored.approvals,
             rollback: stored.rollback,
+            automatic: stored.automatic,
+            start_at: stored.start_at,
             skipped: stored.skipped,
             started: stored.started,
             trace: stored.trace,

@@ -37,6 +37,10 @@ pub struct Group {
     pub hours: Option<Hours>,
     /// How the last look before the outage stands.
     pub last_look: Option<LastLook>,
+    /// What the hosts say about an automatic rollback.
+    pub rollback_look: Option<LastLook>,
+    /// What the balancers count.
+    pub responses: lockkeeper_core::rollout::responses::Counts,
     /// What agents report of their applications; none: they are not asked.
     pub health: Option<BTreeMap<MemberName, lockkeeper_core::observe::Health>>,
     requests: u64,
@@ -84,6 +88,8 @@ impl Group {
             hours: None,
             last_look: None,
             health: None,
+            responses: BTreeMap::new(),
+            rollback_look: None,
             requests: 0,
         };
         let cluster = ClusterId("c-1".into());
@@ -184,7 +190,7 @@ impl Group {
         self.must(Some(&person("bea", Role::Approver)), approve);
         self.commit(
             Some(&person("ola", Role::Operator)),
-            Command::Apply { plan: Box::new(plan), skipped: [].into() },
+            Command::Apply { plan: Box::new(plan), skipped: [].into(), start_at: None },
         )
     }
 
@@ -247,7 +253,7 @@ impl Group {
         self.must(Some(&person("bea", Role::Approver)), approve);
         self.must(
             Some(&person("ola", Role::Operator)),
-            Command::Apply { plan: Box::new(plan.clone()), skipped: [].into() },
+            Command::Apply { plan: Box::new(plan.clone()), skipped: [].into(), start_at: None },
         );
     }
 
@@ -269,6 +275,9 @@ impl Group {
             strayed: Vec::new(),
             window: self.hours.clone(),
             last_look: self.last_look.clone(),
+            wall: Some(LogTime(self.clock)),
+            responses: self.responses.clone(),
+            rollback_look: self.rollback_look.clone(),
             health: self.health.clone(),
         }
     }

@@ -18,7 +18,12 @@ use lockkeeper_core::{
 };
 
 /// The sample cluster file that operators get.
-pub const SAMPLE: &str = include_str!("../../../../../deploy/sample/cluster.toml");
+/// The sample, but failures wait for an operator.
+pub const SAMPLE: &str = const_format::str_replace!(
+    include_str!("../../../../../deploy/sample/cluster.toml"),
+    "on_failure       = \"rollback\"            # or \"halt\": wait for an operator\n",
+    ""
+);
 
 /// How many cases a property tries: as many as `PROPTEST_CASES` says, for a long night, or `usual`.
 pub fn cases(usual: u32) -> u32 {

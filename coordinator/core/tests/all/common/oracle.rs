@@ -125,6 +125,13 @@ impl Oracle {
                 self.restoring = true;
                 self.accepted = accept_loss.or(self.accepted);
             }
+            Command::AutoRollback { .. }
+                if after.rollout.as_ref().is_some_and(|r| r.automatic.cause.is_some()) =>
+            {
+                assert!(!rollout.plan.policy.on_failure.is_halt(), "no_silent_way_back: no such policy");
+                assert!(!self.no_return || self.running.is_empty(), "a restore beside a migration");
+                (self.restoring, self.aborted) = (self.no_return, !self.no_return);
+            }
             Command::Rollback { accept_loss, .. } if self.no_return && self.running.is_empty() => {
                 self.renewed.clear();
                 self.restoring = true;
@@ -318,6 +325,9 @@ impl Oracle {
                     let starting = is(old, &|x| matches!(x, Action::StartService(s) if s.member == *other));
                     let proving = is(old, &|x| matches!(x, Action::Prove(p) if p.member == *other));
                     let inside = starting.iter().any(|p| begun(p)) && !proving.iter().all(|p| settled(p));
+                    let failed =
+                        starting.iter().chain(&proving).any(|p| matches!(p, StepPhase::Failed { .. }));
+                    let inside = inside && !(failed && list != &plan.steps);
                     assert!(!inside, "serial_start: {} starts while {other} is inside", a.member);
                 }
             }

@@ -45,6 +45,9 @@ pub(super) struct Orders {
     pub round: Token,
     pub hold: Hold,
     pub halted: bool,
+    /// Whether each request has the whole budget.
+    #[serde(default)]
+    pub per_request: bool,
     /// The server lines that nginx has loaded.
     pub servers: PathBuf,
 }
@@ -178,8 +181,9 @@ impl Gate {
                 if state.servers.iter().any(|server| !server.backup) {
                     break;
                 }
-                if state.orders.halted || arrived.min(*state.since.get_or_insert(arrived)).elapsed() >= budget
-                {
+                let first = *state.since.get_or_insert(arrived);
+                let since = if state.orders.per_request { arrived } else { arrived.min(first) };
+                if state.orders.halted || since.elapsed() >= budget {
                     return None;
                 }
                 state.report.figures.held += u64::from(!held);

@@ -43,9 +43,18 @@ impl Nginx {
     pub async fn open_gate(&self, program: &Path, id: &str, round: Token, hold: Hold) -> Result<(), Failure> {
         let instance = self.instance().await?;
         let file = self.orders_file(instance);
+        let per_request =
+            read_json::<Orders>(&file).ok().flatten().is_some_and(|old| old.id == id && old.per_request);
         write_json(
             &file,
-            &Orders { id: id.to_owned(), round, hold, halted: false, servers: self.loaded_file(instance) },
+            &Orders {
+                id: id.to_owned(),
+                round,
+                hold,
+                halted: false,
+                per_request,
+                servers: self.loaded_file(instance),
+            },
         )?;
         let (log, begin) = (file.with_extension("log"), Instant::now());
         if self.gate(instance).is_none() {
@@ -64,10 +73,12 @@ impl Nginx {
     }
 
     /// While the rollout is halted, nobody waits.
-    pub async fn halt_gate(&self, halted: bool) -> Result<(), Failure> {
+    pub async fn steer_gate(&self, halted: bool, per_request: bool) -> Result<(), Failure> {
         let file = self.orders_file(self.instance().await?);
         match read_json::<Orders>(&file)? {
-            Some(orders) if orders.halted != halted => Ok(write_json(&file, &Orders { halted, ..orders })?),
+            Some(orders) if (orders.halted, orders.per_request) != (halted, per_request) => {
+                Ok(write_json(&file, &Orders { halted, per_request, ..orders })?)
+            }
             _ => Ok(()),
         }
     }

@@ -41,6 +41,13 @@ impl Nginx {
         Ok(Self { upstream, command: command.to_vec(), instance: OnceCell::new() })
     }
 
+    /// The logs of this upstream's requests; none if the configuration cannot be read.
+    pub async fn access_logs(&self) -> Vec<PathBuf> {
+        let Ok(instance) = self.instance().await else { return Vec::new() };
+        let logs = instance.tested().await.map(|configuration| configuration.access_logs(&self.upstream));
+        logs.unwrap_or_default().into_iter().map(PathBuf::from).collect()
+    }
+
     async fn instance(&self) -> Result<&Instance, Failure> {
         self.instance.get_or_try_init(|| Instance::locate(&self.command)).await
     }

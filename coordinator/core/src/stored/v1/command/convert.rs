@@ -35,7 +35,20 @@ impl CommandV1 {
             Command::Approve { plan, reference, credential: None } => {
                 CommandV1::Approve { plan: plan.0, reference }
             }
-            Command::Apply { plan, skipped } if !skipped.is_empty() => CommandV1::ApplySkipping {
+            Command::AutoRollback { rollout, obstacle } => {
+                CommandV1::AutoRollback { rollout: rollout.0, obstacle }
+            }
+            Command::AcceptSchema { version, schemas, reason } => CommandV1::AcceptSchema {
+                version: version.into(),
+                schemas: schemas.into_iter().map(|(name, schema)| (name.into(), schema)).collect(),
+                reason,
+            },
+            Command::Apply { plan, skipped, start_at: Some(time) } => CommandV1::ApplyAt {
+                plan_json: crate::plan::render(&plan),
+                skipped: skipped.into_iter().collect(),
+                start_at: time.0,
+            },
+            Command::Apply { plan, skipped, .. } if !skipped.is_empty() => CommandV1::ApplySkipping {
                 plan_json: crate::plan::render(&plan),
                 skipped: skipped.into_iter().collect(),
             },
@@ -168,11 +181,29 @@ impl CommandV1 {
                 reference,
                 credential: Some(crate::ids::CredentialId(credential)),
             },
+            CommandV1::AutoRollback { rollout, obstacle } => {
+                Command::AutoRollback { rollout: RolloutId(rollout), obstacle }
+            }
+            CommandV1::AcceptSchema { version, schemas, reason } => Command::AcceptSchema {
+                version: crate::version::Version::new(version).map_err(|e| malformed("version", e))?,
+                schemas: schemas
+                    .into_iter()
+                    .map(|(name, schema)| Ok((database(&name)?, schema)))
+                    .collect::<Result<_, _>>()?,
+                reason,
+            },
+            CommandV1::ApplyAt { plan_json, skipped, start_at } => Command::Apply {
+                start_at: Some(crate::time::LogTime(start_at)),
+                skipped: skipped.into_iter().collect(),
+                plan: serde_json::from_slice(plan_json.as_bytes()).map_err(|e| malformed("plan", e))?,
+            },
             CommandV1::ApplySkipping { plan_json, skipped } => Command::Apply {
+                start_at: None,
                 skipped: skipped.into_iter().collect(),
                 plan: serde_json::from_slice(plan_json.as_bytes()).map_err(|e| malformed("plan", e))?,
             },
             CommandV1::Apply { plan_json } => Command::Apply {
+                start_at: None,
                 skipped: [].into(),
                 plan: serde_json::from_slice(plan_json.as_bytes()).map_err(|e| malformed("plan", e))?,
             },

@@ -1,0 +1,100 @@
+//! How `upgrade` ended: its last line, or with `--json` its only object.
+
+use crate::{exit::Exit, render::moment::Moment};
+use lockkeeper_core::{
+    ids::RolloutId,
+    rollout::hold::HoldFigures,
+    version::Version,
+    view::{
+        FailureView, StatusView, picture,
+        service::{self, Users},
+    },
+};
+use serde::Serialize;
+
+/// The word for scripts.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "kebab-case")]
+enum Outcome {
+    Completed,
+    NothingToDo,
+    NotStarted,
+    Scheduled,
+    RolledBack,
+    Halted,
+    /// The rollout may be running.
+    Unknown,
+}
+
+/// `upgrade --json`. The keys are stable.
+#[derive(Debug, Serialize)]
+pub(super) struct Ending {
+    result: Outcome,
+    to: String,
+    rollout: Option<u64>,
+    users: Users,
+    /// Why it halted, or was rolled back automatically.
+    failure: Option<FailureView>,
+    outage_ms: Option<u64>,
+    hold: Option<HoldFigures>,
+    #[serde(skip)]
+    pub(super) exit: Exit,
+    /// Empty if all has been said.
+    #[serde(skip)]
+    pub(super) text: String,
+}
+
+impl Ending {
+    /// The command ends without a rollout of this upgrade that it has seen.
+    pub(super) fn early(to: &Version, exit: Exit) -> Self {
+        let result = match exit {
+            Exit::Done => Outcome::NothingToDo,
+            Exit::Blocked | Exit::Rejected | Exit::Usage | Exit::Changes => Outcome::NotStarted,
+            Exit::Halted => Outcome::Halted,
+            Exit::Error | Exit::Interrupted => Outcome::Unknown,
+        };
+        let (to, users, text) = (to.to_string(), Users::Unknown, String::new());
+        Self { result, to, rollout: None, users, failure: None, outage_ms: None, hold: None, exit, text }
+    }
+
+    /// Following the rollout `id` ended with `exit`, and `last` was seen last.
+    pub(super) fn of(to: &Version, id: RolloutId, exit: Exit, last: Option<&StatusView>) -> Self {
+        let unseen = Self { result: Outcome::Unknown, rollout: Some(id.0), ..Self::early(to, exit) };
+        let Some((view, rollout)) = last.and_then(|view| Some((view, view.rollout.as_ref()?))) else {
+            return unseen;
+        };
+        if rollout.id != id.0 {
+            let text = format!("Rollout {id} has ended and another has started; see lockkeeper history.");
+            return Self { exit: Exit::Error, text, ..unseen };
+        }
+        let (users, mut failure) = (service::users(view, rollout), rollout.automatic_rollback.clone());
+        let (result, exit, text) = match (rollout.state.as_str(), &failure) {
+            ("completed", _) => (Outcome::Completed, Exit::Done, format!("Upgraded to {to}.")),
+            ("aborted" | "restored", Some(cause)) => {
+                let text = format!(
+                    "The upgrade to {to} FAILED, and was rolled back to {} automatically. The application {}.\nCause: {}",
+                    rollout.from,
+                    users.text(),
+                    cause.text
+                );
+                (Outcome::RolledBack, Exit::Rejected, text)
+            }
+            ("aborted" | "restored", None) => {
+                let text = format!("The upgrade to {to} was rolled back to {}.", rollout.from);
+                (Outcome::RolledBack, Exit::Rejected, text)
+            }
+            ("halted", _) => {
+                let halt = rollout.why.iter().find(|why| why.subject.starts_with("rollout "));
+                failure = halt.map(|why| FailureView { code: why.code.clone(), text: why.text.clone() });
+                (Outcome::Halted, Exit::Halted, String::new())
+            }
+            _ => {
+                let time = Moment::system().full(rollout.start_at.unwrap_or_default());
+                let text = format!("The release is staged. The agents start the upgrade to {to} at {time}.");
+                (Outcome::Scheduled, Exit::Changes, text)
+            }
+        };
+        let (outage_ms, hold) = (picture::outage_ms(rollout, view.stamp.as_of), rollout.hold);
+        Self { result, users, failure, outage_ms, hold, exit, text, ..unseen }
+    }
+}

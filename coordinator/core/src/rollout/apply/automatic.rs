@@ -1,0 +1,107 @@
+//! Does what the rollback policy makes of a halt; see [`crate::rollout::automatic`].
+
+use super::{At, active_is, control, outcome::clip, restore, rollback};
+use crate::{
+    ids::{DatabaseName, RolloutId},
+    plan::{Action, Step, StepValue},
+    rollout::{
+        automatic::{Stage, cancellable, stage},
+        command::{HaltCause, Verdict},
+        rejection::Rejection,
+        rollback::Method,
+        state::{Course, Decision, Restore, Rollout, State, StepPhase, Stop},
+    },
+};
+
+/// Stands where the name of an operator would.
+const BY_POLICY: &str = "policy.on_failure";
+
+pub(super) fn auto_rollback(
+    state: &mut State,
+    at: &At<'_>,
+    id: RolloutId,
+    obstacle: Option<&str>,
+) -> Result<(), Rejection> {
+    let rollout = active_is(state, id)?;
+    let refusal = Rejection::WrongState { status: rollout.status().word().to_owned() };
+    let Some(Stop::Halted { cause, since }) = rollout.stop.clone() else { return Err(refusal) };
+    match (stage(rollout), obstacle) {
+        (Some(Stage::Turn), Some(obstacle)) => {
+            let obstacle = clip(obstacle);
+            rollout.note(at.index, at.time, None, format!("no automatic rollback: {obstacle}"));
+            rollout.automatic.declined = Some((since, obstacle));
+        }
+        (Some(Stage::Turn), None) => turn(rollout, at, cause),
+        (Some(Stage::EndMigration), None) => {
+            cancel(rollout, at);
+            rollback::close_attempts(rollout);
+        }
+        (Some(Stage::Continue), None) => {
+            for failed in control::failed_steps(rollout).collect::<Vec<_>>() {
+                control::make_ready(rollout, at, failed);
+            }
+            rollout.automatic.continuations += 1;
+            rollout.stop = None;
+            rollout.note(at.index, at.time, None, "automatic rollback continues");
+        }
+        _ => return Err(refusal),
+    }
+    Ok(())
+}
+
+fn cancel(rollout: &mut Rollout, at: &At<'_>) {
+    let running = cancellable(rollout).filter_map(|step| Some((step.id, rollout.record(step.id)?.attempt)));
+    for (step, attempt) in running.collect::<Vec<_>>() {
+        rollout.cancelled.insert(step, attempt);
+        rollout.note(at.index, at.time, Some(step), format!("cancelled by {BY_POLICY}"));
+    }
+}
+
+fn turn(rollout: &mut Rollout, at: &At<'_>, cause: HaltCause) {
+    let (by, reason, since) = (BY_POLICY.to_owned(), cause.code().to_owned(), at.time);
+    rollout.note(at.index, at.time, None, format!("automatic rollback begins: {reason}"));
+    cancel(rollout, at);
+    match rollout.no_return().filter(|_| rollout.rollback_method() == Method::Restore) {
+        Some(no_return) => {
+            rollout.course =
+                Course::Restore { no_return, decision: Restore { by, reason, since, accept_loss: None } };
+            restore::make_ready(rollout, at, true);
+            keep_unmodified(rollout, at);
+        }
+        None => {
+            control::turn_back(rollout, Decision { by, reason, since });
+            rollback::undo_all(rollout, at);
+        }
+    }
+    rollout.automatic.cause = Some(cause);
+}
+
+fn keep_unmodified(rollout: &mut Rollout, at: &At<'_>) {
+    let plan = rollout.plan.clone();
+    for step in &plan.restore {
+        if let Action::RestoreDatabase(restore) = &step.action
+            && is_unmodified(rollout, &restore.database)
+            && let Some(record) = rollout.steps.get_mut(&step.id)
+        {
+            record.phase = StepPhase::NotNeeded;
+            let text = format!("{} was not modified, and is not restored", restore.database);
+            rollout.note(at.index, at.time, Some(step.id), text);
+        }
+    }
+}
+
+/// It was compared with its backup after the migrating node was locked out. Shared files are restored by the same step, and
+/// nothing has compared those.
+fn is_unmodified(rollout: &Rollout, database: &DatabaseName) -> bool {
+    let has_files =
+        |step: &Step| matches!(&step.action, Action::CopyFiles(copy) if copy.database == *database);
+    let judged = rollout
+        .grants
+        .get(database)
+        .is_some_and(|g| g.verdict == Some(Verdict::Untouched) && !g.restore_first);
+    judged
+        && rollout.outputs.contains_key(&StepValue::Judge.of(database))
+        && !rollout.was_opened(database)
+        && !rollout.spans_failover(database)
+        && !rollout.plan.steps.iter().any(has_files)
+}

@@ -1,0 +1,142 @@
+//! Whether a member and the site serve users. The terminal, the console and notices all ask here.
+//!
+//! Evidence that a member is down outweighs evidence that it is up, and a silent agent is no evidence of either.
+
+use super::{MemberView, RolloutView, StatusView, picture};
+use crate::observe::Health;
+use serde::{Deserialize, Serialize};
+
+/// After this much silence an agent's last report no longer shows that its member serves.
+const SILENT_MS: u64 = 5_000;
+
+/// What is known of one member besides the rollout's steps.
+#[derive(Debug, Clone, Copy)]
+pub struct Observation<'a> {
+    /// Its name.
+    pub name: &'a str,
+    /// Whether it is excluded.
+    pub excluded: bool,
+    /// Milliseconds since its agent was heard of, if that is known.
+    pub silence: Option<u64>,
+    /// What its agent last reported.
+    pub health: Option<&'a Health>,
+}
+
+impl<'a> From<&'a MemberView> for Observation<'a> {
+    fn from(member: &'a MemberView) -> Self {
+        let MemberView { name, excluded, last_seen, health, .. } = member;
+        Self { name, excluded: excluded.is_some(), silence: *last_seen, health: health.as_ref() }
+    }
+}
+
+/// Whether one member serves, or why not.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Service {
+    /// Its stop has begun. It may be down already.
+    Stopping,
+    /// An operator has excluded it.
+    Excluded,
+    /// Its agent is silent.
+    Unknown,
+    /// It serves.
+    Serving,
+    /// It is drained.
+    Drained,
+    /// It has not passed its health check since its start.
+    Starting,
+    /// It is stopped.
+    Stopped,
+    /// It fails its health check.
+    Unhealthy,
+}
+
+impl Service {
+    /// Completes "the member is …".
+    pub const fn text(self) -> &'static str {
+        match self {
+            Service::Stopping => "being stopped",
+            Service::Excluded => "excluded",
+            Service::Unknown => "in an unknown state (agent unreachable)",
+            Service::Serving => "in service",
+            Service::Drained => "out of the load balancer",
+            Service::Starting => "started but not yet healthy",
+            Service::Stopped => "stopped",
+            Service::Unhealthy => "unhealthy",
+        }
+    }
+}
+
+/// Whether the site serves.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Users {
+    /// At least one member serves.
+    Served,
+    /// No member does.
+    NotServed,
+    /// No member is known to, but one may.
+    #[default]
+    Unknown,
+}
+
+impl Users {
+    /// From the state of every member.
+    pub fn of(members: impl IntoIterator<Item = Service>) -> Self {
+        let members = Vec::from_iter(members);
+        if members.contains(&Service::Serving) {
+            Users::Served
+        } else if members.iter().any(|member| matches!(member, Service::Unknown | Service::Stopping)) {
+            Users::Unknown
+        } else {
+            Users::NotServed
+        }
+    }
+
+    /// Completes "the application …".
+    pub const fn text(self) -> &'static str {
+        match self {
+            Users::Served => "is up",
+            Users::NotServed => "is DOWN",
+            Users::Unknown => "may be down",
+        }
+    }
+}
+
+/// Whether a member serves during or just after `rollout`.
+pub fn member(rollout: &RolloutView, seen: Observation<'_>) -> Service {
+    let (balancer, by_steps) = picture::by_steps(rollout, seen.name);
+    // A report without a round is from before the rollout, unless that has ended.
+    let health = seen.health.filter(|health| rollout.ended.is_some() || !health.round.is_empty());
+    match health.map_or(by_steps, |health| health.state.word()) {
+        _ if seen.excluded => Service::Excluded,
+        "stopped" => Service::Stopped,
+        _ if is_stopping(rollout, seen.name) => Service::Stopping,
+        _ if balancer == "out" => Service::Drained,
+        _ if seen.silence.is_some_and(|silence| silence > SILENT_MS) => Service::Unknown,
+        _ if seen.health.is_some_and(|health| health.state.is_failure()) => Service::Unhealthy,
+        "started" => Service::Starting,
+        _ => Service::Serving,
+    }
+}
+
+/// Every member of a status with its state.
+pub fn members<'a>(view: &'a StatusView, rollout: &RolloutView) -> Vec<(&'a str, Service)> {
+    let members = view.members.iter().filter(|one| one.role != "witness");
+    members.map(|one| (one.name.as_str(), member(rollout, one.into()))).collect()
+}
+
+/// Whether the site of a status serves.
+pub fn users(view: &StatusView, rollout: &RolloutView) -> Users {
+    Users::of(members(view, rollout).into_iter().map(|(_, service)| service))
+}
+
+/// Whether its stop has begun and not succeeded.
+fn is_stopping(rollout: &RolloutView, member: &str) -> bool {
+    let own = rollout.steps.iter().filter(|step| step.target == member && step.began.is_some());
+    let last = own
+        .filter(|step| ["stop-service", "start-service"].contains(&step.action.as_str()))
+        .max_by_key(|step| step.began);
+    last.is_some_and(|step| {
+        step.action == "stop-service" && ["assigned", "failed"].contains(&step.state.as_str())
+    })
+}

@@ -1,0 +1,125 @@
+//! A release is judged by its share of 5xx responses.
+
+use crate::common::{
+    SAMPLE,
+    drive::{Group, good},
+    member,
+    night::Night,
+};
+use lockkeeper_core::{
+    observe::Responses,
+    plan::{Action, ActionKind},
+    rollout::{
+        OutcomeResult,
+        automatic::UNATTENDED_FEATURE,
+        notices::errands,
+        responses::{ErrorRate, before_key, cursor_key, judge, queries},
+    },
+    time::LogTime,
+};
+
+const fn of(errors: u64, total: u64) -> Responses {
+    Responses { total, errors }
+}
+
+#[test]
+fn only_a_clear_rise_counts_and_little_traffic_is_unknown() {
+    for (before, after, wanted) in [
+        (of(0, 1000), of(10, 20), ErrorRate::Risen),
+        (of(20, 1000), of(60, 300), ErrorRate::Risen),
+        (of(0, 0), of(12, 12), ErrorRate::Risen),
+        (of(20, 1000), of(3000, 100_000), ErrorRate::Steady),
+        (of(300, 1000), of(40, 100), ErrorRate::Steady),
+        (of(0, 1000), of(4, 4), ErrorRate::Unknown),
+        (of(0, 1000), of(0, 0), ErrorRate::Unknown),
+        (of(0, 5), of(30, 100), ErrorRate::Unknown),
+    ] {
+        assert_eq!(judge(before, after), wanted, "{before}, then {after}");
+    }
+}
+
+#[test]
+fn a_steady_two_percent_never_looks_like_a_rise_and_failing_writes_always_do() {
+    let mut seed = 1_u64;
+    let mut chance = |percent: u64| {
+        seed = seed.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
+        (seed >> 33) % 100 < percent
+    };
+    for (percent, rises) in [(2, false), (25, true)] {
+        for _ in 0..500 {
+            let before = of((0..500).filter(|_| chance(2)).count() as u64, 500);
+            let mut after = Responses::default();
+            let risen = (0..500).any(|_| {
+                after = of(after.errors + u64::from(chance(percent)), after.total + 1);
+                judge(before, after) == ErrorRate::Risen
+            });
+            assert_eq!(risen, rises, "{before}, then {after}");
+        }
+    }
+}
+
+#[test]
+fn a_request_cannot_forge_its_status_in_an_access_log() {
+    let log = "0 500 7 \"-\" \"cut off\"\n\
+               ::1 - - [01/Jan/2027:00:00:00 +0000] \"GET /\\x22 500 HTTP/1.1\" 200 5 \"-\" \"a 500 b\"\n\
+               ::1 - - [01/Jan/2027:00:00:01 +0000] \"POST / HTTP/1.1\" 502 5 \"-\" \"-\"\n{\"status\": 500}\n";
+    assert_eq!(Responses::in_access_log(log), of(1, 2));
+}
+
+/// A rollout whose first member has just been admitted.
+fn admitted() -> Night {
+    let mut group = Group::new(&format!(
+        "{SAMPLE}\n[[notify]]\non = [\"halt\", \"done\"]\nwebhook = \"https://chat.example/hook\"\n"
+    ));
+    group.learn(UNATTENDED_FEATURE);
+    group.approve_and_start(&group.plan("26.5.0"));
+    let mut night = Night { group };
+    for _ in 0..3 {
+        let drain = night.until(ActionKind::Drain);
+        let mut result = good(&drain);
+        if let (Action::Drain(at), OutcomeResult::Done { outputs, .. }) = (&drain.step.action, &mut result) {
+            outputs.insert(before_key(at), serde_json::to_string(&of(2, 100)).unwrap());
+            outputs.insert(cursor_key(at), "here".to_owned());
+        }
+        night.group.outcome(&drain.attempt, result);
+    }
+    let admission = night.until(ActionKind::Admit);
+    night.group.finish(&admission);
+    night
+}
+
+fn report(night: &mut Night, first: Responses) -> usize {
+    let asked = queries(&night.group.state, &member("db1"), LogTime(night.group.clock));
+    let counts = [first].into_iter().chain(std::iter::repeat(of(0, 1000)));
+    night.group.responses = asked.into_keys().zip(counts).collect();
+    night.group.responses.len()
+}
+
+#[test]
+fn a_rise_halts_the_rollout_until_an_operator_resumes_it() {
+    let mut night = admitted();
+    assert_eq!(report(&mut night, of(2, 100)), 1);
+    night.group.lead();
+    assert!(!night.halted());
+    report(&mut night, of(50, 100));
+    night.group.lead();
+    assert_eq!(night.rollout().halted().unwrap().code(), "errors-rose");
+    assert_eq!(night.resume(), "applied");
+    assert_eq!(night.ends(), "completed");
+}
+
+#[test]
+fn after_completion_one_bad_member_raises_a_notice_while_the_upgrade_is_watched() {
+    let mut night = admitted();
+    assert_eq!(night.ends(), "completed");
+    let mut told = |first, later| {
+        night.group.clock += later;
+        report(&mut night, first);
+        let facts = night.group.facts();
+        let due = errands(&night.group.state, &facts, LogTime(night.group.clock));
+        due.iter().any(|errand| errand.notice.code == "errors-rose")
+    };
+    assert!(!told(of(2, 100), 0));
+    assert!(told(of(50, 100), 0));
+    assert!(!told(of(50, 100), 25 * 3_600_000));
+}

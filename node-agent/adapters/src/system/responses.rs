@@ -1,0 +1,120 @@
+//! Counts a server's responses for `lockkeeper_core::rollout::responses`: by HAProxy's statistics, or in nginx's access logs.
+//!
+//! Whatever cannot be counted is left out, and so stays unknown. It never fails a step.
+
+use super::balancer::open;
+use crate::balancer::{Balancer, Haproxy};
+use lockkeeper_agent::host::{Done, Work};
+use lockkeeper_core::{
+    observe::{Responses, ResponsesQuery},
+    plan::action::BalancerServer,
+    rollout::responses::{Counts, before_key, cursor_key},
+};
+use lockkeeper_platform::fs::MetadataExt as _;
+use serde::{Deserialize, Serialize};
+use std::{
+    collections::BTreeMap,
+    fs::{self, File},
+    io::{self, Read as _, Seek as _, SeekFrom},
+    path::{Path, PathBuf},
+};
+
+/// How much of the end of a log is read: some 5,000 requests.
+const TAIL: u64 = 1 << 20;
+
+/// So many paths fit into the output of a step.
+const LOGS_MAX: usize = 8;
+
+#[derive(Serialize, Deserialize)]
+enum Cursor {
+    /// A reload starts another process, whose counters begin at zero.
+    Haproxy { pid: String, counted: Responses },
+    /// The inode and length of each log.
+    Logs(BTreeMap<PathBuf, (u64, u64)>),
+}
+
+/// Adds the responses before the upgrade to the result of a drain. HAProxy's counters stand still until the admission, so the
+/// cursor is taken here too, and no held request is missed.
+pub(super) async fn at_drain(work: &Work, at: &BalancerServer, balancer: &Balancer, done: &mut Done) {
+    if work.inputs.contains_key(&before_key(at)) {
+        return;
+    }
+    match balancer {
+        Balancer::Haproxy(haproxy) => {
+            let Some((pid, counted)) = counters(haproxy, &at.server).await else { return };
+            record(done, before_key(at), &counted);
+            record(done, cursor_key(at), &Cursor::Haproxy { pid, counted });
+        }
+        Balancer::Nginx(nginx) => {
+            let logs = nginx.access_logs().await.into_iter().take(LOGS_MAX);
+            let before: Responses = logs.filter_map(|log| in_log(&log, None).ok()).sum();
+            record(done, before_key(at), &before);
+        }
+        Balancer::Program(_) | Balancer::Health(_) => {}
+    }
+}
+
+/// Adds nginx's cursor to the result of an admission. An earlier one would count the errors of the outage.
+pub(super) async fn at_admission(work: &Work, at: &BalancerServer, balancer: &Balancer, done: &mut Done) {
+    let Balancer::Nginx(nginx) = balancer else { return };
+    if work.inputs.contains_key(&cursor_key(at)) {
+        return;
+    }
+    let end = |log: PathBuf| {
+        let found = fs::symlink_metadata(&log).ok().filter(fs::Metadata::is_file)?;
+        Some((log, (found.ino(), found.len())))
+    };
+    let ends: BTreeMap<_, _> = nginx.access_logs().await.into_iter().take(LOGS_MAX).filter_map(end).collect();
+    if !ends.is_empty() {
+        record(done, cursor_key(at), &Cursor::Logs(ends));
+    }
+}
+
+fn record(done: &mut Done, key: String, value: &impl Serialize) {
+    let json = serde_json::to_string(value)
+        .ok()
+        .filter(|json| json.len() <= lockkeeper_core::rollout::limits::TEXT_MAX);
+    done.outputs.extend(json.map(|json| (key, json)));
+}
+
+pub(super) async fn count(queries: &BTreeMap<String, ResponsesQuery>) -> Counts {
+    let mut counts = Counts::new();
+    for (name, query) in queries {
+        counts.extend(since(query).await.map(|responses| (name.clone(), responses)));
+    }
+    counts
+}
+
+async fn since(query: &ResponsesQuery) -> Option<Responses> {
+    match (serde_json::from_slice(query.cursor.as_bytes()).ok()?, open(&query.spec).ok()?) {
+        (Cursor::Haproxy { pid, counted }, Balancer::Haproxy(haproxy)) => {
+            let (now_pid, now) = counters(&haproxy, &query.server).await?;
+            let rest = now.total.checked_sub(counted.total).zip(now.errors.checked_sub(counted.errors));
+            Some(rest.filter(|_| pid == now_pid).map_or(now, |(total, errors)| Responses { total, errors }))
+        }
+        (Cursor::Logs(ends), _) => ends.iter().map(|(log, end)| in_log(log, Some(*end)).ok()).sum(),
+        (Cursor::Haproxy { .. }, _) => None,
+    }
+}
+
+async fn counters(haproxy: &Haproxy, server: &str) -> Option<(String, Responses)> {
+    let (pid, stat) = (haproxy.info("Pid").await.ok()?, haproxy.stat().await.ok()?);
+    let class = |class| stat.count(server, &format!("hrsp_{class}xx"));
+    // A backend in TCP mode has no such columns.
+    (!stat.text(server, "hrsp_5xx").is_empty())
+        .then(|| (pid, Responses { total: (1..=5).map(class).sum(), errors: class(5) }))
+}
+
+/// Counts the end of a log, but nothing before `end` unless the log was rotated since. A pipe or a link is not opened: the
+/// account of nginx's workers may own the directory.
+fn in_log(log: &Path, end: Option<(u64, u64)>) -> io::Result<Responses> {
+    let found = fs::symlink_metadata(log)?;
+    if !found.is_file() {
+        return Err(io::ErrorKind::InvalidInput.into());
+    }
+    let end = end.filter(|(inode, length)| *inode == found.ino() && *length <= found.len());
+    let (mut file, mut bytes) = (File::open(log)?, Vec::new());
+    file.seek(SeekFrom::Start(end.map_or(0, |(_, length)| length).max(found.len().saturating_sub(TAIL))))?;
+    file.take(TAIL).read_to_end(&mut bytes)?;
+    Ok(Responses::in_access_log(&String::from_utf8_lossy(&bytes)))
+}

@@ -1,0 +1,72 @@
+//! Responses as real HAProxy and nginx count them, against what the client got.
+
+use crate::{proxy::Proxy, support::carry_out, web::Page};
+use lockkeeper_adapters::balancer::Nginx;
+use lockkeeper_agent::host::{FactsQuery, Host as _};
+use lockkeeper_core::{
+    cluster::BalancerKind,
+    observe::{Responses, ResponsesQuery},
+    plan::Action,
+};
+
+const HAPROXY: &str = "global\n maxconn 100\n stats socket DIR/sock level admin
+defaults\n mode http\n timeout connect 2s\n timeout client 60s\n timeout server 60s
+listen app\n bind FRONT\n server N1 N1\n server N2 N2\n";
+
+const NGINX: &str = "daemon off; pid DIR/pid; error_log DIR/log notice; events {}
+http {
+    access_log DIR/other.log;
+    upstream app {
+        server N1;
+        server N2;
+    }
+    server { listen FRONT; access_log DIR/access.log; location / { proxy_pass http://app; } }
+}
+";
+
+/// What is counted for n1 after each of two rounds of 12 requests, of which n1 gets half and fails all.
+async fn counted(proxy: &Proxy, kind: &BalancerKind, between: impl Fn()) -> [Responses; 2] {
+    proxy.answering().await;
+    let drained = carry_out(&proxy.host, &proxy.step(kind, 0, 5_000, Action::Drain)).await.unwrap();
+    let before: Responses = serde_json::from_str(&drained.outputs["responses.before.front/n1"]).unwrap();
+    assert!(before.total >= 6 && before.errors == 0, "{before}");
+    proxy.webs[0].set(Page { status: 500, ..Page::ok("n1") });
+    let admission = proxy.step(kind, 0, 5_000, Action::Admit);
+    let mut outputs = carry_out(&proxy.host, &admission).await.unwrap().outputs;
+    outputs.extend(drained.outputs);
+    let query = ResponsesQuery {
+        spec: admission.targets.balancers.values().next().unwrap().clone(),
+        server: proxy.webs[0].address.to_string(),
+        cursor: outputs["responses.cursor.front/n1"].clone(),
+    };
+    let query = FactsQuery { responses: [(String::new(), query)].into(), ..FactsQuery::default() };
+    let round = async || {
+        assert_eq!(proxy.answering().await, ["500", "n2"]);
+        // Both count a response just after they have sent it.
+        tokio::time::sleep(std::time::Duration::from_millis(500)).await;
+        proxy.host.facts(&query).await.responses[""]
+    };
+    let first = round().await;
+    between();
+    [first, round().await]
+}
+
+#[tokio::test]
+async fn haproxy_counts_each_server_since_its_drain() {
+    let proxy = Proxy::start(lockkeeper_kit::haproxy::ALONE, HAPROXY).await;
+    let kind = BalancerKind::Haproxy {
+        socket: format!("unix:{}", proxy.path("sock").display()),
+        backend: "app".into(),
+    };
+    let wanted = [Responses { total: 6, errors: 6 }, Responses { total: 12, errors: 12 }];
+    assert_eq!(counted(&proxy, &kind, || {}).await, wanted);
+}
+
+#[tokio::test]
+async fn nginx_counts_the_site_in_its_own_log_also_after_a_rotation() {
+    let proxy = Proxy::start(&["/usr/sbin/nginx", "-c"], NGINX).await;
+    Nginx::new("app", &proxy.command).unwrap().enable(false).await.unwrap();
+    let kind = BalancerKind::Nginx { upstream: "app".into(), command: proxy.command.clone() };
+    let truncate = || std::fs::write(proxy.path("access.log"), "").unwrap();
+    assert_eq!(counted(&proxy, &kind, truncate).await, [Responses { total: 12, errors: 6 }; 2]);
+}
