@@ -29,13 +29,14 @@ declare -A about=(
   [products]="the profiles of Alfresco, Profisee, Prysm and UWM on their stand-ins"
   [installing]="bare hosts with systemd: setup, the Ansible role, the guide's pages, updates from 0.1.0 and 0.3.0"
   [releases]="discover, setup, upgrade and rollback on hosts with systemd: a deb, an rpm, a podman image, files in place, the boot guard, an application that is not trusted"
+  [unattended]="automatic rollbacks of real Miniflux behind nginx and HAProxy, without a failed request; needs Go"
   [existing-sites]="the same for MLflow and Wagtail in virtualenvs; rolling upgrades and reboots with a worker"
   [samples]="the sample files of UWM, Prysm and Profisee on their stand-ins; needs pwsh or micromamba"
   [windows]="an agent on Windows, under Wine"
   [packages]="the packages on Debian 11 and 12; with UBUNTU_MIRROR also on Ubuntu 18.04"
 )
 default_groups=(lint unit raft adapters simulation end-to-end sites patroni)
-other_groups=(keycloak databases schemas products installing samples windows exhaustive failover packages releases existing-sites agents postgres-versions galera
+other_groups=(keycloak databases schemas products installing samples windows exhaustive failover packages releases existing-sites unattended agents postgres-versions galera
   kinto demo mysql mixed-builds clones simulation-long hosts hold)
 # For the default groups, without the build. Exceeding it fails nothing, since machines differ.
 budget_minutes=30
@@ -53,7 +54,7 @@ list_groups() {
 # groups_covering COMMIT: those for the paths that differ from it, also uncommitted and new ones.
 groups_covering() {
   local paths pattern groups
-  paths=$(git diff --name-only --no-renames "$1" --; git ls-files --others --exclude-standard)
+  paths=$(git -c core.quotePath=off diff --name-only --no-renames "$1" --; git -c core.quotePath=off ls-files --others --exclude-standard)
   {
     printf '%s\n' lint unit
     grep -v '^#' tests/runner/covers.txt | while read -r pattern groups; do
@@ -110,6 +111,7 @@ run_group() {
   packages) env -u LOCKKEEPER_BIN tests/packages ;;
   sites) each 'tests/sites --self-test' 'tests/sites --jobs 2 --fail 7 12 35 --succeed 27 53' ;;
   releases) tests/existing-sites deb rpm podman files guard odd untrusted ;;
+  unattended) tests/existing-sites miniflux-nginx miniflux-haproxy ;;
   existing-sites) tests/existing-sites rolling-nginx rolling-health mlflow wagtail wagtail-mounted ;;
   mixed-builds | schemas) "tests/$1" ;;
   patroni) tests/failover primary-lost/mid-migration/proxy ;;

@@ -7,6 +7,7 @@ from . import packaging
 from .files import files
 from .guard import guard
 from .hosts import Host
+from .miniflux import miniflux
 from .odd import odd
 from .site import ROLLBACK, Site, Users, serve
 from .untrusted import untrusted
@@ -47,7 +48,9 @@ def shipped(kind: str, site: Site) -> None:
             member.run("dpkg -i /srv/shop-old.deb; apt-mark hold shop" if kind == "deb" else "rpm -i /srv/shop-old.rpm")
     installed("1.0-1")
     site.nginx(db, members)
-    for command in site.discover("shop", {"parameters.upgrade.command": ["migrate"]} if kind == "podman" else {"parameters.release.source": "/srv"}):
+    commands = site.discover("shop", {"parameters.upgrade.command": ["migrate"]} if kind == "podman" else {"parameters.release.source": "/srv"})
+    site.halt_on_failure()
+    for command in commands:
         site.type(command)
 
     deliver(members[0], "new")
@@ -125,7 +128,9 @@ def rolling(balancer: str, site: Site) -> None:
         db.wait("lockkeeper check")
 
     with Users(db) as users:
-        site.type("lockkeeper upgrade --to 1.1 --strategy rolling --yes")
+        strategy = "" if balancer == "nginx" else "--strategy rolling"
+        ending = json.loads(site.type(f"lockkeeper upgrade --to 1.1 {strategy} --yes --json"))
+        assert (ending["result"], ending["outage_ms"]) == ("completed", None), ending
         serve(web, "1.1")
         site.type("lockkeeper plan --reboot -o reboot.plan", 2)
         site.type("lockkeeper apply reboot.plan --yes --follow")
@@ -191,6 +196,7 @@ CASES = {
     "odd": odd,
     "untrusted": untrusted,
     "mlflow": mlflow,
+    **{f"miniflux-{kind}": partial(miniflux, kind) for kind in ["nginx", "haproxy"]},
     "wagtail": partial(wagtail, mounted=False),
     "wagtail-mounted": partial(wagtail, mounted=True),
 }

@@ -51,6 +51,7 @@ def build(site: Site) -> list[Host]:
     site.sql("insert into notes (name) values ('first')")
     site.nginx(db, members)
     commands = site.discover("shop", {"parameters.release.install": INSTALL, "parameters.upgrade.command": ["/opt/shop/bin/migrate"]})
+    site.halt_on_failure()
     site.edit(r"^\[parameters.ready\]", '[parameters.ready]\nsettle = "1s"')
     for command in commands:
         site.type(command)

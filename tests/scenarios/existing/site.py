@@ -86,6 +86,9 @@ class Site:
         file.write_text(text)
         self.edited += 1
 
+    def halt_on_failure(self) -> None:
+        self.edit('^on_failure = "rollback"', 'on_failure = "halt"')
+
     def discover(self, unit: str, answers: dict[str, Any]) -> list[str]:
         """Fills in exactly the keys of `answers`, and returns the commands that come next."""
         listing = "find /etc /opt /srv /usr/local /var/lib/dpkg /var/cache/apt -name __pycache__ -prune -o -type f -printf '%p %C@\\n' | md5sum"
