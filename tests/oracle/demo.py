@@ -266,12 +266,13 @@ def settings(keep, states, last):
     return changed, [name for name in changed if turned[name][-1]]
 
 
-def critical_path(plan, steps):
+def critical_path(planned, steps):
     """By the plan's order, and in a serial run by who really went first."""
-    done = {step["id"]: step for step in steps if step["state"] == "done" and not step["undo"]}
+    own = {step["id"] for step in planned}
+    done = {step["id"]: step for step in steps if step["state"] in ("done", "failed") and step["id"] in own}
     waits, runs = {}, {}
-    for step in plan["steps"]:
-        waits[step["id"]] = {*step["after"], *range(1, (step.get("after_all") or 0) + 1)}
+    for step in planned:
+        waits[step["id"]] = {*step["after"], *range(1, (step.get("after_all") or 0) + 1)} & own
         if step.get("serial"):
             runs.setdefault(step["serial"]["run"], {}).setdefault(step["serial"]["member"], []).append(step["id"])
     for members in runs.values():
@@ -288,7 +289,7 @@ def critical_path(plan, steps):
             lengths[step] = end - begin + max(map(length, waits[step]), default=0)
         return lengths[step]
 
-    return max(map(length, waits))
+    return max(map(length, waits), default=0)
 
 
 def agents_said(keep):
@@ -310,7 +311,8 @@ def judge_rollout(table, keep, result, last, upgrade):
     rollout = json.loads((keep / "status.json").read_text(encoding="utf-8"))["rollout"]
     plan = json.loads((keep / "operator" / "demo.plan").read_text(encoding="utf-8"))
     ended = rollout["ended"] or max(step["ended"] or 0 for step in rollout["steps"])
-    wall, critical = ended - rollout["started"], critical_path(plan, rollout["steps"])
+    wall = ended - rollout["started"]
+    critical = sum(critical_path(plan.get(part, []), rollout["steps"]) for part in ("steps", "restore"))
     table.compare("wall_ms", result.get("wall_ms"), wall)
     table.compare("critical_path_ms", result.get("critical_path_ms"), critical)
     table.compare("overhead_ratio", result.get("overhead_ratio"), wall * 100 // max(critical, 1) / 100)
@@ -331,6 +333,9 @@ def judge_rollout(table, keep, result, last, upgrade):
         struck <= at <= last and line["message"] in FELT and victim in (member, line.get("peer"), line.get("member"))
         for at, member, line in said
     )
+    if fault["kind"] == "fail-migration":
+        events = [line["event"] for line in json_lines(keep / f"app-{victim}.log")]
+        landed = "upgrade-progress" in events and "failed" in events and "upgrade-end" not in events
     table.compare("fault.landed", fault.get("landed"), landed)
 
 
@@ -446,6 +451,10 @@ def check(keep, scratch):
     completed = bool(pairs) and not owed and set(versions.values()) == {"2.0"}
     same = (result.get("state") == "completed") == completed
     table.add("state", result.get("state"), "completed" if completed else "not completed", same)
+    if result.get("state") == "restored":
+        left = [f"audit row {row['id']}" for row in audit if row["what"].startswith("upgrade-")]
+        left += [f"{member} runs {version}" for member, version in versions.items() if version != "1.0"]
+        table.must_be_none("left of the upgrade after the restore", left + owed)
     if (keep / "agents").is_dir():
         token = "({}, {})".format(*number(pairs[-1][1]["token"])) if pairs else None
         table.compare("token", result.get("token"), token)

@@ -174,6 +174,22 @@ fn the_demo_succeeds_plain_and_with_every_fault_and_the_oracle_agrees() {
 }
 
 #[test]
+fn a_migration_that_fails_is_rolled_back_and_no_request_fails() {
+    let _alone = alone();
+    let home = tempfile::tempdir().unwrap();
+    let keep = home.path().join("kept");
+    let output = demo(&keep).args(["--fault", "fail-migration"]).output().unwrap();
+    assert!(output.status.success(), "{}", shown(&output));
+    let result: Value = serde_json::from_slice(&output.stdout).unwrap();
+    assert_eq!(result["state"], "restored", "{result:#}");
+    assert_eq!((&result["database_upgrades"], &result["rows_lost"]), (&0.into(), &0.into()), "{result:#}");
+    assert_eq!(result["requests"]["ok"], result["requests"]["total"], "{result:#}");
+    assert!(result["hold"]["held"].as_u64() > Some(0), "{result:#}");
+    let judged = oracle(&keep);
+    assert!(judged.status.success(), "{}", shown(&judged));
+}
+
+#[test]
 fn an_interrupted_demo_leaves_no_process_behind() {
     let _alone = alone();
     let home = tempfile::tempdir().unwrap();

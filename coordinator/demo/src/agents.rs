@@ -51,8 +51,8 @@ pub struct Agents<'a> {
     pub say: &'a dyn Say,
     /// How they are reached.
     pub connect: Connect,
-    /// After how much silence an agent counts as lost, as in the cluster file.
-    pub lost_after: &'static str,
+    /// The fault that will be injected.
+    pub fault: crate::fault::FaultKind,
 }
 
 impl Agents<'_> {
@@ -65,7 +65,7 @@ impl Agents<'_> {
                 .with_context(|| format!("cannot create {}", directory.display()))?;
             write(&self.layout.agent_config(&seat.member), &cluster_file::agent(self.layout, seat))?;
         }
-        let file = cluster_file::cluster(self.layout, self.seats, self.program, self.lost_after);
+        let file = cluster_file::cluster(self.layout, self.seats, self.program, self.fault);
         write(&self.layout.operators("cluster.toml"), &file)?;
 
         let config = |member: &MemberName| format!("../agents/{member}/agent.toml");

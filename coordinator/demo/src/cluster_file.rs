@@ -1,7 +1,7 @@
 //! The texts an operator would write: `cluster.toml` and each node's `agent.toml`. Knows the demo's application, not
 //! what Lockkeeper does with it.
 
-use super::layout::Layout;
+use super::{fault::FaultKind, layout::Layout};
 use lockkeeper_core::{ids::MemberName, version::Version};
 use std::{fmt::Write as _, net::SocketAddr, path::Path};
 
@@ -52,7 +52,9 @@ pub fn serve(program: &Path, release: &str, listen: &str, name: &str, log: &str)
 }
 
 /// `cluster.toml`.
-pub fn cluster(layout: &Layout, seats: &[Seat], program: &Path, lost_after: &str) -> String {
+pub fn cluster(layout: &Layout, seats: &[Seat], program: &Path, fault: FaultKind) -> String {
+    // Whoever watches does not want to wait for the usual 10 s. A takeover needs a rollout that waits for its operator.
+    let (lost_after, on_failure) = if fault.hits_upgrader() { ("2s", "halt") } else { ("10s", "rollback") };
     let root = layout.root().display();
     let mut text = format!("cluster = \"{CLUSTER}\"\nprofile = \"generic\"\nvoters  = \"auto\"\n\n");
     for Seat { member, address, app, .. } in seats {
@@ -85,6 +87,7 @@ pub fn cluster(layout: &Layout, seats: &[Seat], program: &Path, lost_after: &str
         text,
         r#"[policy]
 four_eyes        = true
+on_failure       = "{on_failure}"
 on_upgrader_loss = "halt"
 lost_after       = "{lost_after}"
 
@@ -181,7 +184,7 @@ mod tests {
     fn both_files_are_read_without_a_fault() {
         let home = tempfile::tempdir().unwrap();
         let layout = Layout::create(Some(&home.path().join("a \"b\" c"))).unwrap();
-        let text = cluster(&layout, &seats(), Path::new("/usr/bin/lockkeeper"), "2s");
+        let text = cluster(&layout, &seats(), Path::new("/usr/bin/lockkeeper"), FaultKind::None);
         let read = read_cluster("cluster.toml", &text, &ProfileCatalog::built_in());
         let (read, _warnings) = read.unwrap_or_else(|report| panic!("{}\n{text}", report.text()));
         assert_eq!(read.members.len(), 3);

@@ -8,10 +8,16 @@ use lockkeeper_core::{
 use std::collections::BTreeMap;
 
 /// The length of the longest chain, milliseconds. A chain follows the plan's `after`, and in a serial run from one
-/// member's last step to the next member's first, in the order the members really went.
+/// member's last step to the next member's first, in the order the members really went. A restore follows the upgrade.
 pub fn length_ms(plan: &Plan, steps: &[StepView]) -> u64 {
-    let done: BTreeMap<u32, &StepView> =
-        steps.iter().filter(|step| step.state == "done" && !step.undo).map(|step| (step.id, step)).collect();
+    longest(&plan.steps, steps) + longest(&plan.restore, steps)
+}
+
+fn longest(plan: &[Step], steps: &[StepView]) -> u64 {
+    let ran = |step: &&StepView| {
+        matches!(step.state.as_str(), "done" | "failed") && plan.iter().any(|planned| planned.id.0 == step.id)
+    };
+    let done: BTreeMap<u32, &StepView> = steps.iter().filter(ran).map(|step| (step.id, step)).collect();
     let mut edges = after(plan);
     serial(plan, &done, &mut edges);
     let mut order: Vec<u32> = done.keys().copied().collect();
@@ -32,15 +38,15 @@ fn action_ms(step: &StepView) -> u64 {
     to.saturating_sub(from)
 }
 
-fn after(plan: &Plan) -> BTreeMap<u32, Vec<u32>> {
+fn after(plan: &[Step]) -> BTreeMap<u32, Vec<u32>> {
     let all = |step: &Step| 1..=step.after_all.map_or(0, |id| id.0);
     let before = |step: &Step| all(step).chain(step.after.iter().map(|id| id.0)).collect();
-    plan.steps.iter().map(|step| (step.id.0, before(step))).collect()
+    plan.iter().map(|step| (step.id.0, before(step))).collect()
 }
 
-fn serial(plan: &Plan, done: &BTreeMap<u32, &StepView>, edges: &mut BTreeMap<u32, Vec<u32>>) {
+fn serial(plan: &[Step], done: &BTreeMap<u32, &StepView>, edges: &mut BTreeMap<u32, Vec<u32>>) {
     let mut runs: BTreeMap<&str, BTreeMap<&str, Vec<u32>>> = BTreeMap::new();
-    for step in &plan.steps {
+    for step in plan {
         if let Some(serial) = &step.serial {
             let members = runs.entry(&serial.run).or_default();
             members.entry(serial.member.as_str()).or_default().push(step.id.0);

@@ -54,6 +54,8 @@ pub enum FaultKind {
     Partition,
     /// The data directory of the upgrading member's agent is copied and a second agent is started on the copy.
     Clone,
+    /// The migration fails half-way, and the old release returns without an operator.
+    FailMigration,
 }
 
 impl FaultKind {
@@ -61,7 +63,11 @@ impl FaultKind {
     pub const fn hits_upgrader(self) -> bool {
         match self {
             FaultKind::KillUpgrader | FaultKind::PauseUpgrader | FaultKind::Partition => true,
-            FaultKind::None | FaultKind::KillLeader | FaultKind::PauseLeader | FaultKind::Clone => false,
+            FaultKind::None
+            | FaultKind::KillLeader
+            | FaultKind::PauseLeader
+            | FaultKind::Clone
+            | FaultKind::FailMigration => false,
         }
     }
 
@@ -75,7 +81,8 @@ impl FaultKind {
             | FaultKind::PauseLeader
             | FaultKind::KillUpgrader
             | FaultKind::PauseUpgrader
-            | FaultKind::Clone => false,
+            | FaultKind::Clone
+            | FaultKind::FailMigration => false,
         }
     }
 
@@ -87,7 +94,8 @@ impl FaultKind {
             | FaultKind::KillLeader
             | FaultKind::PauseLeader
             | FaultKind::KillUpgrader
-            | FaultKind::Clone => false,
+            | FaultKind::Clone
+            | FaultKind::FailMigration => false,
         }
     }
 }
@@ -143,6 +151,8 @@ impl FaultReport {
         // Who struck an upgrader noted the step: at the end its record is of the last attempt.
         self.during_step = self.during_step.take().or_else(|| under_way(steps, self.injected_at?));
         self.landed = match (self.injected_at, upgrade) {
+            // The moment is the one that the migration logged for its failure.
+            (Some(_), None) if self.kind == FaultKind::FailMigration => true,
             (Some(at), Some((begun, ended))) => begun <= at && at < ended,
             (None, _) | (_, None) => false,
         };
@@ -194,6 +204,7 @@ impl Nemesis<'_> {
             FaultKind::PauseUpgrader => self.upgrader(kind, Strike::Stop).await,
             FaultKind::Partition => self.upgrader(kind, Strike::Cut).await,
             FaultKind::Clone => copy::act(self).await,
+            FaultKind::FailMigration => Ok(self.migration_fails().await),
         };
         self.over.send_replace(true);
         report
@@ -243,6 +254,25 @@ impl Nemesis<'_> {
             cleared_at: Some(cleared_at),
             ..FaultReport::of(kind, &effect)
         })
+    }
+
+    /// The fault is in the release, so this only watches.
+    async fn migration_fails(&self) -> FaultReport {
+        let report = |effect| FaultReport::of(FaultKind::FailMigration, effect);
+        let Some(member) = self.upgrade_begins(None).await else {
+            return report("the upgrade did not begin");
+        };
+        let deadline = Instant::now() + PATIENCE;
+        while Instant::now() < deadline {
+            let events = app_events(&self.agents.layout.app_log(&member)).unwrap_or_default();
+            if let Some(failure) = events.into_iter().find(|event| event.event == "failed") {
+                self.agents.say.line(&format!("! the migration on {member} fails half-way"));
+                let report = FaultReport::of(FaultKind::FailMigration, &failure.text);
+                return FaultReport { victim: Some(member), injected_at: Some(failure.at), ..report };
+            }
+            tokio::time::sleep(LOOK).await;
+        }
+        report("the migration did not fail")
     }
 
     /// Whose application said that its upgrade began, other than `but`.

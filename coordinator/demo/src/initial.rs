@@ -60,6 +60,8 @@ pub struct Installed<'a> {
     pub front: SocketAddr,
     /// Whether the first migration stays in its middle until it is let go.
     pub holds: bool,
+    /// Whether the new release's migration fails half-way.
+    pub fails: bool,
 }
 
 impl Installed<'_> {
@@ -79,6 +81,9 @@ impl Installed<'_> {
         self.part(&["app", "seed", "--database", &text(&database)]).await?;
         if self.holds {
             super::agents::write(&self.layout.held_migration(), "")?;
+        }
+        if self.fails {
+            super::agents::write(&self.layout.root().join(super::layout::FAILING_MIGRATION), "")?;
         }
         let link = self.layout.live();
         std::os::unix::fs::symlink("library.db", &link)

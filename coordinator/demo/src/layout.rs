@@ -11,6 +11,9 @@ use std::{
 /// The name of [`Layout::held_migration`]; the application looks beside its logs.
 pub const HELD_MIGRATION: &str = "held-migration";
 
+/// While a file of this name lies beside the application's logs, a migration fails half-way.
+pub const FAILING_MIGRATION: &str = "failing-migration";
+
 /// The longest directory in which the longest of our sockets (`agent-n9.sock`) still fits: the kernel takes 107 bytes.
 const SOCKET_DIR_MAX: usize = 90;
 

@@ -2,7 +2,7 @@
 
 use super::say::Say;
 use anyhow::{Context as _, bail};
-use lockkeeper_core::{ids::RolloutId, view::StatusView};
+use lockkeeper_core::{ids::RolloutId, spec::OnFailure, view::StatusView};
 use std::{sync::Arc, time::Duration};
 use tokio::{sync::watch, time::Instant};
 
@@ -18,6 +18,7 @@ pub async fn until_end(
     mut views: watch::Receiver<Option<Arc<StatusView>>>,
     struck: watch::Receiver<bool>,
     rollout: RolloutId,
+    on_failure: OnFailure,
     say: &dyn Say,
 ) -> anyhow::Result<Arc<StatusView>> {
     let deadline = Instant::now() + PATIENCE;
@@ -34,8 +35,10 @@ pub async fn until_end(
         };
         say.rollout(last.as_deref(), &view);
         let state = view.rollout.as_ref().map(|r| r.state.as_str());
+        let turns_back = on_failure == OnFailure::Rollback
+            && view.rollout.as_ref().is_some_and(|r| !r.goes_back && r.no_automatic_rollback.is_none());
         if matches!(state, Some("completed" | "aborted" | "restored"))
-            || state == Some("halted") && *struck.borrow()
+            || state == Some("halted") && *struck.borrow() && !turns_back
         {
             return Ok(view);
         }

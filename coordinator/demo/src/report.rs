@@ -135,17 +135,16 @@ fn summary(result: &DemoResult) -> Vec<String> {
         ));
     }
     if let (Some(victim), Some(step)) = (&result.fault.victim, &result.fault.during_step) {
-        let word = match result.fault.kind {
-            FaultKind::None => "untouched",
-            FaultKind::KillLeader | FaultKind::KillUpgrader => "killed",
-            FaultKind::Partition => "cut off",
-            FaultKind::PauseLeader | FaultKind::PauseUpgrader => "paused",
-            FaultKind::Clone => "copied and started elsewhere",
+        let agent = |word: &str| format!("the agent of {victim} was {word}");
+        let what = match result.fault.kind {
+            FaultKind::None => agent("untouched"),
+            FaultKind::KillLeader | FaultKind::KillUpgrader => agent("killed"),
+            FaultKind::Partition => agent("cut off"),
+            FaultKind::PauseLeader | FaultKind::PauseUpgrader => agent("paused"),
+            FaultKind::Clone => agent("copied and started elsewhere"),
+            FaultKind::FailMigration => format!("the migration on {victim} failed"),
         };
-        lines.push(format!(
-            "fault: the agent of {victim} was {word} during step {step}: {}",
-            result.fault.effect
-        ));
+        lines.push(format!("fault: {what} during step {step}: {}", result.fault.effect));
     }
     lines
 }

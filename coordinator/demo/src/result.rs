@@ -5,7 +5,7 @@ use super::{
     copy::CopyReport,
     critical_path,
     evidence::LateWrites,
-    fault::FaultReport,
+    fault::{FaultKind, FaultReport},
     figures::{Figures, Requests},
     invariants::CheckedInvariants,
     sight::Lead,
@@ -160,7 +160,12 @@ impl DemoResult {
     pub fn shortcomings(&self) -> Vec<String> {
         let mut all = Vec::new();
         let mut note = |wrong: bool, text: String| all.extend(wrong.then_some(text));
-        note(self.state != Outcome::Completed, format!("the rollout ended {:?}", self.state).to_lowercase());
+        let (end, upgrades) = if self.fault.kind == FaultKind::FailMigration {
+            (Outcome::Restored, 0)
+        } else {
+            (Outcome::Completed, 1)
+        };
+        note(self.state != end, format!("the rollout ended {:?}", self.state).to_lowercase());
         for why in &self.why {
             note(true, format!("it waits: {why}"));
         }
@@ -172,7 +177,7 @@ impl DemoResult {
         for text in self.fault.copy.iter().flat_map(CopyReport::shortcomings) {
             note(true, text);
         }
-        note(self.database_upgrades != 1, format!("{} database upgrades", self.database_upgrades));
+        note(self.database_upgrades != upgrades, format!("{} database upgrades", self.database_upgrades));
         note(self.rows_lost > 0, format!("{} notes were lost", self.rows_lost));
         let failed = self.requests.failed_outside_outage;
         note(failed > 0, format!("{failed} requests failed outside the outage"));

@@ -126,10 +126,16 @@ async fn upgraded(
     let relays = if wish.fault == FaultKind::Partition { Some(Relays::start(seats)?) } else { None };
     let members: Vec<MemberName> = seats.iter().map(|seat| seat.member.clone()).collect();
     let typist = Typist::new(program.clone(), layout, say);
-    // Whoever watches a demo does not want to wait for the usual 10 s.
-    let lost_after = if wish.fault.hits_upgrader() { "2s" } else { "10s" };
-    let agents =
-        Agents { layout, seats, program: &program, processes, typist: &typist, say, connect, lost_after };
+    let agents = Agents {
+        layout,
+        seats,
+        program: &program,
+        processes,
+        typist: &typist,
+        say,
+        connect,
+        fault: wish.fault,
+    };
     let installed = Installed {
         layout,
         seats,
@@ -138,6 +144,7 @@ async fn upgraded(
         processes,
         front,
         holds: wish.fault.holds_migration(),
+        fails: wish.fault == FaultKind::FailMigration,
     };
 
     say.line(&format!("{} members of version {} behind a balancer at {front}", wish.members, versions.from));
@@ -163,8 +170,10 @@ async fn upgraded(
         over,
         relays: relays.as_ref(),
     };
-    let (last, fault) =
-        tokio::join!(progress::until_end(sight.views(), struck, rollout, say), nemesis.act(wish.fault));
+    let (last, fault) = tokio::join!(
+        progress::until_end(sight.views(), struck, rollout, plan.policy.on_failure, say),
+        nemesis.act(wish.fault)
+    );
     let (last, fault) = (last?, fault?);
     tokio::time::sleep(AFTERWARDS).await;
     processes.end(&Role::Client)?;

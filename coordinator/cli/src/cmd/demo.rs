@@ -30,7 +30,7 @@ pub struct Args {
     /// How many members.
     #[arg(long, value_name = "N", default_value_t = 3, value_parser = clap::value_parser!(u16).range(3..=7))]
     members: u16,
-    /// A fault to inject into the leader or the migrating node during the migration.
+    /// A fault to inject during the migration.
     #[arg(long, value_name = "FAULT", value_enum, default_value_t = FaultKind::None)]
     fault: FaultKind,
     /// Leave database, logs and the agents' stores in this directory, which must be new or empty.
@@ -44,9 +44,9 @@ pub struct Args {
 const HELP: &str = "\
 Changes: nothing outside a temporary directory or --keep DIR; every process it starts is ended.
 Ctrl-C: ends everything it started (exit 130).
-Exit codes: 0 completed with one migration, no failed request outside the outage, all temporary
-  changes reverted and all safety checks passed; 1 anything else, including a fault that missed the
-  migration (fault-missed); 130 Ctrl-C.
+Exit codes: 0 completed with one migration (fail-migration: rolled back), no failed request outside
+  the outage, all temporary changes reverted and all safety checks passed; 1 anything else, including
+  a fault that missed the migration (fault-missed); 130 Ctrl-C.
 Example:
   lockkeeper demo
   lockkeeper demo --fault kill-leader --keep /tmp/demo && python3 tests/oracle/demo.py --keep /tmp/demo";

@@ -7,7 +7,7 @@ use super::journal::{AppLog, Event, Who};
 use super::release::AppVersion;
 use super::store::{self, What};
 use super::work::{self, Rounds};
-use crate::layout::HELD_MIGRATION;
+use crate::layout::{FAILING_MIGRATION, HELD_MIGRATION};
 use anyhow::Context as _;
 use rusqlite::{Connection, OptionalExtension as _, Transaction, TransactionBehavior, params};
 use std::io::Write as _;
@@ -42,6 +42,8 @@ struct Run<'a> {
     rounds: Rounds,
     /// While this file exists, the run stays in its middle.
     held: PathBuf,
+    /// If this file exists, the run fails half-way.
+    failing: PathBuf,
 }
 
 /// A row of schema 1 and, beside it, what schema 2 wants.
@@ -84,7 +86,8 @@ fn upgrade(log: &AppLog, args: &Args) -> anyhow::Result<String> {
     }
     let rounds = Rounds(store::setting(&connection, "rounds")?);
     let held = args.installed.log.join(HELD_MIGRATION);
-    let run = Run { log, who, id: uuid::Uuid::now_v7().to_string(), rounds, held };
+    let failing = args.installed.log.join(FAILING_MIGRATION);
+    let run = Run { log, who, id: uuid::Uuid::now_v7().to_string(), rounds, held, failing };
     run.migrate(&mut connection)
 }
 
@@ -103,6 +106,7 @@ impl Run<'_> {
             change.commit().context("cannot commit a batch")?;
             if done * 2 >= total {
                 self.stay_while_held();
+                anyhow::ensure!(!self.failing.exists(), "cannot convert the note after {done} of {total}");
             }
             let tenth = done * 10 / total.max(1);
             if tenth > said {

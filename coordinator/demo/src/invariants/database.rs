@@ -134,7 +134,8 @@ pub fn door_shut(evidence: &Evidence) -> Vec<String> {
         return found;
     };
     // Not opened again: shut until all was over.
-    let open = step("open-door").and_then(|step| step.began).unwrap_or(evidence.figures.client.to);
+    let unlocks = evidence.rollout.steps.iter().filter(|step| step.action == "open-door");
+    let open = unlocks.filter_map(|step| step.began).min().unwrap_or(evidence.figures.client.to);
     for (member, events) in &evidence.apps {
         for (from, to) in running(events) {
             if from < open && to.is_none_or(|to| to > shut) {

@@ -2,6 +2,7 @@
 
 use super::database::{token, upgrades};
 use crate::evidence::Evidence;
+use lockkeeper_core::spec::OnFailure;
 use std::collections::BTreeMap;
 
 /// The old release is on every member as it was.
@@ -44,8 +45,12 @@ pub fn only_approved(evidence: &Evidence) -> Vec<String> {
     found
 }
 
-/// No step of the way back was taken.
+/// No step of a rollback was run, unless the migration has failed and the approved plan asks for one.
 pub fn no_silent_way_back(evidence: &Evidence) -> Vec<String> {
+    let has_failed = evidence.apps.values().flatten().any(|event| event.event == "failed");
+    if has_failed && evidence.plan.policy.on_failure == OnFailure::Rollback {
+        return Vec::new();
+    }
     let taken = |state: &str| ["assigned", "done", "failed"].contains(&state);
     let back = evidence.rollout.steps.iter().filter(|step| step.undo && taken(&step.state));
     back.map(|step| format!("step {} ({} {}) of the rollback was run", step.id, step.action, step.target))
@@ -78,6 +83,12 @@ pub fn same_log_same_state(evidence: &Evidence) -> Vec<String> {
 /// A reported success rests on positive proof of everything.
 pub fn success_is_proven(evidence: &Evidence) -> Vec<String> {
     let rollout = &evidence.rollout;
+    if rollout.state == "restored" {
+        let left = evidence.live.audit.iter().filter(|row| row.what.starts_with("upgrade-"));
+        return left
+            .map(|row| format!("the restored database has the row {} of {}", row.what, row.member))
+            .collect();
+    }
     if rollout.state != "completed" {
         return Vec::new();
     }

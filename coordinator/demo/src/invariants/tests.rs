@@ -99,6 +99,12 @@ catches!(no_silent_way_back, |e| {
     let undo = e.rollout.steps.iter_mut().find(|step| step.undo).unwrap();
     undo.state = "done".to_owned();
 });
+
+#[test]
+fn a_restore_that_leaves_the_migration_in_the_database_is_no_success() {
+    assert!(violated(|e| e.rollout.state = "restored".to_owned()).contains("success_is_proven"));
+}
+
 catches!(same_log_same_state, |e| {
     let (_, store) = e.stores.iter_mut().next().unwrap();
     store.digests.insert(16, "another state".to_owned());

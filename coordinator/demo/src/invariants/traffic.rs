@@ -46,11 +46,14 @@ pub fn drained_before_stop(evidence: &Evidence) -> Vec<String> {
     found
 }
 
-/// A member was let in only in the new version, ready since its last start, and settled.
+/// A member was let in only in the version that fits the database, ready since its last start, and settled.
 pub fn proven_before_admit(evidence: &Evidence) -> Vec<String> {
     let mut found = Vec::new();
-    let new = evidence.plan.to.as_str();
-    let Some((_, upgraded)) = upgrades(&evidence.live.audit).into_iter().next() else { return found };
+    let (version, upgraded) = match upgrades(&evidence.live.audit).first() {
+        Some((_, end)) => (evidence.plan.to.as_str(), end.at),
+        None if evidence.rollout.state == "restored" => (evidence.plan.from.as_str(), 0),
+        None => return found,
+    };
     for (member, events) in &evidence.apps {
         let mut was_in = true;
         for state in of(evidence, member) {
@@ -60,7 +63,7 @@ pub fn proven_before_admit(evidence: &Evidence) -> Vec<String> {
             if !admitted || state.at > over(evidence) {
                 continue;
             }
-            if state.at < upgraded.at {
+            if state.at < upgraded {
                 found.push(format!("{member} was let in before the upgrade had ended"));
             }
             let last = events.iter().rev().find(|event| {
@@ -68,7 +71,7 @@ pub fn proven_before_admit(evidence: &Evidence) -> Vec<String> {
                     && ["start", "ready", "stopping", "stopped"].contains(&event.event.as_str())
             });
             match last {
-                Some(event) if event.event == "ready" && event.version == new => {
+                Some(event) if event.event == "ready" && event.version == version => {
                     let settled = state.at - event.at;
                     if settled < SETTLE_MS {
                         found.push(format!("{member} was let in {settled} ms after it was ready"));
