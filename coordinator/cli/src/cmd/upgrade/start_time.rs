@@ -27,7 +27,7 @@ fn parse_at(text: &str, now: &Zoned) -> Result<LogTime, String> {
 fn moment(text: &str, now: &Zoned) -> Option<Timestamp> {
     let local = |time: civil::DateTime| Some(time.to_zoned(now.time_zone().clone()).ok()?.timestamp());
     // The parsers take a date for midnight, and "2" or "0200" for a time.
-    let first = text.split_once(':')?.0;
+    let (first, _) = text.split_once(':').filter(|(first, _)| !first.is_empty())?;
     if first.len() > 2 {
         return text.parse().ok().or_else(|| local(text.parse().ok()?));
     }
