@@ -11,10 +11,10 @@ use lockkeeper_core::{
     ids::{MemberName, RequestId},
     rollout::{
         Command, Facts, State,
-        notices::{Errand, Notice, Sent, errands},
+        notices::{Errand, Notice, Sent},
     },
     time::{BootTime, LogTime, Millis},
-    view::Audience,
+    view::{Audience, service::errands},
 };
 use lockkeeper_proto::port::{Clock, Group as _, Proposal};
 use std::{collections::BTreeMap, sync::Arc};

@@ -10,13 +10,10 @@ use lockkeeper_core::{
     ids::MemberName,
     observe::{Health, HostFacts},
     rollout::{
-        MemberSight, State,
-        automatic::UNATTENDED_FEATURE,
-        health::OBSERVED_FEATURE,
-        responses::{Counts, reported},
+        MemberSight, State, automatic::UNATTENDED_FEATURE, health::OBSERVED_FEATURE, responses::Counts,
     },
     time::{BootTime, Millis},
-    view::{CopyView, Sighting},
+    view::{CopyView, Sighting, service::reported},
 };
 use std::{
     collections::BTreeMap,

@@ -1,39 +1,19 @@
-//! A site may change between upgrades. This finds members whose next start the guard would refuse, and keeps the releases and
-//! schemas that operators have accepted.
+//! A site may change between upgrades. This finds members whose next start the guard would refuse.
 
 use super::{Databases, Learnt, Pairs, fit, out_of_step, pairs};
 use crate::{
     ids::{DatabaseName, MemberName},
-    preflight::Looks,
-    rollout::State,
-    time::LogTime,
+    observe::HostFacts,
+    rollout::{
+        State,
+        accepted::{Accepted, Schemas, describe},
+    },
     version::Version,
     view::rollout_view,
 };
-use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The feature of `Command::AcceptSchema`.
-pub const ACCEPT_FEATURE: u32 = 9;
-
-/// How many acceptances are kept.
-pub const ACCEPTED_KEPT: usize = 16;
-
-/// The schema version of each database.
-pub type Schemas = BTreeMap<DatabaseName, String>;
-
-/// An operator's word that a release works with some schemas.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Accepted {
-    /// The release.
-    pub version: Version,
-    /// The schemas.
-    pub schemas: Schemas,
-    /// Who said so.
-    pub by: String,
-    /// When.
-    pub at: LogTime,
-}
+type Looks = BTreeMap<MemberName, Result<HostFacts, String>>;
 
 pub(super) fn add(pairs: &mut Pairs, accepted: &Accepted) {
     for (database, schema) in &accepted.schemas {
@@ -89,10 +69,4 @@ pub fn present(state: &State, looks: &Looks) -> Result<(Version, Schemas), Strin
         [version] => Ok((Version::new(version).map_err(|error| error.to_string())?, schemas(state, looks)?)),
         ref several => Err(format!("the members have different releases: {}", several.join(", "))),
     }
-}
-
-/// A release and its schemas, for people.
-pub fn describe(version: &str, schemas: &Schemas) -> String {
-    let each = schemas.iter().map(|(database, schema)| format!("{database} at schema {schema}"));
-    format!("release {version} with {}", Vec::from_iter(each).join(", "))
 }

@@ -6,12 +6,9 @@ use crate::{
     ids::MemberName,
     observe::HealthState,
     plan::{Action, Plan},
-    rollout::{
-        State, Word,
-        responses::{reported, risen_since},
-    },
+    rollout::{State, Word, responses::risen_since},
     time::LogTime,
-    view::Sighting,
+    view::{Sighting, service::reported},
 };
 use std::collections::BTreeMap;
 

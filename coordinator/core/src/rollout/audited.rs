@@ -98,7 +98,7 @@ fn about(command: &Command) -> String {
         }
         Command::AutoRollback { rollout, obstacle: Some(_) } => format!("rollout {rollout}, declined"),
         Command::AcceptSchema { version, schemas, .. } => {
-            crate::guard::drift::describe(version.as_str(), schemas)
+            crate::rollout::accepted::describe(version.as_str(), schemas)
         }
         Command::AutoRollback { rollout, .. } => format!("rollout {rollout}"),
         Command::Apply { plan, .. } | Command::Submit { plan } => {

@@ -327,7 +327,7 @@ pub enum Command {
         /// The release.
         version: crate::version::Version,
         /// The schemas.
-        schemas: crate::guard::drift::Schemas,
+        schemas: crate::rollout::accepted::Schemas,
         /// Why.
         reason: String,
     },
@@ -465,7 +465,7 @@ impl Command {
             {
                 4
             }
-            Command::AcceptSchema { .. } => crate::guard::drift::ACCEPT_FEATURE,
+            Command::AcceptSchema { .. } => crate::rollout::accepted::ACCEPT_FEATURE,
             Command::ExcludeBalancer { .. } => 4,
             Command::TrialEnded { .. } => 6,
             Command::ExcludeInstance { .. } | Command::DatabaseObserved { .. } => {

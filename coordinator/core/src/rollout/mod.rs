@@ -3,6 +3,7 @@
 //! `apply` is the only way to change the state and is the same on every member; `next` runs on the leader alone and
 //! only proposes. Neither reads a clock. This module knows nothing about Raft, agents' journals or adapters.
 
+pub mod accepted;
 pub mod advice;
 pub mod amend;
 pub mod apply;

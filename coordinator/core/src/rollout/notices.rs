@@ -14,10 +14,6 @@ use crate::{
     cluster::{Mail, NoticeKind, NoticeRoute, Notify, Receiver},
     ids::{RolloutId, StepId},
     time::LogTime,
-    view::{
-        rollout_view,
-        service::{self, Observation, Users},
-    },
 };
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -123,14 +119,32 @@ fn recipient_key(key: &str, address: &str) -> String {
     format!("{key}/{address}")
 }
 
-/// Everything that is still to be sent. `now` is the leader's wall clock.
-pub fn errands(state: &State, facts: &Facts, now: LogTime) -> Vec<Errand> {
+/// Whether the site serves.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Users {
+    /// At least one member serves.
+    Served,
+    /// No member does.
+    NotServed,
+    /// No member is known to, but one may.
+    #[default]
+    Unknown,
+}
+
+/// Everything that is still to be sent. `users` is only asked if there is something.
+pub(crate) fn errands(
+    state: &State,
+    facts: &Facts,
+    now: LogTime,
+    users: impl FnOnce() -> Users,
+) -> Vec<Errand> {
     let Some(config) = state.config.as_ref().filter(|config| !config.spec.notify.is_empty()) else {
         return Vec::new();
     };
     let mut notices = notices(state, facts, now);
     if !notices.is_empty() {
-        let users = users(state, facts);
+        let users = users();
         notices.iter_mut().for_each(|notice| notice.users = users);
     }
     let receivers = config.spec.notify.iter().enumerate();
@@ -139,22 +153,6 @@ pub fn errands(state: &State, facts: &Facts, now: LogTime) -> Vec<Errand> {
         wanted.map(move |notice| (format!("{}/{at}", notice.id), notify, notice))
     });
     all.flat_map(|(key, notify, notice)| pending(state, key, notify, notice)).collect()
-}
-
-fn users(state: &State, facts: &Facts) -> Users {
-    let Some(rollout) = state.rollout.as_ref().or(state.history.back().map(AsRef::as_ref)) else {
-        return Users::Unknown;
-    };
-    let view = rollout_view(rollout);
-    Users::of(rollout.plan.bound.members.keys().map(|name| {
-        let seen = Observation {
-            name: name.as_str(),
-            excluded: rollout.excluded.has(name),
-            silence: (*name != facts.me).then(|| facts.silence(name).0),
-            health: facts.health.as_ref().and_then(|all| all.get(name)),
-        };
-        service::member(&view, seen)
-    }))
 }
 
 /// What is left to send of one notice to one `[[notify]]`.

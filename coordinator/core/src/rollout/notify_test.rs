@@ -44,7 +44,7 @@ pub fn notice(cluster: &ClusterName, node: &MemberName, requested_by: &str, now:
         ),
         remedy: "nothing to do".to_owned(),
         since: now,
-        users: crate::view::service::Users::Unknown,
+        users: super::notices::Users::Unknown,
     }
 }
 

@@ -15,7 +15,6 @@ use crate::{
     plan::{Action, Direction, SharedTarget, action::BalancerServer},
     spec::BalancerKind,
     time::LogTime,
-    view::Sighting,
 };
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -140,11 +139,6 @@ pub fn queries(state: &State, me: &MemberName, now: LogTime) -> BTreeMap<String,
         Some((name(rollout, at), ResponsesQuery { spec, server: at.server.clone(), cursor }))
     };
     counted(rollout).into_iter().filter_map(query).collect()
-}
-
-/// What all agents have reported.
-pub fn reported(sightings: &BTreeMap<MemberName, Sighting>) -> Counts {
-    sightings.values().flat_map(|seen| seen.responses.clone()).collect()
 }
 
 /// None while nothing is counted.

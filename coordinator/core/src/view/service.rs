@@ -2,9 +2,19 @@
 //!
 //! Evidence that a member is down outweighs evidence that it is up, and a silent agent is no evidence of either.
 
-use super::{MemberView, RolloutView, StatusView, picture};
-use crate::observe::Health;
-use serde::{Deserialize, Serialize};
+use super::{MemberView, RolloutView, Sighting, StatusView, picture, rollout_view};
+pub use crate::rollout::notices::Users;
+use crate::{
+    ids::MemberName,
+    observe::Health,
+    rollout::{
+        Facts, State,
+        notices::{self, Errand},
+        responses::Counts,
+    },
+    time::LogTime,
+};
+use std::collections::BTreeMap;
 
 /// After this much silence an agent's last report no longer shows that its member serves.
 const SILENT_MS: u64 = 5_000;
@@ -66,19 +76,6 @@ impl Service {
     }
 }
 
-/// Whether the site serves.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum Users {
-    /// At least one member serves.
-    Served,
-    /// No member does.
-    NotServed,
-    /// No member is known to, but one may.
-    #[default]
-    Unknown,
-}
-
 impl Users {
     /// From the state of every member.
     pub fn of(members: impl IntoIterator<Item = Service>) -> Self {
@@ -128,6 +125,32 @@ pub fn members<'a>(view: &'a StatusView, rollout: &RolloutView) -> Vec<(&'a str,
 /// Whether the site of a status serves.
 pub fn users(view: &StatusView, rollout: &RolloutView) -> Users {
     Users::of(members(view, rollout).into_iter().map(|(_, service)| service))
+}
+
+/// The responses that all agents have counted.
+pub fn reported(sightings: &BTreeMap<MemberName, Sighting>) -> Counts {
+    sightings.values().flat_map(|seen| seen.responses.clone()).collect()
+}
+
+/// Every notice that is still to be sent, with whether the site serves. `now` is the leader's wall clock.
+pub fn errands(state: &State, facts: &Facts, now: LogTime) -> Vec<Errand> {
+    notices::errands(state, facts, now, || users_now(state, facts))
+}
+
+fn users_now(state: &State, facts: &Facts) -> Users {
+    let Some(rollout) = state.rollout.as_ref().or(state.history.back().map(AsRef::as_ref)) else {
+        return Users::Unknown;
+    };
+    let view = rollout_view(rollout);
+    Users::of(rollout.plan.bound.members.keys().map(|name| {
+        let seen = Observation {
+            name: name.as_str(),
+            excluded: rollout.excluded.has(name),
+            silence: (*name != facts.me).then(|| facts.silence(name).0),
+            health: facts.health.as_ref().and_then(|all| all.get(name)),
+        };
+        member(&view, seen)
+    }))
 }
 
 /// Whether its stop has begun and not succeeded.

@@ -14,11 +14,13 @@ use lockkeeper_core::{
     rollout::{
         Assignment, Command, LastLook, OutcomeResult, Owner, Reply, Status, StepPhase,
         automatic::{UNATTENDED_FEATURE, needs_preview},
-        notices::errands,
         why,
     },
     time::LogTime,
-    view::{rollout_view, service::Users},
+    view::{
+        rollout_view,
+        service::{Users, errands},
+    },
 };
 
 const POLICY: &str = "[policy]\non_failure = \"rollback\"\nlongest_outage = \"20s\"";

@@ -7,7 +7,7 @@ use crate::common::{
     night::{Night, code, main},
 };
 use lockkeeper_core::{
-    guard::drift::{ACCEPT_FEATURE, present, refused},
+    guard::drift::{present, refused},
     identity::Role,
     observe::{DatabaseFacts, HostFacts},
     preflight::Looks,
@@ -32,7 +32,7 @@ fn a_refusal_is_announced_until_an_operator_accepts_release_and_schema() {
     assert!(SAMPLE.contains("after = \"26\""));
     // A later migration, and the old release on the new schema.
     for (version, schema) in [("26.5.0", "27"), ("20.6.1", "26")] {
-        let mut night = Night::of_builds(ACCEPT_FEATURE, |_| {});
+        let mut night = Night::of_builds(lockkeeper_core::rollout::accepted::ACCEPT_FEATURE, |_| {});
         let changed = looks([version; 3], schema);
         let (version, schemas) = present(&night.group.state, &changed).unwrap();
         let accept = Command::AcceptSchema { version, schemas, reason: "hotfix".into() };
@@ -51,7 +51,7 @@ fn a_refusal_is_announced_until_an_operator_accepts_release_and_schema() {
 
 #[test]
 fn nothing_is_accepted_while_members_differ_or_are_silent() {
-    let night = Night::of_builds(ACCEPT_FEATURE, |_| {});
+    let night = Night::of_builds(lockkeeper_core::rollout::accepted::ACCEPT_FEATURE, |_| {});
     assert!(present(&night.group.state, &looks(["26.5.0", "26.5.0", "20.6.1"], "26")).is_err());
     let mut silent = looks(["26.5.0"; 3], "26");
     silent.insert(member("n2"), Err("no answer".into()));

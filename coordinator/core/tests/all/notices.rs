@@ -13,10 +13,11 @@ use lockkeeper_core::{
         Command, Hours, Word,
         command::AttemptRef,
         limits,
-        notices::{Errand, OWED_OLD_MS, SendResult, errands},
+        notices::{Errand, OWED_OLD_MS, SendResult},
         why::{undelivered, why},
     },
     time::{LogTime, Millis},
+    view::service::errands,
 };
 
 const NOTIFY: &str = r#"

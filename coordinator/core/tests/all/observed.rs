@@ -13,10 +13,10 @@ use lockkeeper_core::{
     rollout::{
         Command, OutcomeResult, Owner, StepPhase,
         health::{OBSERVED_FEATURE, round},
-        notices::errands,
         why,
     },
     time::LogTime,
+    view::service::errands,
 };
 
 fn started(file: &str, strategy: Strategy, to: &str) -> Group {

@@ -5,9 +5,9 @@ use lockkeeper_core::{
     identity::Role,
     ids::DatabaseName,
     plan::trial::Trial,
-    rollout::{OutcomeResult, State, notices::errands},
+    rollout::{OutcomeResult, State},
     time::LogTime,
-    view::{Audience, rollout_view},
+    view::{Audience, rollout_view, service::errands},
 };
 use serde_json::json;
 use std::sync::Arc;

@@ -12,10 +12,10 @@ use lockkeeper_core::{
     rollout::{
         OutcomeResult,
         automatic::UNATTENDED_FEATURE,
-        notices::errands,
         responses::{ErrorRate, before_key, cursor_key, judge, queries},
     },
     time::LogTime,
+    view::service::errands,
 };
 
 const fn of(errors: u64, total: u64) -> Responses {

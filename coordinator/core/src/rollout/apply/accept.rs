@@ -1,10 +1,14 @@
-//! Records that a release works with the present schemas; see [`crate::guard::drift`].
+//! Records that a release works with the present schemas.
 
 use super::At;
 use crate::{
-    guard::drift::{ACCEPTED_KEPT, Accepted, Schemas},
     identity::Right,
-    rollout::{limits::TEXT_MAX, rejection::Rejection, state::State},
+    rollout::{
+        accepted::{ACCEPTED_KEPT, Accepted, Schemas},
+        limits::TEXT_MAX,
+        rejection::Rejection,
+        state::State,
+    },
     version::Version,
 };
 

@@ -94,7 +94,7 @@ pub struct State {
     pub submission: Option<Submission>,
     /// Releases and schemas that operators have accepted for the boot guard, oldest first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub accepted: Vec<crate::guard::drift::Accepted>,
+    pub accepted: Vec<crate::rollout::accepted::Accepted>,
 }
 
 /// A plan that the group keeps so that people can approve and start it without its file. Being here permits nothing.

@@ -1,0 +1,33 @@
+//! Releases and schemas that operators have accepted as a pair, for the boot guard.
+
+use crate::{ids::DatabaseName, time::LogTime, version::Version};
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+
+/// The feature of `Command::AcceptSchema`.
+pub const ACCEPT_FEATURE: u32 = 9;
+
+/// How many acceptances are kept.
+pub const ACCEPTED_KEPT: usize = 16;
+
+/// The schema version of each database.
+pub type Schemas = BTreeMap<DatabaseName, String>;
+
+/// An operator's word that a release works with some schemas.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Accepted {
+    /// The release.
+    pub version: Version,
+    /// The schemas.
+    pub schemas: Schemas,
+    /// Who said so.
+    pub by: String,
+    /// When.
+    pub at: LogTime,
+}
+
+/// A release and its schemas, for people.
+pub fn describe(version: &str, schemas: &Schemas) -> String {
+    let each = schemas.iter().map(|(database, schema)| format!("{database} at schema {schema}"));
+    format!("release {version} with {}", Vec::from_iter(each).join(", "))
+}
