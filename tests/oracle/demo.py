@@ -269,7 +269,7 @@ def settings(keep, states, last):
 def critical_path(planned, steps):
     """By the plan's order, and in a serial run by who really went first."""
     own = {step["id"] for step in planned}
-    done = {step["id"]: step for step in steps if step["state"] in ("done", "failed") and step["id"] in own}
+    done = {step["id"]: step for step in steps if step["state"] == "done" and step["id"] in own}
     waits, runs = {}, {}
     for step in planned:
         waits[step["id"]] = {*step["after"], *range(1, (step.get("after_all") or 0) + 1)} & own

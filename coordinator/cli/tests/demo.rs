@@ -185,6 +185,7 @@ fn a_migration_that_fails_is_rolled_back_and_no_request_fails() {
     assert_eq!((&result["database_upgrades"], &result["rows_lost"]), (&0.into(), &0.into()), "{result:#}");
     assert_eq!(result["requests"]["ok"], result["requests"]["total"], "{result:#}");
     assert!(result["hold"]["held"].as_u64() > Some(0), "{result:#}");
+    assert!(result["fault"]["during_step"].as_str().unwrap().contains("upgrade-database"), "{result:#}");
     let judged = oracle(&keep);
     assert!(judged.status.success(), "{}", shown(&judged));
 }

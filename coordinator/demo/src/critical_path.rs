@@ -14,9 +14,7 @@ pub fn length_ms(plan: &Plan, steps: &[StepView]) -> u64 {
 }
 
 fn longest(plan: &[Step], steps: &[StepView]) -> u64 {
-    let ran = |step: &&StepView| {
-        matches!(step.state.as_str(), "done" | "failed") && plan.iter().any(|planned| planned.id.0 == step.id)
-    };
+    let ran = |step: &&StepView| step.state == "done" && plan.iter().any(|planned| planned.id.0 == step.id);
     let done: BTreeMap<u32, &StepView> = steps.iter().filter(ran).map(|step| (step.id, step)).collect();
     let mut edges = after(plan);
     serial(plan, &done, &mut edges);

@@ -170,10 +170,11 @@ impl FaultReport {
     }
 }
 
-/// The last step that was handed out at this moment and not yet settled, by the log's clock.
+/// The last step that was handed out at this moment and not yet settled, by the log's clock. Of a failed step only the end is known.
 fn under_way(steps: &[StepView], at: u64) -> Option<String> {
     let during = |step: &&StepView| {
-        step.began.is_some_and(|began| began <= at) && step.ended.is_none_or(|ended| at < ended)
+        step.began.map_or(step.state == "failed", |began| began <= at)
+            && step.ended.is_none_or(|ended| at < ended)
     };
     let step = steps.iter().filter(during).max_by_key(|step| (step.began, step.id))?;
     Some(format!("{} {} {}", step.id, step.action, step.target))

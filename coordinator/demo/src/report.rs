@@ -89,6 +89,7 @@ fn summary(result: &DemoResult) -> Vec<String> {
     let upgrader = match (&result.upgrader, &result.token) {
         (Some(member), Some(token)) => format!("upgrader {member}, token {token}"),
         (Some(member), None) => format!("upgrader {member}"),
+        (None, _) if result.state == Outcome::Restored => "the backup was restored".to_owned(),
         (None, _) => "nobody upgraded".to_owned(),
     };
     let requests = &result.requests;
@@ -100,7 +101,11 @@ fn summary(result: &DemoResult) -> Vec<String> {
         .map(|hold| format!(" · {} held for at most {}", hold.held, seconds(hold.longest_wait_ms)));
     let held = held.unwrap_or_default();
     let owed = result.owed.len();
-    let coordination = result.wall_ms.saturating_sub(result.critical_path_ms);
+    // The time of a step that has failed is not on the critical path, and is no coordination either.
+    let coordination = (result.state == Outcome::Completed).then(|| {
+        let spent = hundredths(result.wall_ms.saturating_sub(result.critical_path_ms));
+        format!(" · coordination {spent} of {}", seconds(result.wall_ms))
+    });
     let violated = result.invariants.violated.len();
     let late = &result.late_writes;
     let mut lines = vec![
@@ -117,13 +122,11 @@ fn summary(result: &DemoResult) -> Vec<String> {
             grouped(failed)
         ),
         format!(
-            "temporary changes {}, reverted {} · invariants {} checked, {violated} violated · \
-             coordination {} of {}",
+            "temporary changes {}, reverted {} · invariants {} checked, {violated} violated{}",
             result.changed,
             result.changed - owed.min(result.changed),
             result.invariants.checked,
-            hundredths(coordination),
-            seconds(result.wall_ms)
+            coordination.unwrap_or_default()
         ),
     ];
     if result.tokens.len() > 1 {
