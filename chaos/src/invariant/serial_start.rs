@@ -1,10 +1,14 @@
 //! At most one member is between its start and its proof.
 //!
 //! Source: the processes' starts and ends, and the probes' record. A start that failed or was lost is over. Not
-//! stronger: starts of a machine by itself (its power came back) are not Lockkeeper's.
+//! stronger: starts of a machine by itself (its power came back) are not Lockkeeper's. In a rollback a start has also
+//! failed once the history says that its health check has: the other members must not wait for it for ever.
 
-use super::{Case, Invariant, Name};
-use crate::world::Fact;
+use super::{
+    Case, Invariant, Name,
+    history::{Decision, Told, lines},
+};
+use crate::{watch::Seen, world::Fact};
 use lockkeeper_core::ids::MemberName;
 
 #[derive(Debug, thiserror::Error)]
@@ -17,6 +21,7 @@ struct Broken {
 #[derive(Default)]
 pub struct SerialStart {
     inside: Option<MemberName>,
+    goes_back: bool,
 }
 
 impl Invariant for SerialStart {
@@ -25,6 +30,20 @@ impl Invariant for SerialStart {
     }
 
     fn look(&mut self, case: &Case<'_>) -> Result<(), Box<dyn std::error::Error>> {
+        for line in lines(case) {
+            match line.told {
+                Told::Started => self.goes_back = false,
+                Told::Decided(Decision::Abort | Decision::Restore | Decision::Automatic) => {
+                    self.goes_back = true
+                }
+                _ => {}
+            }
+        }
+        for observation in case.seen.iter().filter(|_| self.goes_back) {
+            if let Seen::Event { text, .. } = &observation.seen {
+                self.inside.take_if(|member| text.starts_with(&format!("prove {member} failed")));
+            }
+        }
         for line in case.lines {
             let Some(member) = &line.site else { continue };
             match &line.fact {

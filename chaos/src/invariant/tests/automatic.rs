@@ -16,3 +16,21 @@ fn rows_that_an_automatic_rollback_discards_are_seen() {
         assert_eq!(night.broken().contains(&Name::NoWriteLost), is_broken);
     }
 }
+
+#[test]
+fn only_a_failed_health_check_in_a_rollback_lets_the_next_member_start() {
+    let starting = |site: &str| line(site, Fact::Starting { version: OLD.0.into(), by_itself: false });
+    for (decision, failure, is_broken) in [
+        ("aborted by ola", "prove n1 failed: SIM02", false),
+        ("aborted by ola", "prove n3 failed: SIM02", true),
+        ("aborted by ola", "start-service n1 failed: SIM03", true),
+        ("resumed by ola", "prove n1 failed: SIM02", true),
+    ] {
+        let mut night = Night::new();
+        night.tell(1, None, decision);
+        night.look(&[], &[starting("n1")], &[]);
+        night.tell(2, None, failure);
+        night.look(&[], &[starting("n2")], &[]);
+        assert_eq!(night.broken().contains(&Name::SerialStart), is_broken, "{decision}, {failure}");
+    }
+}

@@ -78,12 +78,13 @@ impl Rollout {
     }
 
     /// Whether the other members are still brought up when this step of a rollback fails. Users are out, and need only one.
+    /// After a failed start command the member may still be starting, so no other one may.
     pub(super) fn goes_on_past(&self, step: &Step) -> bool {
         self.plan.strategy == Strategy::Offline
             && step.serial.is_some()
             && !step.ends_stay
             && self.way_of(step.id) != Direction::Forward
-            && matches!(step.action.kind(), ActionKind::StartService | ActionKind::Prove | ActionKind::Admit)
+            && matches!(step.action.kind(), ActionKind::Prove | ActionKind::Admit)
     }
 
     fn has_tried(&self, kind: ActionKind) -> bool {

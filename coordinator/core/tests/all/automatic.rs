@@ -349,6 +349,20 @@ fn a_bad_member_does_not_keep_the_others_stopped() {
 }
 
 #[test]
+fn no_member_starts_beside_one_that_may_still_be_starting() {
+    let mut night = night_of(SAMPLE);
+    fail(&mut night, ActionKind::UpgradeDatabase);
+    night.close();
+    let rollback =
+        Command::Rollback { rollout: night.rollout().id, reason: "bad".into(), accept_loss: false };
+    assert_eq!(operator(&mut night, rollback), "applied");
+    fail(&mut night, ActionKind::StartService);
+    assert!(night.halted());
+    night.group.lead();
+    assert!(night.group.assignments().iter().all(|a| a.step.action.kind() != ActionKind::StartService));
+}
+
+#[test]
 fn a_halted_rollback_can_be_amended_and_keeps_what_it_has_done() {
     let (mut night, check) = with_a_bad_member();
     let from = night.group.log.len();

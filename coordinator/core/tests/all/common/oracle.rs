@@ -325,8 +325,7 @@ impl Oracle {
                     let starting = is(old, &|x| matches!(x, Action::StartService(s) if s.member == *other));
                     let proving = is(old, &|x| matches!(x, Action::Prove(p) if p.member == *other));
                     let inside = starting.iter().any(|p| begun(p)) && !proving.iter().all(|p| settled(p));
-                    let failed =
-                        starting.iter().chain(&proving).any(|p| matches!(p, StepPhase::Failed { .. }));
+                    let failed = proving.iter().any(|p| matches!(p, StepPhase::Failed { .. }));
                     let inside = inside && !(failed && list != &plan.steps);
                     assert!(!inside, "serial_start: {} starts while {other} is inside", a.member);
                 }
