@@ -365,10 +365,6 @@ pub fn rollout_view(rollout: &Rollout) -> RolloutView {
     let settled = way.iter().filter(|s| rollout.is_settled(s.id));
     let open = way.iter().copied().filter(|s| !rollout.is_settled(s.id));
     let steps: Vec<StepView> = rollout.plan.every_step().map(|s| step_view(rollout, s)).collect();
-    let begun = |s: &&StepView| s.state == "done" || !matches!(s.action.as_str(), "drain" | "maintenance-on");
-    let served_until = rollout.served_until().map_or(0, |step| step.0);
-    let outage =
-        steps.iter().filter(|s| s.phase == Phase::Outage && !s.undo && s.id > served_until).filter(begun);
     // Whoever was out before stays out, and ends no outage.
     let stays_out = |target: &str| rollout.owed.get(&OwedKey(target.to_owned())).is_some_and(Owed::was_out);
     let admitted = steps.iter().filter(|s| s.action == "admit" && s.state == "done" && !stays_out(&s.target));
@@ -414,7 +410,7 @@ pub fn rollout_view(rollout: &Rollout) -> RolloutView {
         total: count(way.len()),
         current: steps.iter().filter(|s| s.state == "assigned").map(current).collect(),
         point_of_no_return: rollout.no_return().map(|t| t.0),
-        outage_began: outage.filter_map(|s| s.began).min(),
+        outage_began: crate::rollout::automatic::outage_began(rollout).map(|time| time.0),
         outage_ended: completed.map(|at| at.0).or(admitted.filter_map(|s| s.ended).min()),
         grant: rollout.grants.iter().map(|(d, g)| (d.to_string(), grant(g))).collect(),
         owed: rollout.owed.iter().map(|(k, o)| owed(&k.0, o)).collect(),

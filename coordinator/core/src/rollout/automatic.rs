@@ -221,8 +221,8 @@ fn exceeded(rollout: &Rollout, facts: &Facts) -> Option<Millis> {
     (facts.wall?.0.saturating_sub(began.0) > limit.0).then_some(limit)
 }
 
-/// As `status` counts it: a drain is part of the outage once it is done.
-fn outage_began(rollout: &Rollout) -> Option<LogTime> {
+/// For the longest outage and for `status`. A drain is part of the outage once it is done.
+pub(crate) fn outage_began(rollout: &Rollout) -> Option<LogTime> {
     let served_until = rollout.served_until();
     let steps = rollout.plan.steps.iter().filter(|s| s.phase == Phase::Outage && Some(s.id) > served_until);
     let began = |step: &Step| match rollout.phase(step.id)? {

@@ -1,4 +1,4 @@
-//! Whether a member and the site serve users. The terminal, the console and notices all ask here.
+//! Whether a member and the site serve users. The terminal and notices ask here.
 //!
 //! Evidence that a member is down outweighs evidence that it is up, and a silent agent is no evidence of either.
 
