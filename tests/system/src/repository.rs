@@ -340,6 +340,8 @@ impl Ground for BySample<'_> {
             ("/usr/local/lib/lockkeeper/alfresco-run", "/opt/alfresco/alfresco-run"),
             ("/usr/bin/systemctl", "/opt/alfresco/alfrescoctl"),
             ("\"systemctl ", "\"/opt/alfresco/alfrescoctl "),
+            // The tests take the operator's way out of each halt.
+            ("on_failure = \"rollback\"", "on_failure = \"halt\""),
             // Its nodes log names.
             ("\"10.77.0.11\", \"10.77.0.12\", \"10.77.0.13\"", "\"n1\", \"n2\", \"n3\""),
         ];
