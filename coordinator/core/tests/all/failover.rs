@@ -10,6 +10,7 @@ use lockkeeper_core::{
     plan::{ActionKind, StepValue},
     rollout::{
         Assignment, Command, OutcomeResult, Owner,
+        automatic::UNATTENDED_FEATURE,
         loss::{Loss, loss},
         replication::{HISTORY_FEATURE, watch},
         why,
@@ -24,15 +25,27 @@ struct Site {
     /// How much of it the standby has, once it is cut off.
     cut_at: Option<usize>,
     timeline: u64,
+    /// Further standbys, which are not connected.
+    dead: Vec<&'static str>,
     done: Vec<ActionKind>,
 }
 
 impl Site {
     /// Runs up to a step of this kind, and cuts the standby off there.
     fn cut_before(kind: ActionKind) -> Self {
-        let night = Night::of_builds(HISTORY_FEATURE, resuming);
-        let mut site =
-            Self { night, log: vec![Fence::default()], cut_at: None, timeline: 1, done: Vec::new() };
+        Self::of_builds(HISTORY_FEATURE, kind)
+    }
+
+    fn of_builds(feature: u32, kind: ActionKind) -> Self {
+        let night = Night::of_builds(feature, resuming);
+        let mut site = Self {
+            night,
+            log: vec![Fence::default()],
+            cut_at: None,
+            timeline: 1,
+            dead: Vec::new(),
+            done: Vec::new(),
+        };
         site.run_until(Some(kind));
         site.cut_at = Some(site.log.len());
         site
@@ -44,12 +57,16 @@ impl Site {
             primary: format!("db{}", self.timeline),
             timeline: self.timeline,
             position: self.log.len() as u64,
-            standbys: vec![Standby {
-                name: "spare".into(),
-                position,
-                promotable: true,
-                ..Standby::default()
-            }],
+            standbys: [("spare", position)]
+                .into_iter()
+                .chain(self.dead.iter().map(|name| (*name, None)))
+                .map(|(name, position)| Standby {
+                    name: name.into(),
+                    position,
+                    promotable: true,
+                    ..Standby::default()
+                })
+                .collect(),
             fence: self.log.last().unwrap().clone(),
         }
     }
@@ -162,6 +179,26 @@ fn a_dead_standby_holds_the_migration_until_it_is_excluded() {
     assert_eq!(site.exclude("sprae"), "LK3035");
     assert_eq!(site.exclude("spare"), "applied");
     assert!(site.is_completed());
+}
+
+#[test]
+fn a_dead_server_is_excluded_once_by_its_address_or_its_slot() {
+    const LISTED: &str = "10.77.0.20:5432";
+    for (feature, before, excluded, after, completes) in [
+        (UNATTENDED_FEATURE, &[LISTED, "pg2"][..], LISTED, &[][..], true),
+        (UNATTENDED_FEATURE, &[LISTED, "pg2"], "pg2", &[], true),
+        (UNATTENDED_FEATURE, &[LISTED], LISTED, &["pg2"], true),
+        // One of the two slots is another server's.
+        (UNATTENDED_FEATURE, &[LISTED, "pg2", "pg3"], LISTED, &[], false),
+        (HISTORY_FEATURE, &[LISTED, "pg2"], LISTED, &[], false),
+    ] {
+        let mut site = Site::of_builds(feature, ActionKind::ShutDoor);
+        (site.cut_at, site.dead) = (None, before.to_vec());
+        assert_eq!(site.times(ActionKind::UpgradeDatabase), 0);
+        assert_eq!(site.exclude(excluded), "applied");
+        site.dead.extend(after);
+        assert_eq!(site.is_completed(), completes, "{before:?} without {excluded}, then {after:?}");
+    }
 }
 
 #[test]

@@ -37,6 +37,7 @@ pub(super) fn record(rollout: &mut Rollout, at: &At<'_>, step: &Step, token: Tok
     history.facts.extend(kind.map(|kind| (kind, fact)));
     history.exposed &= !matches!(kind, Some(FactKind::Backup | FactKind::Restore));
     history.mark_replicated();
+    exclude_other_names(rollout, at);
 }
 
 pub(super) fn observed(
@@ -62,7 +63,21 @@ pub(super) fn observed(
         let text = format!("the {} of {database} is put back on {}", kind.word(), seen.primary);
         rollout.note(at.index, at.time, None, text);
     }
+    exclude_other_names(rollout, at);
     Ok(())
+}
+
+/// A failover manager may create the slot of a dead server only after that was excluded.
+fn exclude_other_names(rollout: &mut Rollout, at: &At<'_>) {
+    let plan = rollout.plan.clone();
+    for (name, spec) in plan.targets.databases.iter().filter(|_| at.unattended) {
+        let Some(history) = rollout.databases.get_mut(name) else { continue };
+        let listed = if history.instances.is_empty() { &spec.instances } else { &history.instances }.clone();
+        for other in history.exclude_other_names(&listed) {
+            let text = format!("{other} is taken for another name of an excluded instance of {name}");
+            rollout.note(at.index, at.time, None, text);
+        }
+    }
 }
 
 /// The server is excluded from every database that it holds.
@@ -93,6 +108,7 @@ pub(super) fn exclude(state: &mut State, at: &At<'_>, instance: &str, reason: &s
     }
     let text = format!("the database instance {instance} is excluded by {}: {reason}", exclusion.by);
     rollout.note(at.index, at.time, None, text);
+    exclude_other_names(rollout, at);
     Ok(())
 }
 

@@ -186,6 +186,28 @@ impl History {
         self.mark_replicated();
     }
 
+    /// A dead server cannot say which slot is its own, so it appears twice: by its `listed` address and by that slot. Once
+    /// all dead servers of one kind are excluded, as many of the other kind are the same ones. Returns those further names.
+    pub(super) fn exclude_other_names(&mut self, listed: &[String]) -> Vec<String> {
+        let unmatched =
+            self.standbys().filter(|standby| standby.position.is_none() && standby.aliases.is_empty());
+        let (addresses, slots): (Vec<_>, Vec<_>) =
+            unmatched.map(|standby| standby.name.clone()).partition(|name| listed.contains(name));
+        let mut further = Vec::new();
+        for (done, others) in [(&addresses, &slots), (&slots, &addresses)] {
+            let all: Option<Vec<&Exclusion>> = done.iter().map(|name| self.excluded.get(name)).collect();
+            let Some(exclusion) = all.and_then(|all| all.last().copied().cloned()) else { continue };
+            for name in others.iter().filter(|_| others.len() <= done.len()) {
+                if !self.excludes(name) {
+                    self.excluded.insert(name.clone(), exclusion.clone());
+                    further.push(name.clone());
+                }
+            }
+        }
+        self.mark_replicated();
+        further
+    }
+
     pub(super) fn mark_replicated(&mut self) {
         let mut facts = std::mem::take(&mut self.facts);
         for fact in facts.values_mut() {
