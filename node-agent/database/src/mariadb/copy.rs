@@ -76,6 +76,13 @@ union all
 select table_name, 'index', index_name, concat(if(min(non_unique), '', 'unique '), '(', group_concat(column_name order by seq_in_index), ')')
 from information_schema.statistics where table_schema = {database} group by table_name, index_name";
 
+/// Tables of `{copy}` that have another row format than the live ones, which kept an earlier default; with the live format.
+const ROW_FORMATS: &str = "
+    select live.table_name, upper(live.row_format) from information_schema.tables live
+    join information_schema.tables copied on binary copied.table_name = live.table_name and copied.table_schema = {copy}
+    where live.table_schema = {database} and live.engine = 'InnoDB' and live.row_format <> copied.row_format
+      and upper(live.row_format) in ('COMPACT', 'REDUNDANT', 'DYNAMIC') order by 1";
+
 /// Sessions at work, without ours and those of trials.
 const ACTIVE: &str = "
     select count(*) from information_schema.processlist where command in ('Query', 'Execute')
@@ -190,7 +197,8 @@ impl Copier for MariaDb {
         });
         let events = "select concat('the event ', event_name, ' is switched off in the copy') from information_schema.events \
                       where event_schema = {database} and status = 'ENABLED'";
-        let differences = found.server.session.column(&sql::about(events, &self.spec.name)).await?;
+        let mut differences = self.match_row_formats(&found.server.session, &login.user).await?;
+        differences.extend(found.server.session.column(&sql::about(events, &self.spec.name)).await?);
         Ok(Copied::Ready(Box::new(Copy {
             route,
             differences,
@@ -347,6 +355,28 @@ impl MariaDb {
             }
         }
         Ok(differing)
+    }
+
+    /// A dump leaves out a row format that was the default, and limits such as that of a row's size depend on it. Returns
+    /// what still differs.
+    async fn match_row_formats(&self, session: &Session, copy: &str) -> Answer<Vec<String>> {
+        let differing = sql::about(&ROW_FORMATS.replace("{copy}", &sql::literal(copy)), &self.spec.name);
+        let (mut named, mut left) = (Vec::new(), Vec::new());
+        for [table, format] in session.texts::<2>(&differing).await? {
+            // The live table may be too wide for its format already. Without the right to say so, the next statement fails.
+            let _may_be_denied = session.try_rows("set session innodb_strict_mode = off").await?;
+            let alter =
+                format!("alter table {}.{} row_format = {format}", sql::name(copy), sql::name(&table));
+            let list = if session.try_rows(&alter).await?.is_ok() { &mut named } else { &mut left };
+            list.push(format!("{table} ({format})"));
+        }
+        let note = |tables: Vec<String>, what: &str| {
+            (!tables.is_empty()).then(|| format!("{what}: {}", tables.join(", ")))
+        };
+        let left = note(left, "the copy lacks the row format of");
+        let named =
+            note(named, "a migration that rebuilds these tables keeps their old row format only in the copy");
+        Ok(left.into_iter().chain(named).collect())
     }
 
     /// Cuts what still leads from the copy to the live database, and lets its login in; or tells why that would not be safe.

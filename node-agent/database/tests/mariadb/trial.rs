@@ -292,3 +292,22 @@ pub fn replica(bed: &Bed) -> tokio::process::Child {
     wait_for("the log is read", || bed.server.sql("", reading) == "1");
     reader
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_table_keeps_the_row_format_of_an_earlier_default_in_the_copy() {
+    let bed = Bed::new();
+    let columns: String = (1..=14).map(|nth| format!(", c{nth} varchar(255)")).collect();
+    bed.server.sql(
+        "appdb",
+        &format!(
+            "set global innodb_default_row_format = compact; set innodb_strict_mode = off;
+             create table wide (id int primary key{columns}) character set utf8mb4;
+             set global innodb_default_row_format = dynamic"
+        ),
+    );
+    let copy = copied(&bed.adapter("n1"), None).await.unwrap();
+    let refused =
+        tool(&*copy, &["appdb", "-e", "alter table wide add flag tinyint not null default 0"]).await;
+    assert!(refused.as_ref().is_err_and(|error| error.contains("1118")), "{refused:?}");
+    assert!(copy.differences().iter().any(|note| note.ends_with("wide (COMPACT)")));
+}
