@@ -18,6 +18,9 @@ const SLICE: Millis = Millis::from_secs(1);
 /// Rounds are never closer than this, whatever the plan says: probes cost the application something.
 const INTERVAL_MIN: Millis = Millis(10);
 
+/// Until a round has passed, the pause is an eighth of the wait so far, and at least this: users may be waiting too.
+const EAGER_MIN: Millis = Millis(50);
+
 /// A gap between two rounds beyond the interval that still counts as looking without a break: scheduling, and the
 /// caller's pause between two calls.
 const GAP_MAX: Millis = Millis(1000);
@@ -137,7 +140,8 @@ impl Progress {
     /// From the end of the `last` round to the next. The one that can settle it comes as soon as it can: users wait for it.
     fn pause(&self, last: BootTime, interval: Millis, settle: Millis) -> Millis {
         let missing = |since| Millis(settle.0.saturating_sub(last.since(since).0).saturating_add(1));
-        self.good_since.map_or(interval, missing).clamp(INTERVAL_MIN, interval)
+        let eager = self.begun.map_or(interval, |begun| Millis(last.since(begun).0 / 8).max(EAGER_MIN));
+        self.good_since.map_or(eager, missing).clamp(INTERVAL_MIN, interval)
     }
 
     fn broke(&mut self) {
@@ -166,5 +170,13 @@ mod tests {
         assert_eq!(pause(Some(100), 150), 5000);
         assert_eq!(pause(Some(100), 5200), 901);
         assert_eq!(pause(Some(100), 6100), INTERVAL_MIN.0);
+    }
+
+    #[test]
+    fn a_quick_start_is_noticed_at_once_and_a_slow_one_is_asked_at_the_interval() {
+        let progress = Progress { begun: Some(BootTime(1000)), ..Progress::default() };
+        let pauses =
+            [1010, 2600, 61_000].map(|last| progress.pause(BootTime(last), Millis(500), Millis(0)).0);
+        assert_eq!(pauses, [50, 200, 500]);
     }
 }
