@@ -11,6 +11,7 @@ use lockkeeper_core::{
     cluster::BalancerSpec,
     ids::{BalancerName, Digest, MemberName},
     plan::{SharedTarget, Step, Target},
+    preflight::drift,
     profile::{Profile, ProfileCatalog},
     rollout::{State, StepPhase, health, responses},
     time::{BootTime, LogTime, Millis},
@@ -25,6 +26,9 @@ const LOOK_EVERY: Millis = Millis::from_secs(10);
 /// How often a balancer is looked at while this agent keeps members out of it: users who meet an unproven member should
 /// not be many. One short question a server.
 const WATCH_EVERY: Millis = Millis::from_secs(2);
+
+/// How often the health of a member is checked while it settles in service.
+const SETTLE_EVERY: Millis = Millis(500);
 
 /// One look, whatever hangs: above what a host takes for itself, and below the 45 s the asking side waits.
 const LOOK_DEADLINE: Millis = Millis::from_secs(40);
@@ -94,6 +98,9 @@ pub async fn keep(
             let profile = profile(&view.state, &me);
             asked = (version, query(&view.state, profile.as_ref(), &me), profile);
         }
+        if asked.1.drift.as_ref().is_none_or(|asked| asked.epoch != drift::epoch(&view.state)) {
+            asked.1.drift = drift::query(&view.state, asked.2.as_ref(), &me);
+        }
         let (seen, watched) = (occasion(&view, &me), watched(&view.state, &me));
         let fresh = whole.take().filter(|(on, at, _)| *on == seen && clock.boot().since(*at) < LOOK_EVERY);
         let (at, mut facts) = match fresh {
@@ -120,9 +127,15 @@ pub async fn keep(
             observer.observe(&FactsQuery { responses, ..FactsQuery::default() }).await.responses
         };
         whole = Some((seen, at, facts.clone()));
+        facts.drift = facts.drift.map(|drift| drift.aged(began.since(at)));
+        let pause = match () {
+            () if monitor.is_settling() => SETTLE_EVERY,
+            () if often => WATCH_EVERY,
+            () => LOOK_EVERY,
+        };
         sights.send_replace(Some(Sight { facts, at: began, as_of_ms: clock.wall_ms() }));
         tokio::select! {
-            () = clock.sleep(if often { WATCH_EVERY } else { LOOK_EVERY }) => {}
+            () = clock.sleep(pause) => {}
             changed = follow.wait_for(|now| occasion(now, &me) != seen || health::round(&now.state, &me) != round) => if changed.is_err() { return },
             () = sights.closed() => return,
         }

@@ -2,7 +2,7 @@
 
 use crate::facts::HostObserver;
 use lockkeeper_core::{
-    ids::MemberName,
+    ids::{Attempt, MemberName, StepId},
     observe::{FactsQuery, Health, HostFacts},
     profile::Profile,
     rollout::{State, health},
@@ -18,10 +18,27 @@ const SELDOM: Millis = Millis::from_secs(30);
 
 /// The last result, with when its check began and under which version of the cluster file.
 #[derive(Default)]
-pub(crate) struct Monitor(Option<(BootTime, u64, Health)>);
+pub(crate) struct Monitor {
+    last: Option<(BootTime, u64, Health)>,
+    settling: Settling,
+}
+
+/// Of a member that was admitted at its first passed check.
+#[derive(Default)]
+struct Settling {
+    /// That check, and since when the member has been watched.
+    since: Option<((StepId, Attempt), BootTime)>,
+    goes_on: bool,
+}
 
 impl Monitor {
-    /// The health of `me`, checked again if that is due; none while it is not expected to serve.
+    /// Whether the next check is due at once.
+    pub(crate) const fn is_settling(&self) -> bool {
+        self.settling.goes_on
+    }
+
+    /// The health of `me`, checked again if that is due; none while it is not expected to serve, or passes but has not
+    /// settled yet.
     pub(crate) async fn health(
         &mut self,
         observer: &HostObserver,
@@ -29,7 +46,8 @@ impl Monitor {
         me: &MemberName,
         facts: &HostFacts,
     ) -> Option<Health> {
-        let (last, clock) = (self.0.take(), &observer.clock);
+        let (last, clock) = (self.last.take(), &observer.clock);
+        let was_settling = std::mem::take(&mut self.settling.goes_on);
         let (round, config) = (health::round(state, me)?, state.config.as_ref()?);
         if !config.spec.members.contains_key(me) {
             return None;
@@ -37,7 +55,10 @@ impl Monitor {
         let watched = state.rollout.is_some() || health::watched(state, LogTime(clock.wall_ms())).is_some();
         let recent = last.filter(|(at, version, health)| {
             let every = if watched || health.state.is_failure() { OFTEN } else { SELDOM };
-            health.round == round && *version == config.version && clock.boot().since(*at) < every
+            !was_settling
+                && health.round == round
+                && *version == config.version
+                && clock.boot().since(*at) < every
         });
         let (at, health) = match recent {
             Some((at, _, health)) => (at, health),
@@ -53,7 +74,15 @@ impl Monitor {
                 (at, Health { round, ..seen.unwrap_or_default() })
             }
         };
-        self.0 = Some((at, config.version, health.clone()));
+        self.last = Some((at, config.version, health.clone()));
+        if let Some((check, settle)) = health::settling(state, me).filter(|_| !health.state.is_failure()) {
+            let since =
+                self.settling.since.filter(|(known, _)| *known == check).map_or(at, |(_, since)| since);
+            self.settling = Settling { since: Some((check, since)), goes_on: at.since(since) < settle };
+            if self.settling.goes_on {
+                return None;
+            }
+        }
         Some(health.aged(clock.boot().since(at)))
     }
 }

@@ -29,7 +29,7 @@ declare -A about=(
   [products]="the profiles of Alfresco, Profisee, Prysm and UWM on their stand-ins"
   [installing]="bare hosts with systemd: setup, the Ansible role, the guide's pages, updates from 0.1.0 and 0.3.0"
   [releases]="discover, setup, upgrade and rollback on hosts with systemd: a deb, an rpm, a podman image, files in place, the boot guard, an application that is not trusted"
-  [unattended]="automatic rollbacks of real Miniflux behind nginx and HAProxy, without a failed request; needs Go"
+  [unattended]="releases that only look healthy, changes by hand, and automatic rollbacks of real Miniflux behind nginx and HAProxy, without a failed request; needs Go"
   [existing-sites]="the same for MLflow and Wagtail in virtualenvs; rolling upgrades and reboots with a worker"
   [samples]="the sample files of UWM, Prysm and Profisee on their stand-ins; needs pwsh or micromamba"
   [windows]="an agent on Windows, under Wine"
@@ -111,7 +111,7 @@ run_group() {
   packages) env -u LOCKKEEPER_BIN tests/packages ;;
   sites) each 'tests/sites --self-test' 'tests/sites --jobs 2 --fail 7 12 35 --succeed 27 53' ;;
   releases) tests/existing-sites deb rpm podman files guard odd untrusted ;;
-  unattended) tests/existing-sites miniflux-nginx miniflux-haproxy ;;
+  unattended) tests/existing-sites changed miniflux-nginx miniflux-haproxy ;;
   existing-sites) tests/existing-sites rolling-nginx rolling-health mlflow wagtail wagtail-mounted ;;
   mixed-builds | schemas) "tests/$1" ;;
   patroni) tests/failover primary-lost/mid-migration/proxy ;;

@@ -2,6 +2,7 @@
 //!
 //! Knows nothing about how a host looks.
 
+mod drift;
 mod files;
 mod foreign;
 mod health;
@@ -11,6 +12,7 @@ mod responses;
 mod rollback;
 mod servers;
 
+pub use drift::{Drift, DriftQuery, SiteChange};
 pub use files::{FileFacts, StagingQuery};
 pub use foreign::{ForeignLock, ForeignLocks, Life, Tool, Writer};
 pub use health::{ExpectedService, Health, HealthQuery, HealthState};
@@ -37,12 +39,21 @@ use std::{
     fmt,
 };
 
+/// What each agent said, or why nothing.
+pub type Looks = BTreeMap<MemberName, Result<HostFacts, String>>;
+
 /// What facts are wanted.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct FactsQuery {
     /// What to count at balancers. An agent asks only itself for that.
     #[serde(skip)]
     pub responses: BTreeMap<String, ResponsesQuery>,
+    /// What may have changed since the set-up. With `machine` it is checked now; otherwise the last result is told.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub drift: Option<Box<DriftQuery>>,
+    /// With `prove`: each member's host, to compare with the addresses of its servers.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub hosts: BTreeMap<MemberName, String>,
     /// What steps will need of this host.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub requires: Vec<Requirement>,
@@ -160,6 +171,12 @@ pub struct HostFacts {
     /// What could be counted of `responses`.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub responses: BTreeMap<String, Responses>,
+    /// The answer to `drift`, once there is one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub drift: Option<Drift>,
+    /// With `prove`: by database, the disks that a trial would fill and that this host cannot see; none if it sees all.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub unseen_disks: BTreeMap<DatabaseName, Option<String>>,
     /// What the attempt has printed, if that was asked and it ran a command here.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub output: Option<Result<OutputPart, String>>,

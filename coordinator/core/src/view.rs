@@ -67,6 +67,9 @@ pub struct Sighting {
     /// What its agent last observed of the application; none while a rollout has not brought it up.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub health: Option<crate::observe::Health>,
+    /// What its agent last observed of changes to the site.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub drift: Option<crate::observe::Drift>,
     /// Whether its machine is isolated.
     #[serde(default)]
     pub isolated: bool,
@@ -106,6 +109,9 @@ pub struct StatusView {
     pub members: Vec<MemberView>,
     /// The active rollout, else the last one.
     pub rollout: Option<RolloutView>,
+    /// What would make the next restart or upgrade fail; see `preflight::drift`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub changes: Vec<crate::observe::SiteChange>,
 }
 
 /// One member or witness.
@@ -356,6 +362,7 @@ pub fn status(
         cluster_version: state.config.as_ref().map_or(0, |c| c.version),
         members: members::members(state, now, voters, sightings),
         rollout,
+        changes: Vec::new(),
     }
 }
 

@@ -81,7 +81,8 @@ impl Api {
         let now = self.clock.boot();
         let sightings = self.sightings.view(now);
         let facts = self.facts(&view.state, &sightings, now);
-        view::status(&view.state, self.stamp(view), &voters, &sightings, &facts)
+        let changes = lockkeeper_core::preflight::drift::reported(&view.state, &sightings);
+        StatusView { changes, ..view::status(&view.state, self.stamp(view), &voters, &sightings, &facts) }
     }
 
     pub(super) fn status_json(&self, view: &View) -> String {

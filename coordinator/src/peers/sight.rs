@@ -8,7 +8,7 @@ use crate::{
 };
 use lockkeeper_core::{
     ids::MemberName,
-    observe::{Health, HostFacts},
+    observe::{Drift, Health, HostFacts},
     rollout::{
         MemberSight, State, automatic::UNATTENDED_FEATURE, health::OBSERVED_FEATURE, responses::Counts,
     },
@@ -59,6 +59,8 @@ pub struct Seen {
     pub isolation_proven: bool,
     /// The health of the application in them.
     pub health: Option<Health>,
+    /// The changes to the site in them.
+    pub drift: Option<Drift>,
     /// The responses that it has counted.
     pub responses: Counts,
     /// When they were observed, on this node's boot clock.
@@ -181,7 +183,7 @@ impl Sightings {
             seen.facts_json.clone_from(&beat.facts_json);
             seen.facts_digest.clone_from(&beat.facts_digest);
             let facts: HostFacts = serde_json::from_slice(beat.facts_json.as_bytes()).unwrap_or_default();
-            seen.health = facts.health;
+            (seen.health, seen.drift) = (facts.health, facts.drift);
             seen.responses = facts.responses;
             if seen.health.as_ref().is_some_and(|health| !health.round.is_empty()) {
                 self.health_reported.notify_one();
@@ -269,6 +271,7 @@ impl Sightings {
         for sighting in all.values_mut() {
             sighting.silent_ms = sighting.silent_ms.map(|silent| silent.saturating_add(now.since(*at).0));
             sighting.health = sighting.health.take().map(|health| health.aged(now.since(*at)));
+            sighting.drift = sighting.drift.take().map(|drift| drift.aged(now.since(*at)));
         }
         for (member, seen) in &known.seen {
             let own = seen.sighting(now);
@@ -302,6 +305,7 @@ impl Seen {
             app_version: self.app_version.clone(),
             isolated: self.isolated,
             health: self.health.clone().map(|health| health.aged(now.since(self.facts_at))),
+            drift: self.drift.clone().map(|drift| drift.aged(now.since(self.facts_at))),
             isolation_proven: self.isolation_proven,
             responses: self.responses.clone(),
             copies: Vec::new(),
@@ -340,6 +344,7 @@ mod tests {
         follower.learn(told, BootTime(70_000));
         let seen = |now| follower.view(BootTime(now)).get(&member("n1")).cloned().unwrap_or_default();
         let known = Sighting {
+            drift: None,
             health: None,
             responses: Counts::new(),
             silent_ms: Some(500),

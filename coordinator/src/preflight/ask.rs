@@ -186,7 +186,8 @@ pub async fn examine(api: &Api, state: &State) -> Looks {
                 .filter(|_| !state.excluded.contains_key(member))
                 .flat_map(|needs| needs.on_host(member))
                 .collect();
-            Ok(FactsQuery { locks: true, machine: true, requires, ..asked })
+            let drift = preflight::drift::query(state, profile, member);
+            Ok(FactsQuery { locks: true, machine: true, requires, drift, ..asked })
         },
     )
     .await;

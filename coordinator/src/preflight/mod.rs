@@ -64,7 +64,7 @@ impl<'a> Preflight<'a> {
             if !gate::is_undecided(&looks, || findings.clone(), &self.needs, &self.skipped)
                 || clock.boot().since(begun) >= limits::LOOK_PATIENCE
             {
-                findings.extend(gate::unseen(&looks, &self.needs));
+                gate::add_unseen(&mut findings, &looks, &self.needs);
                 return (looks, findings);
             }
             clock.sleep(limits::LOOK_PAUSE).await;

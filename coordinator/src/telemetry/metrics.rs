@@ -40,6 +40,12 @@ struct VersionLabel {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
+struct ChangeLabel {
+    subject: String,
+    code: String,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
 struct StateLabel {
     state: String,
 }
@@ -102,7 +108,17 @@ impl MetricsSource {
         registry.register("rollout_state", "1 for the state of the active rollout", states);
         let silence = Family::<MemberLabel, Gauge>::default();
         let applications = Family::<VersionLabel, Gauge>::default();
-        for (member, sighting) in self.sightings.view(self.clock.boot()) {
+        let sightings = self.sightings.view(self.clock.boot());
+        let changes = Family::<ChangeLabel, Gauge>::default();
+        for change in lockkeeper_core::preflight::drift::reported(&view.state, &sightings) {
+            changes.get_or_create(&ChangeLabel { subject: change.subject, code: change.code }).set(1);
+        }
+        registry.register(
+            "site_change",
+            "1 for each change that would make a restart or upgrade fail",
+            changes,
+        );
+        for (member, sighting) in sightings {
             if let Some(version) = sighting.app_version {
                 applications.get_or_create(&VersionLabel { member: member.to_string(), version }).set(1);
             }

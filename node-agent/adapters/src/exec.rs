@@ -24,6 +24,7 @@ pub(crate) mod blocking;
 pub mod detach;
 pub mod direct;
 pub mod end;
+pub mod examination;
 #[cfg_attr(windows, path = "exec/inside/windows.rs")]
 mod inside;
 pub mod job;

@@ -13,6 +13,8 @@ mod balancer_setups;
 mod balancer_site;
 #[path = "host/clean_up.rs"]
 mod clean_up;
+#[path = "host/examination.rs"]
+mod examination;
 #[path = "host/files.rs"]
 mod files;
 #[path = "host/front.rs"]

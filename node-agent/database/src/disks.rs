@@ -59,6 +59,14 @@ pub struct Disks {
 }
 
 impl Disks {
+    /// Says what a trial needs on the disks that are not seen; none if all are.
+    pub fn unknown(&self) -> Option<String> {
+        let needed = size(self.taken(Usage { copies: self.bytes, log: self.bytes }));
+        let unseen = self.unseen.join(" and ");
+        (!unseen.is_empty())
+            .then(|| format!("the free disk space of {unseen} is unknown; a trial needs about {needed}"))
+    }
+
     /// Why a trial must not begin with so much `room` on the disks that are not seen.
     pub fn too_small(&self, room: Option<u64>) -> Option<String> {
         let needed = self.taken(Usage { copies: self.bytes, log: self.bytes });

@@ -4,10 +4,11 @@ import json
 from functools import partial
 
 from . import packaging
+from .changed import changed
 from .files import files
 from .guard import guard
 from .hosts import Host
-from .miniflux import miniflux
+from .miniflux import miniflux, pause
 from .odd import odd
 from .site import ROLLBACK, Site, Users, serve
 from .untrusted import untrusted
@@ -193,10 +194,12 @@ CASES = {
     **{f"rolling-{kind}": partial(rolling, kind) for kind in ["nginx", "health"]},
     "files": files,
     "guard": guard,
+    "changed": changed,
     "odd": odd,
     "untrusted": untrusted,
     "mlflow": mlflow,
     **{f"miniflux-{kind}": partial(miniflux, kind) for kind in ["nginx", "haproxy"]},
+    "miniflux-pause": pause,
     "wagtail": partial(wagtail, mounted=False),
     "wagtail-mounted": partial(wagtail, mounted=True),
 }

@@ -3,6 +3,7 @@
 import http.client
 import json
 import shutil
+import statistics
 import threading
 import time
 import uuid
@@ -12,7 +13,7 @@ from typing import Any
 from testkit import eventually
 
 from .hosts import Host
-from .site import Site, Users
+from .site import ROLLBACK, Site, Users
 
 OLD, NEW, DEAD = "2.3.5", "2.3.6", "2.3.7"
 TOKEN = "0123456789abcdef"
@@ -64,6 +65,7 @@ def haproxy(host: Host, members: list[Host]) -> None:
     lines += ["timeout connect 5s", "timeout client 60s", "timeout server 60s", "frontend web", "bind :80", "default_backend app"]
     lines += ["backend app", "option httpchk GET /healthcheck", "retries 35", "option redispatch 1", "timeout queue 35s"]
     lines += ["http-after-response set-header Retry-After 30 if { status 503 }", "server hold 127.0.0.1:1 backup disabled no-check"]
+    lines += ["http-request set-priority-class date,mod(2000),sub(2047) if { srv_is_up(app/hold) }"]
     lines += [f"server {member.name} {member.address}:5000 check inter 1s" for member in members]
     host.write("/etc/haproxy/haproxy.cfg", "\n".join(lines) + "\n")
     host.run("systemctl enable --now haproxy")
@@ -81,6 +83,10 @@ def install(site: Site, balancer: str) -> tuple[list[Host], Host]:
             install -m 644 /mnt/shared/miniflux.service /etc/systemd/system; systemctl enable --now miniflux""")
     site.sql(f"insert into api_keys (user_id, token, description) values (1, '{TOKEN}', 'test')")
     (haproxy if balancer == "haproxy" else site.nginx)(db, members)
+    return members, db
+
+
+def set_up(site: Site, longest_outage: str = "") -> None:
     answers = {
         "parameters.release.install": ["cp", "/mnt/shared/miniflux-{version}", "/usr/bin/miniflux"],
         "parameters.version.command": ["/usr/bin/miniflux", "--version"],
@@ -88,12 +94,10 @@ def install(site: Site, balancer: str) -> tuple[list[Host], Host]:
     }
     commands = site.discover("miniflux", answers)
     site.edit(r"^# hold = ", "hold = ")
-    site.edit(r'^# longest_outage = "\w+"', 'longest_outage = "15s"')
-    # The longest outage and the rollback must fit into the 30 s that clients wait.
-    site.edit(r"^\[parameters.ready\]", '[parameters.ready]\nsettle = "1s"')
+    if longest_outage:
+        site.edit(r'^# longest_outage = "\w+"', f'longest_outage = "{longest_outage}"')
     for command in commands:
         site.type(command)
-    return members, db
 
 
 def kill_leader_in_rollback(site: Site) -> None:
@@ -109,6 +113,8 @@ def kill_leader_in_rollback(site: Site) -> None:
 
 def miniflux(balancer: str, site: Site) -> None:
     members, db = install(site, balancer)
+    # The longest outage and the rollback must fit into the 30 s that clients wait.
+    set_up(site, "15s")
     schema = site.sql("select version from schema_version")
 
     def upgrade(what: str, to: str, options: str, status: int) -> dict[str, Any]:
@@ -163,3 +169,41 @@ def failing_writes(site: Site, balancer: Host) -> None:
     with Readers(balancer) as users:
         eventually(reported)
     print(f"failing writes were reported after {len(users.failed)} errors")
+
+
+def by_script(site: Site, members: list[Host], db: Host) -> float:
+    """Stops, dumps, migrates and starts. Returns the seconds until a member is healthy, and puts the old release back."""
+    first, second = members
+    first.run("systemctl stop miniflux")
+    began = time.monotonic()
+    second.run("systemctl stop miniflux")
+    db.run("runuser -u postgres -- pg_dump -Fc -f /tmp/miniflux.dump miniflux")
+    first.run(f"""cp /mnt/shared/miniflux-{NEW} /usr/bin/miniflux; miniflux -c /etc/miniflux.conf -migrate; systemctl start miniflux
+        until curl -sf 127.0.0.1:5000/healthcheck; do sleep 0.02; done""")
+    took = time.monotonic() - began
+    first.run(f"systemctl stop miniflux; cp /mnt/shared/miniflux-{OLD} /usr/bin/miniflux")
+    db.run("runuser -u postgres -- pg_restore --clean --create -d postgres /tmp/miniflux.dump")
+    for member in members:
+        member.run("systemctl reset-failed miniflux; systemctl start miniflux")
+    return took
+
+
+def pause(site: Site) -> None:
+    """A benchmark: five upgrades by a script, then five by Lockkeeper behind nginx, all under the same load."""
+    members, db = install(site, "nginx")
+    with Readers(db):
+        script = [by_script(site, members, db) for _ in range(5)]
+    set_up(site)
+    forecasts, outages, waits = [], [], []
+    for _ in range(5):
+        with Readers(db) as users:
+            outages.append(json.loads(site.type(f"lockkeeper upgrade --to {NEW} --yes --json"))["outage_ms"] / 1000)
+        assert users.failed == [], users.failed[:5]
+        waits.append(max(users.waits))
+        last = max(json.loads(site.type("lockkeeper history --json"))["rollouts"], key=lambda rollout: rollout["id"])
+        forecasts.append(last["forecast_outage"] / 1000)
+        site.type(ROLLBACK)
+    for name, seconds in {"script": script, "outage": outages, "longest wait": waits, "forecast": forecasts}.items():
+        print(f"{name}: median {statistics.median(seconds):.2f} s of {' '.join(f'{one:.2f}' for one in seconds)}")
+    print(f"outage to script: {statistics.median(outages) / statistics.median(script):.1f}")
+    print(f"forecast to outage: {statistics.median(a / b for a, b in zip(forecasts, outages, strict=True)):.2f}")

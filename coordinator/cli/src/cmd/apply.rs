@@ -6,8 +6,12 @@ use lockkeeper_core::{
     ids::{LogIndex, RolloutId},
     time::LogTime,
 };
-use lockkeeper_proto::{client::operator::OperatorClient, pb::OperatorApplyRequest};
+use lockkeeper_proto::{
+    client::operator::{Answer, OperatorClient},
+    pb::OperatorApplyRequest,
+};
 use std::path::PathBuf;
+use std::time::{Duration, Instant};
 
 /// Start the rollout of a plan file.
 ///
@@ -65,10 +69,11 @@ pub async fn run(scene: &Scene, args: Args) -> Result<Exit, CliError> {
     if !args.json {
         out::say(if args.anyway { ANYWAY } else { "running the preflight checks" });
     }
-    let (rollout, index) = match start(scene, &session, &text, args.anyway, &args.skip, None).await? {
-        Ok(started) => started,
-        Err(exit) => return Ok(exit),
-    };
+    let (rollout, index) =
+        match start(scene, &session, &text, args.anyway, &args.skip, None, Duration::ZERO).await? {
+            Ok(started) => started,
+            Err(exit) => return Ok(exit),
+        };
     if args.follow {
         let format = if args.json { follow::Format::Json } else { follow::Format::for_reader(scene) };
         return follow::follow(scene, &session, rollout, index, format).await;
@@ -84,7 +89,7 @@ pub async fn run(scene: &Scene, args: Args) -> Result<Exit, CliError> {
 }
 
 /// Starts the plan with this text, `anyway` also if something would stop it. Answers the rollout and the entry it began with, or
-/// how the command ends.
+/// how the command ends. Checks that are still running are asked again for up to `patience`.
 pub async fn start(
     scene: &Scene,
     session: &Session,
@@ -92,6 +97,7 @@ pub async fn start(
     anyway: bool,
     skip: &[String],
     at: Option<LogTime>,
+    patience: Duration,
 ) -> Result<Result<(RolloutId, LogIndex), Exit>, CliError> {
     let request = OperatorApplyRequest {
         request_id: reply::request_id(),
@@ -101,12 +107,27 @@ pub async fn start(
         start_at: at.map(|time| time.0),
     };
     let apply = async |client: OperatorClient| client.apply_request(request.clone()).await;
-    let answer =
-        progress::during("checking and starting the plan", session.change("apply the plan", apply)).await?;
+    let began = Instant::now();
+    let answer = loop {
+        match progress::during("checking and starting the plan", session.change("apply the plan", apply))
+            .await?
+        {
+            Answer::Faults(text) if is_only_slow(&text) && began.elapsed() < patience => {
+                out::say("waiting: a host is still running its checks");
+            }
+            answer => break answer,
+        }
+    };
     // The rollout is named after the entry that started it, so a missing name is that entry.
     let named =
         |applied: reply::Applied| (applied.rollout.unwrap_or(RolloutId(applied.index.0)), applied.index);
     Ok(reply::applied(scene, answer, Exit::Rejected).map(named))
+}
+
+/// A refusal names the code of each finding after `--skip`.
+fn is_only_slow(faults: &str) -> bool {
+    let mut codes = faults.split("--skip ").skip(1).peekable();
+    codes.peek().is_some() && codes.all(|code| code.starts_with(lockkeeper_core::preflight::code::UNFINISHED))
 }
 
 /// Parses a value of `--skip`.

@@ -163,7 +163,7 @@ async fn carry_out(
         let (cluster, members) = (&own.cluster, members.join(", "));
         out::confirm(&format!("Upgrade the clones {members} of {cluster} from {} to {to}?", own.from))?;
     }
-    match apply::start(scene, session, &planned.plan, false, &[], None).await? {
+    match apply::start(scene, session, &planned.plan, false, &[], None, std::time::Duration::ZERO).await? {
         Ok((rollout, index)) => follow::follow(scene, session, rollout, index, format).await,
         Err(exit) => Ok(exit),
     }

@@ -151,7 +151,15 @@ impl Upgrade<'_> {
             return Ok(started);
         }
         self.heading("Rollout");
-        let start = apply::start(self.scene, &self.session, &file, false, &self.args.skip, self.args.at);
+        let start = apply::start(
+            self.scene,
+            &self.session,
+            &file,
+            false,
+            &self.args.skip,
+            self.args.at,
+            prepare::PATIENCE,
+        );
         let started =
             interruptible("The rollout may have started; check with: lockkeeper status", start).await?;
         started.map_err(|exit| {

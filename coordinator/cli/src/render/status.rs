@@ -8,6 +8,7 @@ use super::{
     source,
     table::Table,
 };
+use lockkeeper_core::observe::SiteChange;
 use lockkeeper_core::rollout::responses::ErrorRate;
 use lockkeeper_core::view::{RolloutView, StatusView};
 
@@ -30,10 +31,20 @@ pub fn text(view: &StatusView, moment: &Moment, paint: Paint, verbose: bool) -> 
     if let Some(rollout) = &view.rollout {
         lines.extend(held(rollout, moment, verbose));
     }
+    lines.extend(changes(view));
     lines.extend(failure(view, moment, paint));
     lines.push(String::new());
     lines.push(source::line(&view.stamp, moment));
     lines.join("\n") + "\n"
+}
+
+/// What would make the next restart or upgrade fail.
+fn changes(view: &StatusView) -> impl Iterator<Item = String> {
+    view.changes.iter().flat_map(|change| {
+        let SiteChange { subject, code, text, remedy, age } = change;
+        let line = format!("warning[{code}] {subject}: {text} (seen {} ago)", span(age.0));
+        [line].into_iter().chain((!remedy.is_empty()).then(|| format!("  -> {remedy}")))
+    })
 }
 
 /// The members' part of `status`.
@@ -66,6 +77,7 @@ pub fn screen(view: &StatusView, moment: &Moment, paint: Paint, verbose: bool) -
     lines.extend(progress(rollout, moment));
     lines.extend(member_lines(&picture::members(view, moment.now)));
     lines.extend(held(rollout, moment, verbose));
+    lines.extend(changes(view));
     lines.extend(failure(view, moment, paint));
     lines.push(source::line(&view.stamp, moment).replace('\n', "  "));
     lines

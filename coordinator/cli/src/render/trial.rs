@@ -3,13 +3,27 @@
 use super::paint::Paint;
 use lockkeeper_core::{
     ids::DatabaseName,
-    plan::trial::{StartState, Trial, TrialReport, TrialVerdict, Tried, size},
+    plan::trial::{PageStatus, StartState, Trial, TrialReport, TrialVerdict, Tried, size},
 };
 
 /// What is being done, a line for each database.
 pub fn under_way(tried: &Tried) -> Vec<String> {
     let going = tried.trials.iter().filter(|(_, trial)| trial.end.is_none());
-    going.map(|(database, trial)| format!("{}: {} ({database})", trial.on, doing(trial))).collect()
+    let lines = |(database, trial): (&DatabaseName, &Trial)| {
+        unknown_space(&trial.report).into_iter().chain([format!(
+            "{}: {} ({database})",
+            trial.on,
+            doing(trial)
+        )])
+    };
+    going.flat_map(lines).collect()
+}
+
+fn unknown_space(report: &TrialReport) -> Option<String> {
+    report
+        .unknown_space
+        .as_ref()
+        .map(|text| format!("warning: {text}; check that, and state it with --disk-space"))
 }
 
 /// What came of them.
@@ -72,7 +86,11 @@ fn came(trial: &Trial, paint: Paint) -> String {
 }
 
 fn doing(trial: &Trial) -> &'static str {
-    if trial.report.start.is_some() { "starting the new release" } else { trial.part.told() }
+    match &trial.report {
+        report if report.start.is_some() => "starting the new release",
+        report if report.staging => "installing the new release in the sandbox",
+        _ => trial.part.told(),
+    }
 }
 
 fn report(report: &TrialReport, output: &str) -> Vec<String> {
@@ -84,6 +102,14 @@ fn report(report: &TrialReport, output: &str) -> Vec<String> {
     if report.start == Some(StartState::Healthy) {
         lines.push("the new release started on the copy and passed its health check".to_owned());
     }
+    lines.extend(report.pages.iter().map(PageStatus::text));
+    lines.extend((report.smoke == Some(true)).then(|| "trial.smoke passed".to_owned()));
+    lines.extend(report.check_needs_database.map(|needs| match needs {
+        true => "the health check fails without the database, as it should".to_owned(),
+        false => {
+            "warning: the health check also passes without the database; prefer one that uses it".to_owned()
+        }
+    }));
     lines.extend(report.refused.iter().map(|what| format!("refused by the sandbox: {what}")));
     lines.extend(report.written.as_ref().and_then(|written| written.summary()));
     lines.extend(report.notes.iter().map(|note| format!("note: {note}")));

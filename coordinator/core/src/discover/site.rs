@@ -136,6 +136,7 @@ impl<'a> Site<'a> {
             literal(true),
             "no pause for versions in schema.same, if the trial agrees",
         );
+        draft.set("settle_in_service", literal(true), "users do not wait for ready.settle; the trial does");
         draft.set("approvals", literal(0), "upgrade asks only you; raise it once hosts.toml has [people]");
         self.balancers(&mut draft);
         self.database(&mut draft);

@@ -3,7 +3,7 @@
 use super::{Databases, Learnt, Pairs, fit, out_of_step, pairs};
 use crate::{
     ids::{DatabaseName, MemberName},
-    observe::HostFacts,
+    observe::Looks,
     rollout::{
         State,
         accepted::{Accepted, Schemas, describe},
@@ -11,9 +11,7 @@ use crate::{
     version::Version,
     view::rollout_view,
 };
-use std::collections::{BTreeMap, BTreeSet};
-
-type Looks = BTreeMap<MemberName, Result<HostFacts, String>>;
+use std::collections::BTreeSet;
 
 pub(super) fn add(pairs: &mut Pairs, accepted: &Accepted) {
     for (database, schema) in &accepted.schemas {

@@ -16,6 +16,7 @@ use crate::{
     view::{
         self, EventView, HaltView, MemberView, RolloutView, StatusView,
         picture::{self, MemberPicture},
+        service::{self, SILENT_MS, Service, Users},
     },
     wording,
 };
@@ -25,6 +26,8 @@ use std::sync::Arc;
 const EVENTS: usize = 30;
 /// Former rollouts shown, newest first.
 const FORMER: usize = 20;
+/// Members named beside what users get.
+const MEMBERS_NAMED: usize = 3;
 
 /// What the page is made of.
 #[derive(Debug, Clone, PartialEq)]
@@ -35,6 +38,8 @@ pub struct Page {
     pub events: Vec<EventView>,
     /// How long its plan said that users would be without service, milliseconds.
     pub forecast_outage: u64,
+    /// Whether requests wait while no member serves.
+    pub holding: bool,
     /// Its halts.
     pub halts: Vec<HaltView>,
     /// Its failed attempts.
@@ -47,6 +52,7 @@ impl Page {
         let shown = state.rollout.as_ref().or_else(|| state.history.back().map(AsRef::as_ref));
         Self {
             status,
+            holding: state.rollout.as_ref().is_some_and(Rollout::is_holding),
             halts: shown.map(view::halts).unwrap_or_default(),
             failed_attempts: shown
                 .map(|rollout| rollout.incidents.failed_attempts.clone())
@@ -112,13 +118,20 @@ fn unless_empty(title: &str, content: Element) -> Element {
 fn now_part(page: &Page, has_plan: bool, clock: Clock<'_>) -> Element {
     let status = &page.status;
     let name = if status.cluster.is_empty() { "(not initialised)" } else { &status.cluster };
-    let top = el("section").put(says("h1", name));
+    let changes = status.changes.iter().map(|change| {
+        let seen = format!("{} · seen {} ago", change.code, span(change.age.0));
+        el("p")
+            .put(says("b", format!("{}: ", change.subject)))
+            .text(format!("{} ", change.text))
+            .put(says("small", seen))
+    });
+    let top = el("section").put(says("h1", name)).all(changes);
     let Some(rollout) = &status.rollout else {
         let hint =
             says("p", "No rollout yet. To begin one: ").put(says("code", "lockkeeper upgrade --to VERSION"));
         return top.all((!has_plan).then_some(hint));
     };
-    let state = says("strong", state_word(&picture::headline(rollout)))
+    let state = says("strong", title(rollout, &picture::headline(rollout)))
         .class("state")
         .with("data-state", &*rollout.state);
     let who = match rollout.ended {
@@ -131,11 +144,41 @@ fn now_part(page: &Page, has_plan: bool, clock: Clock<'_>) -> Element {
     let line = el("p")
         .class("headline")
         .put(state)
-        .put(says("span", format!("{} → {}", rollout.from, rollout.to)))
+        .put(says("span", versions(rollout)))
         .put(says("span", format!("rollout {}", rollout.id)))
         .put(who);
     // The figures of a past rollout would be mistaken for those of the plan below them.
     top.put(line).all((!has_plan || rollout.ended.is_none()).then(|| clocks(page, rollout, clock)))
+}
+
+/// A rolling upgrade that was taken back is `aborted` in the log.
+fn title<'a>(rollout: &RolloutView, headline: &'a str) -> &'a str {
+    state_word(match headline {
+        "aborting" if picture::is_rollback(rollout) => "restoring",
+        "aborted" if picture::is_rollback(rollout) => "restored",
+        other => other,
+    })
+}
+
+fn versions(rollout: &RolloutView) -> String {
+    let RolloutView { from, to, .. } = rollout;
+    if picture::is_rollback(rollout) { format!("{to} → {from}") } else { format!("{from} → {to}") }
+}
+
+/// What users get now, and which members do not serve them.
+fn users(page: &Page, rollout: &RolloutView) -> (Element, String) {
+    let word = match service::users(&page.status, rollout) {
+        Users::Served => "served",
+        Users::Unknown => "unknown",
+        Users::NotServed if page.holding => "held",
+        Users::NotServed => "not served",
+    };
+    let others =
+        service::members(&page.status, rollout).into_iter().filter(|(_, state)| *state != Service::Serving);
+    let others: Vec<String> = others.map(|(name, state)| format!("{name} is {}", state.text())).collect();
+    let more = others.len().saturating_sub(MEMBERS_NAMED);
+    let named = others.into_iter().take(MEMBERS_NAMED).chain((more > 0).then(|| format!("and {more} more")));
+    (says("b", word).with("data-users", word), Vec::from_iter(named).join("; "))
 }
 
 /// The outage beside its forecast, progress, and whether there is a way back.
@@ -168,7 +211,9 @@ fn clocks(page: &Page, rollout: &RolloutView, clock: Clock<'_>) -> Element {
         Some(_) => "a rollback restores the backup",
         None => "a rollback needs no restore",
     };
-    let facts = el("dl").class("facts").put(fact("Outage", outage, forecast));
+    let users =
+        rollout.ended.is_none().then(|| users(page, rollout)).map(|(word, who)| fact("Users", word, who));
+    let facts = el("dl").class("facts").all(users).put(fact("Outage", outage, forecast));
     rollout
         .hold
         .iter()
@@ -215,9 +260,6 @@ fn member(view: &MemberView, picture: MemberPicture) -> Element {
         .put(el("span").class("said").all(notes).text(picture.doing))
 }
 
-/// Agents speak once a second: one that was silent for so long is worth a word.
-const SILENT_MS: u64 = 5_000;
-
 fn owed_part(rollout: Option<&RolloutView>, clock: Clock<'_>) -> Element {
     let Some(rollout) = rollout.filter(|rollout| !rollout.owed.is_empty()) else { return el("div") };
     let (changed, open) = picture::owed(rollout);
@@ -235,8 +277,8 @@ pub fn former(state: &State, clock: Clock<'_>) -> Element {
         };
         el("li")
             .put(moment(rollout.started, clock))
-            .put(says("span", format!("{} → {}", rollout.from, rollout.to)))
-            .put(says("b", state_word(&rollout.state)))
+            .put(says("span", versions(&rollout)))
+            .put(says("b", title(&rollout, &rollout.state)))
             .put(says("span", outage))
             .put(says("span", format!("by {}", rollout.by)).class("said"))
             .put(says("code", format!("lockkeeper history --report {}", rollout.id)))

@@ -169,6 +169,20 @@ impl Plan {
         )
     }
 
+    /// How long the health check `check` has to keep passing, if that time may follow its member's admission.
+    pub(crate) fn settle_in_service(&self, check: &Step) -> Option<Millis> {
+        let Action::Prove(prove) = &check.action else { return None };
+        if !self.policy.settle_in_service || check.serial.is_none() {
+            return None;
+        }
+        let admits_at_once = |step: &Step| {
+            step.action.kind() == ActionKind::Admit
+                && step.after.contains(&check.id)
+                && step.after_all.is_none_or(|last| last < check.id)
+        };
+        self.every_step().any(admits_at_once).then_some(prove.settle)
+    }
+
     fn pause_text(&self) -> String {
         if self.strategy == Strategy::Rolling {
             return "Expected pause: none.".to_owned();
@@ -179,7 +193,17 @@ impl Plan {
             Some(limit) => format!(" More than {limit} counts as a failure."),
             None => String::new(),
         };
-        format!("Expected pause: {}.{limit}", Millis::from_secs(outage.0.div_ceil(1000)))
+        let unplanned = |step: &Step| match &step.action {
+            Action::Drain(server) if self.targets.balancers.get(&server.balancer)?.hold.is_none() => {
+                (step.estimate < server.wait).then_some(server.wait)
+            }
+            _ => None,
+        };
+        let drain = self.steps.iter().filter_map(unplanned).max();
+        let drain = drain
+            .map(|wait| format!("\nRequests that are slow to end can add up to {wait}."))
+            .unwrap_or_default();
+        format!("Expected pause: {}.{limit}{drain}", Millis::from_secs(outage.0.div_ceil(1000)))
     }
 
     fn on_failure_text(&self) -> &'static str {
@@ -319,6 +343,9 @@ pub struct PlanPolicy {
     /// Whether `upgrade` goes member by member if the trial's migration changes nothing.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub prefer_rolling: bool,
+    /// Whether the member that ends an outage is admitted at its first passed health check, and settles while it serves.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub settle_in_service: bool,
     /// Members that may be elected upgrader of each database.
     pub upgraders: BTreeMap<DatabaseName, Vec<MemberName>>,
     /// Candidates of each shared target's executor, in order.

@@ -220,6 +220,7 @@ fn policy(input: &PlanInput<'_>, may: &safety::WhoMay) -> PlanPolicy {
         on_failure: if is_upgrade { policy.on_failure } else { crate::spec::OnFailure::Halt },
         longest_outage: policy.longest_outage.filter(|_| is_upgrade && input.strategy == Strategy::Offline),
         prefer_rolling: policy.prefer_rolling && is_upgrade,
+        settle_in_service: policy.settle_in_service && is_upgrade && input.strategy == Strategy::Offline,
         on_upgrader_loss: policy.on_upgrader_loss,
         lost_after: policy.lost_after,
         max_failures: policy.max_failures,

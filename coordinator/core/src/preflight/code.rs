@@ -48,3 +48,5 @@ pub const TOPOLOGY: &str = "LK8024";
 pub const START_REFUSED: &str = "LK8025";
 /// There is no single release and schema to accept.
 pub const NOT_ACCEPTED: &str = "LK8026";
+/// Nobody can see the free space of a disk that a trial writes to.
+pub const SPACE_UNKNOWN: &str = "LK8029";

@@ -69,13 +69,9 @@ pub fn diagnose(seen: Seen<'_>) -> DoctorView {
     }
     findings.extend(health::failing(seen.sightings));
     findings.extend(health::errors(seen.state, seen.sightings, seen.asked.1));
-    findings.extend(crate::guard::drift::refused(seen.state, seen.looks).into_iter().map(
-        |(member, pair)| {
-            let text = format!("the boot guard would refuse its next start: no rollout has recorded {pair}");
-            let remedy = "if they work together: lockkeeper guard accept --reason R";
-            Finding::new(member.as_str(), FindingVerdict::Warning, code::START_REFUSED, text, remedy)
-        },
-    ));
+    findings.extend(super::drift::found(seen.state, seen.looks).into_iter().map(|change| {
+        Finding::new(change.subject, FindingVerdict::Warning, change.code, change.text, change.remedy)
+    }));
     for (name, facts) in seen.looks {
         findings.extend(facts.iter().flat_map(|facts| &facts.settings).map(|problem| {
             Finding::new(

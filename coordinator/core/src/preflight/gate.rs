@@ -41,6 +41,14 @@ pub fn unseen(looks: &Looks, needs: &Needs) -> Vec<Finding> {
     needed.collect()
 }
 
+/// Adds what is [`unseen`] to `findings`, in place of the warnings that say the same.
+pub fn add_unseen(findings: &mut Vec<Finding>, looks: &Looks, needs: &Needs) {
+    let unseen = unseen(looks, needs);
+    findings
+        .retain(|old| old.code != code::UNFINISHED || unseen.iter().all(|new| new.subject != old.subject));
+    findings.extend(unseen);
+}
+
 /// What was observed, without whoever was left out since the plan's rollout began: that matters no more to it.
 pub fn of_those_left(mut observed: Observed, plan: &Plan) -> Observed {
     let (before, since): (BTreeSet<_>, BTreeSet<_>) =

@@ -8,6 +8,7 @@ mod balancers;
 pub mod code;
 mod databases;
 pub mod doctor;
+pub mod drift;
 mod failover;
 mod finding;
 pub mod gate;
@@ -18,6 +19,7 @@ pub mod questions;
 pub mod rollback;
 pub mod trial;
 
+pub use crate::observe::Looks;
 pub use addresses::Addresses;
 pub use agents::WARN_BELOW;
 pub use databases::{clients, foreign_locks};
@@ -26,17 +28,10 @@ pub use health::release_unknown;
 pub use needs::Needs;
 
 use crate::{
-    cluster::ClusterSpec,
-    ids::MemberName,
-    observe::{APPLICATION, HostFacts},
-    rollout::State,
-    time::LogTime,
+    cluster::ClusterSpec, ids::MemberName, observe::APPLICATION, rollout::State, time::LogTime,
     view::Sighting,
 };
 use std::collections::BTreeMap;
-
-/// What each agent said, or why nothing.
-pub type Looks = BTreeMap<MemberName, Result<HostFacts, String>>;
 
 /// All that bears on a rollout.
 pub fn findings(state: &State, spec: &ClusterSpec, looks: &Looks, now: LogTime) -> Vec<Finding> {
@@ -74,6 +69,14 @@ pub fn remarks(
     });
     let mut all: Vec<Finding> = machines::uncut(looks).into_iter().chain(unknown).collect();
     all.extend(balancers::out(state, spec, looks));
+    all.extend(spec.databases.keys().filter_map(|name| {
+        let told =
+            looks.values().flatten().filter_map(|facts| facts.unseen_disks.get(name).map(Option::as_ref));
+        // One agent that sees the disks has checked them.
+        let text = *told.collect::<Option<Vec<_>>>()?.first()?;
+        let remedy = "check the space there, and give it to trial or upgrade as --disk-space";
+        Some(Finding::new(name.as_str(), FindingVerdict::Warning, code::SPACE_UNKNOWN, text, remedy))
+    }));
     let reverted = failover::reverted(state, spec, looks).into_iter();
     all.extend(reverted.map(|finding| Finding { verdict: FindingVerdict::Warning, ..finding }));
     all

@@ -141,6 +141,7 @@ pub fn trying(
     enter.retain(|name, _| needs.has(member, &Precondition::Migratable(name.clone())));
     let untouched = spec.databases.keys().filter(|name| !needs.any(&Precondition::Database((*name).clone())));
     Ok(FactsQuery {
+        hosts: spec.members.iter().map(|(name, member)| (name.clone(), member.host.clone())).collect(),
         prove: Some(balancers),
         settings,
         enter,

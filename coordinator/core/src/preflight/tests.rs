@@ -4,7 +4,7 @@ use super::*;
 use crate::{
     cluster::read_cluster,
     ids::{Digest, Incarnation, NodeId},
-    observe::{ForeignLock, Late, Life, Proof, Tool},
+    observe::{ForeignLock, HostFacts, Late, Life, Proof, Tool},
     profile::ProfileCatalog,
     rollout::state::Node,
 };

@@ -128,8 +128,14 @@ fn inputs(state: &State, rollout: &Rollout, step: &Step) -> BTreeMap<String, Str
     if matches!(&step.action, Action::Drain(server) if rollout.excluded.has(&server.member)) {
         inputs.insert(super::health_url::MEMBER_EXCLUDED.to_owned(), String::new());
     }
-    if lockout::follows(&rollout.plan, step) {
+    // Behind a lockout that has never been lifted nobody comes and goes, and the restore repeats the lockout too.
+    let never_opened =
+        matches!(&step.action, Action::ProveNoWriters(check) if !rollout.was_opened(&check.database));
+    if lockout::follows(&rollout.plan, step) || (never_opened && rollout.automatic.cause.is_some()) {
         inputs.insert(lockout::LOCKOUT_FOLLOWS.to_owned(), String::new());
+    }
+    if rollout.settle_deferred(step).is_some() {
+        inputs.insert(super::health::SETTLES_LATER.to_owned(), String::new());
     }
     inputs.extend(rollout.hold_input(step));
     inputs.extend(super::files::inputs(state, rollout, step));

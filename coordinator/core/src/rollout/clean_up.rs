@@ -247,6 +247,7 @@ pub fn make(
             on_failure: crate::spec::OnFailure::Halt,
             longest_outage: None,
             prefer_rolling: false,
+            settle_in_service: false,
             upgraders: BTreeMap::new(),
             executors: Vec::new(),
         },

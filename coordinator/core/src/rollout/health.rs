@@ -8,7 +8,7 @@ use super::{
     state::{Rollout, State, Status, StepPhase},
 };
 use crate::{
-    ids::{MemberName, StepId},
+    ids::{Attempt, MemberName, StepId},
     observe::{ExpectedService, HealthQuery},
     plan::{Action, ActionKind, Step, StepValue, Target, ready_of, service_of},
     profile::Profile,
@@ -31,7 +31,26 @@ pub fn restart_mark(start: StepId) -> String {
 /// Its value if the application has not passed its health check since it was started, and may still be starting.
 pub(super) const UNCHECKED: &str = "unchecked";
 
+/// The input that ends a health check at its first pass. Its member's agent does the settling after the admission.
+pub const SETTLES_LATER: &str = "settles-later";
+
 impl Rollout {
+    /// The settling that users do not wait for: that of the first member to pass its health check.
+    pub(super) fn settle_deferred(&self, check: &Step) -> Option<Millis> {
+        let settle = self.plan.settle_in_service(check)?;
+        let (StepPhase::Assigned { at: began, .. } | StepPhase::Done { began, .. }) = self.phase(check.id)?
+        else {
+            return None;
+        };
+        let passed_before = |step: &Step| {
+            step.action.kind() == ActionKind::Prove
+                && step.serial.is_some()
+                && about(step) != about(check)
+                && matches!(self.phase(step.id), Some(StepPhase::Done { ended, .. }) if ended <= began)
+        };
+        (!self.plan.way(self.way_of(check.id)).iter().any(passed_before)).then_some(settle)
+    }
+
     /// The start whose result the health check `check` examines.
     pub(super) fn start_before(&self, check: &Step) -> Option<&Step> {
         if check.action.kind() != ActionKind::Prove {
@@ -124,6 +143,13 @@ pub fn round(state: &State, member: &MemberName) -> Option<String> {
         Some(rollout) => rollout.serving().contains_key(member).then(|| rollout.progress()),
         None => (!state.excluded.contains_key(member)).then(String::new),
     }
+}
+
+/// The attempt at a health check whose settling `member` still owes, and for how long it must stay healthy.
+pub fn settling(state: &State, member: &MemberName) -> Option<((StepId, Attempt), Millis)> {
+    let rollout = state.rollout.as_ref().filter(|rollout| rollout.plan.policy.settle_in_service)?;
+    let check = *rollout.serving().get(member)?;
+    Some(((check.id, rollout.record(check.id)?.attempt), rollout.settle_deferred(check)?))
 }
 
 /// What the agent of `member` checks: what its last start had to pass, while that is still in force; else what the profile asks of

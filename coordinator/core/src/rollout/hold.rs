@@ -46,6 +46,12 @@ impl Rollout {
         Some((format!("{}-{}", self.id.0, owed.since.0), owed))
     }
 
+    /// Whether a balancer makes requests wait while no member serves.
+    pub(crate) fn is_holding(&self) -> bool {
+        self.plan.targets.balancers.keys().any(|balancer| self.hold_at(balancer).is_some())
+            && !super::automatic::needs_operator(self)
+    }
+
     pub(super) fn hold_input(&self, step: &Step) -> Option<(String, String)> {
         let balancer = super::excluded::worked(step).filter(|_| !step.ends_stay)?;
         Some((OPEN.to_owned(), self.hold_at(balancer)?.0))

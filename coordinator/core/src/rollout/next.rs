@@ -124,11 +124,15 @@ pub fn next(state: &State, facts: &Facts) -> Vec<Command> {
     if let Some(command) = super::automatic::next(rollout, facts) {
         return vec![command];
     }
-    if let Some(cause) = health::failure(rollout, facts).or_else(|| super::responses::failure(rollout, facts))
-    {
+    let rechecks = health::applies(state, rollout);
+    let failed = rechecks.then(|| health::failure(rollout, facts)).flatten();
+    if let Some(cause) = failed.or_else(|| super::responses::failure(rollout, facts)) {
         return vec![Command::Halt { rollout: rollout.id, cause }];
     }
-    if rollout.goes_on() && may_finish(rollout).is_ok() && health::unconfirmed(rollout, facts).is_none() {
+    if rollout.goes_on()
+        && may_finish(rollout).is_ok()
+        && !(rechecks && health::unconfirmed(rollout, facts).is_some())
+    {
         return vec![Command::Finish { rollout: rollout.id }];
     }
     let mut commands: Vec<Command> = Vec::new();

@@ -93,9 +93,9 @@ pub fn why(state: &State, facts: &Facts) -> Vec<Why> {
     let mut all: Vec<Why> = stopped::wait(rollout, facts).map(whole).into_iter().collect();
     if super::apply::is_all_done(rollout).is_ok() {
         all.extend(super::rules::standbys::holds_end(rollout).map(|(_, wait)| whole((since(rollout), wait))));
-        all.extend(
-            super::rules::health::unconfirmed(rollout, facts).map(|wait| whole((since(rollout), wait))),
-        );
+        let unconfirmed = super::rules::health::unconfirmed(rollout, facts);
+        let unconfirmed = unconfirmed.filter(|_| super::rules::health::applies(state, rollout));
+        all.extend(unconfirmed.map(|wait| whole((since(rollout), wait))));
     }
     all.extend(owed::waits(rollout));
 

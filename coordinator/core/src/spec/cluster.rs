@@ -147,6 +147,9 @@ pub struct Policy {
     /// Whether `upgrade` goes member by member if the trial's migration changes nothing.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub prefer_rolling: bool,
+    /// Whether the member that ends an outage is admitted at its first passed health check, and settles while it serves.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub settle_in_service: bool,
 }
 
 /// One balancer.

@@ -13,6 +13,12 @@ pub struct TrialSettings {
     pub hosts: Vec<String>,
     /// Ports on which the application reaches its database, besides the server's own.
     pub database_ports: Vec<u16>,
+    /// Paths whose status is compared between the old and the new release; none: only `/`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub pages: Option<Vec<String>>,
+    /// Runs beside the new release and may write; empty: nothing does.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub smoke: Vec<String>,
 }
 
 /// A private instance of something that the application needs, such as a cache.

@@ -216,3 +216,10 @@ pub fn bar(done: u32, total: u32, width: usize) -> String {
 pub const fn outage_ended(rollout: &RolloutView) -> Option<u64> {
     if rollout.second_outage_began.is_some() { rollout.second_outage_ended } else { rollout.outage_ended }
 }
+
+/// Whether the rollout takes back a release that had been installed, rather than only its preparations.
+pub fn is_rollback(rollout: &RolloutView) -> bool {
+    let switches_back =
+        |step: &StepView| step.undo && step.action == "switch-release" && step.began.is_some();
+    ["restoring", "restored"].contains(&rollout.state.as_str()) || rollout.steps.iter().any(switches_back)
+}

@@ -1,4 +1,4 @@
-//! Whether a member and the site serve users. The terminal and notices ask here.
+//! Whether a member and the site serve users. The terminal, the console and notices ask here.
 //!
 //! Evidence that a member is down outweighs evidence that it is up, and a silent agent is no evidence of either.
 
@@ -6,7 +6,7 @@ use super::{MemberView, RolloutView, Sighting, StatusView, picture, rollout_view
 pub use crate::rollout::notices::Users;
 use crate::{
     ids::MemberName,
-    observe::Health,
+    observe::{Health, SiteChange},
     rollout::{
         Facts, State,
         notices::{self, Errand},
@@ -17,7 +17,7 @@ use crate::{
 use std::collections::BTreeMap;
 
 /// After this much silence an agent's last report no longer shows that its member serves.
-const SILENT_MS: u64 = 5_000;
+pub(crate) const SILENT_MS: u64 = 5_000;
 
 /// What is known of one member besides the rollout's steps.
 #[derive(Debug, Clone, Copy)]
@@ -48,6 +48,8 @@ pub enum Service {
     Excluded,
     /// Its agent is silent.
     Unknown,
+    /// It was drained, but the balancer no longer obeys.
+    Uncontrolled,
     /// It serves.
     Serving,
     /// It is drained.
@@ -67,6 +69,7 @@ impl Service {
             Service::Stopping => "being stopped",
             Service::Excluded => "excluded",
             Service::Unknown => "in an unknown state (agent unreachable)",
+            Service::Uncontrolled => "running, and may get requests (load balancer changed)",
             Service::Serving => "in service",
             Service::Drained => "out of the load balancer",
             Service::Starting => "started but not yet healthy",
@@ -82,7 +85,10 @@ impl Users {
         let members = Vec::from_iter(members);
         if members.contains(&Service::Serving) {
             Users::Served
-        } else if members.iter().any(|member| matches!(member, Service::Unknown | Service::Stopping)) {
+        } else if members
+            .iter()
+            .any(|member| matches!(member, Service::Unknown | Service::Uncontrolled | Service::Stopping))
+        {
             Users::Unknown
         } else {
             Users::NotServed
@@ -119,7 +125,12 @@ pub fn member(rollout: &RolloutView, seen: Observation<'_>) -> Service {
 /// Every member of a status with its state.
 pub fn members<'a>(view: &'a StatusView, rollout: &RolloutView) -> Vec<(&'a str, Service)> {
     let members = view.members.iter().filter(|one| one.role != "witness");
-    members.map(|one| (one.name.as_str(), member(rollout, one.into()))).collect()
+    let lost = view.changes.iter().any(|change| change.code == SiteChange::BALANCER_LOST);
+    let state = |one: &MemberView| match member(rollout, one.into()) {
+        Service::Drained if lost => Service::Uncontrolled,
+        state => state,
+    };
+    members.map(|one| (one.name.as_str(), state(one))).collect()
 }
 
 /// Whether the site of a status serves.

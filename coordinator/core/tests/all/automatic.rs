@@ -9,14 +9,18 @@ use crate::common::{
 use lockkeeper_core::{
     cluster::read_cluster,
     identity::Role,
-    plan::{Action, ActionKind, Direction, Plan, StepValue, Strategy, action::Probe},
+    plan::{
+        Action, ActionKind, Direction, Plan, StepValue, Strategy,
+        action::Probe,
+        trial::{Trial, TrialVerdict},
+    },
     profile::ProfileCatalog,
     rollout::{
         Assignment, Command, LastLook, OutcomeResult, Owner, Reply, Status, StepPhase,
         automatic::{UNATTENDED_FEATURE, needs_preview},
         why,
     },
-    time::LogTime,
+    time::{LogTime, Millis},
     view::{
         rollout_view,
         service::{Users, errands},
@@ -423,6 +427,17 @@ fn each_release_has_its_own_health_check() {
             .count()
     };
     assert_eq!([Direction::Forward, Direction::Undo, Direction::Restore].map(moved), [3, 0, 0]);
+}
+
+#[test]
+fn the_member_of_the_trial_migrates_even_if_it_would_have_taken_the_backup() {
+    for name in ["n1", "n2", "n3"] {
+        let mut group = group(&SAMPLE.replace("executors", "# executors"));
+        let trial = Trial { on: member(name), ..crate::trial::tried(TrialVerdict::Succeeded, Millis(1)) };
+        group.must(None, Command::TrialEnded { database: main(), trial: Box::new(trial) });
+        group.approve_and_start(&group.plan("26.5.0"));
+        assert_eq!(Night { group }.until(ActionKind::UpgradeDatabase).attempt.member, member(name));
+    }
 }
 
 #[test]

@@ -9,9 +9,19 @@ use crate::common::{
 use lockkeeper_core::{
     guard::drift::{present, refused},
     identity::Role,
-    observe::{DatabaseFacts, HostFacts},
-    preflight::Looks,
+    observe::{DatabaseFacts, Drift, HostFacts, SiteChange},
+    plan::ActionKind,
+    preflight::{
+        Looks,
+        drift::{epoch, reported},
+    },
     rollout::Command,
+    time::Millis,
+    view::{
+        Sighting,
+        service::{Users, users},
+        status,
+    },
 };
 
 fn looks(versions: [&str; 3], schema: &str) -> Looks {
@@ -56,4 +66,51 @@ fn nothing_is_accepted_while_members_differ_or_are_silent() {
     let mut silent = looks(["26.5.0"; 3], "26");
     silent.insert(member("n2"), Err("no answer".into()));
     assert!(present(&night.group.state, &silent).is_err());
+}
+
+fn change(subject: &str, code: &str) -> SiteChange {
+    let (text, remedy) = (String::new(), String::new());
+    SiteChange { subject: subject.into(), code: code.into(), text, remedy, age: Millis(0) }
+}
+
+#[test]
+fn reports_count_once_with_their_age_and_only_since_the_last_rollout() {
+    let mut night = Night::of_builds(lockkeeper_core::rollout::accepted::ACCEPT_FEATURE, |_| {});
+    let during = epoch(&night.group.state);
+    assert_eq!(night.ends(), "completed");
+    let told = |epoch: &str, readings: [(&str, u64); 2]| {
+        let sighting = |(name, (schema, age)): (&str, (&str, u64))| {
+            let changes = vec![change("front", SiteChange::BALANCER_LOST)];
+            let drift = Drift {
+                epoch: epoch.into(),
+                changes,
+                schemas: [(main(), schema.into())].into(),
+                age: Millis(age),
+            };
+            (
+                member(name),
+                Sighting { app_version: Some("26.5.0".into()), drift: Some(drift), ..Sighting::default() },
+            )
+        };
+        let sightings = ["n1", "n2"].into_iter().zip(readings).map(sighting).collect();
+        let all = reported(&night.group.state, &sightings).into_iter();
+        all.map(|change| format!("{} {} {}", change.subject, change.code, change.age.0)).collect::<Vec<_>>()
+    };
+    let now = epoch(&night.group.state);
+    assert_eq!(told(&now, [("27", 9), ("26", 2)]), ["front LK8028 9"]);
+    assert_eq!(told(&now, [("26", 9), ("27", 2)]), ["front LK8028 9", "n1 LK8025 9", "n2 LK8025 9"]);
+    assert_eq!(told(&during, [("27", 9), ("27", 2)]), [""; 0]);
+}
+
+#[test]
+fn a_drained_member_may_serve_once_its_balancer_no_longer_obeys() {
+    let mut night = Night::of_builds(lockkeeper_core::rollout::accepted::ACCEPT_FEATURE, |_| {});
+    night.until(ActionKind::Admit);
+    let facts = night.group.facts();
+    let mut view =
+        status(&night.group.state, crate::page::stamp(&night.group), &[], &Default::default(), &facts);
+    let rollout = view.rollout.clone().unwrap();
+    assert_eq!(users(&view, &rollout), Users::NotServed);
+    view.changes.push(change("front", SiteChange::BALANCER_LOST));
+    assert_eq!(users(&view, &rollout), Users::Unknown);
 }

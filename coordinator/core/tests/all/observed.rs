@@ -1,10 +1,11 @@
 //! Evidence of failure outweighs an earlier success, and the advised retry repeats what it has to.
 
 use crate::common::{
-    SAMPLE,
+    SAMPLE, cluster,
     drive::{BEFORE, Group, bad, done, person},
     member,
     night::Night,
+    observed, plan,
 };
 use lockkeeper_core::{
     identity::Role,
@@ -12,7 +13,8 @@ use lockkeeper_core::{
     plan::{Action, ActionKind, Strategy},
     rollout::{
         Command, OutcomeResult, Owner, StepPhase,
-        health::{OBSERVED_FEATURE, round},
+        automatic::UNATTENDED_FEATURE,
+        health::{OBSERVED_FEATURE, SETTLES_LATER, round, settling},
         why,
     },
     time::LogTime,
@@ -47,7 +49,7 @@ fn first_wait(group: &mut Group) -> (String, Owner) {
 /// Retries the failed step; answers what is done until the rollout stands again.
 fn retry(group: &mut Group) -> Vec<ActionKind> {
     let rollout = group.state.rollout.clone().unwrap();
-    let (step, _) = rollout.steps.iter().find(|(_, r)| matches!(r.phase, StepPhase::Failed { .. })).unwrap();
+    let (step, _) = rollout.steps.iter().rfind(|(_, r)| matches!(r.phase, StepPhase::Failed { .. })).unwrap();
     let from = group.log.len();
     group.must(Some(&person("ola", Role::Operator)), Command::Retry { step: *step });
     group.work(|_| false);
@@ -64,6 +66,61 @@ fn it_does_not_complete_over_a_dead_member_and_retry_starts_that() {
     assert_eq!(first_wait(&mut group).0, "recheck", "the earlier reports count no more");
     report(&mut group, &[]);
     assert_eq!(group.state.history[0].status().word(), "completed");
+}
+
+/// All members are back on the old release, and nobody has reported since.
+fn rolled_back(feature: u32) -> Night {
+    let mut night = Night::of_builds(feature, |_| {});
+    let migration = night.until(ActionKind::UpgradeDatabase);
+    night.group.outcome(&migration.attempt, bad(None));
+    night.close();
+    let rollback =
+        Command::Rollback { rollout: night.rollout().id, reason: "bad".into(), accept_loss: false };
+    night.group.must(Some(&person("ola", Role::Operator)), rollback);
+    night.group.health = Some([].into());
+    night.group.work(|_| false);
+    night
+}
+
+#[test]
+fn a_rollback_does_not_end_over_a_dead_member() {
+    let mut night = rolled_back(UNATTENDED_FEATURE);
+    let group = &mut night.group;
+    assert_eq!(first_wait(group), ("recheck".into(), Owner::Rollout));
+    report(group, &["n2"]);
+    assert_eq!(first_wait(group), ("member-failed".into(), Owner::Person));
+    assert_eq!(retry(group), [ActionKind::StartService, ActionKind::Prove]);
+    group.up.remove(&member("n3"));
+    group.clock += 60_000;
+    report(group, &[]);
+    assert_eq!(group.state.history[0].status().word(), "restored", "a silent agent does not hold it");
+    assert!(
+        rolled_back(OBSERVED_FEATURE).group.state.rollout.is_none(),
+        "beside agents of 0.3.0 it ends as it did"
+    );
+}
+
+#[test]
+fn only_the_member_that_ends_the_outage_settles_in_service() {
+    let forecast = |file: &str| {
+        let spec = cluster(file);
+        plan(&spec, &observed(&spec, "20.6.1", BEFORE), "26.5.0").unwrap().1.forecast.outage.0
+    };
+    let file = SAMPLE.replace("[policy]\n", "[policy]\nsettle_in_service = true\n");
+    assert_eq!(forecast(SAMPLE) - forecast(&file), 5000);
+    for (file, first) in [(SAMPLE, false), (&file, true)] {
+        let mut group = Group::new(file);
+        group.learn(UNATTENDED_FEATURE);
+        group.approve_and_start(&group.plan("26.5.0"));
+        let mut night = Night { group };
+        for deferred in [first, false] {
+            let check = night.until(ActionKind::Prove);
+            assert_eq!(check.inputs.contains_key(SETTLES_LATER), deferred);
+            night.group.finish(&check);
+            let owed = settling(&night.group.state, &check.attempt.member).map(|(_, settle)| settle.0);
+            assert_eq!(owed, deferred.then_some(5000));
+        }
+    }
 }
 
 #[test]

@@ -2,13 +2,15 @@
 
 use crate::common::{
     SAMPLE,
-    drive::{Group, person},
+    drive::{Group, bad, person},
+    night::Night,
 };
 use lockkeeper_core::{
     audit::Trail,
     identity::{Actor, Role},
     page::{Page, actions::Visitor, former, personal_sections, report, sections},
-    rollout::{Command, apply_audited},
+    plan::ActionKind,
+    rollout::{Command, apply_audited, rollback::ROLLBACK_FEATURE},
     view::{
         Stamp, history,
         lanes::{Doing, lanes},
@@ -118,4 +120,26 @@ fn a_night_is_shown_and_told_with_everybody_s_text_as_text() {
     for part in ["<script", "http://", "https://", "src=", "href=", "url("] {
         assert!(!html.contains(part), "{part:?} is in the report");
     }
+}
+
+#[test]
+fn it_says_what_users_get_and_which_way_a_rollback_goes() {
+    let mut group = Group::new(&SAMPLE.replace("[balancers.front]", "[balancers.front]\nhold = \"30s\""));
+    group.learn(ROLLBACK_FEATURE);
+    group.approve_and_start(&group.plan("26.5.0"));
+    let mut night = Night { group };
+    let shows = |night: &mut Night, part: &str| {
+        let now = shown(&mut night.group).remove("now").unwrap();
+        assert!(now.contains(part), "{part} is not in {now}");
+    };
+    shows(&mut night, "data-users=\"served\"");
+    let migration = night.until(ActionKind::UpgradeDatabase);
+    shows(&mut night, "data-users=\"held\"");
+    night.group.outcome(&migration.attempt, bad(None));
+    night.close();
+    shows(&mut night, "data-users=\"not served\"");
+    let rollback =
+        Command::Rollback { rollout: night.rollout().id, reason: "bad".into(), accept_loss: false };
+    night.group.must(Some(&person("ola", Role::Operator)), rollback);
+    shows(&mut night, "26.5.0 → 20.6.1");
 }

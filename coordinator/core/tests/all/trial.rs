@@ -278,3 +278,22 @@ fn a_faster_backup_method_is_recommended_only_for_a_large_database() {
         assert_eq!(report.tried.iter().any(|line| line.contains("backup_method")), recommended);
     }
 }
+
+#[test]
+fn errors_of_a_migration_that_reports_success_are_kept_and_its_ordinary_lines_are_not() {
+    let kept = |output: &str| {
+        let mut report = trial::TrialReport::default();
+        report.keep_errors(output, Some("relation \"gone\" does not exist"));
+        report.errors
+    };
+    let sound = "Applying errors.0002_invalid_logins... OK\nadded column LAST_ERROR\n3 migrations, 0 errors, 0 failed";
+    assert_eq!(kept(sound), [""; 0]);
+    for line in [
+        "psql:2.sql:1: ERROR:  syntax",
+        "[SEVERE] deploy",
+        "KeyError: 'id'",
+        "skipped: relation \"gone\" does not exist",
+    ] {
+        assert_eq!(kept(&format!("{sound}\n{line}\ndone")), [line]);
+    }
+}

@@ -49,6 +49,9 @@ pub struct Apart {
     /// The release directory that gets links to the site's data inside.
     #[serde(default)]
     pub shares_data: Option<SwitchRelease>,
+    /// What to find out about the application that the command starts.
+    #[serde(default)]
+    pub examination: Option<super::examination::Examination>,
 }
 
 /// Beside [`PLACE`], a line for each connection or name that the sandbox refused.

@@ -26,6 +26,7 @@ use std::{
 use tokio::{
     io::copy_bidirectional,
     net::{TcpListener, UnixListener, UnixStream},
+    sync::watch,
     task::JoinSet,
 };
 
@@ -267,10 +268,23 @@ fn run(program: &str, words: &[&str]) -> io::Result<()> {
     Err(told(String::from_utf8_lossy(&ran.stderr).trim().to_owned()))
 }
 
+/// The way to the database, for as long as this is kept.
+pub(super) struct Doors {
+    listeners: JoinSet<()>,
+    is_cut: watch::Sender<bool>,
+}
+
+impl Doors {
+    /// Ends all sessions, and later ones at once. They are still accepted, since a refusal would be blamed on the sandbox.
+    pub(super) fn cut(&self) {
+        self.is_cut.send_replace(true);
+    }
+}
+
 /// Listens where the database's servers would, and takes whoever comes to the relay outside.
-pub(super) async fn serve(dir: &Path, apart: &Apart) -> io::Result<JoinSet<()>> {
+pub(super) async fn serve(dir: &Path, apart: &Apart) -> io::Result<Doors> {
     let relay = Apart::socket(dir);
-    let mut doors = JoinSet::new();
+    let mut doors = Doors { listeners: JoinSet::new(), is_cut: watch::Sender::new(false) };
     if apart.online {
         return Ok(doors);
     }
@@ -284,10 +298,11 @@ pub(super) async fn serve(dir: &Path, apart: &Apart) -> io::Result<JoinSet<()>> 
             Err(_) => TcpListener::bind(("0.0.0.0", port)).await?,
         };
         let relay = relay.clone();
-        doors.spawn(async move {
+        let is_cut = doors.is_cut.subscribe();
+        doors.listeners.spawn(async move {
             loop {
                 if let Some((stream, _)) = kept(listener.accept().await).await {
-                    tokio::spawn(pass(stream, relay.clone()));
+                    tokio::spawn(pass(stream, relay.clone(), is_cut.clone()));
                 }
             }
         });
@@ -298,10 +313,11 @@ pub(super) async fn serve(dir: &Path, apart: &Apart) -> io::Result<JoinSet<()>> 
         let _of_the_live_one = fs::remove_file(&socket);
         let (listener, relay) = (UnixListener::bind(&socket)?, relay.clone());
         fs::set_permissions(&socket, std::os::unix::fs::PermissionsExt::from_mode(0o777))?;
-        doors.spawn(async move {
+        let is_cut = doors.is_cut.subscribe();
+        doors.listeners.spawn(async move {
             loop {
                 if let Some((stream, _)) = kept(listener.accept().await).await {
-                    tokio::spawn(pass(stream, relay.clone()));
+                    tokio::spawn(pass(stream, relay.clone(), is_cut.clone()));
                 }
             }
         });
@@ -317,9 +333,20 @@ async fn kept<T>(arrived: io::Result<T>) -> Option<T> {
     arrived.ok()
 }
 
-async fn pass(mut stream: impl tokio::io::AsyncRead + tokio::io::AsyncWrite + Unpin, relay: PathBuf) {
-    if let Ok(mut there) = UnixStream::connect(relay).await {
-        let _either_ended = copy_bidirectional(&mut stream, &mut there).await;
+async fn pass(
+    mut stream: impl tokio::io::AsyncRead + tokio::io::AsyncWrite + Unpin,
+    relay: PathBuf,
+    mut is_cut: watch::Receiver<bool>,
+) {
+    let session = async {
+        if let Ok(mut there) = UnixStream::connect(relay).await {
+            let _either_ended = copy_bidirectional(&mut stream, &mut there).await;
+        }
+    };
+    tokio::select! {
+        biased;
+        _ = is_cut.wait_for(|is_cut| *is_cut) => {}
+        () = session => {}
     }
 }
 

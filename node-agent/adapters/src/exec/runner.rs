@@ -9,6 +9,7 @@ use super::{
     apart::Apart,
     detach,
     end::{Ended, Family},
+    examination::{self, Examination, Examined},
     inside,
     job::{End, FORM, Job, Output, RunResult},
     proc,
@@ -139,14 +140,15 @@ fn run_unit(spool: Spool, apart: Option<Apart>) -> Result<(), RunnerError> {
         .build()
         .map_err(|e| RunnerError::Io("starting the runtime", e))?;
     let done = runtime.block_on(async {
-        let Some(apart) = &apart else { return unit(spool, None).await };
-        let _doors = inside::serve(spool.dir(), apart)
+        let Some(apart) = &apart else { return unit(spool, None, None).await };
+        let doors = inside::serve(spool.dir(), apart)
             .await
             .map_err(|e| RunnerError::Io("listening for the database", e))?;
         let services = inside::Services::start(apart)
             .await
             .map_err(|e| RunnerError::Io("starting trial.services", e))?;
-        unit(spool, apart.daemon.then_some(&services)).await
+        let examination = apart.examination.as_ref().map(|examination| (examination, &doors));
+        unit(spool, apart.daemon.then_some(&services), examination).await
     });
     starting::nobody_waits(runtime);
     done
@@ -161,7 +163,11 @@ async fn ended(child: &mut Child, beside: Option<&inside::Services>) -> io::Resu
     Ok(status)
 }
 
-async fn unit(spool: Spool, beside: Option<&inside::Services>) -> Result<(), RunnerError> {
+async fn unit(
+    spool: Spool,
+    beside: Option<&inside::Services>,
+    examination: Option<(&Examination, &inside::Doors)>,
+) -> Result<(), RunnerError> {
     let io = |what| move |e| RunnerError::Io(what, e);
     let mut agent = BufReader::new(starting::from_agent().map_err(io("opening standard input"))?);
     let mut told_to_end =
@@ -176,6 +182,9 @@ async fn unit(spool: Spool, beside: Option<&inside::Services>) -> Result<(), Run
     let tails = Tails::begin(&job, &spool);
     let family = Family { leader: me.clone(), mark: Job::mark(spool.dir()), spare: Some(me.pid) };
     let through = job.until.as_ref().map(Through::begin).transpose().map_err(io("marking a log"))?;
+    let probes = job.until.as_ref().map_or(&[][..], |until| &until.probes);
+    let cannot_fail = examination.is_some() && examination::passes(probes).await == Some(true);
+    let (mut examined, started) = (Examined { cannot_fail, ..Examined::default() }, clock::boot());
     let end = match start(&job, &spool, &tails) {
         Err(error) => End::NotStarted(error.to_string()),
         Ok((mut child, readers)) => {
@@ -196,7 +205,16 @@ async fn unit(spool: Spool, beside: Option<&inside::Services>) -> Result<(), Run
                 () = &mut told_to_end => End::Killed,
                 never = tails.follow() => never,
             };
+            if let (Some((examination, doors)), End::Through(_), false) = (examination, &end, cannot_fail) {
+                examined.took = Some(clock::boot().since(started));
+                tokio::select! {
+                    () = Box::pin(examination.run(probes, || doors.cut(), &mut examined)) => {}
+                    () = agent_gone(&mut agent, job.on_agent_loss) => end = End::AgentLost,
+                    never = tails.follow() => end = never,
+                }
+            }
             if beside.is_some() && end == End::TimedOut {
+                examined.busy = examination::is_busy().await;
                 end = End::Refuted(
                     crate::HostCode::CommandTimedOut
                         .failure(format!("its health check did not pass within {}: {missing}", job.timeout)),
@@ -233,6 +251,9 @@ async fn unit(spool: Spool, beside: Option<&inside::Services>) -> Result<(), Run
     #[cfg(windows)]
     if !matches!(end, End::TimedOut | End::AgentLost | End::Killed) {
         super::job_object::release().map_err(io("releasing the job object"))?;
+    }
+    if examination.is_some() {
+        super::spool::write_json(&spool.dir().join(examination::FILE), &examined)?;
     }
     let (stdout, stderr) = tails.texts(&job, &spool);
     spool.finish(&RunResult { form: FORM, end, stdout, stderr, began_ms, ended_ms: clock::wall_ms() })?;

@@ -14,6 +14,7 @@ use lockkeeper_core::{
     ids::{BalancerName, MemberName},
     plan::action::BalancerServer,
     rollout::Word,
+    step::endpoint,
 };
 use std::{collections::BTreeMap, net::IpAddr};
 
@@ -49,6 +50,7 @@ pub(super) struct Fitness {
 pub(super) async fn may_be_set(
     spec: &BalancerSpec,
     all: &BTreeMap<BalancerName, BalancerSpec>,
+    hosts: &BTreeMap<MemberName, String>,
 ) -> Result<Fitness, Failure> {
     let balancer = open(spec)?;
     let servers: Vec<&str> = spec.servers.values().chain(&spec.maintenance).map(String::as_str).collect();
@@ -78,6 +80,13 @@ pub(super) async fn may_be_set(
             None => balancer.read(server).await?,
         };
         let name = balancer.name_of(server);
+        for (member, _) in spec.servers.iter().filter(|(_, own)| *own == server) {
+            if let Some(other) = somebody_else(hosts, member, &balancer, (server, &reading)) {
+                let text =
+                    format!("{name} is listed for {member}, but leads to the host of {other}; fix `servers`");
+                return Err(HostCode::BalancerNoServer.failure(text));
+            }
+        }
         match &balancer {
             Balancer::Nginx(_) if !reading.status.is_empty() => {
                 doubts.push(format!("{name}: {}", reading.status))
@@ -229,11 +238,13 @@ pub(super) async fn look_drained(work: &Work, server: &BalancerServer) -> Result
         Ok(reading) => reading,
         Err(failure) => return no_such_server(&balancer, server, failure),
     };
-    if let Some(other) = somebody_else(work, server, &reading) {
+    if let Some(other) =
+        somebody_else(&work.targets.members, &server.member, &balancer, (&server.server, &reading))
+    {
         let name = balancer.name_of(&server.server);
         let expected = format!("{name} to be the host of member {}", server.member);
-        let found =
-            format!("{name} at {}, the host of {other}; fix `servers` of [balancers]", reading.address);
+        let at = host_of(&balancer, (&server.server, &reading));
+        let found = format!("{name} at {at}, the host of {other}; fix `servers` of [balancers]");
         return Ok(Precheck::Mismatch { expected, found });
     }
     if reading.admin == Admin::Ready
@@ -244,12 +255,21 @@ pub(super) async fn look_drained(work: &Work, server: &BalancerServer) -> Result
     Ok(Precheck::Ready { captured: reading.admin.as_str().to_owned() })
 }
 
+/// nginx names a server by its address.
+fn host_of<'a>(balancer: &Balancer, (server, reading): (&'a str, &'a Reading)) -> &'a str {
+    if matches!(balancer, Balancer::Nginx(_)) { endpoint(server).0 } else { &reading.address }
+}
+
 /// The member whose host this server is, if it is not that of the member that is to be taken out: this one would be stopped with
 /// users on it. Hosts that are written as names are not compared.
-fn somebody_else<'a>(work: &'a Work, server: &BalancerServer, reading: &Reading) -> Option<&'a MemberName> {
+fn somebody_else<'a>(
+    hosts: &'a BTreeMap<MemberName, String>,
+    member: &MemberName,
+    balancer: &Balancer,
+    server: (&str, &Reading),
+) -> Option<&'a MemberName> {
     let address = |host: &str| host.parse::<IpAddr>().ok();
-    let hosts = &work.targets.members;
-    let (here, own) = (address(&reading.address)?, address(hosts.get(&server.member)?)?);
+    let (here, own) = (address(host_of(balancer, server))?, address(hosts.get(member)?)?);
     let mut others = hosts.iter().filter(|(_, host)| here != own && address(host) == Some(here));
     others.next().map(|(member, _)| member)
 }

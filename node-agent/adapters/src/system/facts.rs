@@ -85,6 +85,7 @@ struct Seen {
     facts: Option<Result<DatabaseFacts, String>>,
     locks: Option<Result<ForeignLocks, String>>,
     servers: Option<Result<lockkeeper_core::observe::ServerFacts, String>>,
+    unseen_disks: Option<Option<String>>,
     proofs: Vec<Proof>,
 }
 
@@ -120,6 +121,8 @@ impl SystemHost {
         let installed: OptionFuture<_> = query.version.as_ref().map(version).into();
         let isolation: OptionFuture<_> = query.prove.is_some().then(|| self.try_isolation()).into();
         let machine: OptionFuture<_> = query.machine.then(|| self.machine(query)).into();
+        let drift: OptionFuture<_> =
+            query.drift.as_ref().map(|drift| self.drift(drift, query.machine)).into();
         let application: OptionFuture<_> = query
             .application
             .as_ref()
@@ -137,6 +140,7 @@ impl SystemHost {
             machine,
             application,
             staging,
+            drift,
             (),
         ) = tokio::join!(
             looking.at("", "what its steps need", required(query)),
@@ -149,16 +153,18 @@ impl SystemHost {
             looking.at("", "its machine", machine),
             looking.at("", "its application", application),
             self.staging(query, &looking),
+            drift,
             release(query, &looking, &self.slow, (&mut facts.release, &mut facts.files)),
         );
         facts.version = installed.flatten().map(|seen| seen.map_err(|f| f.to_string()));
         facts.isolation = isolation.flatten().flatten();
         facts.machine = machine.flatten();
-        facts.balancers = balancers;
+        (facts.balancers, facts.drift) = (balancers, drift.flatten());
         for (name, seen) in databases {
             facts.databases.extend(seen.facts.map(|seen| (name.clone(), seen)));
             facts.locks.extend(seen.locks.map(|seen| (name.clone(), seen)));
             facts.servers.extend(seen.servers.map(|seen| (name.clone(), seen)));
+            facts.unseen_disks.extend(seen.unseen_disks.map(|seen| (name.clone(), seen)));
             facts.proofs.extend(seen.proofs);
         }
         facts.proofs.extend(settings);
@@ -253,8 +259,13 @@ async fn look_at_database(
         Ok(Some(adapter)) if query.prove.is_some() => {
             let restores = !query.elsewhere.contains(name);
             let question = (name.clone(), database?.spec.clone(), restores);
+            if let Some(copier) = adapter.copier() {
+                let disks = looking.at(subject, "the server's disks", copier.disks()).await?;
+                seen.unseen_disks = disks.ok().map(|disks| disks.unknown());
+            }
             let tried = try_out(adapter, engines.trial(name), restores);
-            let acts = looking.at_slow((subject, "the trial"), &slow.acts, question, tried).await?;
+            let acts =
+                looking.at_slow((subject, "the backup and restore"), &slow.acts, question, tried).await?;
             let acts = acts.unwrap_or_default();
             seen.proofs.extend(acts.into_iter().map(|(act, seen)| {
                 match seen {
@@ -338,7 +349,7 @@ async fn balancers(
 async fn fitness(query: &FactsQuery, looking: &Looking) -> Vec<Proof> {
     let Some(balancers) = &query.prove else { return Vec::new() };
     let tried = join_all(balancers.iter().map(async |(name, spec): (&BalancerName, &BalancerSpec)| {
-        let fitness = balancer::may_be_set(spec, balancers);
+        let fitness = balancer::may_be_set(spec, balancers, &query.hosts);
         let (seen, by, doubts) = match looking.at(name.as_str(), "the right to set servers", fitness).await {
             Some(Ok(fitness)) => (Ok(fitness.seen), fitness.by, fitness.doubts),
             Some(Err(failure)) => (Err(failure), String::new(), Vec::new()),

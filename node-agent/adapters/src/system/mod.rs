@@ -11,6 +11,7 @@ pub mod beside;
 mod clean_up;
 mod container;
 mod copy;
+mod drift;
 mod engines;
 mod facts;
 mod fingerprint;
@@ -95,6 +96,7 @@ pub struct SystemHost {
     proofs: Mutex<BTreeMap<String, Progress>>,
     tries: Arc<trial::Tries>,
     slow: facts::SlowWork,
+    drift: drift::DriftWatch,
 }
 
 impl SystemHost {
@@ -106,7 +108,15 @@ impl SystemHost {
         let engines = Engines::new(&settings);
         let (member, program) = (settings.member.clone(), settings.program.clone());
         let tries = trial::Tries::new(engines.by_day(), &settings.data_dir, member, program);
-        Self { units, engines, settings, proofs: Mutex::default(), tries, slow: facts::SlowWork::default() }
+        Self {
+            units,
+            engines,
+            settings,
+            proofs: Mutex::default(),
+            tries,
+            slow: facts::SlowWork::default(),
+            drift: drift::DriftWatch::default(),
+        }
     }
 
     /// The trials that have ended on this host, as they end.

@@ -13,7 +13,7 @@ use crate::{
 use lockkeeper_agent::host::{Blocked, Failure, Postcheck, Precheck, Work};
 use lockkeeper_core::{
     plan::action::{Probe, Prove},
-    rollout::Word,
+    rollout::{Word, health::SETTLES_LATER},
     time::Millis,
 };
 use std::collections::BTreeMap;
@@ -71,7 +71,8 @@ impl SystemHost {
         let values = self.values(work);
         let around = Surroundings { values: &values, databases: &databases, marks: &marks };
         let mut progress = self.take_progress(&attempt.name);
-        let pace = Pace { settle: step.settle, interval: step.interval };
+        let settle = if work.inputs.contains_key(SETTLES_LATER) { Millis(0) } else { step.settle };
+        let pace = Pace { settle, interval: step.interval };
         let finding = pursue(&first_start.asked(&step.probes), pace, &around, &mut progress).await;
         let passed = matches!(finding, Finding::Settled(_)).then_some(step.probes.as_slice());
         if matches!(first_start, super::stay::FirstStart::Gone)
@@ -86,7 +87,7 @@ impl SystemHost {
                 Err(error) => Postcheck::Refuted(error.into()),
             },
             Finding::NotYet(why) => {
-                let waited = Millis(progress.age().0.saturating_sub(step.settle.0));
+                let waited = Millis(progress.age().0.saturating_sub(settle.0));
                 if let Some(failure) = first_start.unfit(waited, &why) {
                     return Postcheck::Refuted(failure);
                 }

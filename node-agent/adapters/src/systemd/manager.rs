@@ -93,6 +93,16 @@ impl Manager {
         })
     }
 
+    /// The name of a service that is known to start without a boot guard of any release, now or once systemd has reloaded.
+    pub fn lacks_guard(&self, name: &str) -> Option<String> {
+        let unit =
+            self.unit(name).ok().filter(|unit| unit.load == "loaded" && unit.name.ends_with(".service"))?;
+        let is_deleted = |file: &PathBuf| file.ends_with("lockkeeper.conf") && !file.exists();
+        let has_guard =
+            unit.guarded || self.show(name, "ExecStartPre").ok()?.all("ExecStartPre").any(super::is_guard);
+        (!has_guard || unit.drop_ins.iter().any(is_deleted)).then_some(unit.name)
+    }
+
     /// The unit itself, or of a template the instances that systemd has loaded.
     pub fn instances(&self, name: &str) -> Result<Vec<String>, Refusal> {
         if !name.contains("@.") {

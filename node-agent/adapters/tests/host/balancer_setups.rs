@@ -302,7 +302,13 @@ async fn another_member_s_host_is_not_taken_out() {
     ] {
         let hosts =
             [("n1", own), ("n2", other)].map(|(name, at)| (MemberName::new(name).unwrap(), at.to_owned()));
-        Arc::make_mut(&mut drain.targets).members = BTreeMap::from(hosts);
+        let (hosts, prove) = (BTreeMap::from(hosts), Some(drain.targets.balancers.clone()));
+        let checked = host.facts(&FactsQuery { prove, hosts: hosts.clone(), ..FactsQuery::default() }).await;
+        assert!(
+            goes || checked.proofs[0].seen.as_ref().is_err_and(|why| why.starts_with("LK5504")),
+            "{checked:?}"
+        );
+        Arc::make_mut(&mut drain.targets).members = hosts;
         match host.precheck(&drain).await {
             Precheck::Ready { .. } => assert!(goes, "{own} {other}"),
             Precheck::Mismatch { found, .. } => assert!(!goes && found.contains("the host of n2"), "{found}"),

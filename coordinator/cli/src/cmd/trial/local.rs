@@ -120,6 +120,10 @@ pub async fn run(scene: &Scene, args: Args) -> Result<Exit, CliError> {
             out::view(&format!("trial on a copy of {}: {result}", render::visible::line(&name)))?;
         }
     }
+    let mut ends = tried.trials.values().flat_map(|trial| &trial.end);
+    if local.owner.is_none() && ends.any(|end| end.told.starts_with("LK5214")) {
+        out::say("If another role owns the tables, name it with --owner ROLE.");
+    }
     Ok(if cancelled { Exit::Interrupted } else { super::exit(&tried) })
 }
 

@@ -10,7 +10,7 @@ use crate::{
 use lockkeeper_core::{
     plan::{Plan, Strategy, render as plan_file, trial::Tried},
     preflight::{
-        Finding, FindingVerdict,
+        Finding, FindingVerdict, code,
         trial::{TrialNeed, need},
     },
     time::LogTime,
@@ -20,6 +20,23 @@ use lockkeeper_proto::{
     pb::OperatorTrialRequest,
 };
 use serde::Deserialize;
+use std::time::{Duration, Instant};
+
+/// How long checks that are still running are waited for.
+pub(super) const PATIENCE: Duration = Duration::from_secs(30 * 60);
+
+fn is_skipped(finding: &Finding, skip: &[String]) -> bool {
+    let name = format!("{}:{}", finding.code, finding.subject);
+    skip.iter().any(|skip| *skip == finding.code || *skip == name)
+}
+
+/// A check that is still running, if nothing else blocks.
+fn only_slow<'a>(findings: &'a [Finding], skip: &[String]) -> Option<&'a Finding> {
+    let mut blocking = findings
+        .iter()
+        .filter(|finding| finding.verdict == FindingVerdict::Blocked && !is_skipped(finding, skip));
+    blocking.clone().all(|finding| finding.code == code::UNFINISHED).then(|| blocking.next())?
+}
 
 impl Upgrade<'_> {
     /// Checks, tests and shows the upgrade. Returns the plan and its file.
@@ -100,9 +117,16 @@ impl Upgrade<'_> {
     async fn check(&self, plan: &Plan) -> Result<(), Stop> {
         // `check --to` checks the offline plan. A rolling one needs less, so there `apply` decides what blocks it.
         let offline = plan.strategy == Strategy::Offline;
-        let checked = check::ask(&self.session, offline.then(|| plan.to.to_string())).await?;
-        out::view(&checked.text)?;
-        let check::Checked { findings, .. } = parse_visible("the check", &checked.json)?;
+        let began = Instant::now();
+        let (text, findings) = loop {
+            let checked = check::ask(&self.session, offline.then(|| plan.to.to_string())).await?;
+            let check::Checked { findings, .. } = parse_visible("the check", &checked.json)?;
+            match only_slow(&findings, &self.args.skip).filter(|_| began.elapsed() < PATIENCE) {
+                Some(slow) => out::say(&format!("waiting: {}", slow.text)),
+                None => break (checked.text, findings),
+            }
+        };
+        out::view(&text)?;
 
         match findings
             .iter()
@@ -110,7 +134,11 @@ impl Upgrade<'_> {
         {
             Some(finding) if offline => {
                 let explain = (format!("explain {}", finding.code), "describe the problem and its fix");
-                return Err(self.stop(Exit::Blocked, "The preflight checks failed.", [explain]));
+                let cause = match only_slow(&findings, &self.args.skip) {
+                    Some(_) => "The preflight checks have not finished, so their result is unknown.",
+                    None => "The preflight checks failed.",
+                };
+                return Err(self.stop(Exit::Blocked, cause, [explain]));
             }
             Some(_) => {
                 out::say("The rollout will not start if one of these problems affects the rolling plan.")
@@ -121,8 +149,7 @@ impl Upgrade<'_> {
     }
 
     fn skips(&self, finding: &Finding) -> bool {
-        let name = format!("{}:{}", finding.code, finding.subject);
-        self.args.skip.iter().any(|skip| *skip == finding.code || *skip == name)
+        is_skipped(finding, &self.args.skip)
     }
 
     /// Says why not, if not.
@@ -213,5 +240,20 @@ impl Upgrade<'_> {
 
     fn without_trial(&self) -> (String, &'static str) {
         (format!("{} --no-trial", self.again()), "upgrade without a trial")
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_slow_check_is_waited_for_unless_another_one_has_failed() {
+        let found = |code: &str| Finding::new("main", FindingVerdict::Blocked, code, "", "");
+        let both = [found(code::UNFINISHED), found(code::FAILED)];
+        assert_eq!(only_slow(&both[..1], &[]), Some(&both[0]));
+        assert_eq!(only_slow(&both, &[]), None);
+        assert_eq!(only_slow(&both, &[format!("{}:main", code::FAILED)]), Some(&both[0]));
+        assert_eq!(only_slow(&both[..1], &[code::UNFINISHED.to_owned()]), None);
     }
 }

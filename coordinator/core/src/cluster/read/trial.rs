@@ -2,6 +2,7 @@
 
 use crate::{
     document::{Item, Section, is_host},
+    fault::{Fault, FaultCode},
     spec::trial::{TrialService, TrialSettings},
 };
 use toml::de::DeValue;
@@ -18,6 +19,8 @@ pub(super) fn read(top: &Section<'_>) -> TrialSettings {
         services: list("services").iter().filter_map(service).collect(),
         hosts: list("hosts").iter().filter_map(host).collect(),
         database_ports: list("database_ports").iter().filter_map(port).collect(),
+        pages: table.get("pages").and_then(|item| pages(&item)),
+        smoke: table.get("smoke").and_then(|item| command(&item)).unwrap_or_default(),
     };
     table.finish();
     settings
@@ -26,6 +29,22 @@ pub(super) fn read(top: &Section<'_>) -> TrialSettings {
 fn command(item: &Item<'_>) -> Option<Vec<String>> {
     let words = item.texts()?;
     if words.is_empty() { item.wrong_type("a program and its arguments") } else { Some(words) }
+}
+
+fn pages(item: &Item<'_>) -> Option<Vec<String>> {
+    let paths = item.texts()?;
+    let is_path = |path: &String| {
+        path.starts_with('/') && path.len() <= 200 && path.bytes().all(|byte| byte.is_ascii_graphic())
+    };
+    if paths.len() <= 10 && paths.iter().all(is_path) {
+        return Some(paths);
+    }
+    item.fault(
+        Fault::new(FaultCode::BadText, format!("{:?} is not a short list of paths", item.path()))
+            .allowed("at most 10 paths such as \"/login\", each of up to 200 ASCII characters without spaces")
+            .help("leave out the scheme and the host, and percent-encode other characters"),
+    );
+    None
 }
 
 fn host(item: &Item<'_>) -> Option<String> {

@@ -14,7 +14,7 @@ const FIRST_RESPONSE: Millis = Millis(500);
 /// Longest paths over the steps' estimates. The first member of the serial run waits for nobody; all others follow
 /// one after another.
 pub(super) fn forecast(plan: &Plan) -> Forecast {
-    forecast_after(plan, plan.last_ahead(), spared_start(split(plan).0))
+    forecast_after(plan, plan.last_ahead(), spared_start(split(plan).0) + spared_settling(plan))
 }
 
 /// What a maintenance window must have left: from the first drain to the first admission, also if a first start does not stay.
@@ -151,4 +151,10 @@ fn spared_start(steps: &[Step]) -> u64 {
         _ => None,
     };
     steps.iter().zip(steps.iter().skip(1)).filter_map(spared).min().unwrap_or(0)
+}
+
+/// What users save where the first member settles while it serves them.
+fn spared_settling(plan: &Plan) -> u64 {
+    let spared = |check: &Step| Some(plan.settle_in_service(check)?.min(check.estimate).0);
+    plan.steps.iter().find_map(spared).unwrap_or(0)
 }

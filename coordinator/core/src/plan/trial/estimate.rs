@@ -24,6 +24,8 @@ fn usual(kind: ActionKind, stays: bool) -> Option<Millis> {
 /// Replaces the default estimates, and whatever was assumed of a start that the trial has measured.
 pub(super) fn put_on(plan: &mut Plan, trial: &Trial) {
     let stays = plan.steps.iter().any(|step| step.begins_stay().is_some());
+    // A window has to leave time for the slowest drain.
+    let expects_drains = plan.policy.window.is_none();
     let mut steps = plan.steps.iter_mut().peekable();
     while let Some(step) = steps.next() {
         let kind = step.action.kind();
@@ -32,7 +34,8 @@ pub(super) fn put_on(plan: &mut Plan, trial: &Trial) {
             && let Some(check) = steps.next_if(|next| next.action.kind() == ActionKind::Prove)
         {
             (step.estimate, check.estimate) = (Millis(100), took);
-        } else if step.estimate == kind.properties().limits.1 {
+        } else if step.estimate == kind.properties().limits.1 || (kind == ActionKind::Drain && expects_drains)
+        {
             step.estimate = usual(kind, stays).unwrap_or(step.estimate);
         }
     }

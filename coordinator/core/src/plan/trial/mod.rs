@@ -6,12 +6,14 @@ mod blame;
 mod estimate;
 mod expect;
 mod history;
+mod pages;
 mod report;
 mod setup;
 mod tried;
 
 pub(super) use expect::expect;
 pub use history::{TRIALS_KEPT, TrialHistory};
+pub use pages::{PageStatus, origin};
 pub use report::{Outline, SchemaChange, StartState, TableOutline, TrialReport, WrittenFiles, changes};
 pub use setup::{TrialSetup, TrialStart};
 

@@ -29,7 +29,7 @@ pub struct TrialReport {
     pub refused: Vec<String>,
     /// What differs from the rollout, or was not tried.
     pub notes: Vec<String>,
-    /// The error lines of what failed.
+    /// The error lines of what failed, or of a migration that reported success.
     pub errors: Vec<String>,
     /// The schema version before and after the migration.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -37,6 +37,21 @@ pub struct TrialReport {
     /// The files that the migration wrote; none if it did not finish.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub written: Option<WrittenFiles>,
+    /// Whether the release is being staged and installed in the sandbox, or was when the trial ended.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub staging: bool,
+    /// The disks whose free space nobody has stated, and what the copy needs there.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub unknown_space: Option<String>,
+    /// The pages that were asked for.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub pages: Vec<super::PageStatus>,
+    /// Whether `trial.smoke` succeeded; none if it did not run.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub smoke: Option<bool>,
+    /// Whether the health check failed once the copy was cut off; none if that was not tried.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub check_needs_database: Option<bool>,
 }
 
 /// What a migration created, changed or removed, without logs and temporary files.

@@ -99,6 +99,7 @@ fn config(plan: &Plan, at: LogTime) -> Config {
         on_failure: crate::spec::OnFailure::Halt,
         longest_outage: None,
         prefer_rolling: false,
+        settle_in_service: false,
         capacity_floor: 0,
         max_failures: plan.policy.max_failures,
         on_upgrader_loss: plan.policy.on_upgrader_loss,

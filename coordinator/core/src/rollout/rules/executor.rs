@@ -53,7 +53,10 @@ fn for_step(
     // Who alone is left to upgrade does this as well: its election hands the door on.
     let alone =
         || candidates.iter().filter(named).find(|m| by_member && may(m) && facts.is_alive(m, rollout));
-    found.or_else(|| candidate(rollout, facts, target, may)).or_else(|| alone().cloned())
+    // Whoever keeps the backup does not migrate, and the member of the trial should.
+    let was_tried = |m: &MemberName| matches!(target, SharedTarget::Database(d) if rollout.trials.get(d).is_some_and(|trial| trial.on == *m));
+    let untried = || candidate(rollout, facts, target, |m| may(m) && !was_tried(m));
+    found.or_else(untried).or_else(|| candidate(rollout, facts, target, may)).or_else(|| alone().cloned())
 }
 
 /// Whether a step at a database works with what lies on members. A command that only looks is asked of what is changed for all of

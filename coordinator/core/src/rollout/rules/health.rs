@@ -1,20 +1,25 @@
 //! Members that are back in service are checked again before the next one is taken out, and before the rollout completes.
+//! A rollback checks them only at its end, so that a bad member keeps no other one stopped.
 
 use super::{Sight, Wait, remedy};
 use crate::{
     ids::{MemberName, StepId},
     observe::{Health, HealthState},
     plan::{ActionKind, Direction, Step},
-    rollout::{command::HaltCause, excluded::about, next::Facts, state::Rollout, word::Word},
+    rollout::{
+        apply::is_all_done,
+        automatic::UNATTENDED_FEATURE,
+        command::HaltCause,
+        excluded::about,
+        next::Facts,
+        state::{Rollout, State},
+        word::Word,
+    },
 };
 
 /// Each member in service with its health check, and its agent's report if that is of the present round.
 fn reports<'a>(rollout: &'a Rollout, facts: &'a Facts) -> Vec<(&'a MemberName, StepId, Option<&'a Health>)> {
-    let Some(all) =
-        facts.health.as_ref().filter(|_| rollout.way() == Direction::Forward && rollout.goes_on())
-    else {
-        return Vec::new();
-    };
+    let Some(all) = facts.health.as_ref().filter(|_| rollout.goes_on()) else { return Vec::new() };
     let round = rollout.progress();
     // A check may ask for the whole cluster, which a member that is starting has not joined yet.
     let is_early = |health: &Health| health.state == HealthState::Failing && rollout.is_starting();
@@ -23,6 +28,12 @@ fn reports<'a>(rollout: &'a Rollout, facts: &'a Facts) -> Vec<(&'a MemberName, S
             .filter(|health| !is_early(health) && health.round == round && facts.is_alive(member, rollout))
     };
     rollout.serving().into_iter().map(|(member, check)| (member, check.id, report(member))).collect()
+}
+
+/// Whether the members' reports decide now.
+pub(in crate::rollout) fn applies(state: &State, rollout: &Rollout) -> bool {
+    rollout.way() == Direction::Forward
+        || (state.floor() >= UNATTENDED_FEATURE && is_all_done(rollout).is_ok())
 }
 
 /// A member that passed its health check and no longer does.
@@ -37,7 +48,13 @@ pub(in crate::rollout) fn failure(rollout: &Rollout, facts: &Facts) -> Option<Ha
 /// A member whose report is still missing.
 pub(in crate::rollout) fn unconfirmed(rollout: &Rollout, facts: &Facts) -> Option<Wait> {
     let missing = reports(rollout, facts).into_iter().filter(|(_, _, health)| health.is_none());
-    let member = missing.map(|(member, ..)| member).min_by_key(|member| facts.is_alive(member, rollout))?;
+    // A rollback has nothing better to offer for a member whose agent is silent, so it ends without that report.
+    let counts =
+        |member: &&MemberName| rollout.way() == Direction::Forward || facts.is_alive(member, rollout);
+    let member = missing
+        .map(|(member, ..)| member)
+        .filter(counts)
+        .min_by_key(|member| facts.is_alive(member, rollout))?;
     if facts.is_alive(member, rollout) {
         return Some(Wait::for_rollout(
             Word::Recheck,
@@ -55,6 +72,7 @@ pub(super) fn holds(sight: &Sight<'_>, step: &Step) -> Option<Wait> {
     let stops_worker = step.action.kind() == ActionKind::StopService
         && about(step).is_some_and(|member| sight.rollout.plan.rolls_undrained(member));
     if !(step.action.kind() == ActionKind::Drain || stops_worker)
+        || sight.rollout.way() != Direction::Forward
         || about(step).is_some_and(|member| sight.rollout.excluded.has(member))
     {
         return None;

@@ -39,6 +39,9 @@ pub async fn check(
         spec.maintenance.is_none() && !configuration.as_deref().is_some_and(names_retry_after);
     if !missing.is_empty() {
         missing.extend(lacks_retry_after.then(|| RETRY_AFTER_LINE.to_owned()));
+        if !configuration.as_deref().is_some_and(|text| text.contains("set-priority-class")) {
+            missing.push(oldest_first(haproxy.backend()));
+        }
         let text = format!("to hold requests, backend {} needs: {}", haproxy.backend(), missing.join(", "));
         return Err(HostCode::HoldSetup.failure(text));
     }
@@ -61,6 +64,11 @@ pub async fn check(
         ),
     };
     Ok((seen, warnings))
+}
+
+/// Held requests retry in no order. With this line they are queued by the second in which they came, before all new ones.
+fn oldest_first(backend: &str) -> String {
+    format!("`http-request set-priority-class date,mod(2000),sub(2047) if {{ srv_is_up({backend}/hold) }}`")
 }
 
 /// Any section counts, because a frontend can add the header too.

@@ -8,8 +8,18 @@ pub fn enter(_dir: &Path) -> io::Result<Apart> {
     Err(io::ErrorKind::Unsupported.into())
 }
 
+/// There are none.
+pub enum Doors {}
+
+impl Doors {
+    /// Never comes to this.
+    pub fn cut(&self) {
+        match *self {}
+    }
+}
+
 /// Never comes to this.
-pub async fn serve(_dir: &Path, _apart: &Apart) -> io::Result<()> {
+pub async fn serve(_dir: &Path, _apart: &Apart) -> io::Result<Doors> {
     Err(io::ErrorKind::Unsupported.into())
 }
 

@@ -4,6 +4,7 @@
 mod changes;
 mod image;
 mod local;
+mod new_release;
 mod release;
 mod run;
 mod start;
@@ -284,6 +285,9 @@ impl Tries {
         if let Some(why) = disks.too_small(order.room) {
             return Err(open(HostCode::TrialRoom.failure(format!("not started: {why}"))));
         }
+        if let Some(trial) = self.known().get_mut(database) {
+            trial.report.unknown_space = disks.unknown().filter(|_| order.room.is_none());
+        }
         // What the tool writes lies beside the agent's log.
         disks.seen.push(self.place.clone());
         tokio::select! {
@@ -318,7 +322,7 @@ impl Tries {
             Copied::Ready(copy) => copy,
             Copied::Elsewhere => {
                 ours.store(false, Ordering::Relaxed);
-                let why = format!("another host is running a trial of {database}");
+                let why = "another trial of the same database is running, here or on another host";
                 return Err(open(HostCode::NotApart.failure(why)));
             }
             Copied::Occupied(server) => {

@@ -23,9 +23,7 @@ use lockkeeper_core::{
     ids::{DatabaseName, MemberName},
     plan::{
         action::{OnAgentLoss, Probe, Until, UpgradeDatabase},
-        trial::{
-            StartState, TrialOrder, TrialPart, TrialReport, TrialStart, TrialVerdict, WrittenFiles, changes,
-        },
+        trial::{StartState, TrialOrder, TrialPart, TrialReport, TrialVerdict, WrittenFiles, changes},
     },
     step::endpoint,
 };
@@ -94,7 +92,7 @@ pub(super) fn append(file: &Path, text: &str) {
 impl Run<'_> {
     /// Answers what was seen of the schema.
     pub(super) async fn all(&self) -> Outcome<String> {
-        self.report(|report| report.notes = self.copy.differences());
+        self.report(|report| (report.notes, report.staging) = (self.copy.differences(), true));
         let mut sandbox = self.sandbox();
         self.stage(&mut sandbox).await?;
         let before = self.copy.outline().await;
@@ -105,6 +103,7 @@ impl Run<'_> {
         }
         let (began, mut told) = (clock::boot(), Vec::new());
         self.install(&sandbox).await?;
+        self.report(|report| report.staging = false);
         let layers = self.layers();
         let installed = blocking(move || Ok(Layers::read(&layers))).await.map_err(open)?;
         for (nth, step) in
@@ -148,6 +147,12 @@ impl Run<'_> {
             Some(Err(why)) => self.not_started(why),
             None => {}
         }
+        if !self.order.setup.settings.smoke.is_empty() && self.report(|report| report.smoke) == Some(None) {
+            return Err(open(
+                HostCode::NotApart
+                    .failure("trial.smoke could not run, because the new release was not started"),
+            ));
+        }
         self.accept_unchanged_schema()?;
         Ok(told.join("; "))
     }
@@ -166,7 +171,7 @@ impl Run<'_> {
         Some(answer)
     }
 
-    fn not_started(&self, why: &str) {
+    pub(super) fn not_started(&self, why: &str) {
         self.report(|report| report.notes.insert(0, format!("the new release was not started: {why}")));
     }
 
@@ -278,7 +283,10 @@ impl Run<'_> {
         };
         let job = place.prepared(step, job).await.map_err(|failure| (TrialVerdict::Failed, failure))?;
         let result = self.run(sandbox.clone(), &dir, &job).await?;
-        self.judged(&dir, self.migrated(step, without_output(result)).await)
+        let seen = self.judged(&dir, self.migrated(step, without_output(result)).await)?;
+        let (output, sql_error) = (dir.read(transcript::FILE), self.copy.last_error());
+        self.report(|report| report.keep_errors(&output, sql_error.as_deref()));
+        Ok(seen)
     }
 
     /// As the rollout judges it.
@@ -320,42 +328,6 @@ impl Run<'_> {
                 step.schema.after
             ))),
         }
-    }
-
-    async fn start(&self, sandbox: Apart, start: &TrialStart) -> Outcome<()> {
-        let job = match self.start_job(&sandbox, start).await? {
-            Ok(job) => {
-                let until = job.until.clone().unwrap_or_else(|| start.until.clone());
-                Job { timeout: start.within, on_agent_loss: OnAgentLoss::Kill, ..job }.until(Some(until))
-            }
-            Err(why) => {
-                self.not_started(&format!("{why}; name a command as trial.start"));
-                return Ok(());
-            }
-        };
-        self.report(|report| report.start = Some(StartState::Starting));
-        self.copy.admit_application();
-        let (dir, layers) = (self.directory("start", "start of the new release")?, self.layers());
-        let logs = blocking(move || Ok(written::Logs::of(layers))).await.map_err(open)?;
-        let began = clock::boot();
-        let result =
-            self.run(Apart { switches: start.switches.clone(), daemon: true, ..sandbox }, &dir, &job).await?;
-        let took = clock::boot().since(began);
-        if let (End::NotStarted(why), Some(argv)) = (&result.end, &self.order.setup.settings.start) {
-            self.report(|report| report.start = None);
-            return Err(open(HostCode::NotApart.failure(format!("trial.start: {}: {why}", argv.join(" ")))));
-        }
-        let shown = PathBuf::from(&start.until.log);
-        append(
-            &dir.path.join(transcript::FILE),
-            &blocking(move || Ok(logs.added(&shown))).await.map_err(open)?,
-        );
-        let healthy = without_output(result).judge("the new release", &[]);
-        self.report(|report| {
-            report.start_took = healthy.is_ok().then_some(took);
-            report.start = Some(if healthy.is_ok() { StartState::Healthy } else { StartState::Unhealthy })
-        });
-        self.judged(&dir, healthy)
     }
 }
 

@@ -1,0 +1,105 @@
+"""Releases that look healthy and are not, and a site that is changed by hand between upgrades."""
+
+import json
+from typing import Any
+
+from testkit import eventually
+
+from . import packaging
+from .hosts import Host
+from .site import Site, serve
+
+GET = 'self.send_response(200 if self.path in ("/", "/health") else 404)'
+LAST = 'sql("update schema_migrations set version = %s", SCHEMA)'
+# What each release has in place of a sound line.
+FLAWS = {
+    "3.0": ("", ""),
+    "3.1": (GET, 'self.send_response(200 if self.path == "/health" else 500)'),
+    "3.2": ("time.sleep(0.1)", "return self.send_error(500)"),
+    "3.3": (LAST, f'{LAST}; print("ERROR: no table orders")'),
+    "3.4": ('case "serve":', 'case "serve":\n        signal.alarm(4) if os.path.exists("/run/systemd/system/dies") else 0'),
+}
+SMOKE = ["/bin/sh", "-c", """curl -sSf -d '{"name": "smoke"}' "$LOCKKEEPER_TRIAL_URL/" """]
+
+
+def install(site: Site) -> tuple[list[Host], Host]:
+    *members, db = site.boot("w1", "w2", "db")
+    url = site.postgres(db, "shop")
+    for version, (sound, flawed) in FLAWS.items():
+        (site.shared / f"shop-{version}").write_text(packaging.program(version).replace(sound, flawed))
+    for member in members:
+        member.write("/etc/default/shop", f"DATABASE_URL={url}\n", "600")
+        member.write("/opt/shop/bin/shop", packaging.program("1.0"), "755")
+        member.write("/etc/systemd/system/shop.service", packaging.unit("/opt/shop/bin/shop serve", "User=nobody\nEnvironmentFile=/etc/default/shop"))
+        member.run(f"DATABASE_URL={url} /opt/shop/bin/shop migrate; systemctl enable --now shop")
+    serve(members, "1.0")
+    site.nginx(db, members)
+    db.run("cp /etc/nginx/conf.d/app.conf /root")
+    answers = {
+        "parameters.release.install": ["cp", "/mnt/shared/shop-{version}", "bin/shop"],
+        "parameters.version.command": ["/opt/shop/bin/shop", "version"],
+        "parameters.upgrade.command": ["/opt/shop/bin/shop", "migrate"],
+    }
+    commands = site.discover("shop", answers)
+    site.halt_on_failure()
+    site.edit(r"^\[policy\]", f"[trial]\nsmoke = {json.dumps(SMOKE)}\n[policy]")
+    for command in commands:
+        site.type(command)
+    return members, db
+
+
+def trials(site: Site) -> None:
+    def report(version: str, status: int) -> dict[str, Any]:
+        found: dict[str, Any] = json.loads(site.type(f"lockkeeper trial --to {version} --json", status))["trials"]["main"]["report"]
+        return found
+
+    assert report("3.1", 3)["pages"] == [{"path": "/", "old": 200, "new": 500}]
+    assert report("3.2", 3)["smoke"] is False
+    found = report("3.3", 0)
+    assert (found["errors"], found["smoke"], found["check_needs_database"]) == (["ERROR: no table orders"], True, False), found
+    assert found["unknown_space"] and site.sql("select * from notes") == []
+
+
+def dies_in_service(site: Site, members: list[Host]) -> None:
+    """Only the first member's release exits, four seconds after its start."""
+    site.type("lockkeeper trial --to 3.4 --on w1")
+    members[0].run("touch /run/systemd/system/dies")
+    ending = json.loads(site.type("lockkeeper upgrade --to 3.4 --yes --json", 5))
+    assert ending["failure"]["code"] == "member-failed", ending
+    members[0].run("rm /run/systemd/system/dies")
+    steps = json.loads(site.type("lockkeeper status --json"))["rollout"]["steps"]
+    assert [step["state"] for step in steps if step["target"] == "front/w1" and step["action"] == "admit" and not step["undo"]] == ["done"]
+    site.type("lockkeeper rollback --reason test --yes --follow")
+    serve(members, "1.0")
+
+
+def changes(site: Site, members: list[Host], db: Host) -> None:
+    def reported(command: str, key: str) -> set[tuple[str, str]]:
+        found = json.loads(db.run(f"lockkeeper {command} --json || true")).get(key, [])
+        return {(one["subject"], one["code"]) for one in found if one["code"] in ("LK8025", "LK8027", "LK8028")}
+
+    def status_shows(expected: set[tuple[str, str]]) -> None:
+        assert reported("status", "changes") == expected
+
+    site.type("lockkeeper upgrade --to 3.0 --yes")
+    assert reported("doctor", "findings") == set()
+    members[0].run("rm -r /etc/systemd/system/shop.service.d")
+    db.run("cp /root/app.conf /etc/nginx/conf.d; nginx -s reload")
+    site.sql("create index on notes (name); update schema_migrations set version = 4")
+    expected = {("w1", "LK8027"), ("front", "LK8028"), ("w1", "LK8025"), ("w2", "LK8025")}
+    # Agents notice by themselves within a minute.
+    eventually(lambda: status_shows(expected), 150)
+    assert reported("doctor", "findings") == expected
+    site.type("lockkeeper guard accept --reason hotfix")
+    site.type("lockkeeper setup hosts.toml")
+    assert reported("doctor", "findings") == set()
+    eventually(lambda: status_shows(set()))
+    members[1].run("systemctl restart shop")
+    serve(members, "3.0")
+
+
+def changed(site: Site) -> None:
+    members, db = install(site)
+    trials(site)
+    dies_in_service(site, members)
+    changes(site, members, db)
