@@ -11,6 +11,7 @@ tests:
       - { series: 'lockkeeper_owed{job="l", instance="n1"}', values: "3x60" }
       - { series: 'lockkeeper_member_silence_milliseconds{job="l", instance="n1", member="n3"}', values: "500x10 90000x50" }
       - { series: 'lockkeeper_certificate_left_seconds{job="l", instance="n1", member="n2"}', values: "500000x120" }
+      - { series: 'lockkeeper_site_change{job="l", instance="n1", subject="n2", code="LK8027"}', values: "1x60" }
     alert_rule_test:
       - { eval_time: 9m, alertname: LockkeeperNoQuorum, exp_alerts: [] }
       - eval_time: 13m
@@ -60,3 +61,11 @@ tests:
             exp_annotations:
               summary: The certificate of n2 expires in less than a week
               description: Agents renew by themselves; the log of this one says why it could not (LK4351 to LK4356).
+      - { eval_time: 5m, alertname: LockkeeperSiteChanged, exp_alerts: [] }
+      - eval_time: 15m
+        alertname: LockkeeperSiteChanged
+        exp_alerts:
+          - exp_labels: { severity: warning, job: l, subject: n2, code: LK8027 }
+            exp_annotations:
+              summary: A change to n2 would make the next restart or upgrade fail
+              description: "`lockkeeper doctor` shows it; `lockkeeper explain LK8027` has the remedy."

@@ -39,6 +39,13 @@ groups:
         annotations:
           summary: The agent of {{ $labels.member }} is unreachable
           description: Its host is off, cut off, or the agent does not run. No rollout can use this member.
+      - alert: LockkeeperSiteChanged
+        expr: max by (job, subject, code) (lockkeeper_site_change) == 1
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: A change to {{ $labels.subject }} would make the next restart or upgrade fail
+          description: "`lockkeeper doctor` shows it; `lockkeeper explain {{ $labels.code }}` has the remedy."
       - alert: LockkeeperCertificateEnds
         expr: min by (job, member) (lockkeeper_certificate_left_seconds) < 7 * 86400
         for: 1h
