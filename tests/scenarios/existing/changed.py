@@ -34,7 +34,7 @@ def install(site: Site) -> tuple[list[Host], Host]:
         member.run(f"DATABASE_URL={url} /opt/shop/bin/shop migrate; systemctl enable --now shop")
     serve(members, "1.0")
     site.nginx(db, members)
-    db.run("cp /etc/nginx/conf.d/app.conf /root")
+    db.run("cp /etc/nginx/conf.d/app.conf /srv")
     answers = {
         "parameters.release.install": ["cp", "/mnt/shared/shop-{version}", "bin/shop"],
         "parameters.version.command": ["/opt/shop/bin/shop", "version"],
@@ -84,7 +84,7 @@ def changes(site: Site, members: list[Host], db: Host) -> None:
     site.type("lockkeeper upgrade --to 3.0 --yes")
     assert reported("doctor", "findings") == set()
     members[0].run("rm -r /etc/systemd/system/shop.service.d")
-    db.run("cp /root/app.conf /etc/nginx/conf.d; nginx -s reload")
+    db.run("cp /srv/app.conf /etc/nginx/conf.d; nginx -s reload")
     site.sql("create index on notes (name); update schema_migrations set version = 4")
     expected = {("w1", "LK8027"), ("front", "LK8028"), ("w1", "LK8025"), ("w2", "LK8025")}
     # Agents notice by themselves within a minute.

@@ -98,8 +98,8 @@ impl Manager {
         let unit =
             self.unit(name).ok().filter(|unit| unit.load == "loaded" && unit.name.ends_with(".service"))?;
         let is_deleted = |file: &PathBuf| file.ends_with("lockkeeper.conf") && !file.exists();
-        let has_guard =
-            unit.guarded || self.show(name, "ExecStartPre").ok()?.all("ExecStartPre").any(super::is_guard);
+        let has_older = |key| Some(self.show(name, key).ok()?.all(key).any(super::is_guard));
+        let has_guard = unit.guarded || has_older("ExecStartPre")? || has_older("ExecCondition")?;
         (!has_guard || unit.drop_ins.iter().any(is_deleted)).then_some(unit.name)
     }
 

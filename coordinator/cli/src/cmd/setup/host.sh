@@ -60,7 +60,9 @@ application() { # UNIT
   esac
   unit=$(service "$1")
   case $(systemctl show -p EnvironmentFiles "$unit"; systemctl show -p ExecStartPre "$unit"; systemctl show -p ExecCondition "$unit" || :) in
-  *lockkeeper-guard-*) if systemctl cat "lockkeeper-guard-$unit" >/dev/null; then state=guarded; else state=unguarded; fi
+  *lockkeeper-guard-*) state=unguarded
+    # Until it reloads, systemd remembers a drop-in that was deleted.
+    if systemctl cat "lockkeeper-guard-$unit" >/dev/null && systemctl cat "$unit" | grep -q lockkeeper-guard-; then state=guarded; fi
     say application $state "$1" ;;
   *"agent guard"*) if lockkeeper guard update --help >/dev/null; then state=unguarded; else state=old; fi
     say application $state "$1" ;;
