@@ -418,7 +418,10 @@ pub fn rollout_view(rollout: &Rollout) -> RolloutView {
         current: steps.iter().filter(|s| s.state == "assigned").map(current).collect(),
         point_of_no_return: rollout.no_return().map(|t| t.0),
         outage_began: crate::rollout::automatic::outage_began(rollout).map(|time| time.0),
-        outage_ended: completed.map(|at| at.0).or(admitted.filter_map(|s| s.ended).min()),
+        outage_ended: completed
+            .map(|at| at.0)
+            .or(admitted.filter_map(|s| s.ended).min())
+            .filter(|_| rollout.plan.strategy == crate::plan::Strategy::Offline),
         grant: rollout.grants.iter().map(|(d, g)| (d.to_string(), grant(g))).collect(),
         owed: rollout.owed.iter().map(|(k, o)| owed(&k.0, o)).collect(),
         why: Vec::new(),

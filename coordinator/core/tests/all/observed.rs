@@ -146,6 +146,8 @@ fn no_further_member_is_taken_out_after_an_earlier_one_died() {
     assert_eq!(drains(&group), 1);
     report(&mut group, &[]);
     assert_eq!(drains(&group), 2);
+    let view = lockkeeper_core::view::rollout_view(group.state.rollout.as_ref().unwrap());
+    assert_eq!((view.outage_began, view.outage_ended), (None, None));
     report(&mut group, &["n1"]);
     assert_eq!((drains(&group), first_wait(&mut group).0.as_str()), (2, "member-failed"));
 }
