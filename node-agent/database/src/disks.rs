@@ -61,7 +61,7 @@ pub struct Disks {
 impl Disks {
     /// Says what a trial needs on the disks that are not seen; none if all are.
     pub fn unknown(&self) -> Option<String> {
-        let needed = size(self.taken(Usage { copies: self.bytes, log: self.bytes }));
+        let needed = size(self.needed());
         let unseen = self.unseen.join(" and ");
         (!unseen.is_empty())
             .then(|| format!("the free disk space of {unseen} is unknown; a trial needs about {needed}"))
@@ -69,7 +69,7 @@ impl Disks {
 
     /// Why a trial must not begin with so much `room` on the disks that are not seen.
     pub fn too_small(&self, room: Option<u64>) -> Option<String> {
-        let needed = self.taken(Usage { copies: self.bytes, log: self.bytes });
+        let needed = self.needed();
         (!self.unseen.is_empty() && needed > usable(room))
             .then(|| format!("the copy and its log need about {}, {}", size(needed), self.more_than(room)))
     }
@@ -80,6 +80,10 @@ impl Disks {
             why = space::filled(&self.seen, floor) => why,
             why = self.outgrown(room), if !self.unseen.is_empty() => why,
         }
+    }
+
+    fn needed(&self) -> u64 {
+        self.taken(Usage { copies: self.bytes, log: self.bytes })
     }
 
     fn taken(&self, usage: Usage) -> u64 {

@@ -327,14 +327,20 @@ fn a_rolling_upgrade_switches_back() {
     );
 }
 
-/// An operator's rollback, in which the first member fails its health check.
-fn with_a_bad_member() -> (Night, Assignment) {
+/// An operator has begun the rollback of a failed migration.
+fn rolling_back() -> Night {
     let mut night = night_of(SAMPLE);
     fail(&mut night, ActionKind::UpgradeDatabase);
     night.close();
     let rollback =
         Command::Rollback { rollout: night.rollout().id, reason: "bad".into(), accept_loss: false };
     assert_eq!(operator(&mut night, rollback), "applied");
+    night
+}
+
+/// An operator's rollback, in which the first member fails its health check.
+fn with_a_bad_member() -> (Night, Assignment) {
+    let mut night = rolling_back();
     let check = fail(&mut night, ActionKind::Prove);
     night.group.work(|_| false);
     (night, check)
@@ -354,12 +360,7 @@ fn a_bad_member_does_not_keep_the_others_stopped() {
 
 #[test]
 fn no_member_starts_beside_one_that_may_still_be_starting() {
-    let mut night = night_of(SAMPLE);
-    fail(&mut night, ActionKind::UpgradeDatabase);
-    night.close();
-    let rollback =
-        Command::Rollback { rollout: night.rollout().id, reason: "bad".into(), accept_loss: false };
-    assert_eq!(operator(&mut night, rollback), "applied");
+    let mut night = rolling_back();
     fail(&mut night, ActionKind::StartService);
     assert!(night.halted());
     night.group.lead();

@@ -105,8 +105,8 @@ impl Examination {
             let ran = direct::run(&Job::of_site(&command, Vec::new())).await;
             let printed = ran.iter().map(|ran| format!("== trial.smoke\n{}{}", ran.stdout, ran.stderr));
             found.smoke_output = masked(printed.collect::<String>().as_bytes());
-            let quiet = |ran| super::RunResult { stdout: String::new(), stderr: String::new(), ..ran };
-            if found.smoke.insert(ran.and_then(|ran| quiet(ran).judge("trial.smoke", &[]))).is_err() {
+            if found.smoke.insert(ran.and_then(|ran| ran.without_output().judge("trial.smoke", &[]))).is_err()
+            {
                 return;
             }
         }

@@ -220,6 +220,11 @@ impl RunResult {
         self.judge(what, &command.success).map(|()| String::new())
     }
 
+    /// For a trial, whose report has the error lines already.
+    pub(crate) fn without_output(self) -> Self {
+        Self { stdout: String::new(), stderr: String::new(), ..self }
+    }
+
     fn took(&self) -> u64 {
         self.ended_ms.saturating_sub(self.began_ms)
     }

@@ -2,7 +2,7 @@
 
 use super::{
     open,
-    run::{CommandDir, Outcome, Run, append, without_output},
+    run::{CommandDir, Outcome, Run, append},
     written,
 };
 use crate::{
@@ -57,7 +57,7 @@ impl Run<'_> {
         let logged = blocking(move || Ok(logs.added(&shown))).await.map_err(open)?;
         let cut = if examined.needs_database.is_some() { CUT } else { "" };
         append(&dir.path.join(transcript::FILE), &(logged + &examined.smoke_output + cut));
-        self.verdict(&dir, without_output(result).judge("the new release", &[]), examined)
+        self.verdict(&dir, result.without_output().judge("the new release", &[]), examined)
     }
 
     /// Asks the running release for its pages.

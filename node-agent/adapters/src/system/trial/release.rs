@@ -4,7 +4,7 @@ use super::{
     changes::Layers,
     image::{self, UnpackedImage},
     open,
-    run::{Outcome, Run, append, without_output},
+    run::{Outcome, Run, append},
 };
 use crate::{
     HostCode,
@@ -151,7 +151,7 @@ impl Run<'_> {
         let (dir, mut job) =
             (self.directory(name, &title)?, Task::Switch(Box::new(release.clone())).job(&self.tries.program));
         job.on_agent_loss = OnAgentLoss::Kill;
-        let result = without_output(self.run(sandbox.clone(), &dir, &job).await?);
+        let result = self.run(sandbox.clone(), &dir, &job).await?.without_output();
         self.judged(
             &dir,
             result.judge(&title, &[]).map_err(|failure| HostCode::NotInstalled.failure(failure.text)),

@@ -283,7 +283,7 @@ impl Run<'_> {
         };
         let job = place.prepared(step, job).await.map_err(|failure| (TrialVerdict::Failed, failure))?;
         let result = self.run(sandbox.clone(), &dir, &job).await?;
-        let seen = self.judged(&dir, self.migrated(step, without_output(result)).await)?;
+        let seen = self.judged(&dir, self.migrated(step, result.without_output()).await)?;
         let (output, sql_error) = (dir.read(transcript::FILE), self.copy.last_error());
         self.report(|report| report.keep_errors(&output, sql_error.as_deref()));
         Ok(seen)
@@ -329,11 +329,6 @@ impl Run<'_> {
             ))),
         }
     }
-}
-
-/// The report has its error lines.
-pub(super) fn without_output(result: RunResult) -> RunResult {
-    RunResult { stdout: String::new(), stderr: String::new(), ..result }
 }
 
 /// The tool as at night, but for a login of the copy. It ends with its agent.
