@@ -41,6 +41,7 @@ cases! {
     no_link_of_the_application_is_followed,
     unpacking_the_old_release_changes_nothing_else,
     generated_files_of_two_versions_do_not_mix,
+    a_single_file_may_be_overwritten_or_replaced,
     a_failed_switch_leaves_the_old_release_whole,
     stores_of_release_0_3_0_are_switched_and_never_pruned,
 }

@@ -224,6 +224,33 @@ def root_neither_runs_the_applications_programs_nor_writes_through_its_links(hom
     assert site.stage("2.0", "3.0", check=False).returncode == 1 and "0" not in (home / "ran").read_text().split()
 
 
+def a_single_file_may_be_overwritten_or_replaced(home: Path) -> None:
+    commands = {
+        "cp ../{version} app": True,
+        "install -m 644 ../{version} app": True,
+        "cp ../{version} new; mv -f new app": True,
+        "mv app old; cp ../{version} app": False,
+        "rm app; rm neighbour; cp ../{version} app": False,
+        "rm app; ln -s ../{version} app": False,
+    }
+    for nth, (command, is_taken) in enumerate(commands.items()):
+        site = Installation(home / str(nth), RELEASES)
+        site.run("echo 2.0 >../2.0; rm -r ./*; echo 1.0 >app; echo x >neighbour; chown --reference=. ./*")
+        directory, before = site.path, tree(site.path)
+        site.path, site.install = directory / "app", f"cd '{directory}'; {command}"
+        site.settings = {"version": ["cat", str(site.path)]}
+        assert (site.stage("1.0", "2.0", check=False).returncode == 0) == is_taken, command
+        assert tree(directory) == before, command
+        if is_taken:
+            site.switch("1.0", "2.0")
+            assert tree(directory) == before | {"app": ("2.0\n", *before["app"][1:])}, command
+            site.switch("2.0", "1.0")
+            assert tree(directory) == before, command
+    site.install = f"cd '{directory}'; cp ../{{version}} app; echo real >neighbour"
+    site.upgrade("1.0", "2.0")
+    assert sh("cat app neighbour", directory) == "2.0\nreal"
+
+
 def a_store_that_the_application_swaps_leads_nothing_elsewhere(home: Path) -> None:
     swap = "if [ {version} = 2.0 ]; then echo >../pause; read line <../pause; fi"
     site = Installation(home / "own", RELEASES, before=swap)

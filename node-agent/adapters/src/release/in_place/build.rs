@@ -37,10 +37,15 @@ impl Installation<'_> {
         let copied = copy_tree(&live, &mut copy, &data)?;
         directory.record_copied(&copied)?;
         let began = directory.now()?;
-        self.in_place_of_installation(&directory.tree(0), || {
+        let install = || {
             run(&with(&[], &self.installer(&self.spec.install)?))?;
             expect_version(self.release)
-        })?;
+        };
+        if live.is_directory(b"")? {
+            self.in_place_of_installation(&directory.tree(0), install)?;
+        } else {
+            self.in_place_of_single_file(&directory.tree(0), install)?;
+        }
 
         let (mut installed, mut notes) = (Scan::default(), Vec::new());
         installed.add_tree(&copy.root, b"", &|_| false)?;

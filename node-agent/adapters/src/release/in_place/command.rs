@@ -19,15 +19,19 @@ use std::{
     path::{Component, Path},
 };
 
-/// Mounts onto what this process holds open, because the application's account may be able to change where a name leads.
-fn mount(options: &[&str], source: &Path, target: &Path) -> io::Result<()> {
+/// A path that may lead through a handle of this process, as another process must name it.
+pub(super) fn for_others(path: &Path) -> io::Result<String> {
     let this = Path::new("/proc").join(fs::read_link("/proc/self")?);
-    let [source, target] = [source, target].map(|path| {
-        path.strip_prefix("/proc/self")
-            .map_or_else(|_| path.to_owned(), |held| this.join(held))
-            .display()
-            .to_string()
-    });
+    Ok(path
+        .strip_prefix("/proc/self")
+        .map_or_else(|_| path.to_owned(), |held| this.join(held))
+        .display()
+        .to_string())
+}
+
+/// Mounts onto what this process holds open, because the application's account may be able to change where a name leads.
+pub(super) fn mount(options: &[&str], source: &Path, target: &Path) -> io::Result<()> {
+    let (source, target) = (for_others(source)?, for_others(target)?);
     // The newer system calls do not follow the link to a handle.
     let mount = ["env", "LIBMOUNT_FORCE_MOUNT2=always", "mount", "--no-canonicalize"];
     run(&[&mount, options, &[&source, &target]].concat())

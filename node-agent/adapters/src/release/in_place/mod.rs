@@ -10,6 +10,7 @@ mod command;
 mod digest;
 mod legacy;
 mod python;
+mod single_file;
 mod version_dir;
 
 pub(crate) use digest::is_same_build;
