@@ -81,7 +81,7 @@ pub fn remarks(
     }));
     all.extend(looks.iter().filter_map(|(name, look)| Some((name, look.as_ref().ok()?))).flat_map(
         |(name, facts)| {
-            let remedy = "if it belongs to the application, add it to the cluster file";
+            let remedy = "add what belongs to the application to the cluster file";
             facts.unexplained.iter().map(move |text| {
                 Finding::new(name.as_str(), FindingVerdict::Warning, code::UNEXPLAINED, text, remedy)
             })

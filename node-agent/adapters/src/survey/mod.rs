@@ -1,10 +1,11 @@
 //! Observes a host's units, sockets and balancers. `discover` sends the script over ssh, and an agent runs it for `check`.
 
 use crate::{
-    exec::{Job, direct},
+    exec::{Job, RunResult, direct},
     systemd,
 };
 use base64::{Engine as _, engine::general_purpose::STANDARD};
+use lockkeeper_agent::host::Failure;
 use lockkeeper_core::{
     discover::{Survey, names_to_compare, unexplained},
     observe::SiteQuery,
@@ -24,11 +25,23 @@ pub fn item(line: &str) -> Option<[String; 3]> {
     Some([kind, next()?, next()?])
 }
 
-async fn call(function: &str) -> Vec<[String; 3]> {
+async fn call(function: &str) -> Result<Vec<[String; 3]>, Failure> {
     let job =
         Job::look(["/bin/sh", "-c", &format!("{FUNCTIONS}{function}")].map(str::to_owned).into(), WITHIN);
-    let printed = direct::whole(&job).await.map(|result| result.stdout).unwrap_or_default();
-    printed.lines().filter_map(|line| item(line.strip_prefix("item ")?)).collect()
+    let result = direct::whole(&job).await?;
+    // Its output has the balancers' configuration, which stays out of a message.
+    RunResult { stdout: String::new(), ..result.clone() }.judge("the observation", &[])?;
+    Ok(result.stdout.lines().filter_map(|line| item(line.strip_prefix("item ")?)).collect())
+}
+
+async fn observe(file: &SiteQuery) -> Result<Survey, Failure> {
+    let mut host = Survey { ssh: String::new(), items: call("observe").await? };
+    let names: String =
+        names_to_compare(&host, file).iter().map(|name| STANDARD.encode(name) + "\n").collect();
+    if !names.is_empty() {
+        host.items.extend(call(&format!("resolve <<END\n{names}END\n")).await?);
+    }
+    Ok(host)
 }
 
 /// What this host shows that the cluster file does not explain. Only root sees other accounts' sockets.
@@ -36,11 +49,20 @@ pub(crate) async fn compare(file: &SiteQuery) -> Vec<String> {
     if !systemd::is_running() || !lockkeeper_platform::process::is_root() {
         return Vec::new();
     }
-    let mut host = Survey { ssh: String::new(), items: call("observe").await };
-    let names: String =
-        names_to_compare(&host, file).iter().map(|name| STANDARD.encode(name) + "\n").collect();
-    if !names.is_empty() {
-        host.items.extend(call(&format!("resolve <<END\n{names}END\n")).await);
+    match observe(file).await {
+        Ok(host) => unexplained(&host, file),
+        Err(failure) => vec![format!("it is unknown what else runs here: {}", failure.text)],
     }
-    unexplained(&host, file)
+}
+
+#[cfg(all(test, unix))]
+mod tests {
+    use super::call;
+
+    #[tokio::test]
+    async fn an_observation_that_breaks_off_is_not_an_empty_one() {
+        assert_eq!(call("echo a | item kind name").await.unwrap(), [["kind", "name", "a\n"]]);
+        let failure = call("echo a | item kind name; exit 3").await.unwrap_err();
+        assert!(!failure.text.contains("item kind"), "{}", failure.text);
+    }
 }
