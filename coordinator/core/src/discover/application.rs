@@ -59,6 +59,16 @@ impl<'a> Application<'a> {
         self.words.first().map_or("PROGRAM", String::as_str)
     }
 
+    /// What its interpreter or virtual machine runs: a script, an assembly, or the archive behind `-jar`.
+    pub(super) fn script(&self) -> Option<&str> {
+        let is_script = |word: &&String| {
+            [".js", ".mjs", ".py", ".rb", ".php", ".dll"].iter().any(|end| word.ends_with(end))
+        };
+        let archive =
+            self.words.iter().skip_while(|word| *word != "-jar").nth(1).filter(|_| !self.is_server());
+        archive.or_else(|| self.words.iter().skip(1).find(is_script)).map(String::as_str)
+    }
+
     /// The words of its processes' command lines.
     pub(super) fn arguments(&self) -> impl Iterator<Item = &'a str> {
         self.host.all("process").flat_map(|(_, line)| line.split('\0'))

@@ -307,9 +307,24 @@ impl Search<'_> {
         Some(self.target(peer, &login.database, Some(login), Basis::observed_if(is_certain), source))
     }
 
+    /// Whether a login is for a host that was read, and has nothing that could take it. Samples and defaults often are.
+    fn leads_nowhere(&self, login: &Login) -> bool {
+        let (host, port) = login.server();
+        self.hosts.iter().find(|server| server.is_reached(self.application.host, host)).is_some_and(
+            |server| {
+                let is_open = server.listeners().any(|socket| socket.local.1 == port);
+                !is_open && server.database_servers().is_empty() && !server.text("sockets").is_empty()
+            },
+        )
+    }
+
     /// For an application that connects only while it serves a request, or from a container's network.
     fn by_configuration(&self) -> Option<Target> {
-        let (login, origin) = self.logins.first()?;
+        let mut logins: Vec<_> = self.logins.iter().filter(|(login, _)| !self.leads_nowhere(login)).collect();
+        if logins.is_empty() {
+            logins.extend(&self.logins);
+        }
+        let (login, origin) = logins.first()?;
         let (host, mut port) = login.server();
         let server = self.hosts.iter().find(|server| server.is_reached(self.application.host, host));
         let running = server.map(Survey::database_servers).unwrap_or_default();
@@ -317,7 +332,7 @@ impl Search<'_> {
             port = running.into_keys().next()?;
         }
         let is_only =
-            self.logins.iter().all(|(other, _)| other.database == login.database && other.server().0 == host);
+            logins.iter().all(|(other, _)| other.database == login.database && other.server().0 == host);
         let source = format!("{}; no connection was seen", origin.text());
         let mut target =
             self.target((host, port), &login.database, Some(login), Basis::observed_if(is_only), source);

@@ -82,15 +82,20 @@ impl<'a> Application<'a> {
         self.host.all("tomcat").next().map(|(base, _)| base)
     }
 
+    /// Whether the unit is Apache or php-fpm.
+    pub(super) fn runs_php(&self) -> bool {
+        runs_php(file_name(self.program()))
+    }
+
     /// Whether the unit runs a server for other people's applications.
     pub(super) fn is_server(&self) -> bool {
         let is_java_server =
             |word: &str| word.starts_with("-Djetty.home=") || word.starts_with("-Djboss.home.dir=");
-        self.tomcat().is_some() || runs_php(file_name(self.program())) || self.arguments().any(is_java_server)
+        self.tomcat().is_some() || self.runs_php() || self.arguments().any(is_java_server)
     }
 
     pub(super) fn deployed(&self) -> Vec<Deployed<'a>> {
-        if runs_php(file_name(self.program())) {
+        if self.runs_php() {
             return pages(self.host).collect();
         }
         let wars = self.host.all("war").filter(|(name, _)| !STOCK.contains(name)).map(|(name, path)| {
@@ -106,7 +111,7 @@ impl<'a> Application<'a> {
         let is_ours = |file: &str| {
             [self.program(), self.unit.get("FragmentPath")].contains(&file)
                 || self.host.all("war").any(|(name, path)| path == file && !STOCK.contains(&name))
-                || (runs_php(file_name(self.program())) && file.ends_with("/index.php"))
+                || (self.runs_php() && file.ends_with("/index.php"))
         };
         packages(self.host).find(|found| {
             is_ours(found.file)
@@ -138,6 +143,6 @@ impl<'a> Application<'a> {
     pub(super) fn own_service(&self) -> Option<&'a str> {
         let connects = |unit: &&str| self.host.connections().any(|socket| socket.unit == *unit);
         let running = |unit: &&str| self.host.unit(unit).is_some_and(|unit| unit.is_active());
-        self.packaged_units().filter(running).find(connects).filter(|_| runs_php(file_name(self.program())))
+        self.packaged_units().filter(running).find(connects).filter(|_| self.runs_php())
     }
 }

@@ -1,7 +1,7 @@
 //! The sockets of a host's services, as its kernel reports them.
 
 use super::survey::Survey;
-use core::net::IpAddr;
+use crate::document::is_loopback;
 
 /// An address and a port.
 pub(super) type End<'a> = (&'a str, u16);
@@ -19,9 +19,7 @@ pub(super) struct Socket<'a> {
 }
 
 pub(super) fn is_local(host: &str) -> bool {
-    host == "localhost"
-        || host.starts_with('/')
-        || host.parse::<IpAddr>().is_ok_and(|address| address.is_loopback())
+    host == "localhost" || host.starts_with('/') || is_loopback(host)
 }
 
 /// `ss` writes `[::ffff:10.0.0.1]:80`, `127.0.0.53%lo:53` and `*:80`.

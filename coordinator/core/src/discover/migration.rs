@@ -42,10 +42,18 @@ impl Application<'_> {
 
     /// Its program, or else its interpreter and script. None if that is a server for other applications too.
     pub(super) fn own_command(&self) -> Option<Vec<String>> {
-        let is_script = |word: &&String| [".js", ".py", ".rb", ".php"].iter().any(|end| word.ends_with(end));
-        match (&self.container, self.words.iter().skip(1).find(is_script)) {
+        match (&self.container, self.script()) {
             (Some(run), _) => Some(run.command.iter().take(1).cloned().collect()),
-            (None, Some(script)) => Some(vec![self.program().to_owned(), script.clone()]),
+            (None, Some(script)) => {
+                let option = self.words.iter().any(|word| word == "-jar").then_some("-jar");
+                Some(
+                    [Some(self.program()), option, Some(script)]
+                        .into_iter()
+                        .flatten()
+                        .map(str::to_owned)
+                        .collect(),
+                )
+            }
             (None, None) => (!self.is_server() && !super::application::is_interpreter(self.program()))
                 .then(|| vec![self.program().to_owned()]),
         }
@@ -109,6 +117,14 @@ impl Site<'_> {
                 );
                 variables = is_postgres.then(|| ["PGUSER", "PGPASSWORD"].map(str::to_owned));
             }
+        }
+        let account = self.first().text("account");
+        if application.runs_php() && application.scripted().is_none() && !["", "root"].contains(&account) {
+            draft.observed(
+                "user",
+                literal(account),
+                "the server starts as root, and runs the pages as this account",
+            );
         }
         if new(&root) != root {
             draft.observed(

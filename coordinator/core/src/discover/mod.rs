@@ -10,6 +10,7 @@ mod data;
 mod database;
 mod deployed;
 mod draft;
+mod gateway;
 mod health;
 mod hosts_file;
 mod kernel;

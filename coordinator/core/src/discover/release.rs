@@ -130,9 +130,24 @@ impl Application<'_> {
         }
         let (program, directory) = (self.program(), self.unit.directory());
         let runs_there = lies_in(program, directory)
-            || self.own_command().is_some_and(|words| {
-                words.get(1).is_some_and(|script| !script.starts_with('/') || lies_in(script, directory))
-            });
+            || self.script().is_some_and(|script| !script.starts_with('/') || lies_in(script, directory));
+        let is_own = |directory: &str| {
+            directory.matches('/').count() > 1
+                && !["/usr/bin", "/usr/local/bin", "/usr/share/java"].contains(&directory)
+        };
+        if let Some(script) =
+            self.script().filter(|_| is_interpreter(program) && !(runs_there && is_own(directory)))
+        {
+            // Java keeps every archive open that it has loaded code from.
+            if self.host.text("archives").split_terminator('\0').eq([script]) {
+                return Some((script, true));
+            }
+            if let Some((above, _)) =
+                script.rsplit_once('/').filter(|(above, _)| above.starts_with('/') && is_own(above))
+            {
+                return Some((above, false));
+            }
+        }
         if directory.matches('/').count() > 1 && (is_interpreter(program) || runs_there) {
             return Some((directory, runs_there));
         }
@@ -161,7 +176,7 @@ impl Application<'_> {
             None if self.is_server() => draft.ask("path", literal(path), "the directory or file of the application; the unit runs a server, and what it has deployed was not recognised"),
             None => draft.ask("path", literal(path), "the directory that an upgrade changes"),
         }
-        let example = if path == self.program() || path.ends_with(".war") {
+        let example = if path == self.program() || path.ends_with(".war") || path.ends_with(".jar") {
             list(["cp", "/srv/app-{version}", path])
         } else {
             list(["tar", "-xf", "/srv/app-{version}.tar.gz", "--strip-components=1"])

@@ -5,6 +5,7 @@ use super::{
     application::{Application, Origin},
     connection::{self, logged_in},
     draft::{Draft, list, literal, name, table},
+    gateway::gateways,
     kernel::is_local,
     pools::server_names,
     survey::Survey,
@@ -91,7 +92,9 @@ impl<'a> Site<'a> {
                 .filter(|socket| may_be_application(socket.unit, socket.program))
                 .map(|socket| socket.unit)
                 .collect();
-            (host.ssh.as_str(), application.units_on(host, &clients))
+            let mut units = application.units_on(host, &clients);
+            units.extend(gateways(host, &units));
+            (host.ssh.as_str(), units)
         };
         let units = hosts.iter().map(units_on).filter(|(_, units)| !units.is_empty()).collect();
         let (logins, names) = (application.logins(), names(hosts)?);
@@ -179,7 +182,7 @@ impl<'a> Site<'a> {
         self.database(&mut draft);
         if own_profile.is_none() {
             draft.table("parameters.service");
-            let why = "--unit, and active units that start it, use its database login, or share its files or packages";
+            let why = "--unit, and active units that start or serve it, use its database login, or share its files or packages";
             draft.observed("units", list(self.units_of(self.first())), why);
             if !roles.is_empty() {
                 draft.observed(

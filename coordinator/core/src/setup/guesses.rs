@@ -1,7 +1,7 @@
 //! Guesses of `discover` that nobody has confirmed or rejected.
 
 /// How the line above a guess begins.
-const MARK: &str = "# FILL IN or confirm";
+pub(crate) const GUESS_MARK: &str = "# FILL IN or confirm";
 
 /// The line number and the full key of each guess that is still commented out below its mark.
 pub fn unconfirmed_guesses(text: &str) -> Vec<(usize, String)> {
@@ -13,7 +13,7 @@ pub fn unconfirmed_guesses(text: &str) -> Vec<(usize, String)> {
         let key = line.strip_prefix('#').and_then(|rest| rest.split_once('=')).map(|(key, _)| key.trim());
         let is_key = |key: &&str| !key.is_empty() && !key.contains(char::is_whitespace);
         found.extend(key.filter(is_key).filter(|_| is_marked).map(|key| (number, format!("{table}{key}"))));
-        is_marked = line.starts_with(MARK);
+        is_marked = line.starts_with(GUESS_MARK);
     }
     found
 }

@@ -14,6 +14,7 @@ mod service_name;
 pub use acts::{Act, Application, Deed, Group, HostSeen, Person, Seen, Unfit, Wanted, next, notes, unfit};
 pub use agent_file::agent_file;
 pub use database::{Database, DatabaseSeen, Dialect, without_hashes};
+pub(crate) use guesses::GUESS_MARK;
 pub use guesses::unconfirmed_guesses;
 pub use hosts::{Host, Hosts, Isolation, Upstream};
 pub use read::{named_files, read_hosts};

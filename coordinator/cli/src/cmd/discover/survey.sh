@@ -39,7 +39,7 @@ look() { # cat|ls PATH
   fi
 }
 files() { # KIND: the text files that standard input names, up to 200 of 256 kB
-  awk '!seen[$0]++' | grep -vE '(~|\.(key|pem|crt|bak|old|orig|dist|example|sample|template|rpm[a-z]*|dpkg-[a-z]*|ucf-[a-z]*))$' | while IFS= read -r file; do
+  awk '!seen[$0]++' | grep -vE '(~|\.(key|pem|crt|bak|old|orig|rpm[a-z]*|dpkg-[a-z]*|ucf-[a-z]*)|[-._](dist|example|sample|template)(\.[a-z]+)?)$' | while IFS= read -r file; do
     [ -f "$file" ] && [ "$(stat -Lc %s "$file")" -le 262144 ] || continue
     look cat "$file" | head -c 262144 | grep -Iq . && say "$file"
   done | head -n 200 | while IFS= read -r file; do look cat "$file" | item "$1" "$file"; done
@@ -131,6 +131,8 @@ application() {
   pids=$(say "$pids" | head -n 20)
   for pid in $pids; do head -c 65536 "/proc/$pid/cmdline" | item process "$pid"; done
   for pid in $pids; do find "/proc/$pid/fd" -maxdepth 1 -type l -perm -u+w -lname '/*' -printf '%l\0'; done | sort -zu | item written
+  for pid in $pids; do find "/proc/$pid/fd" -maxdepth 1 -type l -lname '/*.[jw]ar' -printf '%l\0'; done | sort -zu | item archives
+  id -nu "$uid" | item account
   findmnt -rno TARGET | item mounts
   directory=$(property WorkingDirectory | sed 's/^[!-]//; s#/$##')
   program=$(property ExecStart | sed -n '$s/^{ path=\([^ ]*\) .*/\1/p')

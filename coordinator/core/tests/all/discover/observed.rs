@@ -108,6 +108,18 @@ fn a_choice_between_databases_is_a_guess_until_a_flag_makes_it() {
 }
 
 #[test]
+fn a_login_to_a_host_without_a_database_server_is_not_the_one_in_use() {
+    let member = shop(&[
+        ["sockets", "", "listen *:80 - shop.service shop"],
+        ["file", "/etc/defaults", "URL=postgres://a:b@localhost/name_here"],
+        ["file", "/etc/shop", "URL=postgres://a:b@db:5433/orders"],
+    ]);
+    let proposal = found(&[member, host("db", 3, &[POSTGRES])], &given("shop", &[]));
+    assert_eq!(told(&proposal, NAME), (Basis::Observed, r#""orders""#));
+    assert_eq!(told(&proposal, "parameters.upgrade.files").1, r#"["/etc/shop"]"#);
+}
+
+#[test]
 fn a_managed_server_gets_a_login_that_its_provider_permits() {
     let answers = "server PostgreSQL 17\nowner shop\nsuperuser rdsadmin\nname rdsadmin";
     let member =
@@ -255,6 +267,54 @@ fn an_application_server_is_not_the_product() {
     assert_eq!(
         told(&proposal, "parameters.release.packages"),
         (Basis::Observed, r#"["shop-server", "shop-web"]"#)
+    );
+}
+
+#[test]
+fn the_web_server_before_php_fpm_is_a_part_of_the_application_unless_it_balances() {
+    let units = [service("php-fpm", "/usr/sbin/php-fpm8.2", ""), service("nginx", "/usr/sbin/nginx", "")]
+        .join("\n\n");
+    let proposal = |more: &str| {
+        let nginx = format!(
+            "# configuration file /n:\nhttp {{ server {{ fastcgi_pass unix:/run/php/link.sock; {more} }} }}"
+        );
+        let member = [
+            ["units", "", &units],
+            ["nginx", "", &nginx],
+            [
+                "sockets",
+                "",
+                "listen *:80 - nginx.service nginx\nunix /run/php/fpm.sock - php-fpm.service php-fpm8.2",
+            ],
+            ["php", "/srv/blog", "/"],
+            ["account", "", "www-data"],
+            ["http", "http://10.0.0.1:80/login.php", "form\n200"],
+        ];
+        let haproxy = "backend app\n option httpchk GET /login.php\n server a web:80";
+        found(&[host("web", 1, &member), host("lb", 4, &[["haproxy", "", haproxy]])], &given("php-fpm", &[]))
+    };
+    let alone = proposal("");
+    assert_eq!(told(&alone, UNITS).1, r#"["php-fpm.service", "nginx.service"]"#);
+    assert_eq!(told(&alone, "balancers.front.servers"), (Basis::Observed, r#"{ web = "a" }"#));
+    assert_eq!(told(&alone, HTTP), (Basis::Observed, r#""http://{member.host}:80/login.php""#));
+    assert_eq!(told(&alone, "parameters.upgrade.user"), (Basis::Observed, r#""www-data""#));
+    assert_eq!(told(&proposal("proxy_pass http://10.0.0.9:81;"), UNITS).1, r#"["php-fpm.service"]"#);
+}
+
+#[test]
+fn a_jar_is_the_installation_if_java_has_no_other_open() {
+    let unit = service("shop", "/usr/bin/java -Xmx1g -jar /opt/shop/shop.jar server", "");
+    let proposal =
+        |open| found(&[host("web", 1, &[["units", "", &unit], ["archives", "", open]])], &given("shop", &[]));
+    let (alone, path) = (proposal("/opt/shop/shop.jar\0"), "parameters.release.path");
+    assert_eq!(told(&alone, path), (Basis::Observed, r#""/opt/shop/shop.jar""#));
+    assert_eq!(
+        told(&alone, "parameters.version.command").1,
+        r#"["/usr/bin/java", "-jar", "/opt/shop/shop.jar", "--version"]"#
+    );
+    assert_eq!(
+        told(&proposal("/opt/shop/lib/a.jar\0/opt/shop/shop.jar\0"), path),
+        (Basis::Guessed, r#""/opt/shop""#)
     );
 }
 
