@@ -28,19 +28,19 @@ declare -A about=(
   [hosts]="what check must find, lockkeeper setup, a trial that is broken off"
   [schemas]="schemas of real applications through backup and restore"
   [products]="the profiles of Alfresco, Profisee, Prysm and UWM on their stand-ins"
-  [installing]="bare hosts with systemd: setup, the Ansible role, the guide's pages, updates from 0.1.0 and 0.3.0"
+  [installing]="bare hosts with systemd: setup, the Ansible role, the guide's pages, updates from 0.1.0 and 0.3.0, the rollback of 0.3.0's upgrade"
   [releases]="discover, setup, upgrade and rollback on hosts with systemd: a deb, an rpm, a podman image, files in place, the boot guard, an application that is not trusted"
   [unattended]="releases that only look healthy, changes by hand, and automatic rollbacks of real Miniflux behind nginx and HAProxy, without a failed request"
   [existing-sites]="the same for Wagtail with uploads that nobody declared; rolling upgrades and reboots with a worker"
   [miniflux]="real Miniflux from discover to rollback, under a writing client"
-  [real-products]="the same for nine products that are installed as their vendors document; prints a table row for each"
+  [real-products]="the same for eleven products that are installed as their vendors document; prints a table row for each"
   [alfresco]="the Alfresco stand-in under Tomcat, as the zip guide and the playbooks install it"
   [samples]="the sample files of UWM, Prysm and Profisee on their stand-ins; needs pwsh or micromamba"
   [windows]="an agent on Windows, under Wine"
   [packages]="the packages on Debian 11 and 12; with UBUNTU_MIRROR also on Ubuntu 18.04"
 )
-default_groups=(lint unit raft adapters simulation end-to-end sites patroni)
-other_groups=(keycloak databases schemas products alfresco installing samples windows exhaustive failover packages releases existing-sites miniflux real-products unattended agents postgres-versions galera
+default_groups=(lint unit raft adapters simulation end-to-end sites patroni miniflux)
+other_groups=(keycloak databases schemas products alfresco installing samples windows exhaustive failover packages releases existing-sites real-products unattended agents postgres-versions galera
   kinto demo mysql managed mixed-builds clones simulation-long hosts hold)
 # For the default groups, without the build. Exceeding it fails nothing, since machines differ.
 budget_minutes=30
@@ -109,12 +109,12 @@ run_group() {
   simulation-long) build_simulation && run_tests simulation 'simulation|simulation-long' ;;
   postgres-versions) each "${postgres_versions[@]/#/on_postgres }" ;;
   mysql) each tests/mysql 'run_tests tests mysql ^tests/' ;;
-  installing) each tests/installing 'tests/installing guide' 'tests/installing update 0.1.0' 'tests/installing update 0.3.0' ;;
+  installing) each tests/installing 'tests/installing guide' 'tests/installing update 0.1.0' 'tests/installing update 0.3.0' 'tests/existing-sites earlier' ;;
   windows) each tests/windows 'tests/windows self-test' 'tests/windows products' ;;
   # With the program that ships, which is built for old distributions.
   packages) env -u LOCKKEEPER_BIN tests/packages ;;
   sites) each 'tests/sites --self-test' 'tests/sites --jobs 2 --fail 7 12 35 --succeed 27 53' ;;
-  releases) tests/existing-sites deb rpm podman files guard odd untrusted removal ;;
+  releases) tests/existing-sites deb rpm podman files guard odd asked untrusted removal ;;
   unattended) tests/existing-sites changed miniflux-nginx miniflux-haproxy ;;
   alfresco) tests/existing-sites alfresco-zip alfresco-playbook ;;
   existing-sites) tests/existing-sites rolling-nginx rolling-health wagtail ;;

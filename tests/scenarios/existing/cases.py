@@ -5,7 +5,9 @@ from functools import partial
 
 from . import packaging
 from .alfresco import from_playbook, from_zip
+from .asked import asked
 from .changed import changed
+from .earlier import earlier
 from .files import files
 from .guard import guard
 from .hosts import Host
@@ -160,6 +162,8 @@ CASES = {
     "guard": guard,
     "changed": changed,
     "odd": odd,
+    "asked": asked,
+    "earlier": earlier,
     "untrusted": untrusted,
     "removal": removal,
     "alfresco-zip": from_zip,

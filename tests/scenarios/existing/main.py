@@ -49,7 +49,7 @@ def main() -> bool:
         parser.error(f"no such case: {', '.join(unknown)}")
     if options.inside:
         return play(options.cases[0], CASES.get(options.cases[0], bare), cache, options.keep)
-    for part in ["base", *({"alfresco", "miniflux", "wagtail"} & {case.split("-")[0] for case in options.cases})]:
+    for part in ["base", *({"alfresco", "earlier", "miniflux", "wagtail"} & {case.split("-")[0] for case in options.cases})]:
         subprocess.run(["tests/scenarios/existing/prepare", cache, part], check=True)
     alone = [kit(), "isolated", sys.executable, "-Bum", "existing.main", "--inside", *["--keep"] * options.keep]
     return not [case for case in options.cases if subprocess.call([*alone, case])]

@@ -112,15 +112,15 @@ class Site:
     def halt_on_failure(self) -> None:
         self.edit('^on_failure = "rollback"', 'on_failure = "halt"')
 
-    def discover(self, unit: str, answers: dict[str, Any]) -> list[str]:
+    def discover(self, unit: str, answers: dict[str, Any], options: str = "--no-products") -> list[str]:
         """Without product files. Fills in exactly the keys of `answers`, confirms the other guesses, and returns the commands that come next."""
         listing = "find /etc /opt /srv /usr/local /var/lib/dpkg /var/cache/apt -name __pycache__ -prune -o -type f -printf '%p %C@\\n' | md5sum"
         before = [host.run(listing) for host in self.hosts]
         names = " ".join(host.name for host in self.hosts)
-        found = json.loads(self.type(f"lockkeeper discover {names} --unit {unit} --no-products --json", *([2] if answers else [0, 2])))
+        found = json.loads(self.type(f"lockkeeper discover {names} --unit {unit} {options} --json", *([2] if answers else [0, 2])))
         assert before == [host.run(listing) for host in self.hosts]
         missing = [value for value in found["values"] if value["missing"]]
-        assert {value["key"] for value in missing if value["basis"] != "guessed" or value["key"] in answers} == set(answers), missing
+        assert {value["key"] for value in missing if value.get("basis") != "guessed" or value["key"] in answers} == set(answers), missing
         for value in missing:
             key = value["key"].rsplit(".", 1)[1]
             right = toml(answers[value["key"]]) if value["key"] in answers else value["value"]

@@ -72,7 +72,7 @@ class Course:
                 keep_writing(users)
                 failed, stored = len(users.failed) - failed, len(users.acknowledged) - stored
                 self.failed.append(f"{failed} of {failed + stored}")
-                print(f"{phase.__name__}: {self.failed[-1]} requests failed")
+                print(f"{phase.__name__}: {self.failed[-1]} requests failed", *dict.fromkeys(users.failed[len(users.failed) - failed :]), sep="; ")
                 self.count(users)
                 product.verify(version)
         self.print_row(commands)
@@ -96,7 +96,7 @@ class Course:
         if faults:
             print((self.site.run / "questions/cluster.toml").read_text(), *found["notes"], sep="\n")
         assert not faults, "\n".join(["", *faults])
-        assert found["products"], "no product file recognised it"
+        assert bool(found["products"]) == product.RECOGNISED, found["products"]
 
         self.edits = product.edits()
         if product.HOLD:

@@ -19,6 +19,8 @@ class Product(ABC):
     OBSTACLE: tuple[str, str]
     # Whether the balancer can hold requests as it is. Switching that on counts as a line edited.
     HOLD = False
+    # Whether Lockkeeper has a product file for it. Without one, discover must ask for all that it cannot observe.
+    RECOGNISED = True
 
     # Set by `install`: the hosts that run the product, and the one to which users connect.
     members: list[Host]
