@@ -2,7 +2,7 @@
 
 use super::{
     NamedDatabase, Product, Proposal, Target,
-    application::{Application, Origin},
+    application::{Application, Origin, file_name},
     connection::{self, logged_in},
     draft::{Draft, list, literal, name, table},
     gateway::gateways,
@@ -154,14 +154,15 @@ impl<'a> Site<'a> {
         self.logins.iter().filter(move |(login, _)| is_own(login)).map(|(_, origin)| *origin)
     }
 
-    /// Several applications may run under the same unit of a server, so a product's name is better.
+    /// Several applications may run under the same unit of a server, so the name of a product or of what is deployed is better.
     pub(super) fn cluster_name(&self) -> String {
-        let product = self.products.first().filter(|_| self.application.is_server());
-        name(
-            product.map_or(self.application.unit.get("Id").trim_end_matches(".service"), |product| {
-                &product.name
-            }),
-        )
+        let deployed = || {
+            let own = file_name(self.application.root()?.0).trim_end_matches(".war");
+            (!["html", "www", "ROOT"].contains(&own)).then_some(own)
+        };
+        let better = self.products.first().map(|product| product.name.as_str()).or_else(deployed);
+        let unit = self.application.unit.get("Id").trim_end_matches(".service");
+        name(better.filter(|_| self.application.is_server()).unwrap_or(unit))
     }
 
     /// The files, and what is left to do.

@@ -138,13 +138,16 @@ pub fn shared_version<'a>(versions: impl IntoIterator<Item = &'a str>) -> Option
     versions.iter().all(|version| split_rebuild(version).0 == split_rebuild(latest).0).then(|| latest.clone())
 }
 
-/// The version in a line such as `tool, version 2.22.4`. A single word, or a line that begins with a number, is taken whole.
+/// The version in a line such as `tool, version 2.22.4` or `VERSION="2.1"`. A line that begins with a number, or that is a
+/// version as it stands, is taken whole.
 pub fn version_in(line: &str) -> &str {
     let numeric = |text: &str| text.starts_with(|c: char| c.is_ascii_digit());
-    if numeric(line) || !line.contains(' ') {
+    let is_foreign = |c: char| !c.is_ascii_alphanumeric() && !".-+_~".contains(c);
+    if numeric(line) || !line.contains(is_foreign) {
         return line;
     }
-    let mut words = line.split([' ', ',', '(', ')']).map(|word| word.trim_start_matches('v'));
+    let words = line.split([' ', ',', '(', ')']).filter(|word| !word.contains(is_foreign));
+    let mut words = words.chain(line.split(is_foreign)).map(|word| word.trim_start_matches('v'));
     words.find(|word| numeric(word) && word.contains('.')).unwrap_or(line)
 }
 
@@ -178,6 +181,10 @@ mod tests {
             ("tool, version 2.22.4", "2.22.4"),
             ("App v1.2 (go1.21.3)", "1.2"),
             ("v1.2", "v1.2"),
+            ("$wp_version = '6.1.9';", "6.1.9"),
+            ("VERSION=\"2.1-rc1\"", "2.1-rc1"),
+            ("<version>3.0</version>", "3.0"),
+            ("java/17.0 shop 1.2", "1.2"),
             ("7.4 SP1", "7.4 SP1"),
         ] {
             assert_eq!(version_in(line), version);

@@ -294,6 +294,7 @@ fn the_web_server_before_php_fpm_is_a_part_of_the_application_unless_it_balances
         found(&[host("web", 1, &member), host("lb", 4, &[["haproxy", "", haproxy]])], &given("php-fpm", &[]))
     };
     let alone = proposal("");
+    assert_eq!(told(&alone, "cluster").1, r#""blog""#);
     assert_eq!(told(&alone, UNITS).1, r#"["php-fpm.service", "nginx.service"]"#);
     assert_eq!(told(&alone, "balancers.front.servers"), (Basis::Observed, r#"{ web = "a" }"#));
     assert_eq!(told(&alone, HTTP), (Basis::Observed, r#""http://{member.host}:80/login.php""#));
