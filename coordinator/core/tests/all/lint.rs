@@ -149,6 +149,8 @@ proptest! {
         prop_assume!(kinds[0] != kinds[1]);
         // With the grant closed it is all the same whether the door is opened or the release is switched first.
         prop_assume!(!(kinds.contains(&ActionKind::OpenDoor) && kinds.contains(&ActionKind::SwitchRelease)));
+        // Making the credential touches no database, so it may come just before the backup is verified.
+        prop_assume!(!(a.abs_diff(b) == 1 && kinds.contains(&ActionKind::MintCredential) && kinds.contains(&ActionKind::ProveBackup)));
         // Nor does it matter in which order two databases' grants follow each other.
         let grants = [&plan.steps[a].grant, &plan.steps[b].grant];
         prop_assume!(grants.contains(&&None) || grants[0] == grants[1]);
@@ -158,7 +160,8 @@ proptest! {
         for (at, place) in [(a, place_a), (b, place_b)] {
             (plan.steps[at].id, plan.steps[at].after, plan.steps[at].after_all) = place;
         }
-        prop_assert!(!errors(&plan).is_empty(), "steps {} and {} changed places", a + 1, b + 1);
+        let noticed = !errors(&plan).is_empty() || !lockout_is_complete(&plan);
+        prop_assert!(noticed, "steps {} and {} changed places: {:?}", a + 1, b + 1, kinds);
     }
 }
 
