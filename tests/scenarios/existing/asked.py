@@ -54,6 +54,8 @@ def asked(site: Site) -> None:
     # It connects only for a request, so no connection shows its database.
     assert bases("") == ["missing", None, None]
     assert bases(f"--database postgres://{db.address}/shop") == ["chosen", "observed", None]
+    answers = [f"--answer databases.main.{answer}" for answer in ["engine=postgres", f"instances={db.address}:5432", "name=shop"]]
+    assert bases(" ".join(answers)) == ["chosen", "observed", None]
     assert bases(f"--config {LOGIN}") == ["observed"] * 3
 
     assert set(converse(site, ["discover", "w1", "db", "--unit", "shop", "--force", "--config", LOGIN])) == set(ANSWERS)

@@ -13,8 +13,8 @@ use crate::{
 };
 use lockkeeper_core::{
     discover::{
-        Basis, Given, NATIVE_HASH, PASSWORD_FILE, PLAIN_PASSWORD, Proposal, RULES_SCRIPT, SCRAM_HASH,
-        SHA2_HASH, SQL_FILE,
+        Basis, DATABASE_KEYS, Given, NATIVE_HASH, PASSWORD_FILE, PLAIN_PASSWORD, Proposal, RULES_SCRIPT,
+        SCRAM_HASH, SHA2_HASH, SQL_FILE,
     },
     setup::service_name,
 };
@@ -101,19 +101,18 @@ pub async fn run(args: Args) -> Result<Exit, CliError> {
         .map_err(|fault| refused(format!("--database: {fault}")))?;
     let products = if args.no_products { Vec::new() } else { products::load(args.products.as_deref())? };
     out::say(&format!("reading {}", visible::line(&args.hosts.join(", "))));
-    let mut proposal =
-        read::proposal(&args.hosts, Given { unit: args.unit.clone(), database, products }, &args.config)
-            .await?;
-    for (key, value) in &args.answer {
-        proposal
-            .answer(key, value)
-            .map_err(|fault| refused(format!("--answer: {fault}; nothing was written")))?;
+    let given = Given { unit: args.unit.clone(), database, products };
+    let mut proposal = read::proposal(&args.hosts, given.clone(), &args.config).await?;
+    take_answers(&args, &mut proposal, |key| DATABASE_KEYS.contains(&key))?;
+    if let Some(database) = proposal.settled_database() {
+        out::say("reading again with that database");
+        let given = Given { database: Some(database), ..given };
+        let first = std::mem::replace(&mut proposal, read::proposal(&args.hosts, given, &args.config).await?);
+        for value in first.values().filter(|value| DATABASE_KEYS.contains(&value.key.as_str())) {
+            proposal.answer(&value.key, &value.value).map_err(refused)?;
+        }
     }
-    // Nobody answers for a file that will not be replaced.
-    let is_written = args.force || !args.output.join("cluster.toml").exists();
-    if is_written && !args.json && !args.no_questions && out::require_terminal().is_ok() {
-        questions::ask(&mut proposal, || out::read_line("  >"))?;
-    }
+    take_answers(&args, &mut proposal, |key| !DATABASE_KEYS.contains(&key))?;
     write(&args, &proposal)?;
     let place = (args.output.as_os_str() != ".").then(|| format!("# in {}:", args.output.display()));
     let next: Vec<String> =
@@ -124,6 +123,23 @@ pub async fn run(args: Args) -> Result<Exit, CliError> {
         report(&proposal, place.as_deref())
     })?;
     Ok(if proposal.values().any(|value| value.missing) { Exit::Changes } else { Exit::Done })
+}
+
+/// For some of the keys: those of `--answer`, and then those of a person in a terminal.
+fn take_answers(args: &Args, proposal: &mut Proposal, is_due: impl Fn(&str) -> bool) -> Result<(), CliError> {
+    for (key, value) in args.answer.iter().filter(|(key, _)| is_due(key)) {
+        let refused = |fault| CliError::Setup {
+            code: "LK7307",
+            text: format!("--answer: {fault}; nothing was written"),
+        };
+        proposal.answer(key, value).map_err(refused)?;
+    }
+    // Nobody answers for a file that will not be replaced.
+    let is_written = args.force || !args.output.join("cluster.toml").exists();
+    if is_written && !args.json && !args.no_questions && out::require_terminal().is_ok() {
+        questions::ask(proposal, is_due, || out::read_line("  >"))?;
+    }
+    Ok(())
 }
 
 fn write(args: &Args, proposal: &Proposal) -> Result<(), CliError> {

@@ -156,13 +156,16 @@ impl<'a> Application<'a> {
             found = login::find(&texts.collect::<Vec<_>>().join("\n"));
         }
         let mut all: Vec<_> = found.into_iter().map(|login| (login, Origin::Environment)).collect();
-        let mut seen = BTreeSet::new();
+        let (mut seen, mut environment) = (BTreeSet::new(), self.unit.environment());
+        let stage = environment.remove("RAILS_ENV").or_else(|| environment.remove("RACK_ENV"));
+        let section = format!("\n{}:", stage.as_deref().unwrap_or("production"));
         for (file, text) in self.host.all("file").filter(|(file, _)| seen.insert(*file)) {
             if !self.unit.environment_files().any(|own| own == file)
                 && !option("--env-file").any(|own| own == file)
             {
                 // Rails lists its other environments too, and often first.
-                let text = text.split_once("\nproduction:").map_or(text, |(_, production)| production);
+                let own = text.strip_prefix(&section[1..]).or(text.split_once(&section).map(|(_, own)| own));
+                let text = own.unwrap_or(text);
                 all.extend(login::find(text).into_iter().map(|login| (login, Origin::File(file))));
             }
         }

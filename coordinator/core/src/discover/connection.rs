@@ -69,7 +69,7 @@ pub struct NamedDatabase {
     family: Family,
     host: String,
     port: u16,
-    name: String,
+    pub(super) name: String,
 }
 
 impl FromStr for NamedDatabase {
@@ -122,6 +122,16 @@ impl Target {
     pub(super) fn instance(&self) -> String {
         let Self { host, port, .. } = self;
         if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") }
+    }
+
+    /// As `--database` would name it.
+    pub(super) fn named(&self) -> Option<NamedDatabase> {
+        Some(NamedDatabase {
+            family: self.family?,
+            host: self.host.clone(),
+            port: self.port,
+            name: self.name.clone(),
+        })
     }
 
     /// Without a login.

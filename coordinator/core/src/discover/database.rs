@@ -108,6 +108,11 @@ impl Site<'_> {
         lines.filter_map(|line| line.strip_prefix(word)?.strip_prefix(' ')).collect()
     }
 
+    /// What the database has answered is as certain as that it is the application's.
+    pub(super) fn basis_of_answers(&self) -> Basis {
+        Basis::observed_if(self.target.as_ref().is_some_and(|target| target.basis != Basis::Guessed))
+    }
+
     pub(super) fn database(&self, draft: &mut Draft) {
         draft.table("databases.main");
         match &self.target {
@@ -125,7 +130,7 @@ impl Site<'_> {
         let admin = table([("user", "lockkeeper"), ("password", "file:/etc/lockkeeper/secrets/database")]);
         draft.chosen("admin", admin, format!("made by {SQL_FILE}"));
         if let Some(owner) = self.answers("owner").first() {
-            draft.observed("owner", literal(owner), "owns most tables");
+            draft.put(self.basis_of_answers(), "owner", literal(owner), "owns most tables");
         }
         match self.provider() {
             Some((provider, engine)) => {
@@ -223,6 +228,11 @@ impl Site<'_> {
                 literal("DATABASE"),
                 "no login to that server was recognised; --database or --config fills this gap",
             );
+        } else if target.basis == Basis::Guessed {
+            let why = format!(
+                "{source}. Other values follow from it, so change it only with --database or an answer"
+            );
+            draft.guess("name", literal(&target.name), why);
         } else {
             draft.put(target.basis, "name", literal(&target.name), source);
         }
@@ -296,7 +306,11 @@ impl Site<'_> {
         let has = |host: &Survey, programs: &[&str]| programs.iter().any(|program| host.has_program(program));
         if self.answers("server").is_empty() && !target.name.is_empty() {
             let server = match self.database_host() {
-                Some(host) => format!("its administrator got no answer on {}", self.name(host)),
+                Some(host) => format!(
+                    "{} may have no database {}, since its administrator got no answer",
+                    self.name(host),
+                    target.name
+                ),
                 None => "its host was not named".to_owned(),
             };
             let member = match target.login {

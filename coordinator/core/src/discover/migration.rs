@@ -63,12 +63,17 @@ impl Application<'_> {
 impl Site<'_> {
     pub(super) fn migration(&self, draft: &mut Draft) {
         let (application, columns) = (&self.application, self.answers("column"));
-        let tool = TOOLS.iter().find(|tool| {
+        let mut tools = TOOLS.iter().filter(|tool| {
             columns.iter().any(|found| found.starts_with(&format!("{}.{}", tool.table, tool.column)))
         });
+        let tool = tools.next();
+        let rival = tools.find(|other| tool.is_some_and(|tool| tool.table != other.table));
         draft.table("parameters.schema");
         match tool {
-            Some(tool) => draft.observed("query", literal(&tool.query), format!("the table of {}; the trial finds the version to expect", tool.name)),
+            Some(tool) => match rival {
+                Some(rival) => draft.guess("query", literal(&tool.query), format!("the table of {}, but {} is there too", tool.name, rival.table)),
+                None => draft.put(self.basis_of_answers(), "query", literal(&tool.query), format!("the table of {}; the trial finds the version to expect", tool.name)),
+            },
             None => draft.suggest("query", literal("select VERSION from TABLE"), "if the vendor documents one; else a fingerprint of the catalog stands for the schema version"),
         }
         draft.table("parameters.upgrade");

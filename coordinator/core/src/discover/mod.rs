@@ -31,7 +31,7 @@ pub use connection::{Family, NamedDatabase, Target};
 pub use draft::{Basis, Value};
 pub use health::Request;
 pub use product::Product;
-pub use proposal::Proposal;
+pub use proposal::{DATABASE_KEYS, Proposal};
 pub use site::{Given, Site};
 pub use survey::Survey;
 pub use unexplained::{names_to_compare, unexplained};

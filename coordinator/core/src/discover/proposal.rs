@@ -1,6 +1,9 @@
 //! What `discover` proposes, and a person's answers to it.
 
-use super::draft::{Basis, Draft, Value, is_bare, list, literal};
+use super::{
+    NamedDatabase,
+    draft::{Basis, Draft, Value, is_bare, list, literal},
+};
 use serde_json::json;
 
 /// The result. It holds no password.
@@ -15,7 +18,13 @@ pub struct Proposal {
     pub sql: String,
     /// Commands that prepare the database, or comments where its host is unknown.
     pub preparation: Vec<String>,
+    /// The database that was read, and how certain it was that it is the application's.
+    pub(super) read: Option<(NamedDatabase, Basis)>,
 }
+
+/// The keys that say which database it is. Most other answers of the database depend on them.
+pub const DATABASE_KEYS: [&str; 3] =
+    ["databases.main.engine", "databases.main.instances", "databases.main.name"];
 
 const ANSWERED: &str = "your answer";
 
@@ -64,6 +73,22 @@ impl Proposal {
     /// Whether `setup` can do what `preparation` does.
     pub fn setup_prepares(&self) -> bool {
         self.hosts.get("database.host").is_some()
+    }
+
+    /// The database to read again, because answers have settled or corrected which one it is.
+    pub fn settled_database(&self) -> Option<NamedDatabase> {
+        let [engine, instances, name] = DATABASE_KEYS.map(|key| {
+            let value = self.cluster.get(key).filter(|value| !value.missing)?;
+            format!("value = {}", value.value).parse::<toml::Table>().ok()?.remove("value")
+        });
+        let (engine, instances, name) = (engine?, instances?, name?.as_str()?.to_owned());
+        let mut database = match &self.read {
+            Some((read, basis)) if read.name == name && *basis != Basis::Guessed => return None,
+            Some((read, _)) => read.clone(),
+            None => format!("{}://{}/name", engine.as_str()?, instances.get(0)?.as_str()?).parse().ok()?,
+        };
+        database.name = name;
+        Some(database)
     }
 
     /// As `--json` prints it. `next` has the commands up to a running cluster.

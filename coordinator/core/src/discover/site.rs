@@ -216,6 +216,7 @@ impl<'a> Site<'a> {
             products: self.products.iter().map(|product| product.name.clone()).collect(),
             sql: self.login_sql(),
             preparation: self.preparation(),
+            read: self.target.as_ref().and_then(|target| Some((target.named()?, target.basis))),
         }
     }
 
@@ -251,6 +252,12 @@ impl<'a> Site<'a> {
                     "{main} runs another program on {} than on {}; members need the same paths",
                     self.name(host),
                     self.name(self.first())
+                ));
+            }
+            if !self.is_member(host) && host.unit(main).is_some() {
+                draft.notes.push(format!(
+                    "{main} is installed on {}, but neither runs nor is enabled, so that host is not upgraded; if it should be, start it and run discover again",
+                    self.name(host)
                 ));
             }
             if !host.has_program("nft") {

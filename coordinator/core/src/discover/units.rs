@@ -4,6 +4,7 @@ use super::{
     application::{Application, is_interpreter},
     survey::{Survey, Unit},
 };
+use crate::path::lies_in;
 use std::collections::BTreeSet;
 
 /// Programs that stand between users, the application and its database, and keep running during an upgrade.
@@ -34,14 +35,16 @@ impl Application<'_> {
     fn shares(&self, other: Unit<'_>) -> bool {
         let words = other.words();
         let roots = self.host.all("venv").map(|(path, _)| path).chain(self.link().map(|(path, _)| path));
-        let roots: Vec<String> = roots.map(|path| format!("{path}/")).collect();
+        let roots: Vec<&str> = roots.collect();
+        // A word may be a script for a shell.
+        let mut named = words.iter().flat_map(|word| word.split([' ', '"', '\'', ';', '&']));
         let general = |file: &str| ["/etc/environment", "/etc/default/locale"].contains(&file);
         let wholes = || self.unit.related("PartOf").chain([self.unit.get("Id")]);
         other
             .environment_files()
             .any(|file| !general(file) && self.unit.environment_files().any(|own| own == file))
             || (other.directory().matches('/').count() > 1 && other.directory() == self.unit.directory())
-            || words.iter().any(|word| roots.iter().any(|root| word.starts_with(root)))
+            || named.any(|path| roots.iter().any(|root| lies_in(path, root)))
             || (!is_interpreter(self.program()) && words.first() == self.words.first())
             || self.container.as_ref().is_some_and(|run| words.contains(&run.image))
             || other.related("PartOf").any(|whole| wholes().any(|own| own == whole))

@@ -26,12 +26,15 @@ fn question(value: &Value) -> String {
 /// `read` gives the next line, or none at the end of the input. What is not answered stays open in the file.
 pub(super) fn ask(
     proposal: &mut Proposal,
+    is_due: impl Fn(&str) -> bool,
     mut read: impl FnMut() -> Result<Option<String>, CliError>,
 ) -> Result<(), CliError> {
     let mut asked = Vec::new();
     loop {
-        let Some(value) =
-            proposal.values().find(|value| value.missing && !asked.contains(&value.key)).cloned()
+        let Some(value) = proposal
+            .values()
+            .find(|value| value.missing && is_due(&value.key) && !asked.contains(&value.key))
+            .cloned()
         else {
             return Ok(());
         };
@@ -72,9 +75,9 @@ mod tests {
         assert_eq!(open(&proposal, Basis::Guessed), 1);
         // The engine, then the instances at the second try.
         let mut typed = ["postgres\n", "[db\n", "db:5432\n"].into_iter().chain(std::iter::repeat("\n"));
-        ask(&mut proposal, || Ok(typed.next().map(str::to_owned))).unwrap();
+        ask(&mut proposal, |_| true, || Ok(typed.next().map(str::to_owned))).unwrap();
         assert_eq!((open(&proposal, Basis::Guessed), open(&proposal, Basis::Missing)), (0, missing - 2));
         assert!(proposal.cluster_file().contains("\ninstances = [\"db:5432\"] "));
-        ask(&mut proposal, || Ok(None)).unwrap();
+        ask(&mut proposal, |_| true, || Ok(None)).unwrap();
     }
 }

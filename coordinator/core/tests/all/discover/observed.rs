@@ -108,6 +108,57 @@ fn a_choice_between_databases_is_a_guess_until_a_flag_makes_it() {
 }
 
 #[test]
+fn what_a_guessed_database_answers_is_a_guess_until_it_is_read_again() {
+    let files = [
+        ["file", "/etc/a", "URL=postgres://a:b@db:5433/one"],
+        ["file", "/etc/b", "URL=postgres://a:b@db:5433/two"],
+    ];
+    let answers = ["database", "server", "server PostgreSQL\nowner a\ncolumn alembic_version.version_num"];
+    let hosts = [shop(&files), host("db", 3, &[POSTGRES, answers])];
+    let derived = |proposal: &Proposal| {
+        ["databases.main.owner", "parameters.schema.query"].map(|key| told(proposal, key).0)
+    };
+    let mut proposal = found(&hosts, &given("shop", &[]));
+    assert_eq!((derived(&proposal), proposal.settled_database()), ([Basis::Guessed; 2], None));
+    proposal.answer("databases.main.instances", "").unwrap();
+    proposal.answer(NAME, "two").unwrap();
+    let database = proposal.settled_database();
+    assert_eq!(database, Some("postgres://db:5433/two".parse().unwrap()));
+    let again = found(&hosts, &Given { database, ..given("shop", &[]) });
+    assert_eq!((derived(&again), again.settled_database()), ([Basis::Observed; 2], None));
+}
+
+#[test]
+fn the_tables_of_two_migration_tools_leave_a_guess() {
+    let answers =
+        "server PostgreSQL\ncolumn alembic_version.version_num\ncolumn flyway_schema_history.success";
+    let member = shop(&[["file", "/etc/a", "URL=postgres://a:b@db/one"], ["database", "client", answers]]);
+    assert_eq!(told(&found(&[member], &given("shop", &[])), "parameters.schema.query").0, Basis::Guessed);
+}
+
+#[test]
+fn rails_uses_the_section_that_its_environment_names() {
+    let text = "development:\n  url: postgres://a:b@db/dev\nproduction:\n  url: postgres://a:b@db/live";
+    for (variables, name) in [("A=b", r#""live""#), ("RAILS_ENV=development", r#""dev""#)] {
+        let member = shop(&[["file", "/srv/database.yml", text], ["environment", "shop.service", variables]]);
+        assert_eq!(told(&found(&[member], &given("shop", &[])), NAME).1, name);
+    }
+}
+
+#[test]
+fn a_script_in_the_installation_belongs_to_it_and_a_stopped_host_is_named() {
+    let shop = service("shop", "/opt/shop/current/shop", "");
+    let units = [shop.as_str(), &service("mail", "/bin/sh -c cd /opt/shop/current;./mail", "")].join("\n\n");
+    let hosts = [
+        host("web", 1, &[["units", "", &units], ["link", "/opt/shop/current", "/opt/shop/1.0"]]),
+        host("spare", 2, &[["units", "", &shop.replace("=active", "=inactive")]]),
+    ];
+    let proposal = found(&hosts, &given("shop", &[]));
+    assert_eq!(told(&proposal, UNITS).1, r#"["shop.service", "mail.service"]"#);
+    assert!(proposal.notes().iter().any(|note| note.contains("shop.service") && note.contains("spare")));
+}
+
+#[test]
 fn a_login_to_a_host_without_a_database_server_is_not_the_one_in_use() {
     let member = shop(&[
         ["sockets", "", "listen *:80 - shop.service shop"],
