@@ -110,17 +110,12 @@ def rolling(balancer: str, site: Site) -> None:
     job.write("/etc/systemd/system/tick.timer", "[Timer]\nOnCalendar=*:*:0/4\nAccuracySec=10ms\n[Install]\nWantedBy=timers.target\n")
     job.run("systemctl enable --now tick.timer")
     serve(web, "1.0")
-    answers = {
-        "parameters.release.install": ["cp", "/mnt/shared/shop-{version}", "bin/shop"],
-        "parameters.version.command": ["/opt/shop/bin/shop", "version"],
-        "parameters.upgrade.command": ["/opt/shop/bin/shop", "migrate"],
-    }
     if balancer == "nginx":
         site.nginx(db, web)
-        commands = site.discover("shop", answers)
+        commands = site.discover("shop", packaging.IN_PLACE)
     else:
         haproxy(db, web, 5000)
-        commands = site.discover("shop", answers | {"balancers.front.socket": ""})
+        commands = site.discover("shop", packaging.IN_PLACE | {"balancers.front.socket": ""})
         servers = ", ".join(f'{member.name} = "{member.address}:5000"' for member in web)
         site.edit(r"^\[balancers.front\]\n(.+\n)+", f'[balancers.front]\nkind = "health"\nport = 7480\nservers = {{ {servers} }}\n')
     site.edit(r"^\[parameters.schema\]", '[reboot]\npatch = ["/usr/bin/mkdir", "/var/patched"]\n[parameters.schema]\nsame = ["1.0 1.1"]')

@@ -35,12 +35,7 @@ def install(site: Site) -> tuple[list[Host], Host]:
     serve(members, "1.0")
     site.nginx(db, members)
     db.run("cp /etc/nginx/conf.d/app.conf /srv")
-    answers = {
-        "parameters.release.install": ["cp", "/mnt/shared/shop-{version}", "bin/shop"],
-        "parameters.version.command": ["/opt/shop/bin/shop", "version"],
-        "parameters.upgrade.command": ["/opt/shop/bin/shop", "migrate"],
-    }
-    commands = site.discover("shop", answers)
+    commands = site.discover("shop", packaging.IN_PLACE)
     site.halt_on_failure()
     site.edit(r"^\[policy\]", f"[trial]\nsmoke = {json.dumps(SMOKE)}\n[policy]")
     for command in commands:

@@ -6,25 +6,11 @@ from . import packaging
 from .hosts import shell
 from .site import ROLLBACK, Site, Users, serve
 
-ANSWERS = {
-    "parameters.release.install": ["cp", "/mnt/shared/shop-{version}", "bin/shop"],
-    "parameters.version.command": ["/opt/shop/bin/shop", "version"],
-    "parameters.upgrade.command": ["/opt/shop/bin/shop", "migrate"],
-}
-
 
 def earlier(site: Site) -> None:
-    *members, db = site.boot("w1", "w2", "db")
-    url = site.postgres(db, "shop")
-    for version in ["1.0", "3.0"]:
-        (site.shared / f"shop-{version}").write_text(packaging.program(version))
+    members, db = packaging.install_in_place(site)
     for member in members:
-        member.write("/etc/default/shop", f"DATABASE_URL={url}\n", "600")
-        member.write("/opt/shop/bin/shop", packaging.program("1.0"), "755")
         member.write("/opt/shop/uploads/before", "before")
-        member.write("/etc/systemd/system/shop.service", packaging.unit("/opt/shop/bin/shop serve"))
-        member.run(f"DATABASE_URL={url} /opt/shop/bin/shop migrate; systemctl enable --now shop")
-    serve(members, "1.0")
     site.sql("insert into notes (name) values ('before')")
     site.nginx(db, members)
 
@@ -34,7 +20,7 @@ def earlier(site: Site) -> None:
         return str(package)
 
     old = on_the_desk("old")
-    for command in site.discover("shop", ANSWERS, options=""):
+    for command in site.discover("shop", packaging.IN_PLACE, options=""):
         site.type(f"{command} --package {old}" if command.startswith("lockkeeper setup") else command)
     assert {host.run("lockkeeper --version") for host in site.hosts} == {site.type("lockkeeper --version").strip()} == {"lockkeeper 0.3.0"}
     site.type("lockkeeper upgrade --to 3.0 --yes")

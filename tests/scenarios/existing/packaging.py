@@ -3,6 +3,7 @@
 from pathlib import Path
 
 from .hosts import Host, shell
+from .site import Site, serve
 
 # As in many packages, nothing asks whether this host should migrate or start.
 AFTER_INSTALL = """set -e
@@ -14,6 +15,12 @@ systemctl enable shop
 systemctl restart shop
 """
 PODMAN = "/usr/bin/podman run --rm --replace --name shop --cgroups disabled --network host --env-file /etc/default/shop"
+# What `discover` asks about an installation in /opt/shop.
+IN_PLACE = {
+    "parameters.release.install": ["cp", "/mnt/shared/shop-{version}", "bin/shop"],
+    "parameters.version.command": ["/opt/shop/bin/shop", "version"],
+    "parameters.upgrade.command": ["/opt/shop/bin/shop", "migrate"],
+}
 
 
 def program(version: str) -> str:
@@ -51,3 +58,18 @@ def image(builder: Host, version: str, name: str) -> None:
         tar -ch --exclude='config-3*' /shop /usr/bin/python3 /usr/lib/python3.11 /etc/passwd $driver $libraries |
           podman import -c 'ENTRYPOINT ["/shop"]' -c 'CMD ["serve"]' -c 'USER nobody' - localhost/shop:{version}-1
         podman save localhost/shop:{version}-1 >/mnt/shared/shop-{name}.podman""")
+
+
+def install_in_place(site: Site) -> tuple[list[Host], Host]:
+    """Two members that serve 1.0 from /opt/shop, and the database's host."""
+    *members, db = site.boot("w1", "w2", "db")
+    url = site.postgres(db, "shop")
+    for version in ["1.0", "2.0", "3.0"]:
+        (site.shared / f"shop-{version}").write_text(program(version))
+    for member in members:
+        member.write("/etc/default/shop", f"DATABASE_URL={url}\n", "600")
+        member.write("/opt/shop/bin/shop", program("1.0"), "755")
+        member.write("/etc/systemd/system/shop.service", unit("/opt/shop/bin/shop serve"))
+        member.run(f"DATABASE_URL={url} /opt/shop/bin/shop migrate; systemctl enable --now shop")
+    serve(members, "1.0")
+    return members, db

@@ -33,16 +33,7 @@ exec sleep 60
 
 def install(site: Site) -> tuple[list[Host], Host]:
     """nginx has an upstream for both members, and a plain proxy_pass to the first."""
-    *members, db = site.boot("w1", "w2", "db")
-    url = site.postgres(db, "shop")
-    for version in ["1.0", "2.0", "3.0"]:
-        (site.shared / f"shop-{version}").write_text(packaging.program(version))
-    for member in members:
-        member.write("/etc/default/shop", f"DATABASE_URL={url}\n", "600")
-        member.write("/opt/shop/bin/shop", packaging.program("1.0"), "755")
-        member.write("/etc/systemd/system/shop.service", packaging.unit("/opt/shop/bin/shop serve"))
-        member.run(f"DATABASE_URL={url} /opt/shop/bin/shop migrate; systemctl enable --now shop")
-    serve(members, "1.0")
+    members, db = packaging.install_in_place(site)
     db.write(
         "/etc/nginx/conf.d/plain.conf",
         f"server {{\n    listen 81;\n    location / {{\n        proxy_pass http://{members[0].address}:5000;\n    }}\n}}\n",

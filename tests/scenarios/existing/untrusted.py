@@ -87,12 +87,7 @@ def untrusted(site: Site) -> None:
 
     # The test's own session made the objects.
     db.run("truncate -s 0 /var/log/postgresql/*.log")
-    answers = {
-        "parameters.release.install": ["cp", "/mnt/shared/shop-{version}", "bin/shop"],
-        "parameters.version.command": ["/opt/shop/bin/shop", "version"],
-        "parameters.upgrade.command": ["/opt/shop/bin/shop", "migrate"],
-    }
-    commands = site.discover("shop", answers)
+    commands = site.discover("shop", packaging.IN_PLACE)
     site.edit(r"^query = .*", 'query = "select version from schema_migrations"')
     look("discover")
     for command in commands:
