@@ -141,8 +141,9 @@ impl<'a> Application<'a> {
     /// Its database logins, the most likely first.
     pub(super) fn logins(&self) -> Vec<(Login, Origin<'a>)> {
         let option = |name| self.container.iter().flat_map(move |run| run.values(name));
+        let environment = self.unit.environment();
         let mut variables: Vec<String> =
-            self.unit.environment().iter().map(|(name, value)| format!("{name}={value}")).collect();
+            environment.iter().map(|(name, value)| format!("{name}={value}")).collect();
         variables.extend(
             option("--env-file")
                 .filter_map(|file| self.host.named("file", file))
@@ -156,9 +157,9 @@ impl<'a> Application<'a> {
             found = login::find(&texts.collect::<Vec<_>>().join("\n"));
         }
         let mut all: Vec<_> = found.into_iter().map(|login| (login, Origin::Environment)).collect();
-        let (mut seen, mut environment) = (BTreeSet::new(), self.unit.environment());
-        let stage = environment.remove("RAILS_ENV").or_else(|| environment.remove("RACK_ENV"));
-        let section = format!("\n{}:", stage.as_deref().unwrap_or("production"));
+        let stage = environment.get("RAILS_ENV").or_else(|| environment.get("RACK_ENV"));
+        let section = format!("\n{}:", stage.map_or("production", String::as_str));
+        let mut seen = BTreeSet::new();
         for (file, text) in self.host.all("file").filter(|(file, _)| seen.insert(*file)) {
             if !self.unit.environment_files().any(|own| own == file)
                 && !option("--env-file").any(|own| own == file)

@@ -7,6 +7,7 @@ use super::{
     survey::Survey,
 };
 use crate::{nginx::Configuration, step::endpoint};
+use std::collections::BTreeSet;
 
 /// Whether a host's nginx or Apache passes requests on by FastCGI, uwsgi or SCGI.
 fn translates(host: &Survey, program: &str) -> bool {
@@ -46,13 +47,14 @@ pub(super) fn gateways<'h>(host: &'h Survey, units: &[&str]) -> Vec<&'h str> {
         let program = unit.words().into_iter().next().unwrap_or_default();
         ["php-fpm", "uwsgi"].iter().any(|name| file_name(&program).starts_with(name))
     });
-    let mut found: Vec<&str> = host
+    let others: BTreeSet<(&str, &str)> = host
         .listeners()
         .filter(|socket| needs_one && socket.unit.ends_with(".service") && !units.contains(&socket.unit))
-        .filter(|socket| translates(host, socket.program) && !balances(host, socket.program))
-        .map(|socket| socket.unit)
+        .map(|socket| (socket.unit, socket.program))
         .collect();
-    found.sort_unstable();
+    let found =
+        others.into_iter().filter(|(_, program)| translates(host, program) && !balances(host, program));
+    let mut found: Vec<&str> = found.map(|(unit, _)| unit).collect();
     found.dedup();
     found
 }

@@ -8,6 +8,12 @@ use super::{
 use crate::{container::ContainerRun, path::lies_in, step::release::shared_version};
 use std::collections::BTreeSet;
 
+/// Whether a directory can belong to one application alone.
+fn is_own(directory: &str) -> bool {
+    directory.matches('/').count() > 1
+        && !["/usr/bin", "/usr/local/bin", "/usr/share/java"].contains(&directory)
+}
+
 impl Application<'_> {
     /// Writes `release` and `version`, and returns the installed version if it is known.
     pub(super) fn release(&self, draft: &mut Draft, members: &[&Survey]) -> String {
@@ -131,22 +137,11 @@ impl Application<'_> {
         let (program, directory) = (self.program(), self.unit.directory());
         let runs_there = lies_in(program, directory)
             || self.script().is_some_and(|script| !script.starts_with('/') || lies_in(script, directory));
-        let is_own = |directory: &str| {
-            directory.matches('/').count() > 1
-                && !["/usr/bin", "/usr/local/bin", "/usr/share/java"].contains(&directory)
-        };
-        if let Some(script) =
-            self.script().filter(|_| is_interpreter(program) && !(runs_there && is_own(directory)))
+        if is_interpreter(program)
+            && !(runs_there && is_own(directory))
+            && let Some(root) = self.root_of_script()
         {
-            // Java keeps every archive open that it has loaded code from.
-            if self.host.text("archives").split_terminator('\0').eq([script]) {
-                return Some((script, true));
-            }
-            if let Some((above, _)) =
-                script.rsplit_once('/').filter(|(above, _)| above.starts_with('/') && is_own(above))
-            {
-                return Some((above, false));
-            }
+            return Some(root);
         }
         if directory.matches('/').count() > 1 && (is_interpreter(program) || runs_there) {
             return Some((directory, runs_there));
@@ -163,6 +158,17 @@ impl Application<'_> {
                     && self.arguments().next().is_none_or(|first| !is_interpreter(first)),
             )),
         }
+    }
+
+    /// As [`Self::root`], for an application that an interpreter runs from outside its working directory.
+    fn root_of_script(&self) -> Option<(&str, bool)> {
+        let script = self.script()?;
+        // Java keeps every archive open that it has loaded code from.
+        if self.host.text("archives").split_terminator('\0').eq([script]) {
+            return Some((script, true));
+        }
+        let (above, _) = script.rsplit_once('/')?;
+        (above.starts_with('/') && is_own(above)).then_some((above, false))
     }
 
     fn tree(&self, draft: &mut Draft) -> String {

@@ -1,7 +1,7 @@
 //! Observes a host's units, sockets and balancers. `discover` sends the script over ssh, and an agent runs it for `check`.
 
 use crate::{
-    exec::{Job, RunResult, direct},
+    exec::{Job, direct},
     systemd,
 };
 use base64::{Engine as _, engine::general_purpose::STANDARD};
@@ -28,10 +28,11 @@ pub fn item(line: &str) -> Option<[String; 3]> {
 async fn call(function: &str) -> Result<Vec<[String; 3]>, Failure> {
     let job =
         Job::look(["/bin/sh", "-c", &format!("{FUNCTIONS}{function}")].map(str::to_owned).into(), WITHIN);
-    let result = direct::whole(&job).await?;
+    let mut result = direct::whole(&job).await?;
     // Its output has the balancers' configuration, which stays out of a message.
-    RunResult { stdout: String::new(), ..result.clone() }.judge("the observation", &[])?;
-    Ok(result.stdout.lines().filter_map(|line| item(line.strip_prefix("item ")?)).collect())
+    let items = std::mem::take(&mut result.stdout);
+    result.judge("the observation", &[])?;
+    Ok(items.lines().filter_map(|line| item(line.strip_prefix("item ")?)).collect())
 }
 
 async fn observe(file: &SiteQuery) -> Result<Survey, Failure> {
