@@ -9,7 +9,8 @@ import tomllib
 from . import packaging
 from .site import Site, serve
 
-LOGIN, PROGRAM = "/srv/private/login", "/opt/shop/bin/shop"
+# By its name alone the file would pass for a sample.
+LOGIN, PROGRAM = "/srv/private/login.dist", "/opt/shop/bin/shop"
 ANSWERS = {
     "parameters.release.install": f"cp '/srv/new shop/{{version}}' {PROGRAM}",
     "parameters.version.command": f"{PROGRAM} version",
@@ -57,6 +58,8 @@ def asked(site: Site) -> None:
     answers = [f"--answer databases.main.{answer}" for answer in ["engine=postgres", f"instances={db.address}:5432", "name=shop"]]
     assert bases(" ".join(answers)) == ["chosen", "observed", None]
     assert bases(f"--config {LOGIN}") == ["observed"] * 3
+    assert "LK7307" in site.type("lockkeeper discover w1 db --unit shop -o typo --answer parameters.upgrade.comand=x", 1)
+    assert not (site.desk / "typo").exists()
 
     assert set(converse(site, ["discover", "w1", "db", "--unit", "shop", "--force", "--config", LOGIN])) == set(ANSWERS)
     written = tomllib.loads((site.desk / "cluster.toml").read_text())["parameters"]

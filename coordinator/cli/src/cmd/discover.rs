@@ -134,6 +134,10 @@ fn take_answers(args: &Args, proposal: &mut Proposal, is_due: impl Fn(&str) -> b
         };
         proposal.answer(key, value).map_err(refused)?;
     }
+    if let Some(fault) = proposal.unknown_keys().first() {
+        let text = format!("in an answer or a product file: {} (nothing was written)", fault.message);
+        return Err(CliError::Setup { code: "LK7307", text });
+    }
     // Nobody answers for a file that will not be replaced.
     let is_written = args.force || !args.output.join("cluster.toml").exists();
     if is_written && !args.json && !args.no_questions && out::require_terminal().is_ok() {

@@ -4,6 +4,11 @@ use super::{
     NamedDatabase,
     draft::{Basis, Draft, Value, is_bare, list, literal},
 };
+use crate::{
+    cluster::read_cluster,
+    fault::{Fault, FaultCode},
+    profile::ProfileCatalog,
+};
 use serde_json::json;
 
 /// The result. It holds no password.
@@ -68,6 +73,14 @@ impl Proposal {
     /// What else a person should know.
     pub fn notes(&self) -> &[String] {
         &self.cluster.notes
+    }
+
+    /// What `setup` would say of keys that answers or product files have brought in, and that it does not know.
+    pub fn unknown_keys(&self) -> Vec<Fault> {
+        let read = read_cluster("cluster.toml", &self.cluster_file(), &ProfileCatalog::built_in());
+        let mut faults = read.err().map(|report| report.faults).unwrap_or_default();
+        faults.retain(|fault| [FaultCode::UnknownKey, FaultCode::UnknownParameter].contains(&fault.code));
+        faults
     }
 
     /// Whether `setup` can do what `preparation` does.

@@ -38,8 +38,11 @@ look() { # cat|ls PATH
     as_account env -i PATH="$PATH" timeout 10 "$1" -- "$2" </dev/null
   fi
 }
-files() { # KIND: the text files that standard input names, up to 200 of 256 kB
-  awk '!seen[$0]++' | grep -vE '(~|\.(key|pem|crt|bak|old|orig|rpm[a-z]*|dpkg-[a-z]*|ucf-[a-z]*)|[-._](dist|example|sample|template)(\.[a-z]+)?)$' | while IFS= read -r file; do
+files() { # KIND [NAMED]: the text files that a person named, and those in use that standard input names; up to 200 of 256 kB
+  {
+    say "${2-}"
+    grep -vE '(~|\.(key|pem|crt|bak|old|orig|rpm[a-z]*|dpkg-[a-z]*|ucf-[a-z]*)|[-._](dist|example|sample|template)(\.[a-z]+)?)$'
+  } | awk '!seen[$0]++' | while IFS= read -r file; do
     [ -f "$file" ] && [ "$(stat -Lc %s "$file")" -le 262144 ] || continue
     look cat "$file" | head -c 262144 | grep -Iq . && say "$file"
   done | head -n 200 | while IFS= read -r file; do look cat "$file" | item "$1" "$file"; done
@@ -147,7 +150,6 @@ $roots" | while IFS= read -r path; do layout "$path"; done
   case ${program%/bin/*} in '' | /usr | /usr/local | "$directory" | "$program") ;; *) listing "${program%/bin/*}" ;; esac
   name=${unit%%[@.]*}
   {
-    say "$configs"
     environment_files
     say "$paths" | grep -vxF "$program"
     property Environment | tr ' =' '\n\n' | grep '^/'
@@ -157,7 +159,7 @@ $roots" | while IFS= read -r path; do layout "$path"; done
     printf '%s\n' "/etc/$name".* "/etc/$name"/* "/etc/$name"/*/database.yml
     settings_in "$directory"
     settings_in "${program%/bin/*}"
-  } | files file
+  } | files file "$configs"
   by_root=
   base=$(say "$arguments" | sed -n 's/^-Dcatalina\.base=\(\/.*\)/\1/p' | head -n 1)
   {

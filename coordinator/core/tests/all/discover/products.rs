@@ -5,7 +5,10 @@ use super::{
     observed::{found, service, told},
 };
 use crate::common::cluster;
-use lockkeeper_core::discover::{Basis, Given, Product, Proposal};
+use lockkeeper_core::{
+    discover::{Basis, Given, Product, Proposal},
+    fault::FaultCode,
+};
 
 const SHOP: &str = r#"
 name = "Shop"
@@ -185,6 +188,24 @@ fn alfresco_gets_its_own_profile_in_both_layouts() {
                 .find(|value| value.key == "parameters.release.kind")
                 .map(|value| value.value.as_str()),
             kind
+        );
+    }
+}
+
+#[test]
+fn a_mistyped_key_is_found_although_other_values_are_still_open() {
+    for (key, code) in [
+        ("parameters.upgrade.comand", FaultCode::UnknownParameter),
+        ("databases.main.backup", FaultCode::UnknownKey),
+        ("polcy.max_failures", FaultCode::UnknownKey),
+    ] {
+        let mut proposal = shop("/opt/shop/bin/shop serve", "/opt/shop");
+        assert!(proposal.values().any(|value| value.missing) && proposal.unknown_keys().is_empty());
+        proposal.answer(key, "1").unwrap();
+        assert_eq!(
+            proposal.unknown_keys().iter().map(|fault| fault.code).collect::<Vec<_>>(),
+            [code],
+            "{key}"
         );
     }
 }
