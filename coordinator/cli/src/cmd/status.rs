@@ -29,7 +29,7 @@ const HELP: &str = "\
 Changes: nothing.
 Ctrl-C: stops watching (exit 130); the rollout continues. The same command attaches again.
 Exit codes: 0 answered (with --watch: completed, aborted, or no rollout is active); 1 no agent
-  answered; 5 (with --watch only) the rollout halted and needs an operator.
+  answered; with --watch only: 4 rolled back automatically, 5 halted and needs an operator.
 Example:
   lockkeeper status --why
   lockkeeper status --json | jq -r .rollout.state";
