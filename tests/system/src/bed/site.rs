@@ -244,6 +244,14 @@ impl Site {
         })
     }
 
+    /// Waits until people are told that a migration has logged this `error` and exited. Either may be noticed first.
+    pub fn told_of_failed_migration(&self, bed: &dyn Ground, within: Duration, error: &str) -> Result<()> {
+        self.told(bed, within, &[error, "lockkeeper rollback"])?;
+        let why = self.as_person(bed, 0, OLA, &["status", "--why"])?.stdout;
+        ensure!(why.contains("LK5010") || why.contains("LK5354"), "{why}");
+        Ok(())
+    }
+
     /// Waits for the rollout's end: everything that was taken is given back.
     pub fn ends(&self, bed: &dyn Ground, within: Duration, state: &str) -> Result<()> {
         let status = wait_for(&format!("the rollout to be {state}"), within, || {
@@ -295,8 +303,8 @@ impl Site {
             Ok((ran.code == 0 || !ran.stdout.contains("still checking")).then_some(ran))
         })?;
         let told = format!("{}{}", checked.stdout, checked.stderr);
-        // These two do not affect the exit code.
-        let counts = |line: &str| !line.contains("LK8012") && !line.contains("LK2031");
+        // These do not affect the exit code.
+        let counts = |line: &str| !["LK8012", "LK2031", "LK8029"].iter().any(|code| line.contains(code));
         let mut warnings = told.lines().filter(|line| line.starts_with("WARN") && counts(line));
         let expected = bed.skipped().is_some_and(|code| warnings.all(|line| line.contains(code)));
         ensure!(

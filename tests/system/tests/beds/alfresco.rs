@@ -125,7 +125,7 @@ fn alfresco_is_aborted_broken_restored_and_upgraded() -> Result<()> {
     bed.tell_first_start("standin.fail_at=fill-content-size\n")?;
     let since = Nodes::now()?;
     begin(&bed, &site)?;
-    site.told(&bed.nodes, WITHIN, &["LK5010", "fill-content-size", "lockkeeper rollback"])?;
+    site.told_of_failed_migration(&bed.nodes, WITHIN, "fill-content-size")?;
     restored_in_spite_of_people(&bed, &site)?;
     good(bed.judge(since, OLD, 0, &[OLD]))?;
 

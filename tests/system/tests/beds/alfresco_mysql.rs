@@ -25,7 +25,7 @@ fn alfresco_on_mysql_is_tried_rolled_back_and_upgraded() -> Result<()> {
 
     bed.tell_first_start("standin.fail_at=fill-content-size\n")?;
     site.begin(&bed)?;
-    site.told(&bed, WITHIN, &["LK5010", "fill-content-size", "lockkeeper rollback"])?;
+    site.told_of_failed_migration(&bed, WITHIN, "fill-content-size")?;
     site.operator(&bed, &["restore", "--reason", "a script failed"])?;
     site.ends(&bed, WITHIN, "restored")?;
     good(bed.judge(since, OLD, 0))?;
