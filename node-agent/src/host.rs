@@ -178,6 +178,11 @@ pub trait Host: Send + Sync + 'static {
         None
     }
 
+    /// Removes the files that were saved for the migrations of all rollouts before `needed_from`.
+    async fn remove_saved_files(&self, _needed_from: RolloutId) -> Result<(), Failure> {
+        Ok(())
+    }
+
     /// Ends a unit's whole process group and proves it gone. Used at the hard deadline and on abort.
     async fn kill(&self, work: &Work, unit: &Unit) -> Result<(), Failure>;
 

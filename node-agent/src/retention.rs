@@ -7,7 +7,10 @@ use crate::{
 use lockkeeper_core::{
     ids::{Attempt, RequestId, RolloutId, StepId, Token},
     plan::{Action, ActionKind, Targets, action::CleanUp},
-    rollout::{Command, State, retention::expired},
+    rollout::{
+        Command, State,
+        retention::{expired, saved_files_needed_from},
+    },
     step::release::NOTE,
     time::Millis,
 };
@@ -24,11 +27,18 @@ pub async fn keep(context: Arc<Context>) {
     let mut follow = context.group.follow();
     let mut tried: Vec<CleanUp> = Vec::new();
     let mut tried_since = context.clock.boot();
+    let mut saved_from = None;
     loop {
         let state = follow.borrow_and_update().state.clone();
         if state.rollout.is_some() || context.clock.boot().since(tried_since) >= AGAIN_AFTER {
             tried.clear();
             tried_since = context.clock.boot();
+        }
+        if let Some(needed_from) = saved_files_needed_from(&state)
+            && saved_from.replace(needed_from) != Some(needed_from)
+            && let Err(failure) = context.host.remove_saved_files(needed_from).await
+        {
+            tracing::warn!(why = %failure, "policy.keep_upgrades could not remove the files saved before a migration");
         }
         let next = |state: &State| expired(state, &context.me).into_iter().find(|gone| !tried.contains(gone));
         if next(&state).is_some() {

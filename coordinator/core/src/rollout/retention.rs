@@ -8,7 +8,7 @@ use super::{
     state::State,
 };
 use crate::{
-    ids::{DatabaseName, MemberName},
+    ids::{DatabaseName, MemberName, RolloutId},
     plan::{
         ActionKind,
         action::{CleanUp, Leftover},
@@ -54,6 +54,22 @@ pub fn expired(state: &State, member: &MemberName) -> Vec<CleanUp> {
     };
     let all = known.removable(state, has_expired).into_iter();
     all.filter(|made| made.member == *member).map(|made| made.gone.clone()).collect()
+}
+
+/// The files that were saved before a migration expire with its backup: those of all rollouts before this one.
+pub fn saved_files_needed_from(state: &State) -> Option<RolloutId> {
+    let keep = state.config.as_ref()?.spec.policy.keep_upgrades.filter(|_| state.rollout.is_none())?;
+    let last_backup = state.history.iter().rfind(|rollout| rollout.has_tried(ActionKind::Backup))?;
+    let known = Inventory::of(state);
+    let backups = known.made.iter().filter(|made| made.verified && state.nodes.contains_key(&made.member));
+    let with_backup: BTreeSet<RolloutId> = backups
+        .filter_map(|made| match made.gone.holds {
+            Leftover::Backup { rollout, .. } => Some(rollout),
+            _ => None,
+        })
+        .collect();
+    let kept = with_backup.into_iter().rev().take(keep.max(1) as usize);
+    kept.chain([last_backup.id]).min().filter(|_| known.is_complete)
 }
 
 /// The releases that one rollback after another could lead to. None goes back past a backup.

@@ -16,7 +16,7 @@ use lockkeeper_core::{
     rollout::{
         Command, State, apply,
         left::LEFT_FEATURE,
-        retention::expired,
+        retention::{expired, saved_files_needed_from},
         rollback::{RollbackNeeds, approval_subject, candidate},
     },
     stored,
@@ -156,6 +156,26 @@ fn what_ten_upgrades_leave_is_level_and_the_last_one_can_be_rolled_back() {
         apply(&mut replayed, *index, &stored::decode_envelope(&bytes).unwrap());
     }
     assert_eq!(stored::decode_state(&stored::encode_state(&replayed)).unwrap(), group.state);
+}
+
+#[test]
+fn saved_files_expire_with_the_backup_of_their_upgrade() {
+    let (mut group, mut upgrades) = (site("keep_upgrades = 2"), Vec::new());
+    assert_eq!(saved_files_needed_from(&group.state), None);
+    for from in 30..34 {
+        upgrade(&mut group, from);
+        upgrades.push(group.state.history.back().unwrap().id);
+        let needed = Some(upgrades[upgrades.len().saturating_sub(2)]);
+        assert_eq!(saved_files_needed_from(&group.state), needed);
+        tidy(&mut group);
+        assert_eq!(saved_files_needed_from(&group.state), needed);
+    }
+    start(&mut group, 34, Strategy::Offline);
+    assert_eq!(saved_files_needed_from(&group.state), None);
+
+    let mut without = site("");
+    (30..33).for_each(|from| upgrade(&mut without, from));
+    assert_eq!(saved_files_needed_from(&without.state), None);
 }
 
 #[test]

@@ -22,6 +22,8 @@ use std::{
     path::{Path, PathBuf},
 };
 
+/// In the agent's data directory, with a directory for each rollout.
+const DIRECTORY: &str = "migration-files";
 const BEFORE: &str = "before";
 /// The change that takes the migration's back. It is recorded before anybody else writes.
 const UNDO: &str = "undo";
@@ -77,7 +79,7 @@ fn resolved(path: &Path) -> Name {
 }
 
 fn of_rollout(data_dir: &Path, rollout: RolloutId) -> PathBuf {
-    data_dir.join("migration-files").join(rollout.0.to_string())
+    data_dir.join(DIRECTORY).join(rollout.0.to_string())
 }
 
 impl MigrationFiles {
@@ -99,6 +101,18 @@ impl MigrationFiles {
             .map(|step| Self::new(data_dir, rollout, StepId(step)))
             .filter(Self::is_saved)
             .collect()
+    }
+
+    /// Removes those of all earlier rollouts, unless a rollback that was broken off has left files of the site there.
+    pub(crate) fn remove_before(data_dir: &Path, needed_from: RolloutId) -> io::Result<()> {
+        let entries = fs::read_dir(data_dir.join(DIRECTORY)).into_iter().flatten().flatten();
+        let rollouts = entries.filter_map(|entry| entry.file_name().to_str()?.parse().ok().map(RolloutId));
+        for rollout in rollouts.filter(|rollout| *rollout < needed_from) {
+            if !Self::all(data_dir, rollout).iter().any(|files| files.directory.join(TAKEN_OUT).exists()) {
+                remove(&of_rollout(data_dir, rollout))?;
+            }
+        }
+        Ok(())
     }
 
     fn is_saved(&self) -> bool {

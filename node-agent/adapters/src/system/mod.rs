@@ -408,6 +408,12 @@ impl Host for SystemHost {
         }
     }
 
+    async fn remove_saved_files(&self, needed_from: lockkeeper_core::ids::RolloutId) -> Result<(), Failure> {
+        let data_dir = self.settings.data_dir.clone();
+        site_files::on_files(move || crate::release::MigrationFiles::remove_before(&data_dir, needed_from))
+            .await
+    }
+
     async fn facts(&self, query: &FactsQuery) -> HostFacts {
         self.look_at_host(query).await
     }

@@ -90,6 +90,10 @@ impl<H: Host> Host for Timed<H> {
         self.host.replication(work).await
     }
 
+    async fn remove_saved_files(&self, needed_from: RolloutId) -> Result<(), Failure> {
+        self.host.remove_saved_files(needed_from).await
+    }
+
     async fn kill(&self, work: &Work, unit: &Unit) -> Result<(), Failure> {
         self.host.kill(work, unit).await
     }

@@ -7,7 +7,7 @@ use crate::{
 use lockkeeper_adapters::{HostCode, release::version::version};
 use lockkeeper_agent::host::{BUSY, FactsQuery, Host, HostFacts, Precheck, Unit, VersionQuery, Work};
 use lockkeeper_core::{
-    ids::StepId,
+    ids::{RolloutId, StepId},
     observe::{FileFacts, RollbackQuery, StagingQuery},
     rollout::files::{GOES_BACK, LATER_SWITCH, MIGRATION_WRITES},
     step::{
@@ -169,6 +169,17 @@ async fn what_only_one_release_directory_holds_is_named_in_both_directions() {
     assert_eq!(site.preview(false).await, FileFacts::default());
     site.sh("mv 1.0/uploads 2.0; rm 2.0/key");
     assert_eq!(site.preview(false).await.set_aside, site.paths(&["2.0/key", "2.0/uploads/contract"]));
+}
+
+#[tokio::test]
+async fn saved_files_are_removed_only_for_earlier_rollouts() {
+    let site = Site::new("", &[]).await;
+    site.sh("echo old >marker");
+    assert!(site.migrate("echo new >marker", Some(&["marker"])).await);
+    site.bed.host().remove_saved_files(site.bed.rollout).await.unwrap();
+    assert_eq!(site.preview(true).await.put_back, site.paths(&["marker"]));
+    site.bed.host().remove_saved_files(RolloutId(site.bed.rollout.0 + 1)).await.unwrap();
+    assert_eq!(site.sh("ls agent/migration-files; cat marker"), "new");
 }
 
 #[tokio::test]
