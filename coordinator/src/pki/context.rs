@@ -55,6 +55,15 @@ impl OperatorContext {
         directory.join(format!("{name}.toml"))
     }
 
+    /// The context, its roots and its certificate, as [`Self::write`] names them.
+    pub fn files(directory: &Path, name: &ClusterName) -> [PathBuf; 3] {
+        [
+            Self::path(directory, name),
+            directory.join(format!("{name}.ca.pem")),
+            directory.join(format!("{name}.pem")),
+        ]
+    }
+
     /// Writes context, roots, certificate and key into `directory`; the context last, so that it never names a file
     /// that is not there. Certificate and key share a file, so that they are replaced in one step. With an empty key
     /// the context names the file of [`Self::own_key`] instead.

@@ -186,6 +186,8 @@ def removal(site: Site) -> None:
     serve(members, "3.0")
     assert db.wait("curl -sf 127.0.0.1:81") == "3.0"
 
+    assert "LK7009" in site.type(f"{SETUP} --dry-run", 1)
+    site.type(" ".join(["rm", *(left["what"] for left in result["left"] if left["kind"] == "local")]))
     without_record(site, db)
 
 
@@ -197,7 +199,7 @@ def without_record(site: Site, db: Host) -> None:
     """As 0.3.0 left a site: the login and its rules were made by hand, and setup recorded nothing."""
     site.sql("create role lockkeeper login superuser password 'of-lockkeeper'")
     db.run(f"printf '\\nhost %s {NET}.0/24 scram-sha-256' 'all lockkeeper' 'shop all' >>$(echo {RULES}); systemctl reload postgresql")
-    site.type("rm -r .config/lockkeeper shop-root.pem login.sql")
+    site.type("rm login.sql")
     before = state(site)
     site.type(SETUP)
     for host in site.hosts:

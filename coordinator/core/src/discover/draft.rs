@@ -1,6 +1,6 @@
 //! A TOML file in the making, in which each value says where it came from and how certain it is.
 
-use crate::setup::GUESS_MARK;
+use crate::setup::{GUESS_MARK, MISSING_MARK};
 use serde::Serialize;
 
 /// How certain a value is.
@@ -67,7 +67,7 @@ impl Value {
         match self.basis {
             _ if self.is_optional => format!("{:<48} # optional: {source}\n", format!("# {line}")),
             Basis::Guessed => format!("{GUESS_MARK} this guess: {source}\n# {line}\n"),
-            Basis::Missing => format!("# FILL IN: {source}\n# {line}\n"),
+            Basis::Missing => format!("{MISSING_MARK} {source}\n# {line}\n"),
             basis => format!("{line:<48} # {}: {source}\n", basis.word()),
         }
     }

@@ -5,7 +5,7 @@ use lockkeeper_core::{
     cluster::{ClusterSpec, read_cluster},
     fault::Report,
     profile::ProfileCatalog,
-    setup::{Hosts, named_files, read_hosts, unconfirmed_guesses},
+    setup::{Hosts, named_files, read_hosts, unconfirmed_guesses, unfilled_values},
 };
 use std::path::{Path, PathBuf};
 
@@ -71,6 +71,9 @@ fn shown<T>(scene: &Scene, read: Result<(T, Report), Report>) -> Option<T> {
 
 fn refuse_guesses<'f>(files: impl Iterator<Item = (&'f Path, &'f str)>) -> Result<(), CliError> {
     let places = files.flat_map(|(path, text)| {
+        for (line, key) in unfilled_values(text) {
+            out::say(&format!("warning[LK7311]: {}:{line}: {key} is not filled in", path.display()));
+        }
         unconfirmed_guesses(text)
             .into_iter()
             .map(move |(line, key)| format!("\n  {}:{line}: {key}", path.display()))

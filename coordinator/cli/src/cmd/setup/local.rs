@@ -120,8 +120,8 @@ impl Local {
 
     /// Refuses to found where the new files would take the place of others (`LK7009`).
     pub fn free(&self) -> Result<(), CliError> {
-        let context = OperatorContext::path(&self.contexts, &self.wanted.hosts.cluster);
-        match [&self.root, &context].into_iter().find(|path| path.exists()) {
+        let context = OperatorContext::files(&self.contexts, &self.wanted.hosts.cluster);
+        match [&self.root].into_iter().chain(&context).find(|path| path.exists()) {
             Some(path) => Err(CliError::Exists { path: path.clone() }),
             None => Ok(()),
         }

@@ -17,7 +17,7 @@ use crate::{error::CliError, exit::Exit, out};
 use files::Files;
 use futures::future::join_all;
 use local::Local;
-use lockkeeper_core::setup::{Act, Host, Seen, next, unfit};
+use lockkeeper_core::setup::{Act, Deed, Host, Seen, next, unfit};
 use look::Found;
 use std::{collections::BTreeMap, path::PathBuf};
 use told::Told;
@@ -157,10 +157,25 @@ pub async fn run(scene: &Scene, args: Args) -> Result<Exit, CliError> {
     }
 }
 
+/// Finds out before any change whether a new cluster's files would take the place of others.
+fn refuse_taken_names(local: &Local, mut seen: Seen) -> Result<(), CliError> {
+    loop {
+        let acts = next(&local.wanted, &seen);
+        if acts.is_empty() {
+            return Ok(());
+        }
+        if acts.iter().any(|act| matches!(act.deed, Deed::Found(_))) {
+            return local.free();
+        }
+        seen.after(&local.wanted, &acts);
+    }
+}
+
 /// Says what would be done.
 async fn foresee(local: &Local, told: &mut Told<'_>) -> Result<Exit, CliError> {
     let mut world = look(local).await?;
     told.standing(&world.seen);
+    refuse_taken_names(local, world.seen.clone())?;
     told.database(local, &next(&local.wanted, &world.seen))?;
     let mut exit = Exit::Done;
     loop {
@@ -179,6 +194,7 @@ async fn foresee(local: &Local, told: &mut Told<'_>) -> Result<Exit, CliError> {
 async fn set_up(local: &Local, told: &mut Told<'_>, yes: bool) -> Result<Exit, CliError> {
     let mut world = look(local).await?;
     told.standing(&world.seen);
+    refuse_taken_names(local, world.seen.clone())?;
     // The database is prepared in the first round.
     if told.database(local, &next(&local.wanted, &world.seen))? {
         if !yes && out::require_terminal().is_err() {

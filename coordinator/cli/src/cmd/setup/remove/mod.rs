@@ -151,7 +151,7 @@ fn local_files(scene: &Scene, args: &Args, hosts: &Hosts) -> Vec<Left> {
     let root = args.ca_out.clone().unwrap_or_else(|| PathBuf::from(format!("{}-root.pem", hosts.cluster)));
     let people = hosts.people.keys().map(|name| PathBuf::from(name.as_str()));
     let contexts = scene.place.directory().into_iter().chain(people);
-    let all = contexts.map(|directory| OperatorContext::path(&directory, &hosts.cluster)).chain([root]);
+    let all = contexts.flat_map(|directory| OperatorContext::files(&directory, &hosts.cluster)).chain([root]);
     let left =
         |path: PathBuf| Left { kind: Why::Local, host: String::new(), what: path.display().to_string() };
     all.filter(|path| path.exists()).map(left).collect()
