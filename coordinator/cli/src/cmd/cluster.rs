@@ -237,7 +237,7 @@ fn warn_of_lost_rollback(needs: &RollbackNeeds, spec: &ClusterSpec, yes: bool) -
     let Err(why) = needs.met_by(spec) else { return Ok(()) };
     out::say(&format!(
         "warning[LK3042]: with this file, a rollback to {} will be refused: {why}.\n\
-         To keep that rollback, keep the current file; `lockkeeper cluster show` prints it.",
+         It becomes possible again if you apply a file with the earlier hosts, databases and balancers.",
         needs.to
     ));
     if yes || out::require_terminal().is_err() { Ok(()) } else { out::confirm("Apply it anyway?") }

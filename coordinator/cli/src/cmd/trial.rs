@@ -99,7 +99,7 @@ Changes: the log, which keeps the result, and Lockkeeper's own copy of the new r
   The server reads the whole database twice and holds a
   copy, unless the cluster file names a trial_server and a standby for that. The trial is cancelled
   before it fills a disk of its host, and once it has used 90% of --disk-space.
-Ctrl-C: cancels the trial and removes the copy.
+Ctrl-C: cancels the trial and removes the copy (exit 130).
 Exit codes: 0 passed, and nothing blocks the upgrade; 1 error; 2 inconclusive: it was cancelled, or
   its sandbox may be the cause of a failure; 3 the rollout would fail or be stopped.
 Example:

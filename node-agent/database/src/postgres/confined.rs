@@ -237,7 +237,7 @@ pub(super) async fn operators_value(
     let mut row = confined.row(Reader::role(&role), &path, query).await.map_err(|refusal| match refusal.code {
         DatabaseCode::Admin => refusal.code.refuse(format!(
             "{}. The query runs as the application's role, {role}: that role needs the privileges, and {login} must be a \
-             member of it. If it is the wrong role, set `owner` in the cluster file",
+             member of it. If it is the wrong role, set `owner` in the cluster file, or --owner of a local trial",
             refusal.text.trim_start_matches(DENIED)
         )),
         _ => refusal,

@@ -16,7 +16,7 @@ use tokio_rustls::TlsAcceptor;
 
 /// Why a client left during or right after the handshake.
 pub const DISTRUSTED: &str = "it does not accept the trial's TLS certificate: name the file of its certificate authority \
-    under trial.ca_files, and the host that it connects to under trial.hosts";
+    under trial.ca_files (with --local: in the command or with --env), and the host that it connects to under trial.hosts";
 
 /// Shared by the sessions of one trial. Until [`ClientTls::certify`] no TLS is offered.
 #[derive(Clone, Default)]

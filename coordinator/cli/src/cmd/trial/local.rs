@@ -76,6 +76,15 @@ fn refuse(why: impl Display) -> CliError {
     CliError::LocalTrial(why.to_string())
 }
 
+/// The URL's TLS options, if the server's or the TLS library's message suggests that they are the cause.
+fn advice(failure: &str) -> &'static str {
+    if ["certificate", "encryption", "secure transport"].iter().any(|word| failure.contains(word)) {
+        ". For TLS, add ?sslrootcert=FILE to the URL, and also &sslmode=verify-ca if the certificate names no host"
+    } else {
+        ""
+    }
+}
+
 fn variable(name: &str) -> Option<String> {
     env::var_os(name)?.into_string().ok()
 }
@@ -108,7 +117,7 @@ pub async fn run(scene: &Scene, args: Args) -> Result<Exit, CliError> {
     let start = LocalTrial::start(settings, order(&args, spec, command)?, password);
     let trial = progress::during("connecting to the database", start)
         .await
-        .map_err(|failure| refuse(format!("--database: {}", failure.text)))?;
+        .map_err(|failure| refuse(format!("--database: {}{}", failure.text, advice(&failure.text))))?;
     let cancelled = follow(&trial, args.json).await?;
 
     let tried = Tried { trials: trial.progress(), ..Tried::default() };
