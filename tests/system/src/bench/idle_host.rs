@@ -6,6 +6,7 @@ use lockkeeper_agent::host::{
 use lockkeeper_core::{
     cluster::BalancerSpec,
     ids::Digest,
+    observe::{Health, HealthState},
     plan::{Action, StepValue},
 };
 
@@ -57,6 +58,10 @@ impl Host for IdleHost {
             warns: false,
         });
         HostFacts {
+            health: query
+                .health
+                .as_ref()
+                .map(|_| Health { state: HealthState::Healthy, ..Health::default() }),
             version: query.version.as_ref().map(|_| Ok("1.0".to_owned())),
             release: (!query.release.is_empty()).then(|| Ok(Digest::of(b"release").0)),
             databases: query.databases.keys().map(|name| (name.clone(), database())).collect(),

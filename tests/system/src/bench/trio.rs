@@ -49,8 +49,6 @@ pub struct Voter {
     // Aborted when dropped.
     agent: Option<Node>,
     served: JoinHandle<()>,
-    // Held: without it the agent would count as ended, and give no more signs of life.
-    _report: watch::Sender<HostReport>,
 }
 
 /// The three.
@@ -281,7 +279,21 @@ impl Makings {
             journal: Journal::open(Box::new(disk), clock.wall_ms())?,
             guard_opening: Arc::new(|| None),
         });
+        // A rollout ends only when the leader has heard of every member's health. The task ends with the agent.
+        let mut sights = agent.sights();
+        sights.mark_changed();
+        tokio::spawn(async move {
+            while sights.changed().await.is_ok() {
+                if let Some(sight) = &*sights.borrow_and_update() {
+                    report.send_replace(HostReport {
+                        facts_json: sight.json(),
+                        digest: sight.digest().0,
+                        at: sight.at,
+                    });
+                }
+            }
+        });
         let address = accepted.address.to_string();
-        Ok(Voter { name, coordinator, address, agent: Some(agent), served, _report: report })
+        Ok(Voter { name, coordinator, address, agent: Some(agent), served })
     }
 }

@@ -3,6 +3,7 @@
 mod access;
 mod advice;
 mod balancers;
+mod bench;
 mod certificates;
 mod console;
 mod galera;
