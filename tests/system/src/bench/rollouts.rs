@@ -63,8 +63,8 @@ pub async fn overhead(trio: &mut Trio, text: &str, count: u32) -> Result<Overhea
     let spec = planning::read(text)?;
     let mut overhead = Overhead::default();
     for number in 0..count {
-        let (from, to) = (format!("26.{number}.0"), format!("26.{}.0", number + 1));
-        let plan = planning::planned(&trio.cluster, text, &spec, &from, &to)?;
+        // The idle hosts always report 1.0, and a plan from another version would stop before its migration.
+        let plan = planning::planned(&trio.cluster, text, &spec, "1.0", &format!("2.{number}"))?;
         let hash = plan.hash.clone();
         let views = trio.voters[0].coordinator.group.follow();
         let watching = tokio::spawn(timeout(ROLLOUT_WITHIN, watch_over(views, hash)));
