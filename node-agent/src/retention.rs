@@ -27,11 +27,14 @@ pub async fn keep(context: Arc<Context>) {
     let mut follow = context.group.follow();
     let mut tried: Vec<CleanUp> = Vec::new();
     let mut tried_since = context.clock.boot();
-    let mut saved_from = None;
+    let (mut saved_from, mut saved_failed) = (None, false);
     loop {
         let state = follow.borrow_and_update().state.clone();
         if state.rollout.is_some() || context.clock.boot().since(tried_since) >= AGAIN_AFTER {
             tried.clear();
+            if std::mem::take(&mut saved_failed) {
+                saved_from = None;
+            }
             tried_since = context.clock.boot();
         }
         if let Some(needed_from) = saved_files_needed_from(&state)
@@ -39,6 +42,7 @@ pub async fn keep(context: Arc<Context>) {
             && let Err(failure) = context.host.remove_saved_files(needed_from).await
         {
             tracing::warn!(why = %failure, "policy.keep_upgrades could not remove the files saved before a migration");
+            saved_failed = true;
         }
         let next = |state: &State| expired(state, &context.me).into_iter().find(|gone| !tried.contains(gone));
         if next(&state).is_some() {
@@ -59,7 +63,7 @@ pub async fn keep(context: Arc<Context>) {
         tokio::select! {
             biased;
             changed = follow.changed() => if changed.is_err() { return },
-            () = context.clock.sleep(AGAIN_AFTER), if !tried.is_empty() => {}
+            () = context.clock.sleep(AGAIN_AFTER), if saved_failed || !tried.is_empty() => {}
         }
     }
 }

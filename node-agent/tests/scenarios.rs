@@ -11,7 +11,7 @@ use lockkeeper_agent::host::BUSY;
 use lockkeeper_core::{
     ids::{DatabaseName, StepId},
     plan::{Action, ActionKind, action::CopyFiles},
-    rollout::{Command, Status, StepPhase},
+    rollout::{Command, Status, StepPhase, left::LEFT_FEATURE},
 };
 use support::{
     group::{Behaviour, Log},
@@ -317,4 +317,25 @@ mod planted {
             assert!(doubles > 0, "{bug:?}");
         }
     }
+}
+
+#[test]
+fn saved_files_that_cannot_be_removed_are_tried_again_every_hour_until_they_are_gone() {
+    let (mut after, end, _) = live(&fresh(), &Plot::default());
+    assert_eq!(end, End::Finished);
+    let state = &mut after.log.state;
+    let upgrade = state.history.back().unwrap().id;
+    state.trust.feature_floor = LEFT_FEATURE;
+    after.world.failing_removals = 2;
+    let removals_within = |outside: &Outside, hours: u64| {
+        let plot = Plot { hours: hours + 1, idle_seconds: hours * 3600 + 60, ..Plot::default() };
+        live(outside, &plot).0.world.removals
+    };
+    assert_eq!(removals_within(&after, 1), []);
+
+    let config = std::sync::Arc::make_mut(after.log.state.config.as_mut().unwrap());
+    config.spec.policy.keep_upgrades = Some(1);
+    assert_eq!(removals_within(&after, 0), [upgrade]);
+    assert_eq!(removals_within(&after, 1), [upgrade; 2]);
+    assert_eq!(removals_within(&after, 5), [upgrade; 3]);
 }

@@ -7,7 +7,7 @@ use lockkeeper_agent::{
     host::{BUSY, Blocked, Done, FactsQuery, Failure, Host, HostFacts, Postcheck, Precheck, Unit, Work},
 };
 use lockkeeper_core::{
-    ids::{StepId, Token},
+    ids::{RolloutId, StepId, Token},
     plan::{Action, ActionKind, StepValue},
     rollout::Word,
     time::Millis,
@@ -55,6 +55,10 @@ pub struct World {
     pub starts_until: u64,
     /// When effects were made, on the boot clock.
     pub times: Vec<u64>,
+    /// For each removal of saved files that was tried, the first rollout whose files were to stay.
+    pub removals: Vec<RolloutId>,
+    /// How many of the next such removals fail.
+    pub failing_removals: u32,
 }
 
 impl World {
@@ -179,6 +183,12 @@ fn owed_key(work: &Work) -> Option<String> {
 
 #[async_trait]
 impl Host for FakeHost {
+    async fn remove_saved_files(&self, needed_from: RolloutId) -> Result<(), Failure> {
+        let mut world = self.world();
+        world.removals.push(needed_from);
+        if refuses(&mut world.failing_removals) { Err(twin()) } else { Ok(()) }
+    }
+
     async fn precheck(&self, work: &Work) -> Precheck {
         self.crash.point("before a look").await;
         let kind = work.action.kind();

@@ -39,6 +39,8 @@ pub struct Plot {
     pub allowed: BTreeSet<ActionKind>,
     /// Virtual time after which a life that neither ends nor crashes is over. A rollout takes seconds.
     pub hours: u64,
+    /// Seconds that the agent runs on when no rollout does.
+    pub idle_seconds: u64,
 }
 
 impl Default for Plot {
@@ -50,6 +52,7 @@ impl Default for Plot {
             group: Behaviour::default(),
             allowed: ActionKind::ALL.into_iter().collect(),
             hours: 1,
+            idle_seconds: 1,
         }
     }
 }
@@ -154,7 +157,7 @@ pub fn live_behind(outside: &Outside, heard: &Log, plot: &Plot) -> (Outside, End
             let finish = async {
                 let _ = views.wait_for(|view| view.state.rollout.is_none()).await;
                 // Let it write down what it was told, then stop it in good order.
-                tokio::time::sleep(std::time::Duration::from_secs(1)).await;
+                tokio::time::sleep(std::time::Duration::from_secs(plot.idle_seconds)).await;
             };
             tokio::select! {
                 ended = node.ended() => return End::Stopped(ended.map_err(|error| format!("{error:?}"))),
