@@ -13,6 +13,7 @@ use crate::{
 };
 use futures::{StreamExt as _, future::BoxFuture};
 use lockkeeper_agent::{
+    facts::forward_sights,
     journal::Journal,
     node::{Node, Parts as AgentParts},
 };
@@ -20,7 +21,6 @@ use lockkeeper_coordinator::{
     api::LocalRights,
     assembly::{Coordinator, Parts},
     group::machine::SharedTrail,
-    peers::presence::HostReport,
     raft::{Blocking, Marker, RaftHandle, ScopeLayer, Simulation, Store, StoreError, StoreMarker, Tuning},
 };
 use lockkeeper_core::{
@@ -28,7 +28,7 @@ use lockkeeper_core::{
     plan::ActionKind,
 };
 use lockkeeper_proto::{
-    port::{Clock as _, Group, View},
+    port::{Clock as _, Group, HostReport, View},
     transport::PeerIo,
 };
 use std::{io, sync::Arc};
@@ -159,7 +159,7 @@ impl Process {
             journal,
             guard_opening: Arc::new(|| None),
         });
-        let reporting = tell_facts(node.sights(), report);
+        let reporting = forward_sights(node.sights(), report);
         let watching = self.watch_group(group.follow(), coordinator.api.trail.clone());
         let raft = coordinator.raft.clone();
         let watching_raft = self.watch_raft(raft.clone(), coordinator.group.consensus().leadership());
@@ -238,23 +238,6 @@ impl Process {
             if changed.is_err() {
                 return;
             }
-        }
-    }
-}
-
-/// Passes on what the agent sees of its host.
-pub async fn tell_facts(
-    mut sights: watch::Receiver<Option<lockkeeper_agent::facts::Sight>>,
-    report: watch::Sender<HostReport>,
-) {
-    loop {
-        let sight = sights.borrow_and_update().clone();
-        if let Some(sight) = sight {
-            let (facts_json, digest) = (sight.json(), sight.digest().0);
-            report.send_replace(HostReport { facts_json, digest, at: sight.at });
-        }
-        if sights.changed().await.is_err() {
-            return;
         }
     }
 }

@@ -16,7 +16,7 @@ use crate::{
     peers::greeting::Greeting,
     peers::incumbents::Incumbents,
     peers::links::Links,
-    peers::presence::{HostReport, Presence},
+    peers::presence::Presence,
     peers::roster::Roster,
     peers::sight::Sightings,
     pki::{Keys, enrol::enrol_service, renew::renew_service},
@@ -29,7 +29,7 @@ use crate::{
 use futures::future::BoxFuture;
 use lockkeeper_core::ids::{Incarnation, MemberName};
 use lockkeeper_proto::{
-    port::{Clock, Instance, Observer},
+    port::{Clock, HostReport, Instance, Observer},
     transport::{Dialer, Incoming, ServeError, joining_server, peer_server, renewing_server},
 };
 use std::{future::Future, sync::Arc};

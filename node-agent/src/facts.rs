@@ -16,7 +16,7 @@ use lockkeeper_core::{
     rollout::{State, StepPhase, health, responses},
     time::{BootTime, LogTime, Millis},
 };
-use lockkeeper_proto::port::{Group, Observer, View};
+use lockkeeper_proto::port::{Group, HostReport, Observer, View};
 use std::{collections::BTreeMap, sync::Arc};
 use tokio::sync::watch;
 
@@ -54,6 +54,20 @@ impl Sight {
     /// The digest of [`Sight::json`], so that unchanged facts need not travel.
     pub fn digest(&self) -> Digest {
         Digest::of(self.json().as_bytes())
+    }
+}
+
+/// Hands what the agent sees to its coordinator, until the agent has ended.
+pub async fn forward_sights(mut sights: watch::Receiver<Option<Sight>>, reports: watch::Sender<HostReport>) {
+    loop {
+        let sight = sights.borrow_and_update().clone();
+        if let Some(sight) = sight {
+            let (facts_json, digest) = (sight.json(), sight.digest().0);
+            reports.send_replace(HostReport { facts_json, digest, at: sight.at });
+        }
+        if sights.changed().await.is_err() {
+            return;
+        }
     }
 }
 

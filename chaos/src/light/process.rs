@@ -11,12 +11,13 @@ use crate::{
     echo::EchoGroup,
     host::FakeHost,
     plant::{self, Planted},
-    process::{Process, chain, tell_facts},
+    process::{Process, chain},
     sim::SimDialer,
     watch::Seen,
 };
 use lockkeeper_agent::host::Host as _;
 use lockkeeper_agent::{
+    facts::forward_sights,
     journal::{Journal, JournalError},
     node::{Node, Parts},
     task::TaskError,
@@ -28,7 +29,6 @@ use lockkeeper_coordinator::{
     leader::Leader,
     leader::flight::Flight,
     limits,
-    peers::presence::HostReport,
     peers::sight::{Beat, Sightings},
     planning::{self, PlanRequest},
     preflight::recheck::LastLooks,
@@ -43,7 +43,7 @@ use lockkeeper_core::{
 };
 use lockkeeper_proto::{
     client::operator::Answer,
-    port::{Clock, Group, Instance, View},
+    port::{Clock, Group, HostReport, Instance, View},
 };
 use std::{collections::BTreeMap, sync::Arc};
 use tokio::{sync::watch, task::JoinSet};
@@ -132,7 +132,7 @@ async fn live(process: Process, ether: Ether) -> Result<(), Ended> {
         journal,
         guard_opening: Arc::new(|| None),
     });
-    let reporting = tell_facts(node.sights(), report);
+    let reporting = forward_sights(node.sights(), report);
     let inside = Arc::new(Inside {
         process,
         ether,

@@ -14,7 +14,7 @@ use lockkeeper_core::{
 };
 use lockkeeper_proto::{
     client::group::{BeatAnswer, GroupBeat, GroupClient},
-    port::{Clock, Group as _, Instance},
+    port::{Clock, Group as _, HostReport, Instance},
     transport::{Dialer, ExpectedPeer, code_of},
 };
 use std::sync::Arc;
@@ -23,17 +23,6 @@ use tracing::debug;
 
 /// So many times in a row a leader says that no quorum confirms it before that is believed: a new one may say it once.
 const DOUBTED_AFTER: u32 = 2;
-
-/// What the agent sees of its host, as it is sent.
-#[derive(Debug, Clone, Default, PartialEq)]
-pub struct HostReport {
-    /// JSON of the host facts; empty before the first look.
-    pub facts_json: String,
-    /// Its digest.
-    pub digest: String,
-    /// When it was observed, on this node's boot clock.
-    pub at: BootTime,
-}
 
 /// What the loop needs.
 pub struct Presence {

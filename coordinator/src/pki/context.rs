@@ -57,11 +57,13 @@ impl OperatorContext {
 
     /// The context, its roots and its certificate, as [`Self::write`] names them.
     pub fn files(directory: &Path, name: &ClusterName) -> [PathBuf; 3] {
-        [
-            Self::path(directory, name),
-            directory.join(format!("{name}.ca.pem")),
-            directory.join(format!("{name}.pem")),
-        ]
+        let [roots, certificate] = Self::pem_files(name);
+        [Self::path(directory, name), directory.join(roots), directory.join(certificate)]
+    }
+
+    /// The names of the files with the roots and with the certificate.
+    fn pem_files(name: &ClusterName) -> [PathBuf; 2] {
+        [format!("{name}.ca.pem").into(), format!("{name}.pem").into()]
     }
 
     /// Writes context, roots, certificate and key into `directory`; the context last, so that it never names a file
@@ -69,18 +71,15 @@ impl OperatorContext {
     /// the context names the file of [`Self::own_key`] instead.
     pub fn write(&self, directory: &Path) -> Result<PathBuf, PkiError> {
         make_directory(directory)?;
+        let [ca, certificate] = Self::pem_files(&self.name);
         let file = ContextFile {
             format: FORMAT,
             cluster: self.credentials.cluster.clone(),
             name: self.name.clone(),
             addresses: self.addresses.clone(),
-            ca: format!("{}.ca.pem", self.name).into(),
-            certificate: format!("{}.pem", self.name).into(),
-            key: if self.credentials.key.is_empty() {
-                OWN_KEY.into()
-            } else {
-                format!("{}.pem", self.name).into()
-            },
+            key: if self.credentials.key.is_empty() { OWN_KEY.into() } else { certificate.clone() },
+            ca,
+            certificate,
         };
         let path = Self::path(directory, &self.name);
         let bad =

@@ -13,7 +13,7 @@ use lockkeeper_adapters::{SystemHost, system::Timed};
 use lockkeeper_agent::{
     clock::SystemClock,
     data::DataDir,
-    facts::{HostObserver, Sight},
+    facts::{HostObserver, forward_sights},
     identity::Identity,
     journal::{FsDisk, Journal},
     node::{Node, Parts as AgentParts},
@@ -26,7 +26,6 @@ use lockkeeper_coordinator::{
     console,
     group::machine::StateMachine,
     leader::notices::Notices,
-    peers::presence::HostReport,
     pki::{Keys, PkiStore, keeper::Keeper, revocations},
     raft::{Blocking, Marker, Offline, Production, Store, StoreMarker, Tuning, Upto},
     telemetry::metrics::{self, MetricsSource},
@@ -38,7 +37,7 @@ use lockkeeper_platform::{
     signal::{SignalKind, signal},
 };
 use lockkeeper_proto::{
-    port::{Clock, Group as _},
+    port::{Clock, Group as _, HostReport},
     transport::{Incoming, ListenLimits, Revocations, Tls, TlsDialer, install_crypto, listen, listen_local},
 };
 use std::{collections::BTreeSet, path::Path, sync::Arc};
@@ -249,7 +248,7 @@ async fn serve(settings: &Settings, telemetry: &mut Telemetry) -> Result<(), Nod
             Arc::new(move || super::guard::opening(&data))
         },
     });
-    helpers.spawn(reporting(node.sights(), report));
+    helpers.spawn(forward_sights(node.sights(), report));
     helpers.spawn(memory::keep(
         settings.clone(),
         coordinator.group.clone(),
@@ -405,20 +404,6 @@ async fn revoking(mut views: watch::Receiver<Arc<lockkeeper_proto::port::View>>,
             }
         }
         if views.changed().await.is_err() {
-            return;
-        }
-    }
-}
-
-/// Hands what the agent sees to the coordinator, as it is sent.
-async fn reporting(mut sights: watch::Receiver<Option<Sight>>, reports: watch::Sender<HostReport>) {
-    loop {
-        let sight = sights.borrow_and_update().clone();
-        if let Some(sight) = sight {
-            let (facts_json, digest) = (sight.json(), sight.digest().0);
-            reports.send_replace(HostReport { facts_json, digest, at: sight.at });
-        }
-        if sights.changed().await.is_err() {
             return;
         }
     }

@@ -5,14 +5,13 @@ use super::idle_host::IdleHost;
 use anyhow::{Context, Result, bail, ensure};
 use lockkeeper_agent::{
     clock::SystemClock,
-    facts::HostObserver,
+    facts::{HostObserver, forward_sights},
     journal::{FsDisk, Journal},
     node::{Node, Parts as AgentParts},
 };
 use lockkeeper_coordinator::{
     api::LocalRights,
     assembly::{Coordinator, Parts},
-    peers::presence::HostReport,
     pki::{IssuingCa, Keys, PrivateKey, RootCa, Validity},
     raft::{Blocking, Marker, Production, Store, StoreMarker, Tuning},
 };
@@ -24,7 +23,7 @@ use lockkeeper_core::{
     time::LogTime,
 };
 use lockkeeper_proto::{
-    port::{Clock as _, Proposal},
+    port::{Clock as _, HostReport, Proposal},
     transport::{Credentials, ListenLimits, Revocations, Tls, TlsDialer, install_crypto, listen},
     wire::raft::Seat,
 };
@@ -280,19 +279,7 @@ impl Makings {
             guard_opening: Arc::new(|| None),
         });
         // A rollout ends only when the leader has heard of every member's health. The task ends with the agent.
-        let mut sights = agent.sights();
-        sights.mark_changed();
-        tokio::spawn(async move {
-            while sights.changed().await.is_ok() {
-                if let Some(sight) = &*sights.borrow_and_update() {
-                    report.send_replace(HostReport {
-                        facts_json: sight.json(),
-                        digest: sight.digest().0,
-                        at: sight.at,
-                    });
-                }
-            }
-        });
+        tokio::spawn(forward_sights(agent.sights(), report));
         let address = accepted.address.to_string();
         Ok(Voter { name, coordinator, address, agent: Some(agent), served })
     }

@@ -157,44 +157,40 @@ pub async fn run(scene: &Scene, args: Args) -> Result<Exit, CliError> {
     }
 }
 
-/// Finds out before any change whether a new cluster's files would take the place of others.
-fn refuse_taken_names(local: &Local, mut seen: Seen) -> Result<(), CliError> {
-    loop {
-        let acts = next(&local.wanted, &seen);
-        if acts.is_empty() {
-            return Ok(());
-        }
-        if acts.iter().any(|act| matches!(act.deed, Deed::Found(_))) {
-            return local.free();
-        }
+/// The acts of all rounds, supposing that each succeeds. Leaves `seen` as it would be after them.
+fn all_rounds(local: &Local, seen: &mut Seen) -> Vec<Vec<Act>> {
+    let round = || {
+        let acts = Some(next(&local.wanted, seen)).filter(|acts| !acts.is_empty())?;
         seen.after(&local.wanted, &acts);
-    }
+        Some(acts)
+    };
+    std::iter::from_fn(round).collect()
+}
+
+/// Finds out before any change whether a new cluster's files would take the place of others.
+fn refuse_taken_names(local: &Local, rounds: &[Vec<Act>]) -> Result<(), CliError> {
+    let founds = rounds.iter().flatten().any(|act| matches!(act.deed, Deed::Found(_)));
+    if founds { local.free() } else { Ok(()) }
 }
 
 /// Says what would be done.
 async fn foresee(local: &Local, told: &mut Told<'_>) -> Result<Exit, CliError> {
     let mut world = look(local).await?;
     told.standing(&world.seen);
-    refuse_taken_names(local, world.seen.clone())?;
-    told.database(local, &next(&local.wanted, &world.seen))?;
-    let mut exit = Exit::Done;
-    loop {
-        let acts = next(&local.wanted, &world.seen);
-        if acts.is_empty() {
-            break;
-        }
-        exit = Exit::Changes;
-        told.acts(&acts, "would ");
-        world.seen.after(&local.wanted, &acts);
+    let rounds = all_rounds(local, &mut world.seen);
+    refuse_taken_names(local, &rounds)?;
+    told.database(local, rounds.first().map_or(&[], Vec::as_slice))?;
+    for acts in &rounds {
+        told.acts(acts, "would ");
     }
     told.left(&world.seen);
-    Ok(exit)
+    Ok(if rounds.is_empty() { Exit::Done } else { Exit::Changes })
 }
 
 async fn set_up(local: &Local, told: &mut Told<'_>, yes: bool) -> Result<Exit, CliError> {
     let mut world = look(local).await?;
     told.standing(&world.seen);
-    refuse_taken_names(local, world.seen.clone())?;
+    refuse_taken_names(local, &all_rounds(local, &mut world.seen.clone()))?;
     // The database is prepared in the first round.
     if told.database(local, &next(&local.wanted, &world.seen))? {
         if !yes && out::require_terminal().is_err() {
