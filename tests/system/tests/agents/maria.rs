@@ -85,7 +85,8 @@ fn an_upgrade_of_mariadb_is_tried_on_a_copy_while_the_application_writes() -> Re
     println!("{tried}");
     ensure!(tried.contains(": passed") && tried.contains("schema 1 -> 2"), "{tried}");
     ensure!(site.sql(server)? == before && site.tries()?.is_empty(), "the trial left something");
-    let planned = plan(&site.group, &["--to", "2.0"])?;
+    // Where a line of the plan breaks depends on the trial's times.
+    let planned = plan(&site.group, &["--to", "2.0"])?.split_whitespace().collect::<Vec<_>>().join(" ");
     ensure!(planned.contains("the copy was upgraded"), "{planned}");
 
     // What only this database has stops the tool by day, and keeps the night from beginning.
