@@ -5,17 +5,18 @@ use crate::common::{
     drive::{Group, LOSS, bad, done, good, person},
     night::{Night, main},
     observed,
-    play::{Play, moves, policy},
+    play::{Move, Play, moves, policy},
     version,
 };
 use lockkeeper_core::{
+    cluster::OnUpgraderLoss,
     fault::FaultCode,
     identity::Role,
     ids::{ClusterId, DatabaseName, Digest, MemberName, RolloutId, StepId, Token},
     lint::lint,
     plan::{Action, ActionKind, Glyphs, Plan, PlanInput, PlanReport, Step, Strategy, plan},
     record::{self, Ending, FaultKind},
-    rollout::{Command, late_stop, strayed},
+    rollout::{Command, late_stop, strayed, trust::FEATURE},
     view::{
         breakglass::{Hands, Known, breakglass},
         rollout_view,
@@ -302,6 +303,24 @@ fn whoever_goes_on_by_hand_is_told_to_end_the_stay() {
     assert_eq!(forward, "drain, stop unit, stop-service, stop unit, start-service, prove, admit, holder out");
     let commands: Vec<&String> = restore.iter().filter(|line| !line.starts_with('#')).collect();
     assert_eq!(commands, ["stop unit", "holder out", "restore"]);
+}
+
+#[test]
+fn a_member_that_starts_anew_after_a_recovery_keeps_its_turn_through_a_second_one() {
+    // The bits of the lost members. The second is the upgrader, which would go first.
+    for (done, first_lost, second_lost, rounds) in [(27, 2, 4, 5), (30, 8, 4, 3), (33, 2, 4, 4)] {
+        let mut group = Group::with_profile(&cluster(), &profile());
+        group.learn(FEATURE);
+        let (mut play, _) = Play::of(group, OnUpgraderLoss::Halt);
+        play.group.keeps_login = true;
+        play.group.work(|group| group.state.rollout.as_ref().is_none_or(|r| rollout_view(r).done >= done));
+        let mut schedule = vec![Move::Recover(first_lost), Move::Resume];
+        for _ in 0..rounds {
+            schedule.extend([Move::Lead, Move::Finish(0), Move::Finish(0)]);
+        }
+        schedule.push(Move::Recover(second_lost));
+        assert_eq!(play.play_out(&schedule), "completed");
+    }
 }
 
 proptest! {

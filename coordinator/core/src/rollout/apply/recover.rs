@@ -13,6 +13,7 @@ use crate::{
         command::HaltCause,
         excluded::Exclusion,
         rejection::Rejection,
+        rules::serial,
         state::{GrantState, Rollout, State, StepPhase, Stop},
     },
 };
@@ -50,6 +51,9 @@ pub(super) fn recover(
     }
     let Some(rollout) = &mut state.rollout else { return Ok(()) };
     rollout.note(at.index, at.time, None, format!("recovered by {by} as generation {generation}: {reason}"));
+    if at.unattended {
+        serial::keep_turns(rollout);
+    }
     rollout.generation = generation;
     rollout.executors.retain(|_, member| !lost.contains(member));
     rollout.excluded.may_run.retain(|member| !lost.contains(member));

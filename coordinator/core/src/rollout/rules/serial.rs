@@ -2,8 +2,8 @@
 
 use super::{Refusal, Survey, WAYS, Wait};
 use crate::{
-    ids::{Attempt, DatabaseName, MemberName},
-    plan::{ActionKind, Direction, Step},
+    ids::{Attempt, MemberName},
+    plan::{ActionKind, Direction, Serial, Step},
     rollout::{
         health::{UNCHECKED, restart_mark},
         rejection::Rejection,
@@ -19,13 +19,36 @@ pub(super) fn refuses<'a>(survey: &Survey<'a>, step: &Step) -> Option<Refusal<'a
     let serial = step.serial.as_ref().filter(|_| !is_open_to_all(survey, step))?;
     let rollout = survey.rollout;
     let run = survey.runs().0.get(&(rollout.way_of(step.id), serial.run.as_str()))?;
-    let holder = |database: &DatabaseName| rollout.grants.get(database).map(|grant| &grant.member);
-    let first = serial.first.as_ref().and_then(holder);
+    let first = goes_first(rollout, serial);
     let is_open =
         |member: &&MemberName| run.passes.get(*member).is_some_and(|pass| !pass.ended && !pass.given_up);
     let inside = run.goes(first).or(first.filter(is_open)).filter(|member| **member != serial.member)?;
     let rejection = Rejection::SerialBusy { step: step.id, inside: inside.clone() };
     Some(Refusal::new(rejection, |_, text| Wait::for_rollout(Word::Serial, text)))
+}
+
+fn goes_first<'a>(rollout: &'a Rollout, serial: &Serial) -> Option<&'a MemberName> {
+    Some(&rollout.grants.get(serial.first.as_ref()?)?.member)
+}
+
+/// The output that names the member whose turn it was in a run when the group was last recovered.
+fn turn_mark(run: &str) -> String {
+    format!("turn.{run}")
+}
+
+/// Records whose turn it is in each run, before a recovery makes steps of other members pending again. The steps alone do not tell
+/// a member that starts anew since an earlier recovery from one that still has to.
+pub(in crate::rollout) fn keep_turns(rollout: &mut Rollout) {
+    let runs = Runs::of(rollout);
+    let serials = rollout.way_steps().iter().filter_map(|step| step.serial.as_ref());
+    let by_run: BTreeMap<&str, &Serial> = serials.map(|serial| (serial.run.as_str(), serial)).collect();
+    let turn = |(name, serial): (&str, &Serial)| {
+        let member = runs.0.get(&(rollout.way(), name))?.goes(goes_first(rollout, serial))?;
+        Some((turn_mark(name), member.to_string()))
+    };
+    let turns: Vec<(String, String)> = by_run.into_iter().filter_map(turn).collect();
+    rollout.outputs.retain(|key, _| !key.starts_with(&turn_mark("")));
+    rollout.outputs.extend(turns);
 }
 
 /// Whether members need not wait for each other in this step's run any more.
@@ -45,6 +68,8 @@ struct Run<'a> {
     inside: Vec<&'a MemberName>,
     /// Whether some member has passed it to its end. One that is left out has not.
     is_led: bool,
+    /// See [`keep_turns`].
+    kept_turn: Option<&'a str>,
 }
 
 /// One member's steps of a run.
@@ -123,7 +148,8 @@ impl<'a> Runs<'a> {
                 run.inside.push(member);
             }
         }
-        for run in runs.values_mut() {
+        for ((_, name), run) in &mut runs {
+            run.kept_turn = rollout.outputs.get(&turn_mark(name)).map(String::as_str);
             run.is_led = run.passes.values().any(|pass| pass.ended && pass.proven);
         }
         Self(runs)
@@ -139,6 +165,7 @@ impl<'a> Run<'a> {
         inside
             .clone()
             .find(in_the_midst)
+            .or_else(|| inside.clone().find(|m| Some(m.as_str()) == self.kept_turn))
             .or_else(|| inside.clone().find(|m| Some(*m) == first))
             .or_else(|| inside.next())
     }

@@ -5,7 +5,7 @@ use lockkeeper_core::{
     identity::Role,
     ids::{Digest, Generation, Incarnation, LogIndex, MemberName, NodeId},
     plan::ActionKind,
-    rollout::{Command, command::Enrol},
+    rollout::{Command, automatic::UNATTENDED_FEATURE, command::Enrol},
     time::LogTime,
 };
 use std::collections::BTreeSet;
@@ -15,7 +15,16 @@ pub fn recover(group: &mut Group, which: usize) {
     let all: Vec<MemberName> = group.state.nodes.keys().cloned().collect();
     let lost: BTreeSet<MemberName> =
         all.iter().enumerate().filter(|(at, _)| which >> at & 1 == 1).map(|(_, name)| name.clone()).collect();
-    if lost.len() < all.len() {
+    // Below this feature a second recovery among the starts lets two members start side by side: old entries apply as they did.
+    let loses_turn = group.state.floor() < UNATTENDED_FEATURE
+        && group.state.group.as_ref().unwrap().generation > Generation(1)
+        && group.state.rollout.as_ref().is_some_and(|rollout| {
+            rollout
+                .plan
+                .every_step()
+                .any(|step| step.serial.is_some() && rollout.steps[&step.id].attempt.0 > 0)
+        });
+    if lost.len() < all.len() && !loses_turn {
         found(group, &lost);
         for name in &lost {
             rejoin(group, name);
