@@ -19,7 +19,7 @@ stop() {
 }
 case "$*" in
 daemon-reload) ;;
-"cat "*) cat "$units/$2" ;;
+"cat "*) cat "$units/$2" && { cat "$units/$2".d/*.conf 2>/dev/null || :; } ;;
 "enable lockkeeper") touch $units/lockkeeper.enabled ;;
 "is-enabled --quiet lockkeeper") [ -e $units/lockkeeper.enabled ] ;;
 "is-active --quiet lockkeeper") active ;;
