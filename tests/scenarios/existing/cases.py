@@ -99,7 +99,9 @@ def haproxy(host: Host, members: list[Host], check_port: int) -> None:
 def rolling(balancer: str, site: Site) -> None:
     *web, job, db = site.boot("w1", "w2", "job", "db")
     url, members = site.postgres(db, "shop"), [*web, job]
-    (site.shared / "shop-1.1").write_text(packaging.program("1.1"))
+    # 1.1 has nothing to migrate. The migration of 1.2 writes rows, and leaves the schema's version as it is.
+    (site.shared / "shop-1.1").write_text(packaging.program("1.1").replace('case "migrate":', 'case "migrate":\n        sys.exit()'))
+    (site.shared / "shop-1.2").write_text(packaging.program("1.2"))
     for member in members:
         member.write("/etc/default/shop", f"DATABASE_URL={url}\n", "600")
         member.write("/opt/shop/bin/shop", packaging.program("1.0"), "755")
@@ -118,7 +120,7 @@ def rolling(balancer: str, site: Site) -> None:
         commands = site.discover("shop", packaging.IN_PLACE | {"balancers.front.socket": ""})
         servers = ", ".join(f'{member.name} = "{member.address}:5000"' for member in web)
         site.edit(r"^\[balancers.front\]\n(.+\n)+", f'[balancers.front]\nkind = "health"\nport = 7480\nservers = {{ {servers} }}\n')
-    site.edit(r"^\[parameters.schema\]", '[reboot]\npatch = ["/usr/bin/mkdir", "/var/patched"]\n[parameters.schema]\nsame = ["1.0 1.1"]')
+    site.edit(r"^\[parameters.schema\]", '[reboot]\npatch = ["/usr/bin/mkdir", "/var/patched"]\n[parameters.schema]\nsame = ["1.0 1.1 1.2"]')
     for command in commands:
         site.type(command)
     if balancer == "health":
@@ -144,6 +146,12 @@ def rolling(balancer: str, site: Site) -> None:
     job.wait("test $(systemctl show -p ActiveState --value tick) = inactive")
     ran = dict(line.split("|") for line in site.sql("select name || ' ' || release, count(*) from notes where length(name) < 20 group by 1"))
     assert "work 1.1" in ran and all(ran[f"tick begins {release}"] == ran[f"tick ends {release}"] for release in ["1.0", "1.1"]), ran
+
+    if balancer == "nginx":
+        ending = json.loads(site.type("lockkeeper upgrade --to 1.2 --yes --json"))
+        assert ending["result"] == "completed" and ending["outage_ms"] is not None, ending
+        assert site.sql("select release from runs where release <> '1.0'") == ["1.2"]
+        serve(web, "1.2")
 
 
 def bare(site: Site) -> None:

@@ -16,7 +16,7 @@ use lockkeeper_core::{
     lint::lint,
     plan::{
         Action, ActionKind, Plan, PlanInput, Step, Strategy, Target,
-        trial::{Trial, TrialVerdict, TrialWay},
+        trial::{SchemaChange, Trial, TrialVerdict, TrialWay},
     },
     rollout::{Command, Status, amend::as_planned, authorise::authorise},
     time::Millis,
@@ -112,6 +112,27 @@ fn only_a_passed_trial_from_the_same_schema_sets_the_expected_one() {
         seen.trials.add(&main(), &trial);
         let steps = plan(&spec, &seen, "26.5.0").unwrap().0.steps;
         assert!(steps.iter().any(|step| matches!(&step.action, Action::UpgradeDatabase(upgrade) if upgrade.schema.after == after)), "{before}");
+    }
+}
+
+#[test]
+fn a_schema_version_is_expected_to_stay_only_if_the_trial_changed_nothing() {
+    let spec = cluster(&site(DEB));
+    let rows =
+        SchemaChange { kind: "rows".into(), name: "runs".into(), change: "added".into(), detail: "1".into() };
+    for (changes, after) in [(Vec::new(), BEFORE), (vec![rows], "")] {
+        let mut seen = observed(&spec, "20.6.1", BEFORE);
+        let way = TrialWay::of(&plan(&spec, &seen, "26.5.0").unwrap().0);
+        let mut trial = Trial { way, ..tried(TrialVerdict::Succeeded, Millis(1)) };
+        trial.report.schema = Some((BEFORE.into(), BEFORE.into()));
+        trial.report.changes = changes;
+        seen.trials.add(&main(), &trial);
+        let steps = plan(&spec, &seen, "26.5.0").unwrap().0.steps;
+        let expected = steps.iter().find_map(|step| match &step.action {
+            Action::UpgradeDatabase(upgrade) => Some(upgrade.schema.after.as_str()),
+            _ => None,
+        });
+        assert_eq!(expected, Some(after));
     }
 }
 

@@ -17,7 +17,13 @@ pub(in crate::plan) fn expect(plan: &mut Plan, trials: &TrialHistory, schemas: b
                     if schemas && upgrade.database == database =>
                 {
                     let schema = &mut upgrade.schema;
-                    if schema.after.is_empty() && !schema.by_fingerprint() && schema.before == *before {
+                    // A version that is expected to stay would skip the migration, although that has work to do.
+                    let hides_work = before == after && !trial.report.changes.is_empty();
+                    if schema.after.is_empty()
+                        && !schema.by_fingerprint()
+                        && schema.before == *before
+                        && !hides_work
+                    {
                         schema.after.clone_from(after);
                     }
                 }

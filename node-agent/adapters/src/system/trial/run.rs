@@ -194,14 +194,14 @@ impl Run<'_> {
         }
     }
 
-    /// A release may bring no migration. That is believed only if nothing has changed and it runs.
+    /// A release may bring no migration. That is believed only if nothing has changed and it runs. A migration that changes
+    /// something must raise the version, unless the plan says that it may stay.
     fn accept_unchanged_schema(&self) -> Outcome<()> {
-        let has_query = self
-            .order
-            .upgrades
-            .iter()
-            .any(|step| step.database == *self.database && !step.schema.by_fingerprint());
+        let steps = || self.order.upgrades.iter().filter(|step| step.database == *self.database);
+        let has_query = steps().any(|step| !step.schema.by_fingerprint());
+        let may_stay = steps().all(|step| step.schema.may_stay);
         let verdict = self.report(|report| match &report.schema {
+            _ if may_stay && !report.changes.is_empty() => Ok(()),
             Some((before, after)) if has_query && same(after, before) => {
                 if !report.changes.is_empty() {
                     return Err((
