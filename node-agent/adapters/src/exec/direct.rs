@@ -59,12 +59,21 @@ async fn with_stdin(
     if let Some(stdin) = stdin {
         command.stdin(stdin);
     }
-    let mut child = command.spawn().map_err(not_started)?;
-    let pid = child.id().unwrap_or_default();
-    let mut guard = Guard::of(&child);
-    priority.give(pid);
-    // Windows no longer lists a command that has exited already.
-    let leader = proc::identity(pid);
+    let start = move || {
+        let mut command = command;
+        let child = command.spawn()?;
+        let pid = child.id().unwrap_or_default();
+        let guard = Guard::of(&child);
+        priority.give(pid);
+        // Windows no longer lists a command that has exited already.
+        std::io::Result::Ok((child, guard, proc::identity(pid)))
+    };
+    #[cfg(unix)]
+    let started = start();
+    // There a start can take a second. Checks that share this task would run out of time meanwhile, without having been polled.
+    #[cfg(windows)]
+    let started = tokio::task::spawn_blocking(start).await.unwrap_or_else(|e| Err(std::io::Error::other(e)));
+    let (mut child, mut guard, leader) = started.map_err(not_started)?;
     let (out, err) = (Mutex::new(Tail::longer(extra_output)), Mutex::new(Tail::default()));
     let (stdin, stdout, stderr) = (child.stdin.take(), child.stdout.take(), child.stderr.take());
     let readers = async {
