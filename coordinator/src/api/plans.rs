@@ -235,6 +235,7 @@ impl Api {
             &looks,
             &self.sightings.view(self.clock.boot()),
         ));
+        findings.extend(preflight::rollback::limits_of_site(&config.spec, &profile, &looks));
         // A trial usually comes after the check, which must not keep a script from running it.
         findings.extend(
             checks

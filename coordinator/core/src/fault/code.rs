@@ -211,6 +211,8 @@ codes! {
     ReleaseUnknown = "LK2031", Warning;
     /// The profile leaves the database open to the old release for a time.
     LockoutGap = "LK2032", Warning;
+    /// Some failures cannot be rolled back automatically.
+    RollbackLimited = "LK2033", Warning;
     /// A timings file that holds none, or of another format.
     TimingsUnreadable = "LK2025", Error;
     /// Timings of another profile, version or strategy.

@@ -20,6 +20,12 @@ pub struct ForeignLocks {
     /// The logins among theirs that a lockout would leave as they are.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub unstoppable: Vec<String>,
+    /// Logins that could write during a migration without being noticed.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub unwatched: Vec<String>,
+    /// Why it cannot be verified that nothing was written to the database, if that is so.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub uncounted: Option<String>,
     /// What could not be read, each with the reason.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub unread: Vec<String>,

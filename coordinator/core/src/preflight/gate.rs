@@ -70,7 +70,7 @@ pub fn warn(looks: &Looks, plan: &Plan) -> Vec<Fault> {
         let help = "fix this before lockkeeper apply; verify with lockkeeper check";
         Some(Fault::new(FaultCode::InTheWay, text).found(why).help(help.to_owned()))
     });
-    held.chain(silent).collect()
+    held.chain(silent).chain(super::rollback::limits_of_plan(plan, looks)).collect()
 }
 
 /// Other tools' locks in databases that the plan upgrades.

@@ -1,10 +1,19 @@
 //! Whether a rollback may begin. It stops members that may be serving, so all that it needs afterwards must be there before.
 
+use super::{Finding, FindingVerdict, foreign_locks};
 use crate::{
+    cluster::{ClusterSpec, DatabaseSpec, WayBack},
+    fault::{Fault, FaultCode},
     identity::Actor,
+    ids::DatabaseName,
+    observe::Looks,
+    plan::{self, Action, Plan, Step},
+    profile::Profile,
     rollout::{Command, Rollout, State, apply::dry_run, rollback::Method},
+    version::Version,
     view::rollback::RollbackView,
 };
+use std::collections::BTreeMap;
 
 /// The code of [`NotReady`].
 pub const NOT_READY: &str = "LK3045";
@@ -36,7 +45,9 @@ pub fn obstacle(preview: &RollbackView) -> Option<String> {
     let rows = preview.backups.iter().find_map(|(database, backup)| match backup.lost.rows {
         Some(0) => None,
         Some(rows) => Some(format!("{rows} rows were written to database {database} since it was unlocked")),
-        None => Some(format!("writes to database {database} since it was unlocked cannot be counted")),
+        None => Some(format!(
+            "database {database} has changed since it was unlocked, or its writes cannot be counted"
+        )),
     });
     let files = || {
         preview.files.iter().find_map(|(member, files)| {
@@ -53,4 +64,67 @@ pub fn obstacle(preview: &RollbackView) -> Option<String> {
         })
     };
     preview.problems.first().cloned().or(rows).or_else(files)
+}
+
+/// The warnings of a plan whose automatic rollback has limits on this site.
+pub(super) fn limits_of_plan(plan: &Plan, looks: &Looks) -> Vec<Fault> {
+    if plan.policy.on_failure.is_halt() || plan.restore.is_empty() {
+        return Vec::new();
+    }
+    let limits = limits(&plan.targets.databases, &plan.steps, looks).into_iter();
+    limits.map(|(_, text)| Fault::new(FaultCode::RollbackLimited, text).help(LIMIT_REMEDY)).collect()
+}
+
+/// The same for `check`, about any offline upgrade.
+pub fn limits_of_site(spec: &ClusterSpec, profile: &Profile, looks: &Looks) -> Vec<Finding> {
+    let (false, Ok(from), Ok(to)) = (spec.policy.on_failure.is_halt(), Version::new("1"), Version::new("2"))
+    else {
+        return Vec::new();
+    };
+    let [steps, ..] = plan::sketch(profile, spec, &from, &to);
+    let warning = |(name, text): (&DatabaseName, String)| {
+        Finding::new(
+            name.as_str(),
+            FindingVerdict::Warning,
+            FaultCode::RollbackLimited.to_string(),
+            text,
+            LIMIT_REMEDY,
+        )
+    };
+    limits(&spec.databases, &steps, looks).into_iter().map(warning).collect()
+}
+
+const LIMIT_REMEDY: &str = "have an operator on call, or remove the cause: lockkeeper explain LK2033";
+
+fn limits<'a>(
+    databases: &'a BTreeMap<DatabaseName, DatabaseSpec>,
+    steps: &[Step],
+    looks: &Looks,
+) -> Vec<(&'a DatabaseName, String)> {
+    let mut all = Vec::new();
+    for (name, spec) in databases {
+        let halts = |after: &str, why: &str| {
+            format!("after the {after}, database {name} cannot be rolled back automatically: {why}")
+        };
+        let seen = foreign_locks(looks, name).and_then(Result::ok);
+        let uncounted = seen.and_then(|seen| seen.uncounted.as_ref()).map(|why| halts("unlock", why));
+        let unwatched = seen.filter(|seen| !seen.unwatched.is_empty()).map(|seen| {
+            let why = format!("Lockkeeper cannot see whether {} write during the migration", seen.unwatched.join(", "));
+            if spec.way_back == WayBack::Snapshot {
+                return halts("start of the migration", &format!("the snapshot overwrites it, and {why}"));
+            }
+            format!(
+                "{why} of {name}. If it sees a session of theirs, a failed upgrade halts. Otherwise it rolls back, \
+                 and anything they wrote is only in the failed database, which is kept"
+            )
+        });
+        let copied = steps.iter().find_map(|step| match &step.action {
+            Action::CopyFiles(copy) if copy.database == *name => {
+                Some(halts("unlock", "writes to the copy of its shared files are not counted"))
+            }
+            _ => None,
+        });
+        all.extend([uncounted, unwatched, copied].into_iter().flatten().map(|text| (name, text)));
+    }
+    all
 }

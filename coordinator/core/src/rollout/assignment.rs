@@ -139,6 +139,7 @@ fn inputs(state: &State, rollout: &Rollout, step: &Step) -> BTreeMap<String, Str
     }
     inputs.extend(rollout.hold_input(step));
     inputs.extend(super::files::inputs(state, rollout, step));
+    inputs.extend(super::other_writes::inputs(state, rollout, step));
     inputs.extend(super::old_processes::input(rollout, step));
     inputs
 }

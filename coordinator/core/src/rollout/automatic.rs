@@ -3,20 +3,21 @@
 //! A failure always halts first. [`stage`] reads from the log what the policy makes of that halt, and the leader proposes it.
 //! Once the database has been unlocked, two checks guard acknowledged writes. Before the rollout turns back, the hosts must
 //! report that nothing was written. Then, with all members stopped, the restore waits for an exact count of zero.
+//! For writes during the lockout see [`other_writes`].
 
 pub(crate) use super::rules::stopped::describe;
 use super::{
     Command, Facts, LastLook,
     apply::{failed_steps, may_regrant},
-    command::HaltCause,
-    loss,
+    command::{HaltCause, Verdict},
+    loss, other_writes,
     rollback::Method,
     rules::stopped::is_back,
     state::{Course, GrantState, Rollout, StepPhase, Stop},
 };
 use crate::{
-    ids::{Attempt, MemberName},
-    plan::{ActionKind, Direction, Phase, Step, StepValue, Strategy},
+    ids::{Attempt, DatabaseName, MemberName},
+    plan::{Action, ActionKind, Direction, Phase, Step, StepValue, Strategy},
     spec::OnFailure,
     time::{LogTime, Millis},
 };
@@ -127,7 +128,29 @@ fn before_restore(rollout: &Rollout) -> Result<Stage, &'static str> {
     let waits = rollout.grants.values().any(|grant| grant.state == GrantState::Closing)
         || of_kind(ActionKind::OpenDoor).chain(&plan.restore).any(|step| is_assigned(rollout, step))
         || rollout.grants.keys().any(|database| may_regrant(rollout, database).is_ok());
-    Ok(if waits { Stage::Wait } else { Stage::Turn })
+    if waits {
+        return Ok(Stage::Wait);
+    }
+    let mut restored = plan.targets.databases.keys().filter(|database| !is_unmodified(rollout, database));
+    Ok(restored
+        .find_map(|database| other_writes::obstacle(rollout, database))
+        .map_or(Stage::Turn, Stage::Declined))
+}
+
+/// It was compared with its backup after the migrating node was locked out. Shared files are restored by the same step, and
+/// nothing has compared those.
+pub(super) fn is_unmodified(rollout: &Rollout, database: &DatabaseName) -> bool {
+    let has_files =
+        |step: &Step| matches!(&step.action, Action::CopyFiles(copy) if copy.database == *database);
+    let judged = rollout
+        .grants
+        .get(database)
+        .is_some_and(|g| g.verdict == Some(Verdict::Untouched) && !g.restore_first);
+    judged
+        && rollout.outputs.contains_key(&StepValue::Judge.of(database))
+        && !rollout.was_opened(database)
+        && !rollout.spans_failover(database)
+        && !rollout.plan.steps.iter().any(has_files)
 }
 
 /// Without a balancer, users reach a member as soon as it runs.
@@ -169,7 +192,7 @@ pub fn needs_operator(rollout: &Rollout) -> bool {
     }
     let is_counted = |database| rollout.outputs.contains_key(&StepValue::Loss.of(database));
     rollout.automatic.cause.is_some()
-        && rollout.plan.targets.databases.keys().all(is_counted)
+        && (rollout.plan.targets.databases.keys().all(is_counted) || loss::discards_other_writes(rollout))
         && rollout.plan.restore.iter().any(|step| loss::waits_for_acceptance(rollout, step))
 }
 

@@ -5,6 +5,7 @@
 
 use super::{
     loss::{Loss, loss},
+    other_writes::OtherWrites,
     state::{Rollout, State, StepPhase},
 };
 use crate::{
@@ -34,7 +35,8 @@ pub struct Made {
     pub gone: CleanUp,
     /// Whether something newer has taken its place.
     pub old: bool,
-    /// Of a backup: whether it was verified.
+    /// Of a backup: whether it was verified. Of a failed database: whether nobody else wrote to it during the lockout, which
+    /// 0.4.0 did not check.
     pub verified: bool,
 }
 
@@ -102,6 +104,10 @@ impl Inventory {
                             user_writes,
                         };
                         self.add(member, name, holds);
+                        if let Some(made) = self.made.last_mut() {
+                            made.verified =
+                                rollout.other_writes(&restore.database) == Some(OtherWrites::None);
+                        }
                     }
                 }
                 (action, Some(StepPhase::Done { member, .. })) => self.learn_done(rollout, action, member),
@@ -193,6 +199,7 @@ fn may_hold_writes(rollout: &Rollout, database: &DatabaseName) -> bool {
     let mut unlocks = rollout.plan.steps.iter().filter(|step| step.action.kind() == ActionKind::OpenDoor);
     let none_counted = rollout.outputs.get(&StepValue::Loss.of(database)).is_some_and(|rows| rows == "0");
     failed_over
+        || rollout.other_writes(database).is_some_and(|writes| writes != OtherWrites::None)
         || rollout.has_served()
         || loss(rollout) != Loss::Rows(0)
         || (unlocks.any(|step| rollout.is_tried(step.id)) && !none_counted)

@@ -29,6 +29,7 @@ pub mod next;
 pub mod notices;
 pub mod notify_test;
 pub mod old_processes;
+pub mod other_writes;
 mod outlook;
 pub mod people;
 #[cfg(feature = "plant")]

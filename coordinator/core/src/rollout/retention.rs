@@ -46,7 +46,7 @@ pub fn expired(state: &State, member: &MemberName) -> Vec<CleanUp> {
         Leftover::Backup { database, .. } => !made.verified || newer_backups(at, database) >= keep,
         Leftover::UnfinishedBackup { .. } => true,
         Leftover::Database { database, user_writes, .. } => {
-            !user_writes && newer_backups(at, database) >= keep
+            made.verified && !user_writes && newer_backups(at, database) >= keep
         }
         Leftover::Release { version } => is_old_release(version),
         // The application has written there.

@@ -23,6 +23,10 @@ pub enum StepValue {
     OpenedMark,
     /// Where the writes stood when the database held what its set holds.
     HeldMark,
+    /// Where the writes stood when the migration had ended; empty while it may write.
+    MigratedMark,
+    /// Whether anybody but the migration has written during the lockout, as JSON.
+    OtherWrites,
     /// Rows written since the door was reopened: a number, or another word when they cannot be counted.
     Loss,
     /// The schema's version after a closed grant or a restore; followed by the reason where it reads as before or as finished and
@@ -58,7 +62,7 @@ pub enum StepValue {
 
 impl StepValue {
     /// All but the copied files.
-    const FIXED: [StepValue; 23] = [
+    const FIXED: [StepValue; 25] = [
         StepValue::Replication,
         StepValue::History,
         StepValue::Path,
@@ -69,6 +73,8 @@ impl StepValue {
         StepValue::BackupMark,
         StepValue::OpenedMark,
         StepValue::HeldMark,
+        StepValue::MigratedMark,
+        StepValue::OtherWrites,
         StepValue::Loss,
         StepValue::Judge,
         StepValue::SchemaQuery,
@@ -96,6 +102,8 @@ impl StepValue {
             StepValue::Files(directory) => ("files", Some(directory)),
             StepValue::OpenedMark => ("opened", Some("mark")),
             StepValue::HeldMark => ("held", Some("mark")),
+            StepValue::MigratedMark => ("migrated", Some("mark")),
+            StepValue::OtherWrites => ("others", Some("writes")),
             StepValue::Loss => ("loss", None),
             StepValue::Judge => ("judge", None),
             StepValue::SchemaQuery => ("schema", Some("query")),
@@ -155,6 +163,8 @@ mod tests {
             ("files.a-b./srv/app-2.0/files.d", StepValue::Files("/srv/app-2.0/files.d".into())),
             ("opened.a-b.mark", StepValue::OpenedMark),
             ("held.a-b.mark", StepValue::HeldMark),
+            ("migrated.a-b.mark", StepValue::MigratedMark),
+            ("others.a-b.writes", StepValue::OtherWrites),
             ("loss.a-b", StepValue::Loss),
             ("judge.a-b", StepValue::Judge),
             ("schema.a-b.query", StepValue::SchemaQuery),

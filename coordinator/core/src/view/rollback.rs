@@ -8,6 +8,7 @@ use crate::{
     plan::{Action, Direction, Who},
     rollout::{
         Rollout, State, StepPhase, Stop,
+        other_writes::OtherWrites,
         rollback::{Method, approval_subject},
     },
     time::LogTime,
@@ -34,7 +35,7 @@ pub struct RollbackView {
     pub method: Method,
     /// The backups that are restored.
     pub backups: BTreeMap<DatabaseName, BackupView>,
-    /// Whether data may be lost: a database has been open since its backup, or files of the site are set aside.
+    /// Whether data may be lost: a database has been open or written to since its backup, or files of the site are set aside.
     pub loses_data: bool,
     /// Whether that is so only because of files.
     #[serde(default)]
@@ -171,7 +172,6 @@ pub fn rollback(
 ) -> RollbackView {
     let (plan, method) = (&rollout.plan, rollout.rollback_method());
     let ended = if let Some(Stop::Ended { at }) = rollout.stop { Some(at) } else { None };
-    let opened = |database: &DatabaseName| rollout.was_opened(database);
     let backups = plan.steps.iter().filter(|_| method == Method::Restore).filter_map(|step| {
         let (Action::Backup(backup), StepPhase::Done { member, began, .. }) =
             (&step.action, rollout.phase(step.id)?)
@@ -181,10 +181,15 @@ pub fn rollback(
         let counted =
             || answers.get(member)?.as_ref().ok()?.rollback.as_ref()?.written.get(&backup.database).cloned();
         let none = WrittenRows { rows: Some(0), tables: BTreeMap::new() };
-        let lost = if opened(&backup.database) {
-            counted().filter(|_| !rollout.is_exposed(&backup.database)).unwrap_or_default()
+        let database = &backup.database;
+        let others = rollout.other_writes(database);
+        let lost = if rollout.is_exposed(database) || matches!(others, Some(OtherWrites::Seen(_))) {
+            WrittenRows::default()
+        } else if rollout.may_lose_rows(database) {
+            counted().unwrap_or_default()
         } else {
-            none
+            // The host also counts during the lockout, once the migration has ended.
+            counted().filter(|_| others.is_some()).unwrap_or(none)
         };
         let keeps_newer = plan.targets.databases.get(&backup.database)?.way_back != WayBack::Snapshot;
         Some((backup.database.clone(), BackupView { keeps_newer, taken: *began, host: member.clone(), lost }))
@@ -222,7 +227,9 @@ pub fn rollback(
         }
     }
     let files = files(rollout, answers);
-    let loses_rows = backups.keys().any(opened);
+    let loses_rows = backups
+        .iter()
+        .any(|(database, backup)| rollout.may_lose_rows(database) || backup.lost.rows != Some(0));
     let loses_files = files.values().any(|files| !files.set_aside.is_empty());
     let (subject, policy) = approval_subject(state, rollout);
     let signed = state.approvals.get(&subject).into_iter().flatten().map(|approval| &approval.actor);

@@ -73,7 +73,7 @@ pub(super) const REJECTIONS: Table = &[
     ),
     (
         "a restore gives up what was written since the new version served, which cannot be counted",
-        "restoring the backup loses everything written since the new version went live; the rows cannot be counted",
+        "restoring the backup loses everything that clients have written since; the rows cannot be counted",
     ),
     ("{name} cannot be excluded: {cause..}", "{name} cannot be excluded: {cause}"),
     (

@@ -36,6 +36,7 @@ mod maintenance;
 mod mistaken_input;
 mod notices;
 mod observed;
+mod other_writes;
 mod output;
 mod page;
 mod page_actions;

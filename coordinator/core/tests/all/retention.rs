@@ -16,6 +16,7 @@ use lockkeeper_core::{
     rollout::{
         Command, State, apply,
         left::LEFT_FEATURE,
+        other_writes::{OTHER_WRITES_FEATURE, OtherWrites},
         retention::{expired, saved_files_needed_from},
         rollback::{RollbackNeeds, approval_subject, candidate},
     },
@@ -30,7 +31,7 @@ fn file(policy: &str) -> String {
 
 fn site(policy: &str) -> Group {
     let mut group = Group::new(&file(policy));
-    group.learn(LEFT_FEATURE);
+    group.learn(OTHER_WRITES_FEATURE);
     group
 }
 
@@ -255,5 +256,29 @@ fn a_cluster_file_is_known_to_end_the_rollback_before_it_is_applied() {
             Command::SetCluster { text, profile: String::new(), spec },
         );
         assert_eq!(candidate(&group.state, None).is_ok(), fits);
+    }
+}
+
+#[test]
+fn a_failed_database_expires_only_if_nobody_else_is_known_to_have_written() {
+    for (report, stays) in [
+        (Some(OtherWrites::None), false),
+        (Some(OtherWrites::Unknown("restart".into())), true),
+        (Some(OtherWrites::Seen("root".into())), true),
+        (None, true),
+    ] {
+        let mut group = Group::new(&file("keep_upgrades = 1"));
+        group.learn(if report.is_some() { OTHER_WRITES_FEATURE } else { LEFT_FEATURE });
+        start(&mut group, 1, Strategy::Offline);
+        let mut night = crate::common::night::Night { group };
+        crate::other_writes::fail_migration(&mut night, "24", report.as_ref());
+        let group = &mut night.group;
+        roll_back(group, "restored");
+        upgrade(group, 1);
+        tidy(group);
+        let is_database = |made: &lockkeeper_core::rollout::left::Made| {
+            matches!(made.gone.holds, Leftover::Database { .. })
+        };
+        assert_eq!(group.state.left.as_ref().unwrap().iter().any(is_database), stays, "{report:?}");
     }
 }

@@ -2,11 +2,11 @@
 
 use super::{At, active_is, control, outcome::clip, restore, rollback};
 use crate::{
-    ids::{DatabaseName, RolloutId},
-    plan::{Action, Step, StepValue},
+    ids::RolloutId,
+    plan::Action,
     rollout::{
-        automatic::{Stage, cancellable, stage},
-        command::{HaltCause, Verdict},
+        automatic::{Stage, cancellable, is_unmodified, stage},
+        command::HaltCause,
         rejection::Rejection,
         rollback::Method,
         state::{Course, Decision, Restore, Rollout, State, StepPhase, Stop},
@@ -88,20 +88,4 @@ fn keep_unmodified(rollout: &mut Rollout, at: &At<'_>) {
             rollout.note(at.index, at.time, Some(step.id), text);
         }
     }
-}
-
-/// It was compared with its backup after the migrating node was locked out. Shared files are restored by the same step, and
-/// nothing has compared those.
-fn is_unmodified(rollout: &Rollout, database: &DatabaseName) -> bool {
-    let has_files =
-        |step: &Step| matches!(&step.action, Action::CopyFiles(copy) if copy.database == *database);
-    let judged = rollout
-        .grants
-        .get(database)
-        .is_some_and(|g| g.verdict == Some(Verdict::Untouched) && !g.restore_first);
-    judged
-        && rollout.outputs.contains_key(&StepValue::Judge.of(database))
-        && !rollout.was_opened(database)
-        && !rollout.spans_failover(database)
-        && !rollout.plan.steps.iter().any(has_files)
 }

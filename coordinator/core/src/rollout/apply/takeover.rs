@@ -160,6 +160,9 @@ pub(in crate::rollout) fn may_restore_first(
             "a failover lifted its lockout, so clients may have written since the backup",
         ));
     }
+    if rollout.has_other_writes(database) {
+        return Err(no(database, "another login may have written to it since the backup"));
+    }
     if rollout.may_have_written() {
         return Err(no(database, "members were started since its set was taken"));
     }

@@ -6,10 +6,10 @@
 use super::{Refusal, Survey, Wait};
 use crate::rollout::advice::{Advice, Choice};
 use crate::{
-    plan::{Action, Step, StepValue},
+    plan::{Action, Direction, Step, StepValue},
     rollout::{
         rejection::Rejection,
-        state::{Course, Rollout},
+        state::{Course, Rollout, StepPhase},
         word::Word,
     },
 };
@@ -28,7 +28,7 @@ pub enum Loss {
 
 /// What a restore of the plan's databases gives up. Nothing when no member at the new version could serve anybody.
 pub fn loss(rollout: &Rollout) -> Loss {
-    if rollout.databases.values().any(|history| history.exposed) {
+    if rollout.databases.values().any(|history| history.exposed) || discards_other_writes(rollout) {
         return Loss::Uncounted;
     }
     // Where nobody has decided on the rollback, what workers and starting members wrote counts too.
@@ -51,6 +51,16 @@ pub fn loss(rollout: &Rollout) -> Loss {
         }
     }
     Loss::Rows(rows)
+}
+
+/// Whether a rollback restores a database to which others have written during the lockout. A restore between two migration
+/// attempts refuses that by itself, and so halts the rollout.
+pub(in crate::rollout) fn discards_other_writes(rollout: &Rollout) -> bool {
+    let discards = |step: &Step| {
+        matches!(&step.action, Action::RestoreDatabase(restore) if rollout.has_other_writes(&restore.database))
+            && rollout.phase(step.id) != Some(&StepPhase::NotNeeded)
+    };
+    rollout.way() == Direction::Restore && rollout.plan.restore.iter().any(discards)
 }
 
 /// A restore would give something up that nobody accepted to lose. The acceptance is bound to the count: another number, also a

@@ -51,7 +51,7 @@ pub(in crate::rollout) fn rollback(rollout: &Rollout) -> Option<Advice> {
     if !restores && (plan.adopt.is_some() || plan.from == plan.to) {
         return Some(Choice::Abort.into());
     }
-    let opened = plan.targets.databases.keys().any(|name| rollout.was_opened(name));
+    let opened = plan.targets.databases.keys().any(|name| rollout.may_lose_rows(name));
     let loss = match method {
         Method::Abort => "no data is lost",
         Method::Restore if opened => "shows first what data would be lost",

@@ -376,6 +376,10 @@ pub fn good(assignment: &Assignment) -> OutcomeResult {
     }
     if let Action::RestoreDatabase(a) = &assignment.step.action {
         outputs.insert(StepValue::Judge.of(&a.database), BEFORE.to_owned());
+        if assignment.inputs.contains_key(lockkeeper_core::rollout::other_writes::WATCH) {
+            let (key, none) = lockkeeper_core::rollout::other_writes::OtherWrites::None.output(&a.database);
+            outputs.insert(key.clone(), assignment.inputs.get(&key).cloned().unwrap_or(none));
+        }
     }
     if let Action::ProveNoWriters(a) = &assignment.step.action
         && assignment.plan.restore.iter().any(|s| s.id == assignment.step.id)
