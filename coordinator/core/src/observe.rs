@@ -201,6 +201,9 @@ pub struct HostFacts {
     /// With `prove`: by database, the disks that a trial would fill and that this host cannot see; none if it sees all.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub unseen_disks: BTreeMap<DatabaseName, Option<String>>,
+    /// With `prove`: the bytes that are free for a trial's copy, of each database whose disks are all this host's.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub free_space: BTreeMap<DatabaseName, u64>,
     /// Where the paths of `shared` lead, as far as that is known.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub shared: BTreeMap<String, DirectoryFacts>,

@@ -15,7 +15,7 @@ use lockkeeper_core::{
         Plan, read_plan,
         trial::{self, TrialAsk, TrialHistory, TrialOrder, Tried},
     },
-    preflight::trial::need,
+    preflight::trial::{TrialNeed, lost_rows, need, uncounted},
     rollout::{Rejection, State},
     time::LogTime,
     version::Version,
@@ -85,9 +85,15 @@ impl Api {
         };
         let (config, _) = super::plans::in_force(state)?;
         let known = self.known(state).await;
-        let need = need(&plan, known, LogTime(self.clock.wall_ms()), config.spec.policy.trial);
+        let now = LogTime(self.clock.wall_ms());
+        let losses = lost_rows(&plan, &known, &config.spec.trial);
+        let objections = uncounted(&plan, &known, now, state.floor());
+        let need = match need(&plan, known, now, config.spec.policy.trial) {
+            TrialNeed::Passed if !objections.is_empty() => TrialNeed::Needed { outdated: false, objections },
+            need => need,
+        };
         Ok(OperatorTrialReply {
-            json: serde_json::json!({ "need": need }).to_string(),
+            json: serde_json::json!({ "need": need, "lost_rows": losses }).to_string(),
             faults: String::new(),
         })
     }
@@ -126,6 +132,8 @@ impl Api {
         let mut checks = Preflight::new(self, state, &config, &profile, Some(&plan));
         checks.spared = spared.map(|(name, _)| name.clone()).collect();
         let (looks, findings) = checks.run().await;
+        order.setup.free_space =
+            looks.values().flatten().flat_map(|facts| facts.free_space.clone()).collect();
         let in_the_way = match checks.decide(&looks, &findings) {
             Ok(()) => Vec::new(),
             Err(report) => report

@@ -75,6 +75,8 @@ impl<'a> Preflight<'a> {
     pub(crate) fn trials(&self, looks: &Looks) -> Vec<Finding> {
         let Some(plan) = self.plan else { return Vec::new() };
         let mut known = planning::known_trials(self.state, looks);
+        let mut findings = preflight::trial::lost_rows(plan, &known, &self.config.spec.trial);
+        findings.extend(preflight::trial::uncounted(plan, &known, self.now(), self.state.floor()));
         // The hosts were asked about the trial in the log, which a newer one may have replaced.
         if looks.values().flatten().any(|facts| facts.changed_since_trial)
             && known.vouching(plan).map(|trial| trial.began)
@@ -82,7 +84,8 @@ impl<'a> Preflight<'a> {
         {
             known = known.without(&TrialWay::of(plan));
         }
-        gate::trials(plan, &known, self.now(), self.config.spec.policy.trial)
+        findings.extend(gate::trials(plan, &known, self.now(), self.config.spec.policy.trial));
+        findings
     }
 
     /// Whether a finding would stop the rollout.

@@ -1,17 +1,17 @@
 //! Keeping a trial from filling a disk that production needs: a database server stops for everybody when its log finds no room.
 //!
-//! Disks of this host are looked at. No server says what is free on its own, so for the others a person names the room, and the
+//! Disks of this host are looked at, and some servers report theirs. For the others a person states the free space, and the
 //! server is asked what the trial has taken of it.
+
+pub(crate) mod measured;
 
 use super::Answer;
 use crate::backup::space;
 use async_trait::async_trait;
-use lockkeeper_core::plan::trial::size;
+use lockkeeper_core::plan::trial::{SMALL_COPY, SPACE_CONFIRMED, size};
+use measured::Measured;
 use std::{path::PathBuf, time::Duration};
 use tokio::time::{Instant, sleep};
-
-/// Bytes that are taken to be free where nobody has named the room, so that a small database is tried without a question.
-const ROOM_UNASKED: u64 = 2_000_000_000;
 
 /// Least and most time between two questions to a server. Within that they keep it busy for a tenth of the time.
 const ASK_AFTER: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(5));
@@ -35,18 +35,19 @@ pub(super) trait Gauge: Send + Sync {
 }
 
 /// The one row of a server's answer, as numbers.
-#[cfg(unix)]
 pub(super) fn numbers<const N: usize>(row: impl IntoIterator<Item = String>) -> Answer<[u64; N]> {
     let numbers: Option<Vec<u64>> = row.into_iter().map(|text| text.parse().ok()).collect();
     numbers.and_then(|numbers| numbers.try_into().ok()).ok_or_else(|| {
-        super::DatabaseCode::QueryShape.refuse("the server reported a disk usage that is not a number")
+        super::DatabaseCode::QueryShape.refuse("the server reported a size or count that is not a number")
     })
 }
 
 /// Where a trial takes room.
 pub struct Disks {
-    /// Directories of this host.
+    /// Directories of this host: those of the server, beginning with its data, and then the one for the dump.
     pub seen: Vec<PathBuf>,
+    /// Those of a server elsewhere, if it reports them.
+    pub(super) measured: Option<Measured>,
     /// What gets the copy or its log and cannot be seen from here, for people.
     pub(super) unseen: Vec<String>,
     /// Size of the live database.
@@ -67,18 +68,57 @@ impl Disks {
             .then(|| format!("the free disk space of {unseen} is unknown; a trial needs about {needed}"))
     }
 
-    /// Why a trial must not begin with so much `room` on the disks that are not seen.
+    /// The figure for a trial on another host, if all disks of the server are this host's.
+    pub fn free_here(&self) -> Option<u64> {
+        let [data, others @ .., _dump] = self.seen.as_slice() else { return None };
+        let free = |place: &PathBuf| space::room(place).ok().map(|(free, _)| free);
+        // A disk for the log alone sets no limit if the log fits.
+        let log = self.taken(Usage { copies: 0, log: self.bytes });
+        let least = others.iter().filter_map(free).filter(|free| *free < log).fold(free(data)?, u64::min);
+        self.unseen.is_empty().then_some(least)
+    }
+
+    /// Whether the server holds the copy of another trial, which may have been left by a crash.
+    pub fn has_copies(&self) -> bool {
+        self.before.is_some_and(|usage| usage.copies > 0)
+    }
+
+    /// Whether the server has crashed or gone away since it was first asked.
+    pub async fn is_server_lost(&self) -> bool {
+        self.gauge.usage().await.is_err_and(|refusal| refusal.code == super::DatabaseCode::Unreachable)
+    }
+
+    /// Why a trial must not begin with so much `room` on the disks of other hosts.
     pub fn too_small(&self, room: Option<u64>) -> Option<String> {
-        let needed = self.needed();
-        (!self.unseen.is_empty() && needed > usable(room))
-            .then(|| format!("the copy and its log need about {}, {}", size(needed), self.more_than(room)))
+        let (needed, most) = (self.needed(), if room.is_some() { self.usable(room) } else { SMALL_COPY });
+        self.measured.as_ref().and_then(|measured| measured.too_small(floor)).or_else(|| {
+            (self.is_limited(room) && needed > most).then(|| {
+                format!("the copy and its log need about {}, {}", size(needed), self.more_than(room))
+            })
+        })
     }
 
     /// Comes back with the reason when the trial has to end.
     pub async fn running_out(&self, room: Option<u64>) -> String {
         tokio::select! {
             why = space::filled(&self.seen, floor) => why,
-            why = self.outgrown(room), if !self.unseen.is_empty() => why,
+            Some(why) = async { Some(self.measured.as_ref()?.filled().await) } => why,
+            why = self.outgrown(room), if self.is_limited(room) => why,
+        }
+    }
+
+    /// A figure also holds for a server that reports more: it may not know of a quota.
+    fn is_limited(&self, room: Option<u64>) -> bool {
+        !self.unseen.is_empty() || self.measured.is_some() && room.is_some_and(|room| room != SPACE_CONFIRMED)
+    }
+
+    /// What a trial may take. The rest of a figure is for what is written until the next question, and for what is not counted.
+    /// Without a figure, the migration may rewrite each table once.
+    fn usable(&self, room: Option<u64>) -> u64 {
+        match room {
+            None => 2 * SMALL_COPY,
+            Some(SPACE_CONFIRMED) => self.needed().max(SMALL_COPY).saturating_mul(2),
+            Some(room) => room - room / 10,
         }
     }
 
@@ -91,13 +131,13 @@ impl Disks {
     }
 
     fn more_than(&self, room: Option<u64>) -> String {
-        let unseen = self.unseen.join(" and ");
+        let unseen = if self.unseen.is_empty() { "the server".to_owned() } else { self.unseen.join(" and ") };
         match room {
-            Some(room) => format!("more than 90% of the {} of --room on {unseen}", size(room)),
-            None => format!(
-                "and the free disk space of {unseen} cannot be seen from here: check it there, and pass \
-                 it with --room"
+            None | Some(SPACE_CONFIRMED) => format!(
+                "and the free disk space of {unseen} cannot be seen from here: check it there, and state \
+                 it with --disk-space, or as trial.disk_space in the cluster file"
             ),
+            Some(room) => format!("more than 90% of the {} available on {unseen}", size(room)),
         }
     }
 
@@ -113,7 +153,7 @@ impl Disks {
                         copies: now.copies.saturating_sub(first.copies),
                         log: now.log.saturating_sub(first.log),
                     });
-                    if taken > usable(room) {
+                    if taken > self.usable(room) {
                         return format!(
                             "the copy and its log took {}, {}",
                             size(taken),
@@ -126,14 +166,15 @@ impl Disks {
                     return format!("the server no longer reports its disk usage: {refusal}");
                 }
             }
-            sleep((asked.elapsed() * 9).clamp(ASK_AFTER.0, ASK_AFTER.1)).await;
+            // A fast disk fills a small allowance within a second.
+            let least = if unanswered > 0 {
+                ASK_AFTER.0
+            } else {
+                ASK_AFTER.0.min(Duration::from_nanos(self.usable(room) / 4))
+            };
+            sleep((asked.elapsed() * 9).clamp(least, ASK_AFTER.1)).await;
         }
     }
-}
-
-/// What a trial may take of the named room. The rest is for what is written until the next question, and for what is not counted.
-fn usable(room: Option<u64>) -> u64 {
-    room.map_or(ROOM_UNASKED, |room| room - room / 10)
 }
 
 /// What has to stay free of a disk: the server goes on writing until its copy is dropped. Where little was free, half of that.
@@ -166,6 +207,7 @@ mod tests {
         let gauge = Box::new(Answers(Mutex::new(answers.to_vec())));
         Disks {
             seen: Vec::new(),
+            measured: None,
             unseen: vec!["db1:5432".into()],
             bytes: 10 * GB,
             log_max,
@@ -188,11 +230,14 @@ mod tests {
             "{unasked}"
         );
         assert!(
-            archived.too_small(Some(15 * GB)).unwrap().contains("more than 90% of the 15.0 GB of --room")
+            archived.too_small(Some(15 * GB)).unwrap().contains("more than 90% of the 15.0 GB available")
         );
         assert_eq!(recycled.too_small(Some(15 * GB)), None);
         assert!(recycled.too_small(Some(12 * GB)).is_some(), "11 GB would leave less than a tenth");
-        assert_eq!(Disks { bytes: GB, ..archived }.too_small(None), None);
+        assert_eq!(archived.too_small(Some(SPACE_CONFIRMED)), None);
+        assert_eq!(archived.usable(Some(SPACE_CONFIRMED)), 40 * GB);
+        assert!(Disks { bytes: GB / 10, ..disks(None, &[]) }.too_small(None).is_some());
+        assert_eq!(Disks { bytes: GB / 20, ..archived }.too_small(None), None);
         assert_eq!(Disks { unseen: Vec::new(), ..recycled }.too_small(None), None);
     }
 

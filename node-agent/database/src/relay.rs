@@ -27,6 +27,9 @@ pub const UNENCRYPTED: &str = "it requires an encrypted connection, which the da
 /// For the tool to say what it wants, and for the server to be reached.
 pub const BEGIN_WITHIN: Duration = Duration::from_secs(30);
 
+/// PostgreSQL's SQLSTATE for a full disk.
+pub const DISK_FULL: &str = "53100";
+
 /// From where to where.
 #[derive(Debug, Clone)]
 pub struct Route {
@@ -91,9 +94,10 @@ pub struct Refused {
 }
 
 impl Refused {
-    /// Keeps the server's error if its SQLSTATE is about data, constraints, dependencies, a statement itself or a stored function.
+    /// Keeps the server's error if its SQLSTATE is about data, constraints, dependencies, a statement itself, a stored function or a
+    /// full disk.
     pub fn note_error(&self, state: &str, text: &str) {
-        if ["22", "23", "2B", "42", "P0"].iter().any(|class| state.starts_with(class)) {
+        if ["22", "23", "2B", "42", "P0", DISK_FULL].iter().any(|class| state.starts_with(class)) {
             *self.last_error.lock().unwrap_or_else(PoisonError::into_inner) = Some(text.to_owned());
         }
     }

@@ -140,3 +140,13 @@ pub(super) fn outline(parts: Vec<[String; 4]>) -> Outline {
     }
     tables
 }
+
+/// Adds the `count` of rows that `part` holds, which is `table` itself or one of its partitions.
+#[cfg(unix)]
+pub(super) fn add_rows(tables: &mut Outline, table: &str, part: &str, count: u64) {
+    *tables.entry(table.to_owned()).or_default().count.get_or_insert(0) += count;
+    if part != table {
+        let partition = tables.entry(part.to_owned()).or_default();
+        (partition.count, partition.partition_of) = (Some(count), Some(table.to_owned()));
+    }
+}

@@ -13,7 +13,7 @@ use crate::{
     progress::{self, Progress},
     render,
 };
-use lockkeeper_core::plan::trial::{TrialVerdict, Tried};
+use lockkeeper_core::plan::trial::{TrialVerdict, Tried, parse_space};
 use lockkeeper_proto::{client::operator::OperatorClient, pb::OperatorTrialRequest};
 use std::time::Duration;
 
@@ -52,8 +52,8 @@ pub struct Options {
     #[arg(long, value_name = "MB", requires = "target", value_parser = clap::value_parser!(u32).range(1..))]
     rate: Option<u32>,
     /// Free disk space for the trial's copy on the database server, its standbys and its archive, such as
-    /// 80GB (default: 2GB). Disks of the member that runs the trial are monitored automatically.
-    #[arg(long, visible_alias = "disk-space", value_name = "SIZE", requires = "target", value_parser = room)]
+    /// 80GB (default: trial.disk_space). Needed where it cannot be measured, unless the database is small.
+    #[arg(long, visible_alias = "disk-space", value_name = "SIZE", requires = "target", value_parser = parse_space)]
     room: Option<u64>,
 }
 
@@ -98,7 +98,7 @@ Changes: the log, which keeps the result, and Lockkeeper's own copy of the new r
   install command writes outside that copy is discarded.
   The server reads the whole database twice and holds a
   copy, unless the cluster file names a trial_server and a standby for that. The trial is cancelled
-  before it fills a disk of its host, and once it has used 90% of --disk-space.
+  before it fills a disk that it can measure, and once it has used 90% of --disk-space.
 Ctrl-C: cancels the trial and removes the copy (exit 130).
 Exit codes: 0 passed, and nothing blocks the upgrade; 1 error; 2 inconclusive: it was cancelled, or
   its sandbox may be the cause of a failure; 3 the rollout would fail or be stopped.
@@ -110,12 +110,6 @@ Example:
 const LOOK_EVERY: Duration = Duration::from_secs(1);
 /// How long a host may be silent before its trial is left to itself.
 const SILENT_MAX: u32 = 60;
-
-/// Less than a megabyte is a number whose unit was forgotten.
-fn room(text: &str) -> Result<u64, &'static str> {
-    let bytes = parse_size::parse_size(text).ok().filter(|bytes| *bytes >= 1_000_000);
-    bytes.ok_or("expected a size with its unit, such as 500MB, 80GB or 1.5TB")
-}
 
 pub async fn run(scene: &Scene, args: Args) -> Result<Exit, CliError> {
     if args.local.local {

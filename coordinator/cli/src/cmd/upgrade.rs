@@ -149,6 +149,7 @@ impl Upgrade<'_> {
             Some((plan, file)) => (plan, file, true),
             None => self.prepare().await.map(|(plan, file)| (plan, file, false))?,
         };
+        let skip = interruptible(NOT_STARTED, self.acknowledge_lost_rows(&plan)).await?;
         interruptible(NOT_STARTED, self.confirm(&plan)).await?;
         if plan.policy.approvals > 0
             && let Some(started) = self.approval(&plan, &file, submitted).await?
@@ -156,15 +157,8 @@ impl Upgrade<'_> {
             return Ok(started);
         }
         self.heading("Rollout");
-        let start = apply::start(
-            self.scene,
-            &self.session,
-            &file,
-            false,
-            &self.args.skip,
-            self.args.at,
-            prepare::PATIENCE,
-        );
+        let start =
+            apply::start(self.scene, &self.session, &file, false, &skip, self.args.at, prepare::PATIENCE);
         let started =
             interruptible("The rollout may have started; check with: lockkeeper status", start).await?;
         started.map_err(|exit| {

@@ -112,6 +112,7 @@ fn report(report: &TrialReport, output: &str) -> Vec<String> {
     if report.start == Some(StartState::Healthy) {
         lines.push("the new release started on the copy and passed its health check".to_owned());
     }
+    lines.extend(report.loss_warning());
     lines.extend(report.pages.iter().map(PageStatus::text));
     lines.extend((report.smoke == Some(true)).then(|| "trial.smoke passed".to_owned()));
     lines.extend(report.check_needs_database.map(|needs| match needs {

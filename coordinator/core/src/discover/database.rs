@@ -9,7 +9,7 @@ use super::{
     survey::Survey,
 };
 use crate::{
-    plan::trial::{SLOW_DUMP, size},
+    plan::trial::{SLOW_DUMP, SMALL_COPY, size},
     provider::{self, Provider},
     spec::Engine,
 };
@@ -82,6 +82,8 @@ impl Site<'_> {
             // The client escapes line ends.
             return format!(
                 "select concat('server ', version());\n{columns} and table_schema = database();\n\
+                select concat('size ', sum(data_length + index_length)) from information_schema.tables where table_schema = database();\n\
+                select 'copied replicas' from information_schema.processlist where command like 'Binlog Dump%' limit 1;\n\
                 select distinct concat('superuser ', user) from mysql.user where super_priv = 'Y';\n\
                 select concat('validation ', plugin_name) from information_schema.plugins where plugin_type = 'PASSWORD VALIDATION' and @@strict_password_validation;\n\
                 with shown (name) as ({}) select concat('name ', name) from shown;\n",
@@ -92,6 +94,9 @@ impl Site<'_> {
             "set search_path = pg_catalog, pg_temp;\n\
             select 'server ' || version();\n{columns} and column_name !~ '[[:cntrl:]]';\n\
             select 'size ' || pg_database_size(current_database());\n\
+            select 'copied standbys' where exists (select from pg_replication_slots where slot_type = 'physical') \
+                or exists (select from pg_stat_replication where pid not in (select coalesce(active_pid, 0) from pg_replication_slots));\n\
+            select 'copied archive' where current_setting('archive_mode') <> 'off';\n\
             select 'owner ' || tableowner from pg_tables where schemaname not in ('pg_catalog', 'information_schema') and tableowner !~ '[[:cntrl:]]' group by tableowner order by count(*) desc limit 1;\n\
             select 'superuser ' || rolname from pg_roles where rolsuper and rolcanlogin;\n\
             select distinct 'client ' || host(client_addr) from pg_stat_activity where datname = current_database() and client_addr is not null;\n\
@@ -153,11 +158,9 @@ impl Site<'_> {
         }
         let executors = list(self.executors().map(|host| self.name(host)));
         draft.chosen("executors", executors, "members and the database's host; only they get the password");
-        if let Some(bytes) = self
-            .answers("size")
-            .first()
-            .and_then(|bytes| bytes.parse().ok())
-            .filter(|bytes| *bytes > SLOW_DUMP)
+        let bytes: Option<u64> = self.answers("size").first().and_then(|bytes| bytes.parse().ok());
+        if let Some(bytes) =
+            bytes.filter(|bytes| *bytes > SLOW_DUMP && self.family() == Some(Family::Postgres))
         {
             let why = format!(
                 "a dump of {} would add minutes to the outage; the server needs space for a copy",
@@ -168,6 +171,31 @@ impl Site<'_> {
         if let Some(target) = &self.target {
             self.clients(draft, target);
             self.obstacles(draft, target);
+        }
+        self.disk_space(draft, bytes);
+    }
+
+    /// Asks for the free space of the disks that no agent will be able to measure, unless a trial can do without.
+    fn disk_space(&self, draft: &mut Draft, bytes: Option<u64>) {
+        let gets_superuser = self.family() == Some(Family::Postgres) && self.provider().is_none();
+        let is_measured = gets_superuser || self.database_host().is_some();
+        let disks: Vec<&str> =
+            (!is_measured).then_some("server").into_iter().chain(self.answers("copied")).collect();
+        if disks.is_empty() {
+            return;
+        }
+        draft.table("trial");
+        let what = format!("the free disk space of the database's {}", disks.join(" and "));
+        match bytes.map(|bytes| bytes.saturating_mul(2)).filter(|needed| *needed > SMALL_COPY) {
+            Some(needed) => {
+                let what = format!("{what}, which cannot be measured; a trial needs up to {}", size(needed));
+                draft.ask("disk_space", literal("80GB"), what);
+            }
+            None => draft.suggest(
+                "disk_space",
+                literal("80GB"),
+                &format!("{what}; trials of a large database need it"),
+            ),
         }
     }
 

@@ -121,6 +121,10 @@ impl Proposal {
             self.cluster.remove(|other| other == key);
             return self.answer("parameters.ready.http", typed);
         }
+        if key == "trial.disk_space" && !["", "-"].contains(&typed.trim()) {
+            crate::plan::trial::parse_space(typed.trim().trim_matches(['"', '\'']))
+                .map_err(|why| format!("{key}: {why}"))?;
+        }
         let draft = if self.hosts.get(key).is_some() { &mut self.hosts } else { &mut self.cluster };
         let (old, typed) = (draft.get(key).cloned(), typed.trim());
         let example = old.as_ref().map_or("\"", |old| old.value.as_str());

@@ -190,6 +190,7 @@ fn trial(database: &DatabaseName, trial: &Trial, clock: Clock<'_>) -> Option<Ele
         el("div")
             .with("data-trial", end.verdict.as_str())
             .put(head.put(moment(end.at.0, clock)))
+            .all(report.loss_warning().map(|warning| says("p", warning).class("warn")))
             .put(el("ul").all(notes.into_iter().map(|note| says("li", note).class("said"))))
             .all((!changes.is_empty()).then(|| folded("What the migration changed").put(changes))),
     )

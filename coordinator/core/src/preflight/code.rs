@@ -34,6 +34,8 @@ pub const UNKNOWN_CLIENT: &str = "LK5202";
 pub const POOLER_QUEUES: &str = "LK8015";
 /// A trial is under way.
 pub const TRIAL_RUNS: &str = "LK8016";
+/// In a trial, the migration removed all or most rows of a table.
+pub const ROWS_LOST: &str = "LK8017";
 /// A standby is not replicating.
 pub const STANDBY_AWAY: &str = "LK8020";
 /// The database is locked out although the rollout has ended.

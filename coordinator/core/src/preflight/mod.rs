@@ -71,12 +71,12 @@ pub fn remarks(
     });
     let mut all: Vec<Finding> = machines::uncut(looks).into_iter().chain(unknown).collect();
     all.extend(balancers::out(state, spec, looks));
-    all.extend(spec.databases.keys().filter_map(|name| {
+    all.extend(spec.databases.keys().filter(|_| spec.trial.disk_space.is_none()).filter_map(|name| {
         let told =
             looks.values().flatten().filter_map(|facts| facts.unseen_disks.get(name).map(Option::as_ref));
         // One agent that sees the disks has checked them.
         let text = *told.collect::<Option<Vec<_>>>()?.first()?;
-        let remedy = "check the space there, and give it to trial or upgrade as --disk-space";
+        let remedy = "check the space there, and state it with --disk-space, or as trial.disk_space in the cluster file";
         Some(Finding::new(name.as_str(), FindingVerdict::Warning, code::SPACE_UNKNOWN, text, remedy))
     }));
     all.extend(looks.iter().filter_map(|(name, look)| Some((name, look.as_ref().ok()?))).flat_map(

@@ -1,15 +1,18 @@
-//! Whether an upgrade still needs a trial.
+//! Whether an upgrade still needs a trial, or an acknowledgement of what one has found.
 
-use super::{Finding, gate};
+use super::{Finding, FindingVerdict, code, gate};
 use crate::{
+    fault::FaultCode,
+    ids::DatabaseName,
     plan::{
-        Plan,
-        trial::{TrialHistory, TrialWay, against, backup_only, order},
+        Action, Plan,
+        trial::{LOST_ROWS_FEATURE, TrialHistory, TrialWay, against, backup_only, order},
     },
     spec::trial::TrialSettings,
     time::LogTime,
 };
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
 
 /// See the module.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -54,4 +57,38 @@ pub fn need(plan: &Plan, mut known: TrialHistory, now: LogTime, required: bool) 
         return TrialNeed::Passed;
     }
     TrialNeed::Needed { outdated, objections: gate::trials(plan, &known, now, required) }
+}
+
+fn migrated(plan: &Plan) -> BTreeSet<&DatabaseName> {
+    let databases = plan.steps.iter().filter_map(|step| {
+        if let Action::UpgradeDatabase(upgrade) = &step.action { Some(&upgrade.database) } else { None }
+    });
+    databases.collect()
+}
+
+/// A finding for each database in which the plan's migration is known to empty a table that the cluster file does not list.
+pub fn lost_rows(plan: &Plan, known: &TrialHistory, settings: &TrialSettings) -> Vec<Finding> {
+    let remedy = "if that is normal for these tables, list them as trial.may_empty in the cluster file";
+    let found = migrated(plan).into_iter().filter_map(|database| {
+        let text = known.lost_rows(database, &TrialWay::of(plan))?.summary(&settings.may_empty)?;
+        Some(Finding::new(database.as_str(), FindingVerdict::Blocked, code::ROWS_LOST, text, remedy))
+    });
+    found.collect()
+}
+
+/// A finding for each passed trial that counted no rows, once the cluster's `feature` level says that a new one would.
+pub fn uncounted(plan: &Plan, known: &TrialHistory, now: LogTime, feature: u32) -> Vec<Finding> {
+    let is_uncounted = |database: &&DatabaseName| {
+        let trial =
+            known.deciding(database, &TrialWay::of(plan), now).filter(|_| feature >= LOST_ROWS_FEATURE);
+        trial.is_some_and(|trial| {
+            trial.passed() && !trial.report.backup_only && trial.report.lost_rows.is_none()
+        })
+    };
+    let text = "its trial dates from before the agents were updated, and does not show whether the migration empties a table";
+    let (code, again) = (FaultCode::NotTried.to_string(), format!("lockkeeper trial --to {}", plan.to));
+    let found = migrated(plan).into_iter().filter(is_uncounted);
+    found
+        .map(|database| Finding::new(database.as_str(), FindingVerdict::Blocked, &code, text, &again))
+        .collect()
 }

@@ -36,6 +36,9 @@ pub fn untold_trials(state: &State, me: &MemberName, ended: &TrialHistory) -> Ve
         if state.floor() < super::files::FILES_FEATURE {
             trial.report.written = None;
         }
+        if state.floor() < crate::plan::trial::LOST_ROWS_FEATURE {
+            trial.report.lost_rows = None;
+        }
         let told = &mut trial.end.as_mut()?.told;
         told.truncate(told.floor_char_boundary(TEXT_MAX));
         let kept = with(state, database, &trial).ok()?.has(database, &trial);

@@ -22,6 +22,12 @@ pub struct TrialSettings {
     /// Files of the authorities that the application trusts for its database. In the sandbox they also hold that of the trial.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub ca_files: Vec<String>,
+    /// Patterns for the tables that a migration may empty or drop without an acknowledgement.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub may_empty: Vec<String>,
+    /// Free bytes on the database's disks, for trials that are given no figure.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub disk_space: Option<u64>,
 }
 
 /// A private instance of something that the application needs, such as a cache.

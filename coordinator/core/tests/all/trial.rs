@@ -1,5 +1,7 @@
 //! Trials of an upgrade: what a host tries of a plan, what a later plan makes of it, and what speaks against beginning.
 
+mod lost_rows;
+
 use crate::common::{SAMPLE, cluster, drive::BEFORE, member, observed, plan, version};
 use lockkeeper_core::{
     cluster::{Engine, WayBack},

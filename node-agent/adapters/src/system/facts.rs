@@ -86,6 +86,7 @@ struct Seen {
     locks: Option<Result<ForeignLocks, String>>,
     servers: Option<Result<lockkeeper_core::observe::ServerFacts, String>>,
     unseen_disks: Option<Option<String>>,
+    free_space: Option<u64>,
     proofs: Vec<Proof>,
 }
 
@@ -178,6 +179,7 @@ impl SystemHost {
             facts.locks.extend(seen.locks.map(|seen| (name.clone(), seen)));
             facts.servers.extend(seen.servers.map(|seen| (name.clone(), seen)));
             facts.unseen_disks.extend(seen.unseen_disks.map(|seen| (name.clone(), seen)));
+            facts.free_space.extend(seen.free_space.map(|free| (name.clone(), free)));
             facts.proofs.extend(seen.proofs);
         }
         facts.proofs.extend(settings);
@@ -275,6 +277,7 @@ async fn look_at_database(
             // An upgrade makes no trial that could not run its migration.
             if let Some(copier) = adapter.copier().filter(|_| question.1.engine.capabilities().trial) {
                 let disks = looking.at(subject, "the server's disks", copier.disks()).await?;
+                seen.free_space = disks.as_ref().ok().and_then(|disks| disks.free_here());
                 seen.unseen_disks = disks.ok().map(|disks| disks.unknown());
             }
             let tried = try_out(adapter, engines.trial(name), restores);

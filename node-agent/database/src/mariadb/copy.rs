@@ -21,11 +21,12 @@ use crate::{
     acts::{Dialect as _, Reach},
     advisory::{logins::Logins, session::Protocol},
     backup::{durable, space, verify},
+    disks::numbers,
     instance::Login,
     purpose::Purpose,
     relay::{self, ClientTls, Refused, Route},
     throttle::{Rate, Throttle},
-    trial::{loaded, outline, random},
+    trial::{add_rows, loaded, outline, random},
 };
 use async_trait::async_trait;
 use lockkeeper_core::{
@@ -34,7 +35,10 @@ use lockkeeper_core::{
     plan::trial::{Outline, TrialPart},
 };
 use secrecy::SecretString;
-use std::{collections::BTreeMap, sync::Arc};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
 use tokio::net::UnixListener;
 
 /// Seconds for which a session of ours that was broken off may hold the lock of a trial.
@@ -76,6 +80,11 @@ union all
 select table_name, 'index', index_name, concat(if(min(non_unique), '', 'unique '), '(', group_concat(column_name order by seq_in_index), ')')
 from information_schema.statistics where table_schema = {database} group by table_name, index_name";
 
+/// Each table with each partition whose rows are counted separately, or with an empty name.
+const PARTITIONS: &str = "
+    select table_name, if(partition_method regexp '^(RANGE|LIST)', partition_name, '') from information_schema.partitions
+    where table_schema = {database}";
+
 /// Tables of `{copy}` that have another row format than the live ones, which kept an earlier default; with the live format.
 const ROW_FORMATS: &str = "
     select live.table_name, upper(live.row_format) from information_schema.tables live
@@ -113,7 +122,7 @@ impl TrialCopy for Copy {
     fn servers(&self) -> Vec<(String, u16)> {
         let peers = self.alone.server.session.peers.iter().map(|peer| &peer.instance);
         let all = self.listed.iter().chain([&self.route.instance]).chain(peers);
-        let distinct: std::collections::BTreeSet<_> = all.map(|at| (at.host.clone(), at.port)).collect();
+        let distinct: BTreeSet<_> = all.map(|at| (at.host.clone(), at.port)).collect();
         distinct.into_iter().collect()
     }
 
@@ -138,12 +147,20 @@ impl TrialCopy for Copy {
     async fn outline(&self) -> Answer<Outline> {
         let (session, copy) = (&self.alone.server.session, &self.route.copy);
         let mut outline = outline(session.texts(&sql::about(PARTS, copy)).await?);
-        for (name, table) in &mut outline {
-            table.rows[0] = session
-                .value(&format!("select count(*) from {}.{}", sql::name(copy), sql::name(name)))
-                .await?
-                .parse()
-                .unwrap_or(0);
+        // Subpartitions repeat their partition, and the server would compare names without their case.
+        for [table, partition] in BTreeSet::from_iter(session.texts(&sql::about(PARTITIONS, copy)).await?) {
+            let (part, only) = match partition.as_str() {
+                "" => (table.clone(), String::new()),
+                partition => {
+                    (format!("{table}#{partition}"), format!(" partition ({})", sql::name(partition)))
+                }
+            };
+            let count = format!("select count(*) from {}.{}{only}", sql::name(copy), sql::name(&table));
+            // MySQL lists views too.
+            let Some(whole) = outline.get_mut(&table) else { continue };
+            let [count] = numbers([session.value(&count).await?])?;
+            whole.rows[0] += count;
+            add_rows(&mut outline, &table, &part, count);
         }
         Ok(outline)
     }

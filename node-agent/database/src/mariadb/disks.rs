@@ -3,8 +3,14 @@
 use super::{Found, MariaDb, session::Session};
 use crate::{
     Answer, DatabaseCode, Disks,
+    acts::Reach as _,
     backup::space,
-    disks::{Gauge, Usage, numbers},
+    disks::{
+        Gauge, Usage,
+        measured::{Measured, Meter, Volume},
+        numbers,
+    },
+    purpose::Purpose,
 };
 use async_trait::async_trait;
 use std::path::{Path, PathBuf};
@@ -71,20 +77,60 @@ impl Gauge for Found {
     }
 }
 
+/// MariaDB lists its mounts to a login with the FILE privilege, if the site has installed the plugin DISKS.
+struct DisksPlugin {
+    session: Session,
+    /// Size of the live database.
+    bytes: u64,
+}
+
+#[async_trait]
+impl Meter for DisksPlugin {
+    async fn volumes(&self) -> Answer<Vec<Volume>> {
+        let mounts = "select path, available * 1024, total * 1024 from information_schema.disks";
+        let mounts = self.session.texts::<3>(mounts).await?;
+        let [_, data, sorted, log] = self.session.texts(FILES_AT).await?.pop().unwrap_or_default();
+        let volume = |directory: &str, needed| {
+            let above = mounts.iter().filter(|[mount, ..]| Path::new(directory).starts_with(mount));
+            let [mount, figures @ ..] = above.max_by_key(|[mount, ..]| mount.len())?.clone();
+            numbers(figures).ok().map(|[free, size]| Volume { mount, free, size, needed })
+        };
+        // A link may lead the directory to another disk.
+        let data = volume(&data, self.bytes).filter(|disk| disk.size.saturating_sub(disk.free) >= self.bytes);
+        let log = (!log.is_empty()).then(|| volume(&log, self.bytes));
+        let all =
+            [data].into_iter().chain(log).chain(sorted.split(':').map(|directory| volume(directory, 0)));
+        all.collect::<Option<_>>()
+            .ok_or_else(|| DatabaseCode::QueryShape.refuse("the server does not list the disks of its files"))
+    }
+}
+
 impl MariaDb {
     /// Where a trial takes room. `found` is kept to ask how much.
     pub(super) async fn trial_disks(&self, found: Found) -> Answer<Disks> {
         let Files { here: mut seen, logs } = files(&found.server.session).await?;
         let mut unseen = Vec::new();
+        let (bytes, mut measured) = (self.size(&found).await?, None);
         if seen.is_empty() {
+            let session = self.find_for(Purpose::Inspect).await?.server.session;
+            measured = Measured::by(DisksPlugin { session, bytes }, found.server.instance.to_string()).await;
+        }
+        if seen.is_empty() && measured.is_none() {
             unseen.push(found.server.instance.to_string());
         }
         if found.server.session.value(REPLICAS).await? != "0" {
             unseen.push("the server's replicas".to_owned());
         }
         seen.push(self.backups()?);
-        let bytes = self.size(&found).await?;
         let before = found.usage().await.ok();
-        Ok(Disks { seen, unseen, bytes, log_max: (!logs).then_some(0), before, gauge: Box::new(found) })
+        Ok(Disks {
+            seen,
+            measured,
+            unseen,
+            bytes,
+            log_max: (!logs).then_some(0),
+            before,
+            gauge: Box::new(found),
+        })
     }
 }

@@ -37,6 +37,9 @@ const PREPARE: u8 = 0x16;
 /// Errors for a database, table, column, routine or global privilege that is denied, and for a view that reads one.
 const DENIED: [u16; 6] = [1044, 1227, 1142, 1143, 1370, 1356];
 
+/// Errors for a full disk or table, which have no SQLSTATE of their own.
+const FULL: [u16; 2] = [1021, 1114];
+
 /// Why a client of MySQL could not finish its login.
 const NOT_CACHED: &str =
     "its password is wrong or not in the server's cache, and it does not use TLS to send it";
@@ -291,6 +294,8 @@ async fn answers(
         }
         if let Some((_, text)) = packet.error().filter(|(code, _)| !goes_on && DENIED.contains(code)) {
             route.refused.note(&format!("it accesses something outside of the copy ({text})"));
+        } else if let Some((_, text)) = packet.error().filter(|(code, _)| !goes_on && FULL.contains(code)) {
+            route.refused.note_error(crate::relay::DISK_FULL, &text);
         } else if let Some((_, text)) = packet.error().filter(|_| !goes_on) {
             route
                 .refused

@@ -76,7 +76,7 @@ impl Checks for Postgres {
         if matches!(self.spec.way_back, WayBack::Program(_)) {
             acts.push(("ask the backup program", self.could_save(found).await));
         }
-        acts.push(("room on the server", self.server_room(found).await));
+        acts.push(("room on the server", self.check_server_room(found).await));
         if let Err(refusal) = async { super::invalid::none(&self.inspector(found).await?).await }.await {
             acts.push(("find every index valid", Err(refusal)));
         }

@@ -89,13 +89,7 @@ pub(super) async fn read_at(session: &Session, moment: Option<&str>, rate: Optio
                 format!("select {whole} as whole, {named} as named from only {relation} lk_row{slowly}")
             }
         };
-        let reader = Reader::of_table(role, has_access);
-        let values = match confined.row(reader, CATALOG, &query).await {
-            Err(refusal) if refusal.code == DatabaseCode::Statement => {
-                confined.row(reader, &session.value(ANYWHERE, &[]).await?, &query).await?
-            }
-            values => values?,
-        };
+        let values = of_tables(session, &confined, Reader::of_table(role, has_access), &query).await?;
         if let (Some(whole), Some(last)) = (values.first(), values.last()) {
             first.push((relation.clone(), whole.clone()));
             compared.push((relation, last.clone()));
@@ -111,6 +105,21 @@ pub(super) async fn read_at(session: &Session, moment: Option<&str>, rate: Optio
     first.push(objects.clone());
     compared.push(objects);
     Ok(Digests { first: Rows::new(first), compared: Rows::new(compared) })
+}
+
+/// The one row of a query that reads the application's tables.
+pub(super) async fn of_tables(
+    session: &Session,
+    confined: &Confined<'_>,
+    reader: Reader<'_>,
+    query: &str,
+) -> Answer<Vec<String>> {
+    match confined.row(reader, CATALOG, query).await {
+        Err(refusal) if refusal.code == DatabaseCode::Statement => {
+            confined.row(reader, &session.value(ANYWHERE, &[]).await?, query).await
+        }
+        values => values,
+    }
 }
 
 /// How long a reading sleeps at once, in milliseconds.

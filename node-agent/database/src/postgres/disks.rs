@@ -61,10 +61,11 @@ impl Postgres {
             None => None,
         };
         let storage = self.storage(&found).await?;
+        let measured = self.measured(&found, &storage).await;
         let has_positions = there.is_some() || found.place.has_positions();
         let server = there.unwrap_or(found.primary.session);
         let (bytes, mut seen, mut unseen) = (storage.bytes, storage.places(), Vec::new());
-        if seen.is_empty() {
+        if seen.is_empty() && measured.is_none() {
             unseen.push(server.instance.to_string());
         }
         seen.push(self.backups()?);
@@ -72,6 +73,6 @@ impl Postgres {
         unseen.extend(keepers.into_iter().map(str::to_owned));
         let gauge = Usages { server, has_positions };
         let before = gauge.usage().await.ok();
-        Ok(Disks { seen, unseen, bytes, log_max, before, gauge: Box::new(gauge) })
+        Ok(Disks { seen, measured, unseen, bytes, log_max, before, gauge: Box::new(gauge) })
     }
 }

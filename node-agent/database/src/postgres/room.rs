@@ -1,5 +1,7 @@
-//! Room on the server's own disk: a restored copy and its log lie beside everybody's data there. A server does not say how
-//! much is free; where it runs on this host, that can be seen.
+//! Room on the server's own disk: a restored copy and its log lie beside everybody's data there. Where the server runs on
+//! this host its free space can be seen; elsewhere see [`df`].
+
+mod df;
 
 use super::{
     Found, Postgres,
@@ -9,6 +11,7 @@ use super::{
     session::{Purpose, Session},
 };
 use crate::{Answer, DatabaseCode, backup::space};
+use lockkeeper_core::plan::trial::size;
 use std::{
     fs,
     path::{Path, PathBuf},
@@ -80,6 +83,18 @@ impl Postgres {
         // The server reuses the log's files, unless something holds them back; so that part is only told.
         space::enough(&copy, bytes)?;
         Ok(format!("{needed}; {} has disk space for the copy", copy.display()))
+    }
+
+    /// The same for the preflight checks, which also ask a server on another host.
+    pub(super) async fn check_server_room(&self, found: &Found) -> Answer<String> {
+        let storage = self.storage(found).await?;
+        let Some(measured) = self.measured(found, &storage).await else {
+            return self.server_room(found).await;
+        };
+        match measured.too_small(|_| 0) {
+            Some(why) => Err(DatabaseCode::BackupPlace.refuse(why)),
+            None => Ok(format!("{} has disk space for a copy of {}", found.copies().0, size(storage.bytes))),
+        }
     }
 
     /// Refuses if this host sees that the files of `database` would not fit beside the live one's. Users wait for that copy, so what

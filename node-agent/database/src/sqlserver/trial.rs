@@ -87,6 +87,7 @@ impl Copier for SqlServer {
         let session = self.find_for(Purpose::Ledger).await?.server.session;
         Ok(Disks {
             seen: Vec::new(),
+            measured: None,
             unseen: vec!["the server's backup directory".to_owned()],
             bytes: bytes(&session, &self.spec.name).await?,
             log_max: Some(0),

@@ -236,7 +236,7 @@ async fn a_server_with_a_replica_gives_no_more_than_the_room_that_was_named() {
         () = tried => panic!("it went on"),
         why = disks.running_out(Some(40_000_000)) => why,
     };
-    assert!(why.ends_with("more than 90% of the 40 MB of --room on the server's replicas"), "{why}");
+    assert!(why.ends_with("more than 90% of the 40 MB available on the server's replicas"), "{why}");
     copier.clean().await.unwrap();
     assert_eq!(bed.databases("lk\\_trial"), "");
 }
@@ -269,6 +269,32 @@ async fn the_application_gets_the_copy_with_its_own_password_and_changes_are_cou
         [("record", "1"), ("record.tag", pick("int(11)", "int")), ("record.by_tag", "(tag)")]
     );
     assert_eq!(bed.server.sql("appdb", "select count(*) from record"), "500");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn tables_that_lose_their_rows_are_named_whatever_the_statement() {
+    let bed = Bed::new();
+    let ranges = "ranges (id int) partition by range (id) subpartition by hash (id) subpartitions 2
+                  (partition low values less than (3), partition high values less than maxvalue)";
+    for table in ["truncated", "`re created`", "dropped (a int, b int)", "renamed", ranges] {
+        bed.server.sql("appdb", &format!("create table {table} as select id from record where id <= 10"));
+    }
+    let copy = copied(&bed.adapter("n1"), None).await.unwrap();
+    let before = copy.outline().await.unwrap();
+    let migration =
+        "truncate truncated; drop table `re created`, dropped; create table `re created` (id int);
+                     rename table renamed to fresh; alter table ranges drop partition low";
+    tool(&*copy, &["appdb", "-e", migration]).await.unwrap();
+    let losses = lockkeeper_core::plan::trial::table_losses(&before, &copy.outline().await.unwrap());
+    assert_eq!(
+        Vec::from_iter(losses.iter().map(|loss| (&*loss.table, loss.before, loss.after))),
+        [
+            ("dropped", 10, None),
+            ("ranges#low", 2, None),
+            ("re created", 10, Some(0)),
+            ("truncated", 10, Some(0))
+        ]
+    );
 }
 
 /// Reads the binary log as a replica does, until it is dropped.

@@ -76,6 +76,43 @@ async fn a_trial_ends_before_the_log_finds_no_room() {
     assert!(!log.contains("No space left"), "{log}");
 }
 
+#[tokio::test]
+async fn a_server_elsewhere_is_measured_before_and_during_a_trial() {
+    let bed = Bed::new();
+    bed.server.sql("appdb", &format!("{BULK}; {SLOWLY}"));
+    // This login is not told where the server's files are, so the server counts as another host's.
+    bed.server.sql(
+        "postgres",
+        "alter role lockkeeper nosuperuser createrole createdb; grant appowner, pg_read_all_stats, pg_signal_backend to lockkeeper",
+    );
+    let adapter = bed.adapter("n1");
+    let disks = async || adapter.copier().unwrap().disks().await.unwrap();
+    assert!(disks().await.too_small(None).is_some(), "a copy of this size needs a figure");
+    bed.server.sql("postgres", "grant pg_execute_server_program to lockkeeper");
+    let measured = disks().await;
+    assert_eq!(
+        (measured.unknown(), measured.too_small(None), measured.is_server_lost().await),
+        (None, None, false)
+    );
+
+    bed.server.sql("postgres", "alter system set wal_recycle = off");
+    bed.server.restart();
+    assert!(measured.is_server_lost().await);
+    let data = SmallDisk::under(&bed.server, bed.server.data().join("base"));
+    assert!(disks().await.too_small(Some(80_000_000_000)).is_some(), "a wrong figure does not count");
+    let checks = adapter.own_capabilities().await;
+    assert!(
+        checks.iter().any(|(_, seen)| seen.as_ref().is_err_and(|failure| failure.code == "LK5224")),
+        "{checks:?}"
+    );
+    data.resize("1g");
+    let _log = SmallDisk::under(&bed.server, bed.server.data().join("pg_wal"));
+    let why = broken_off(&bed, &adapter, None).await;
+    assert!(why.contains("pg_wal on 127.0.0.1"), "{why}");
+    let log = std::fs::read_to_string(bed.server.sockets().join("log")).unwrap();
+    assert!(!log.contains("No space left"), "{log}");
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn the_test_of_a_backup_ends_before_the_log_finds_no_room_and_passes_once_there_is() {
     let bed = Bed::new();
@@ -148,5 +185,5 @@ async fn a_server_that_is_not_seen_gives_no_more_than_the_room_that_was_named() 
     assert_eq!(too_small(300_000_000).await, None);
     in_each("grant select on pg_stat_replication to public");
     let why = broken_off(&bed, &adapter, Some(30_000_000)).await;
-    assert!(why.ends_with(&format!("more than 90% of the 30 MB of --room {named}")), "{why}");
+    assert!(why.ends_with(&format!("more than 90% of the 30 MB available {named}")), "{why}");
 }

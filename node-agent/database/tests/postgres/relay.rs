@@ -152,3 +152,38 @@ async fn a_check_that_reads_a_table_which_is_loaded_later_is_restored() {
     assert_eq!(tool(&*copy, "select count(*) from a_things").await.unwrap(), "5000");
     assert!(tool(&*copy, "insert into a_rest values ('b')").await.is_err() && copy.last_error().is_some());
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn tables_that_lose_their_rows_are_named_whatever_the_statement() {
+    let bed = Bed::new();
+    let tables = ["truncated", "recreated", "dropped", "renamed", "undone", "guarded", "\"a'b\".\"c d\""]
+        .map(|name| format!("create table {name} as select generate_series(1, 10) n;"));
+    let more = "create table lines as select id from record; alter table lines add foreign key (id) references record on delete cascade;
+        create table part_2 partition of part for values from (100) to (200); insert into part values (100);
+        alter table guarded enable row level security, force row level security";
+    bed.server.sql("appdb", &format!("set role appowner; create schema \"a'b\"; {} {more}", tables.concat()));
+    let copy = copied(&bed).await;
+    let before = copy.outline().await.unwrap();
+    let migration = "begin; delete from undone; rollback; delete from record where id > 100; truncate truncated, guarded, \"a'b\".\"c d\";
+        drop table recreated, dropped, part_2; create table recreated (n int); alter table renamed rename to new; insert into new values (0)";
+    tool(&*copy, migration).await.unwrap();
+    let after = copy.outline().await.unwrap();
+    let losses = lockkeeper_core::plan::trial::table_losses(&before, &after);
+    assert_eq!(
+        Vec::from_iter(losses.iter().map(|loss| (&*loss.table, loss.before, loss.after))),
+        [
+            ("a'b.c d", 10, Some(0)),
+            ("dropped", 10, None),
+            ("guarded", 10, Some(0)),
+            ("lines", 500, Some(100)),
+            ("part_2", 1, None),
+            ("record", 500, Some(100)),
+            ("recreated", 10, Some(0)),
+            ("truncated", 10, Some(0))
+        ]
+    );
+    assert!(
+        changes(&before, &after).iter().any(|one| one.name == "truncated"),
+        "or the migration would be skipped"
+    );
+}

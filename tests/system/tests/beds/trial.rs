@@ -71,7 +71,7 @@ fn an_upgrade_is_tried_on_a_copy_and_nobody_notices() -> Result<()> {
     let ran = site.as_person(&bed, 0, OLA, &[&words[..], &["--room", "1MB"]].concat())?;
     println!("{}{}", ran.stderr, ran.stdout);
     ensure!(ran.code == 2 && ran.stdout.contains("LK5013"), "{}{}", ran.stdout, ran.stderr);
-    ensure!(ran.stdout.contains("not started:") && ran.stdout.contains("1 MB of --room"), "{}", ran.stdout);
+    ensure!(ran.stdout.contains("not started:") && ran.stdout.contains("1 MB available"), "{}", ran.stdout);
 
     load.wait_acknowledged(50)?;
     load.stop()?;
@@ -195,7 +195,7 @@ fn a_trial_that_is_broken_off_leaves_nothing() -> Result<()> {
     bed.postgres.ask("postgres", "select pg_logical_emit_message(true, 'users', repeat('x', 100000000))")?;
     full.wait(LOOK_WITHIN)?;
     let end = &site.json(&bed, 0, &["trial", "--json"])?["trials"]["main"]["end"];
-    ensure!(end["verdict"] == "open" && end["told"].to_string().contains("100 MB of --room"), "{end:#}");
+    ensure!(end["verdict"] == "open" && end["told"].to_string().contains("100 MB available"), "{end:#}");
     as_before()?;
 
     let _second = begun(&bed, &site, "second", &[])?;

@@ -8,7 +8,10 @@ use crate::{
     render::{self, moment::Moment},
 };
 use lockkeeper_core::{
-    plan::{Plan, Strategy, render as plan_file, trial::Tried},
+    plan::{
+        Plan, Strategy, render as plan_file,
+        trial::{SPACE_CONFIRMED, Trial, Tried},
+    },
     preflight::{
         Finding, FindingVerdict, code,
         trial::{TrialNeed, need},
@@ -43,7 +46,7 @@ fn space_question(findings: &[Finding], options: &trial::Options) -> Option<Stri
     let unknown = findings.iter().filter(|finding| finding.code == code::SPACE_UNKNOWN);
     let lines: String = unknown.map(|finding| format!("{}: {}.\n", finding.subject, finding.text)).collect();
     (!lines.is_empty() && !options.names_space()).then(|| {
-        format!("{lines}A full disk stops the database for everybody; --disk-space sets a limit.\nIs there enough space?")
+        format!("{lines}A full disk stops the database for everybody; --disk-space sets a limit.\nIs twice that much space free?")
     })
 }
 
@@ -209,12 +212,38 @@ impl Upgrade<'_> {
         Ok(need(plan, known.earlier.with([&known.trials]), LogTime(Moment::system().now), false))
     }
 
+    /// Asks about the tables that the migration empties; `--yes` does not answer that. Returns all findings to skip.
+    pub(super) async fn acknowledge_lost_rows(&self, plan: &Plan) -> Result<Vec<String>, Stop> {
+        #[derive(Deserialize)]
+        struct Answer {
+            #[serde(default)]
+            lost_rows: Vec<Finding>,
+        }
+        let request = OperatorTrialRequest { plan: plan_file(plan), ..OperatorTrialRequest::default() };
+        let Answer { lost_rows } = parse_visible("the trial", &self.ask_trial(request).await?)?;
+        let mut skip = self.args.skip.clone();
+        for found in lost_rows.iter().filter(|found| !self.skips(found)) {
+            let name = format!("{}:{}", found.code, found.subject);
+            let cause = format!("In database \"{}\", {} ({}).", found.subject, found.text, found.code);
+            if self.args.yes {
+                let accept = (format!("{} --skip {name}", self.again()), "upgrade, and accept that loss");
+                let explain =
+                    (format!("explain {}", found.code), "how to list tables for which it is normal");
+                return Err(self.stop(Exit::Blocked, Reason::TrialFailed, &cause, [accept, explain]));
+            }
+            ask(format!("\n{cause}\nAccept that loss?")).await?;
+            skip.push(name);
+        }
+        Ok(skip)
+    }
+
     async fn trial(&self, unattended: bool) -> Result<(), Stop> {
+        let mut request = self.args.trial.request(self.args.to.to_string());
         if let Some(question) = self.space_question.get().filter(|_| !self.args.yes) {
             interruptible(NOT_STARTED, ask(question.clone())).await?;
+            request.room = SPACE_CONFIRMED;
         }
         out::say("The application stays in service. Ctrl-C cancels the trial.");
-        let request = self.args.trial.request(self.args.to.to_string());
         let state = format!("{NOT_STARTED} A trial may be running; check with: lockkeeper trial");
         let begun = parse_visible("the trial", &interruptible(&state, self.ask_trial(request)).await?)?;
         let (mut ended, cancelled) = trial::followed(&self.session, begun, false).await?;
@@ -228,6 +257,12 @@ impl Upgrade<'_> {
         let output = ("trial --output".to_owned(), "show the trial's full output");
         match trial::exit(&ended) {
             Exit::Done => Ok(()),
+            Exit::Changes if ended.trials.values().any(Trial::lacked_space) => {
+                let cause = "There may be too little disk space for a copy of the database, which the upgrade needs too.";
+                let state =
+                    (format!("{} --disk-space SIZE", self.again()), "state how much is free, such as 80GB");
+                Err(self.stop(Exit::Blocked, Reason::TrialInconclusive, cause, [state]))
+            }
             Exit::Changes if unattended => {
                 let cause = "The trial was inconclusive, and an upgrade that may run unattended needs one that passed.";
                 Err(self.stop(

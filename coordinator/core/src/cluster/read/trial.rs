@@ -22,6 +22,8 @@ pub(super) fn read(top: &Section<'_>) -> TrialSettings {
         pages: table.get("pages").and_then(|item| pages(&item)),
         smoke: table.get("smoke").and_then(|item| command(&item)).unwrap_or_default(),
         ca_files: list("ca_files").iter().filter_map(super::values::path).collect(),
+        may_empty: list("may_empty").iter().filter_map(table_pattern).collect(),
+        disk_space: table.get("disk_space").and_then(|item| disk_space(&item)),
     };
     table.finish();
     settings
@@ -46,6 +48,19 @@ fn pages(item: &Item<'_>) -> Option<Vec<String>> {
             .help("leave out the scheme and the host, and percent-encode other characters"),
     );
     None
+}
+
+fn table_pattern(item: &Item<'_>) -> Option<String> {
+    let pattern = item.text()?;
+    if pattern.is_empty() || glob::Pattern::new(pattern).is_err() {
+        return item.wrong_type("a table's name, or a pattern such as \"cache_*\"");
+    }
+    Some(pattern.to_owned())
+}
+
+fn disk_space(item: &Item<'_>) -> Option<u64> {
+    let bytes = crate::plan::trial::parse_space(item.text()?).ok();
+    bytes.or_else(|| item.wrong_type("a size with its unit, such as \"80GB\""))
 }
 
 fn host(item: &Item<'_>) -> Option<String> {

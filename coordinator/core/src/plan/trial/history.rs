@@ -55,6 +55,11 @@ impl TrialHistory {
     pub fn with<'t>(mut self, hosts: impl IntoIterator<Item = &'t Trials>) -> Self {
         for (database, trial) in hosts.into_iter().flatten() {
             self.add(database, trial);
+            // The log lacks them while some agent is older.
+            let known = self.0.get_mut(database).into_iter().flatten().find(|known| known.is_same(trial));
+            if let Some(known) = known.filter(|known| known.report.lost_rows.is_none()) {
+                known.report.lost_rows.clone_from(&trial.report.lost_rows);
+            }
         }
         self
     }
@@ -91,6 +96,13 @@ impl TrialHistory {
     /// The last verdict on this upgrade of a database, if it is fresh.
     pub fn deciding(&self, database: &DatabaseName, way: &TrialWay, now: LogTime) -> Option<&Trial> {
         self.of(database).iter().rfind(|trial| trial.counts(way, now))
+    }
+
+    /// What the last trial between these versions that counted rows has found, whatever its verdict and age.
+    pub fn lost_rows(&self, database: &DatabaseName, way: &TrialWay) -> Option<&super::LostRows> {
+        let alike =
+            self.of(database).iter().filter(|trial| trial.way.from == way.from && trial.way.to == way.to);
+        alike.rev().find_map(|trial| trial.report.lost_rows.as_ref())
     }
 
     /// Of each database the trial that decides about a plan, else the last one of the same upgrade. `apply` stores the result.

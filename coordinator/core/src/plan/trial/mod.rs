@@ -6,16 +6,20 @@ mod blame;
 mod estimate;
 mod expect;
 mod history;
+mod lost_rows;
 mod pages;
 mod report;
 mod setup;
+mod space;
 mod tried;
 
 pub(super) use expect::expect;
 pub use history::{TRIALS_KEPT, TrialHistory};
+pub use lost_rows::{LOST_ROWS_FEATURE, LostRows, TableLoss, table_losses};
 pub use pages::{PageStatus, origin};
 pub use report::{Outline, SchemaChange, StartState, TableOutline, TrialReport, WrittenFiles, changes};
 pub use setup::{TrialSetup, TrialStart};
+pub use space::{SMALL_COPY, SPACE_CONFIRMED, parse_space};
 
 use super::{
     Action, ActionKind, Plan, Step, Target, Targets, Who,
@@ -432,6 +436,7 @@ pub(super) fn put_on(plan: &mut Plan, trials: &TrialHistory) -> Vec<String> {
         let elsewhere =
             trial.server.as_ref().map(|server| format!("; times are those of trial server {server}"));
         lines.push(told(database, trial) + &elsewhere.unwrap_or_default() + untimed);
+        lines.extend(trial.report.loss_warning());
         lines.extend(
             plan.targets.databases.get(database).and_then(|spec| faster_backup(database, spec, trial.bytes)),
         );

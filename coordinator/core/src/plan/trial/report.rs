@@ -20,6 +20,9 @@ pub struct TrialReport {
     pub changes: Vec<SchemaChange>,
     /// How many more there are.
     pub more_changes: u64,
+    /// The tables that lost all or most of their rows; none if rows were not counted.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub lost_rows: Option<super::LostRows>,
     /// What came of starting the new release; none if it was not started.
     pub start: Option<StartState>,
     /// From that start until the health check had passed.
@@ -122,6 +125,12 @@ pub struct TableOutline {
     pub parts: BTreeMap<(String, String), String>,
     /// Rows inserted, updated and deleted so far. Where only their number is known, that is the first.
     pub rows: [u64; 3],
+    /// The rows that it has, with those of its partitions; none for a materialized view or an extension's table.
+    pub count: Option<u64>,
+    /// A number that it keeps when it is renamed, if the server has one.
+    pub id: Option<u64>,
+    /// The topmost table of which it is a partition or child.
+    pub partition_of: Option<String>,
 }
 
 /// What differs. The columns and indexes of a table that came or went are not listed.
@@ -142,6 +151,9 @@ pub fn changes(before: &Outline, after: &Outline) -> Vec<SchemaChange> {
         let old = before.get(table);
         let ([inserted, updated, deleted], was) = (new.rows, old.map_or([0; 3], |old| old.rows));
         let removed = deleted.saturating_sub(was[2]) + was[0].saturating_sub(inserted);
+        // The server's statistics miss TRUNCATE.
+        let counts = old.and_then(|old| old.count).zip(new.count);
+        let removed = removed.max(counts.map_or(0, |(old, new)| old.saturating_sub(new)));
         for (change, rows) in [
             ("added", inserted.saturating_sub(was[0])),
             ("changed", updated.saturating_sub(was[1])),
@@ -177,6 +189,11 @@ impl TrialReport {
     /// Whether it says nothing, as that of an agent older than 0.3.0.
     pub fn is_empty(&self) -> bool {
         *self == Self::default()
+    }
+
+    /// Names the tables that lost all or most of their rows, if any did.
+    pub fn loss_warning(&self) -> Option<String> {
+        Some(format!("warning: {}", self.lost_rows.as_ref()?.summary(&[])?))
     }
 
     /// Cuts it to what the log keeps, without repeated lines.

@@ -1,7 +1,7 @@
 //! What a trial does around the migration, by the steps that the plan has for the same member.
 
 use crate::{
-    ids::MemberName,
+    ids::{DatabaseName, MemberName},
     plan::{
         Action, ActionKind, Plan, Step, Target,
         action::{Probe, ServiceSpec, SwitchRelease, Until},
@@ -11,6 +11,7 @@ use crate::{
     time::Millis,
 };
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
 
 /// PgBouncer's.
 const POOLER_PORT: u16 = 6432;
@@ -25,6 +26,9 @@ pub struct TrialSetup {
     pub release: String,
     /// From the cluster file.
     pub settings: TrialSettings,
+    /// See [`crate::observe::HostFacts::free_space`].
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub free_space: BTreeMap<DatabaseName, u64>,
     /// Links that are switched before the migration.
     pub switches: Vec<SwitchRelease>,
     /// The switch to the new release's directory, wherever the plan has it.
@@ -94,6 +98,7 @@ impl TrialSetup {
         let release = plan.bound.members.get(member).map(|bound| bound.release.clone()).unwrap_or_default();
         Self {
             settings,
+            free_space: BTreeMap::new(),
             release,
             switches: switches(before),
             directory: plan.link_switch_of(member).cloned(),

@@ -7,7 +7,9 @@ mod local;
 mod new_release;
 mod release;
 mod run;
+mod space;
 mod start;
+mod tables;
 mod tls;
 mod written;
 
@@ -288,19 +290,7 @@ impl Tries {
                 HostCode::NotApart.failure(format!("{database} cannot be copied while it is used")),
             ));
         };
-        let mut disks = copier.disks().await.map_err(|refusal| uncopied(order, database, refusal))?;
-        if let Some(why) = disks.too_small(order.room) {
-            return Err(open(HostCode::TrialRoom.failure(format!("not started: {why}"))));
-        }
-        if let Some(trial) = self.known().get_mut(database) {
-            trial.report.unknown_space = disks.unknown().filter(|_| order.room.is_none());
-        }
-        // What the tool writes lies beside the agent's log.
-        disks.seen.push(self.place.clone());
-        tokio::select! {
-            upgraded = self.upgraded(order, database, copier, ours) => upgraded,
-            why = disks.running_out(order.room) => Err(open(HostCode::TrialRoom.failure(format!("cancelled: {why}")))),
-        }
+        self.within_space(order, database, copier, self.upgraded(order, database, copier, ours)).await
     }
 
     /// Copies a database and upgrades the copy.

@@ -23,7 +23,7 @@ use lockkeeper_core::{
     ids::{DatabaseName, MemberName},
     plan::{
         action::{OnAgentLoss, Probe, Until, UpgradeDatabase},
-        trial::{StartState, TrialOrder, TrialPart, TrialReport, TrialVerdict, WrittenFiles, changes},
+        trial::{StartState, TrialOrder, TrialPart, TrialReport, TrialVerdict, WrittenFiles},
     },
     step::endpoint,
 };
@@ -95,7 +95,7 @@ impl Run<'_> {
         self.report(|report| (report.notes, report.staging) = (self.copy.differences(), true));
         let mut sandbox = self.sandbox();
         self.stage(&mut sandbox).await?;
-        let before = self.copy.outline().await;
+        let before = self.outline().await?;
         let mut catalog = None;
         if self.order.setup.local {
             self.copy.admit_application();
@@ -114,7 +114,8 @@ impl Run<'_> {
         if let Some(trial) = self.tries.known().get_mut(self.database) {
             trial.took.insert(TrialPart::UpgradeDatabase, clock::boot().since(began));
         }
-        let (after, layers) = (self.copy.outline().await, self.layers());
+        self.compare_tables(&before).await?;
+        let layers = self.layers();
         let ignored = self.not_the_sites(&sandbox);
         let read = move || {
             Ok((written::owned_by_root(&layers), Layers::read(&layers).written_since(&installed, &ignored)))
@@ -122,12 +123,6 @@ impl Run<'_> {
         let (of_root, files) = blocking(read).await.map_err(open)?;
         self.report(|report| {
             report.written = Some(WrittenFiles::of(files));
-            match (before, after) {
-                (Ok(before), Ok(after)) => report.changes = changes(&before, &after),
-                (Err(refusal), _) | (_, Err(refusal)) => {
-                    report.notes.push(format!("what the migration changed could not be read: {refusal}"))
-                }
-            }
             report.notes.extend(of_root.iter().map(|file| {
                 format!(
                     "the migration leaves {} owned by root, in a directory of another user",

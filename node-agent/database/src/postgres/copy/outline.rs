@@ -1,6 +1,16 @@
-//! The tables of a copy, with the server's counts of written rows.
+//! The tables of a copy, with their numbers of rows and the server's counts of written ones.
 
-use crate::{Answer, postgres::session::Session, trial::outline};
+use crate::{
+    Answer,
+    disks::numbers,
+    postgres::{
+        catalog::{USER_SCHEMA, own},
+        confined::{Confined, READER, Reader},
+        digest,
+        session::Session,
+    },
+    trial::{add_rows, outline},
+};
 use lockkeeper_core::plan::trial::Outline;
 use std::time::Duration;
 
@@ -26,5 +36,42 @@ pub(super) async fn read(copy: &Session) -> Answer<Outline> {
     for [table, counts @ ..] in copy.texts::<4>(ROWS).await? {
         tables.entry(table).or_default().rows = counts.map(|count| count.parse().unwrap_or(0));
     }
+    count_rows(copy, &mut tables).await?;
     Ok(tables)
+}
+
+/// Name, id, topmost parent, quoted name and reader of each table, sorted by reader.
+fn counted_tables() -> String {
+    format!(
+        "with recursive tree (relid, root) as (
+             select c.oid, concat(nullif(n.nspname, 'public') || '.', c.relname) from pg_class c
+             join pg_namespace n on n.oid = c.relnamespace
+             where c.relkind in ('r', 'p') and not exists (select from pg_inherits where inhrelid = c.oid)
+             union all select inhrelid, root from tree join pg_inherits on inhparent = relid
+             where inhseqno = (select min(o.inhseqno) from pg_inherits o where o.inhrelid = pg_inherits.inhrelid))
+         select concat(nullif(n.nspname, 'public') || '.', c.relname), c.oid::text, root, format('%I.%I', n.nspname, c.relname), {READER}
+         from tree join pg_class c on c.oid = relid join pg_namespace n on n.oid = c.relnamespace
+         where c.relkind in ('r', 'p') and {USER_SCHEMA} and {} order by 5, 6",
+        own("pg_class", "c.oid")
+    )
+}
+
+async fn count_rows(copy: &Session, tables: &mut Outline) -> Answer<()> {
+    /// Tables that one statement locks.
+    const AT_ONCE: usize = 50;
+    let all = copy.texts::<6>(&counted_tables()).await?;
+    let confined = Confined::begin(copy, None).await?;
+    for some in all.chunk_by(|a, b| a[4..] == b[4..]).flat_map(|alike| alike.chunks(AT_ONCE)) {
+        let Some([.., role, has_access]) = some.first() else { continue };
+        let counts =
+            some.iter().map(|[_, id, _, table, ..]| format!("(select count(*) from only {table}) as t{id}"));
+        let query = format!("select {}", counts.collect::<Vec<_>>().join(", "));
+        let counts = digest::of_tables(copy, &confined, Reader::of_table(role, has_access), &query).await?;
+        for ([name, id, root, ..], count) in some.iter().zip(counts) {
+            let [id, count] = numbers([id.clone(), count])?;
+            tables.entry(name.clone()).or_default().id = Some(id);
+            add_rows(tables, root, name, count);
+        }
+    }
+    confined.end().await
 }
