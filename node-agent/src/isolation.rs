@@ -15,6 +15,9 @@ use std::{
     str::FromStr,
 };
 
+/// Characters kept of a reason. JSON takes up to six bytes for one, so a note stays below [`LENGTH_MAX`].
+const REASON_MAX: usize = 10_000;
+
 /// Longer than any note: some hundred addresses.
 const LENGTH_MAX: u64 = 64 * 1024;
 
@@ -111,7 +114,8 @@ impl Note {
 
     /// Writes it.
     pub fn save(&self, path: &Path) -> io::Result<()> {
-        FsDisk::new(path)?.replace(&serde_json::to_vec(self).map_err(io::Error::other)?)
+        let note = Self { why: self.why.chars().take(REASON_MAX).collect(), ..*self };
+        FsDisk::new(path)?.replace(&serde_json::to_vec(&note).map_err(io::Error::other)?)
     }
 
     /// Takes it away.
@@ -136,6 +140,8 @@ mod tests {
         let note = Note { proven_ms: Some(7), ..Note::new("uid 0: a drill", 5) };
         note.save(&path).unwrap();
         assert_eq!(Note::load(&path).unwrap(), Some(note));
+        Note::new("\u{1}".repeat(100_000), 5).save(&path).unwrap();
+        assert_eq!(Note::load(&path).unwrap().unwrap().since_ms, 5);
         std::fs::write(&path, "{").unwrap();
         assert_eq!(Note::load(&path).unwrap().unwrap().proven_ms, None);
         Note::remove(&path).unwrap();

@@ -9,6 +9,9 @@ use crate::{
 use serde::{Deserialize, Serialize};
 use std::{io, path::Path};
 
+/// Characters kept of a reason. JSON takes up to six bytes for one, so a note stays below [`LENGTH_MAX`].
+const REASON_MAX: usize = 2000;
+
 /// Longer than any reason.
 const LENGTH_MAX: u64 = 16 * 1024;
 
@@ -78,7 +81,7 @@ impl Reason {
     /// Writes the note, where the reason outlives a restart.
     pub fn keep(&self, path: &Path, now_ms: u64) -> io::Result<()> {
         let Reason::Rival(why) = self else { return Ok(()) };
-        let note = Note { version: 1, since_ms: now_ms, why: why.clone() };
+        let note = Note { version: 1, since_ms: now_ms, why: why.chars().take(REASON_MAX).collect() };
         let text = serde_json::to_vec(&note).map_err(io::Error::other)?;
         FsDisk::new(path)?.replace(&text)
     }

@@ -66,7 +66,10 @@ pub fn to_bytes(identity: &Identity) -> Result<Vec<u8>, IdentityError> {
         macs: identity.fingerprint.macs.iter().map(|mac| mac.0.clone()).collect(),
     };
     let payload = postcard::to_stdvec(&stored).map_err(|_| IdentityError::Damaged("it cannot be encoded"))?;
-    let length = u32::try_from(payload.len()).map_err(|_| IdentityError::Damaged("it is too long"))?;
+    let length = u32::try_from(payload.len())
+        .ok()
+        .filter(|length| u64::from(*length) + HEADER as u64 <= LENGTH_MAX)
+        .ok_or(IdentityError::Damaged("it is too long"))?;
     let mut bytes = MAGIC.to_vec();
     bytes.extend_from_slice(&[VERSION, 0, 0, 0]);
     bytes.extend_from_slice(&length.to_le_bytes());

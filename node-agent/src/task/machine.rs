@@ -7,7 +7,7 @@
 use crate::{
     code::AgentCode,
     host::{BUSY, Blocked, Done, Failure, Postcheck, Precheck, Unit},
-    journal::{Ending, Entry, record::TEXT_MAX},
+    journal::{Ending, Entry, frame::PAYLOAD_MAX, record::TEXT_MAX},
 };
 use lockkeeper_core::{
     plan::ActionKind,
@@ -361,7 +361,11 @@ fn killed(unit: &Unit, result: Result<(), Failure>, known: &Known) -> Stage {
     }
 }
 
-fn fail(failure: Failure) -> Stage {
+/// What a record of the journal has left for a failure's text or a step's outputs. An agent that cannot write its journal exits.
+const RESULT_MAX: usize = PAYLOAD_MAX - 2 * TEXT_MAX - 512;
+
+fn fail(mut failure: Failure) -> Stage {
+    failure.text.truncate(failure.text.floor_char_boundary(RESULT_MAX));
     let verdict: Option<Verdict> = None;
     Stage::End(Ending::Failed { failure, verdict })
 }
@@ -371,9 +375,10 @@ fn bounded(mut done: Done) -> Ending {
     let long = |text: &String| text.len() > TEXT_MAX;
     if done.outputs.len() > OUTPUTS_MAX
         || done.outputs.values().any(long)
+        || done.outputs.iter().map(|(name, value)| name.len() + value.len()).sum::<usize>() > RESULT_MAX
         || done.read_back.as_ref().is_some_and(long)
     {
-        let text = format_args!("at most {OUTPUTS_MAX} outputs of {TEXT_MAX} bytes");
+        let text = format_args!("at most {OUTPUTS_MAX} outputs of {TEXT_MAX} bytes, and {RESULT_MAX} in all");
         return Ending::Failed { failure: AgentCode::OutputsTooLong.failure(text), verdict: None };
     }
     let mut end = done.evidence.len().min(TEXT_MAX);

@@ -15,8 +15,8 @@ use std::{
     path::{Path, PathBuf},
 };
 
-/// The largest spooled file that is read, in bytes: two tails, escaped in the worst case six-fold, and some.
-const FILE_MAX: u64 = 1024 * 1024;
+/// The largest record that is written or read, in bytes. Lists that grow with a release belong in [`crate::release::record`].
+const FILE_MAX: u64 = 64 << 20;
 
 /// What went wrong with a spool file.
 #[derive(Debug, thiserror::Error)]
@@ -140,6 +140,10 @@ pub fn private_dirs(dir: &Path) -> Result<(), SpoolError> {
 fn write_new(path: &Path, value: &impl Serialize) -> Result<(), SpoolError> {
     let io = |what, source| SpoolError::Io { what, path: path.to_owned(), source };
     let bytes = serde_json::to_vec(value).map_err(|e| io("encoding", io::Error::other(e)))?;
+    if bytes.len() as u64 > FILE_MAX {
+        let why = format!("the record has {} bytes, and the limit is {FILE_MAX}", bytes.len());
+        return Err(io("writing", io::Error::new(io::ErrorKind::FileTooLarge, why)));
+    }
     let mut file = fs::OpenOptions::new()
         .write(true)
         .create_new(true)
@@ -175,11 +179,23 @@ pub fn read_json<T: for<'de> Deserialize<'de>>(path: &Path) -> Result<Option<T>,
         Err(e) => return Err(io("opening", e)),
     };
     let mut bytes = Vec::new();
-    file.take(FILE_MAX + 1).read_to_end(&mut bytes).map_err(|e| io("reading", e))?;
+    file.take(FILE_MAX + 1).read_to_end(&mut bytes).map_err(|e| damaged(e.to_string()))?;
     if u64::try_from(bytes.len()).unwrap_or(u64::MAX) > FILE_MAX {
         return Err(damaged(format!("larger than {FILE_MAX} bytes")));
     }
     serde_json::from_slice(&bytes).map(Some).map_err(|e| damaged(e.to_string()))
+}
+
+/// Reads a record that a step can do without. A damaged one counts as missing, and is kept as `NAME.damaged`.
+pub fn read_optional<T: for<'de> Deserialize<'de>>(path: &Path) -> Result<Option<T>, SpoolError> {
+    match read_json(path) {
+        Err(error @ SpoolError::Damaged { .. }) => {
+            let moved = platform::rename(path, path.with_extension("damaged")).is_ok();
+            tracing::warn!(%error, moved, "continuing without a damaged record");
+            Ok(None)
+        }
+        read => read,
+    }
 }
 
 /// Makes the directory's entries durable.
@@ -237,5 +253,15 @@ mod tests {
             fs::write(&path, &bytes[..cut]).unwrap();
             assert!(matches!(spool.result(), Err(SpoolError::Damaged { .. })), "cut at {cut}");
         }
+    }
+
+    #[test]
+    fn a_record_is_either_readable_or_refused_when_written() {
+        let root = tempfile::tempdir().unwrap();
+        let path = root.path().join("record.json");
+        let largest = "x".repeat(usize::try_from(FILE_MAX).unwrap() - "\"\"".len());
+        write_json(&path, &largest).unwrap();
+        write_json(&path, &format!("{largest}x")).unwrap_err();
+        assert!(read_json(&path).unwrap() == Some(largest));
     }
 }

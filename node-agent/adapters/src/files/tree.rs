@@ -28,8 +28,8 @@ const RELEASE: &[u8] = b"lockkeeper release 1\n";
 /// The directory of Python's byte code, which it writes beside its sources.
 const BYTE_CODE: &str = "__pycache__";
 
-/// More files of a release are not told one by one: the answer would be too large to send.
-const TOLD_MAX: usize = 100_000;
+/// The most bytes that the list of a release's files may take as JSON: half of what a message between agents holds.
+const LIST_BYTES_MAX: usize = 8 << 20;
 
 /// The hash of everything under `root`, lower-case hex. Sockets, devices and pipes are refused by name.
 pub fn tree_hash(root: &Path) -> Result<String, Failure> {
@@ -82,15 +82,17 @@ fn hashed(
 
 /// What each file of a release is, by its path; of one with very many nothing.
 pub fn release_files(root: &Path, own: &[String]) -> Result<BTreeMap<String, String>, Failure> {
-    let mut files = BTreeMap::new();
+    let (mut files, mut bytes) = (BTreeMap::new(), 0);
     for entry in release_entries(root) {
         let entry = entry?;
         if counts(root, &entry, own) {
             let digest = Content::of(&entry)?.digest();
             let path = inside(root, &entry).display().to_string().replace(MAIN_SEPARATOR, "/");
-            files.insert(path, digest.chars().take(16).collect());
+            let digest: String = digest.chars().take(16).collect();
+            bytes += serde_json::json!([path, digest]).to_string().len();
+            files.insert(path, digest);
         }
-        if files.len() > TOLD_MAX {
+        if bytes > LIST_BYTES_MAX {
             return Ok(BTreeMap::new());
         }
     }

@@ -10,7 +10,7 @@ mod image;
 mod in_place;
 mod migration_files;
 mod packages;
-mod record;
+pub(crate) mod record;
 mod store;
 mod task;
 mod tree;

@@ -1,4 +1,4 @@
-//! Files in which a host records trees and switches. Each appears whole or not at all.
+//! Files in which a host records trees and switches. Each appears whole or not at all, and may have any size.
 
 use super::fail;
 use crate::files::trusted;
@@ -14,7 +14,7 @@ use std::{
 const HEADER: &[u8] = b"lockkeeper files 1\n";
 
 /// None if there is no such file.
-pub(super) fn read<T: DeserializeOwned>(file: &Path) -> io::Result<Option<T>> {
+pub(crate) fn read<T: DeserializeOwned>(file: &Path) -> io::Result<Option<T>> {
     let mut bytes = Vec::new();
     match trusted::open(file) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
@@ -29,7 +29,7 @@ pub(super) fn read<T: DeserializeOwned>(file: &Path) -> io::Result<Option<T>> {
     }
 }
 
-pub(super) fn write(file: &Path, record: &impl Serialize) -> io::Result<()> {
+pub(crate) fn write(file: &Path, record: &impl Serialize) -> io::Result<()> {
     let partial = file.with_extension("partial");
     make_directory(file.parent().unwrap_or(file))?;
     let bytes = postcard::to_extend(record, HEADER.to_vec()).map_err(io::Error::other)?;

@@ -3,7 +3,7 @@
 
 use crate::{
     clock,
-    exec::spool::{SpoolError, read_json, write_json},
+    exec::spool::{SpoolError, read_json, read_optional, write_json},
     probe::log::Mark,
 };
 use lockkeeper_agent::host::{Done, Failure, Work};
@@ -127,7 +127,9 @@ impl AttemptDir {
 
     /// A proof with what the note adds.
     pub fn done(&self, evidence: String) -> Result<Done, SpoolError> {
-        let Some(note) = self.note()? else { return Ok(Done { evidence, ..Done::default() }) };
+        let Some(note) = read_optional::<Note>(&self.file("note.json"))? else {
+            return Ok(Done { evidence, ..Done::default() });
+        };
         let evidence = if note.text.is_empty() { evidence } else { format!("{}\n{evidence}", note.text) };
         Ok(Done { evidence, action_ms: Some((note.began_ms, note.ended_ms)), ..Done::default() })
     }

@@ -8,7 +8,7 @@ use crate::{
         hold::{self, Saved},
         open,
     },
-    exec::spool::{read_json, write_json},
+    exec::spool::{read_optional, write_json},
 };
 use lockkeeper_agent::host::{Failure, Postcheck, Precheck, Work};
 use lockkeeper_core::{
@@ -144,7 +144,7 @@ impl SystemHost {
             }
         };
         let attempt = self.attempt(work);
-        let figures: Option<HoldFigures> = read_json(&attempt.file("hold.json"))?.flatten();
+        let figures: Option<HoldFigures> = read_optional(&attempt.file("hold.json"))?.flatten();
         let mut done = reading_back(work, attempt.done(now.clone())?, &now);
         done.outputs
             .insert(format!("{FIGURES}{}", work.step.0), serde_json::to_string(&figures).unwrap_or_default());

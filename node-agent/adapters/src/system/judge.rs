@@ -2,7 +2,7 @@
 //!
 //! A schema that somebody upgraded by hand is relied on only while it reads what the new version brings.
 
-use super::SystemHost;
+use super::{SystemHost, unverified::unverified};
 use crate::HostCode;
 use lockkeeper_agent::host::{Done, Failure, Postcheck, Work};
 use lockkeeper_core::plan::action::JudgeSchema;
@@ -23,7 +23,7 @@ impl SystemHost {
                     step.database, step.schema.after
                 )))
             }
-            Err(failure) => Postcheck::NotYet(failure.to_string()),
+            Err(failure) => unverified(failure),
         }
     }
 

@@ -44,6 +44,7 @@ mod trial;
 mod twin;
 mod units;
 mod untouched;
+mod unverified;
 mod upgrade;
 mod watch;
 
@@ -159,9 +160,9 @@ fn looked(look: Result<Precheck, Failure>) -> Precheck {
     look.unwrap_or_else(|failure| Precheck::Unknown(failure.to_string()))
 }
 
-/// A post-check from a fallible look: what cannot be looked at now may be later.
+/// A post-check from a fallible look.
 fn proven(look: Result<Postcheck, Failure>) -> Postcheck {
-    look.unwrap_or_else(|failure| Postcheck::NotYet(failure.to_string()))
+    look.unwrap_or_else(unverified::unverified)
 }
 
 /// Adds what was read back, if the step gives something back.
@@ -392,7 +393,13 @@ impl Host for SystemHost {
             Action::CopyFiles(step) => proven(self.prove_copied(work, step).await),
             Action::CleanUp(step) => proven(self.prove_removed(work, step).await),
             Action::Run(step) => proven(self.prove_run(work, step).await),
-            Action::UpgradeDatabase(step) => proven(self.prove_upgraded(work, step).await),
+            Action::UpgradeDatabase(step) => {
+                let verified = proven(self.prove_upgraded(work, step).await);
+                if matches!(verified, Postcheck::Refuted(_)) {
+                    self.give_up_stay(work).await;
+                }
+                verified
+            }
             Action::ProveNoWriters(step)
             | Action::Backup(step)
             | Action::ProveBackup(step)

@@ -7,9 +7,9 @@ use crate::{
         blocking::ask,
         end::end_one,
         proc::{self, Identity},
-        spool::{read_json, write_json},
+        spool::{read_optional, write_json},
     },
-    release::directories::link,
+    release::{directories::link, record},
 };
 use lockkeeper_agent::host::{Blocked, Failure, Postcheck, Precheck, Work};
 use lockkeeper_core::{
@@ -24,13 +24,15 @@ use lockkeeper_core::{
 use lockkeeper_platform::fs::file_id;
 use serde::{Deserialize, Serialize};
 use std::{
-    collections::BTreeSet,
+    collections::HashSet,
     fs, io,
     path::{Path, PathBuf},
     time::Duration,
 };
 
 const RECORD: &str = "old-processes.json";
+/// Beside it: the files of the replaced packages, which may be hundreds of thousands.
+const PACKAGE_FILES: &str = "old-package-files";
 const STILL_RUNS: &str = "the replaced release still runs, so the database stays locked";
 const POLL: Duration = Duration::from_millis(200);
 
@@ -43,8 +45,8 @@ struct Replaced {
     step: (RolloutId, StepId),
     /// Whatever runs from here is old, whenever it was started.
     directory: Option<PathBuf>,
-    /// These paths lead to the new release after the switch.
-    shared: BTreeSet<PathBuf>,
+    /// These paths lead to the new release after the switch, as do those in [`PACKAGE_FILES`].
+    shared: HashSet<PathBuf>,
     /// Who ran from them when the switch had ended; none: it has not.
     before: Option<Vec<Identity>>,
     /// A first start of the new release stays in service, so the rollout's own commands do not count.
@@ -58,14 +60,25 @@ fn switch_of(work: &Work) -> Option<&SwitchRelease> {
     (cfg!(unix) && work.inputs.contains_key(OLD_PROCESSES)).then_some(step)
 }
 
-fn replaced_by(step: &SwitchRelease, at: (RolloutId, StepId), wanted: Option<&str>) -> Replaced {
-    let files = |query: [&str; 2], names: &[String]| {
-        // A package that the new release adds has none yet.
-        let listed = names.iter().filter_map(|name| ask(&[query[0], query[1], name]).ok());
-        let paths: Vec<PathBuf> =
-            listed.flat_map(|text| text.lines().map(PathBuf::from).collect::<Vec<_>>()).collect();
-        paths.into_iter().filter(|path| path.is_file()).collect()
+/// The files that the release's packages have now. Blocks.
+fn package_files(step: &SwitchRelease) -> Vec<String> {
+    let ([program, option], packages) = match step.release.as_ref().map(|release| &release.kind) {
+        Some(ReleaseKind::Deb(packages)) => (["dpkg-query", "--listfiles"], packages),
+        Some(ReleaseKind::Rpm(packages)) => (["rpm", "-ql"], packages),
+        _ => return Vec::new(),
     };
+    // A package that the new release adds has none yet.
+    let lists: Vec<String> =
+        packages.names.iter().filter_map(|name| ask(&[program, option, name]).ok()).collect();
+    lists
+        .iter()
+        .flat_map(|list| list.lines())
+        .filter(|path| Path::new(path).is_file())
+        .map(str::to_owned)
+        .collect()
+}
+
+fn replaced_by(step: &SwitchRelease, at: (RolloutId, StepId), wanted: Option<&str>) -> Replaced {
     let (mut directory, real) = (None, |path: &Path| fs::canonicalize(path).ok());
     let shared = match step.release.as_ref().map(|release| &release.kind) {
         None => {
@@ -76,10 +89,8 @@ fn replaced_by(step: &SwitchRelease, at: (RolloutId, StepId), wanted: Option<&st
         Some(ReleaseKind::InPlace(tree)) => {
             real(tree.path.as_ref()).into_iter().chain([PathBuf::from(&tree.path)]).collect()
         }
-        Some(ReleaseKind::Deb(packages)) => files(["dpkg-query", "--listfiles"], &packages.names),
-        Some(ReleaseKind::Rpm(packages)) => files(["rpm", "-ql"], &packages.names),
-        // The unit's container has stopped with it.
-        Some(ReleaseKind::Image(_)) => BTreeSet::new(),
+        // The container of an image has stopped with its unit.
+        Some(ReleaseKind::Deb(_) | ReleaseKind::Rpm(_) | ReleaseKind::Image(_)) => HashSet::new(),
     };
     Replaced { step: at, directory, shared, before: None, spares_commands: false, ended: String::new() }
 }
@@ -96,7 +107,7 @@ fn seen(pid: u32) -> Seen {
 }
 
 /// The processes that run code from these places, each with its description.
-fn running(places: &BTreeSet<PathBuf>, spares_commands: bool) -> io::Result<Vec<(Identity, String)>> {
+fn running(places: &HashSet<PathBuf>, spares_commands: bool) -> io::Result<Vec<(Identity, String)>> {
     if places.is_empty() {
         return Ok(Vec::new());
     }
@@ -124,8 +135,12 @@ fn running(places: &BTreeSet<PathBuf>, spares_commands: bool) -> io::Result<Vec<
 
 impl Replaced {
     /// Only after the switch. Blocks.
-    fn alive(&mut self) -> io::Result<Vec<(Identity, String)>> {
-        let mut shared = running(&self.shared, self.spares_commands)?;
+    fn alive(&mut self, package_files: impl FnOnce() -> Vec<String>) -> io::Result<Vec<(Identity, String)>> {
+        let mut places = HashSet::new();
+        if self.before.as_ref().is_none_or(|before| before.iter().any(Identity::lives)) {
+            places.extend(package_files().into_iter().map(PathBuf::from).chain(self.shared.clone()));
+        }
+        let mut shared = running(&places, self.spares_commands)?;
         let before =
             self.before.get_or_insert_with(|| shared.iter().map(|(process, _)| process.clone()).collect());
         shared.retain(|(process, _)| before.contains(process));
@@ -147,7 +162,7 @@ impl SystemHost {
         if switch_of(work).is_none() {
             return Ok(None);
         }
-        let record = read_json::<Replaced>(&self.of_service(RECORD))?;
+        let record = read_optional::<Replaced>(&self.of_service(RECORD))?;
         Ok(record.filter(|record| record.step == (work.rollout, work.step)))
     }
 
@@ -158,7 +173,15 @@ impl SystemHost {
             return Ok(());
         }
         let (at, wanted) = ((work.rollout, work.step), work.captured.clone());
-        let record = blocking(move || Ok(replaced_by(&step, at, wanted.as_deref()))).await?;
+        let list = self.of_service(PACKAGE_FILES);
+        let record = blocking(move || {
+            if let Err(error) = record::write(&list, &package_files(&step)) {
+                tracing::warn!(%error, "cannot save the list of replaced files");
+                let _may_be_missing = fs::remove_file(&list);
+            }
+            Ok(replaced_by(&step, at, wanted.as_deref()))
+        })
+        .await?;
         let spares_commands = work
             .targets
             .databases
@@ -168,12 +191,15 @@ impl SystemHost {
     }
 
     async fn old_processes(&self, work: &Work) -> Result<Vec<(Identity, String)>, Failure> {
-        let (Some(mut record), file) = (self.replaced(work)?, self.of_service(RECORD)) else {
+        let (Some(mut record), Some(step)) = (self.replaced(work)?, switch_of(work).cloned()) else {
             return Ok(Vec::new());
         };
+        let (file, list) = (self.of_service(RECORD), self.of_service(PACKAGE_FILES));
+        // Without the saved list, the new packages have most of the same paths.
+        let files = move || record::read(&list).ok().flatten().unwrap_or_else(|| package_files(&step));
         blocking(move || {
             let is_first = record.before.is_none();
-            let alive = record.alive().map_err(crate::files::failed("reading", Path::new("/proc")))?;
+            let alive = record.alive(files).map_err(crate::files::failed("reading", Path::new("/proc")))?;
             if is_first {
                 write_json(&file, &record)?;
             }
@@ -210,6 +236,8 @@ impl SystemHost {
             let why = format!("{STILL_RUNS}: {}; wait for these processes, or kill them", names(&alive));
             Ok::<_, Failure>((!alive.is_empty()).then_some(Postcheck::NotYet(why)))
         };
+        // In case the record was damaged since the switch began.
+        self.note_replaced(work).await?;
         // The switch has been verified before, and that may run the version command.
         if self.replaced(work)?.is_some_and(|record| record.before.is_some())
             && let Some(not_yet) = waiting().await?

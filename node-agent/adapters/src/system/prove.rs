@@ -1,8 +1,8 @@
 //! Prove as a step: the effect only marks where logs stand, all the looking is the post-check.
 
-use super::{SystemHost, attempt::logs};
+use super::{SystemHost, attempt::logs, unverified::unverified};
 use crate::{
-    exec::spool::read_json,
+    exec::spool::read_optional,
     probe::{
         Surroundings,
         log::Mark,
@@ -50,7 +50,7 @@ impl SystemHost {
             ProcessService::new(&self.settings.program, &self.settings.data_dir, &self.settings.member)
                 .record()?;
         let own = service.into_iter().filter_map(|r| r.about.log_mark.map(|mark| (r.log, mark)));
-        let named: Option<BTreeMap<String, Mark>> = read_json(&self.log_mark())?;
+        let named: Option<BTreeMap<String, Mark>> = read_optional(&self.log_mark())?;
         Ok(named.into_iter().flatten().chain(own).collect())
     }
 
@@ -66,7 +66,7 @@ impl SystemHost {
         };
         let first_start = match self.first_start(work) {
             Ok(first_start) => first_start,
-            Err(failure) => return Postcheck::NotYet(failure.to_string()),
+            Err(failure) => return unverified(failure),
         };
         let values = self.values(work);
         let around = Surroundings { values: &values, databases: &databases, marks: &marks };

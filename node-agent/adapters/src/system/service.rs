@@ -1,6 +1,6 @@
 //! StopService and StartService as steps, for every kind of service.
 
-use super::{SystemHost, reading_back, stay::FirstStart};
+use super::{SystemHost, reading_back, stay::FirstStart, unverified::unverified};
 use crate::{
     HostCode,
     exec::{End, Job, RunResult, end::Ended, spool::write_json, unit::Known},
@@ -175,7 +175,7 @@ impl SystemHost {
             ServiceState::Stopped { evidence } => {
                 Postcheck::Proven(reading_back(work, self.attempt(work).done(evidence)?, STOPPED))
             }
-            ServiceState::Unknown { code, why } => Postcheck::NotYet(code.failure(why).to_string()),
+            ServiceState::Unknown { code, why } => unverified(code.failure(why)),
             state @ (ServiceState::Running { .. } | ServiceState::Partly { .. }) => {
                 Postcheck::NotYet(state.to_string())
             }
@@ -396,7 +396,7 @@ impl SystemHost {
                 state @ (ServiceState::Stopped { .. } | ServiceState::Partly { .. }),
                 ServiceSpec::Command { .. } | ServiceSpec::Windows(_),
             ) => Postcheck::NotYet(state.to_string()),
-            (ServiceState::Unknown { code, why }, _) => Postcheck::NotYet(code.failure(why).to_string()),
+            (ServiceState::Unknown { code, why }, _) => unverified(code.failure(why)),
         })
     }
 }

@@ -3,7 +3,7 @@
 //! known.
 
 use super::SystemHost;
-use crate::exec::spool::{SpoolError, read_json, write_json};
+use crate::exec::spool::{SpoolError, read_optional, write_json};
 use lockkeeper_agent::host::Work;
 use lockkeeper_core::{ids::RolloutId, plan::action::ServiceSpec};
 use serde::{Deserialize, Serialize};
@@ -46,7 +46,7 @@ impl SystemHost {
     }
 
     fn found(&self) -> Result<Option<Found>, SpoolError> {
-        read_json(&self.of_service(FOUND))
+        read_optional(&self.of_service(FOUND))
     }
 
     fn note(&self, service: &ServiceSpec, now: Found) -> Result<(), SpoolError> {

@@ -146,7 +146,7 @@ impl SystemHost {
     }
 
     /// The attempt's own failure is what people are told; the next start or stop of the service tries this again.
-    async fn give_up_stay(&self, work: &Work) {
+    pub(super) async fn give_up_stay(&self, work: &Work) {
         if let Err(failure) = self.end_failed_stay(work).await {
             tracing::warn!(%failure, "the first start of a failed upgrade still runs");
         }
@@ -231,7 +231,6 @@ impl SystemHost {
             Judgement::Finished if ended_well => {
                 let left = self.engines.during(work, &step.database)?.foreign_locks().await?;
                 if let Some(mark) = left.locks.iter().find(|lock| lock.is_failed_migration()) {
-                    self.give_up_stay(work).await;
                     let text = format!(
                         "{} reported success, but recorded a failed migration: {}",
                         what(&step.command),
@@ -253,11 +252,9 @@ impl SystemHost {
                 Postcheck::Proven(done)
             }
             Judgement::Finished => {
-                self.give_up_stay(work).await;
                 Postcheck::Refuted(HostCode::CommandFailed.failure(left(judgement, &value)))
             }
             Judgement::AsBefore | Judgement::Touched => {
-                self.give_up_stay(work).await;
                 let expected = match step.schema.after.trim() {
                     "" => "a different version, not lower than before".to_owned(),
                     after => format!("{after:?}"),

@@ -7,7 +7,7 @@ use super::{
 };
 use crate::{
     HostCode,
-    exec::spool::{read_json, write_json},
+    exec::spool::{read_optional, write_json},
     service::ServiceState,
 };
 use lockkeeper_agent::host::Failure;
@@ -66,6 +66,9 @@ pub async fn state(units: &[String]) -> ServiceState {
 struct Stopped {
     rollout: Option<RolloutId>,
     units: BTreeSet<String>,
+    /// An earlier record was damaged, so `units` may lack some.
+    #[serde(default)]
+    incomplete: bool,
 }
 
 /// An application's own units.
@@ -83,7 +86,15 @@ pub struct Units {
 
 impl Units {
     fn recorded(&self) -> Result<Stopped, Failure> {
-        Ok(read_json(&self.record)?.unwrap_or_default())
+        let existed = self.record.exists();
+        if let Some(stopped) = read_optional(&self.record)? {
+            return Ok(stopped);
+        }
+        let empty = Stopped { rollout: self.rollout, units: BTreeSet::new(), incomplete: existed };
+        if existed {
+            write_json(&self.record, &empty)?;
+        }
+        Ok(empty)
     }
 
     /// Records what runs, stops the timers, lets running jobs finish, then stops the sockets. Returns lines for people.
@@ -97,7 +108,7 @@ impl Units {
         }
         let others = Vec::from_iter(units.iter().map(String::as_str)).join(", ");
         let mut told = if units.is_empty() { String::new() } else { format!("stopped with it: {others}.\n") };
-        write_json(&self.record, &Stopped { rollout: self.rollout, units })?;
+        write_json(&self.record, &Stopped { rollout: self.rollout, units, incomplete: earlier.incomplete })?;
 
         let (schedulers, sockets): (Vec<_>, Vec<_>) =
             graph.triggers.into_iter().partition(|unit| is_scheduler(unit));
@@ -135,13 +146,14 @@ impl Units {
 
     /// Starts the other units that ran before. One that fails is named, but does not keep the application from its users.
     pub async fn after_start(&self) -> Result<String, Failure> {
-        let recorded = Vec::from_iter(self.recorded()?.units);
+        let Stopped { units, incomplete, .. } = self.recorded()?;
+        let recorded = Vec::from_iter(units);
         // Also those that are still stopping, so that the start waits for that.
         let shown = show(&recorded, "ActiveState").await?;
         let present = shown.iter().filter(|unit| unit.text("LoadState") == "loaded");
         let units: Vec<String> = present.map(|unit| unit.text("Id").to_owned()).collect();
         let _read_back_below = systemctl(&["start"], &units, self.wait).await;
-        let told = match self.missing().await?.join(", ") {
+        let mut told = match self.missing().await?.join(", ") {
             _ if units.is_empty() => String::new(),
             failed if failed.is_empty() => format!("started with it: {}.", units.join(", ")),
             failed => {
@@ -150,8 +162,13 @@ impl Units {
                 )
             }
         };
+        if incomplete {
+            told += &format!(
+                "\n{NOTE}the list of units that were stopped with the application was damaged; check that its timers and workers run."
+            );
+        }
         write_json(&self.record, &Stopped::default())?;
-        Ok(told)
+        Ok(told.trim_start().to_owned())
     }
 
     /// Starts them in their order. One that runs already is restarted, since nobody knows of which release it is.

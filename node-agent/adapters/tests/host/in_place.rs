@@ -121,3 +121,14 @@ async fn a_switch_that_broke_off_between_its_renames_goes_either_way() {
         assert_eq!(site.step(versions, "").await, (String::new(), versions[1].into()));
     }
 }
+
+#[tokio::test]
+async fn damaged_records_of_staging_do_not_block_a_rollback() {
+    let mut site = Site::new("app", "app/VERSION");
+    site.step(UP, INSTALL).await;
+    assert_eq!(site.step(UP, "").await.1, "2");
+    for record in ["1/staged", "1/first-seen", "2/staged", "2/copied", "2/digest", "2/notes"] {
+        fs::write(site.root.path().join("app.lockkeeper").join(record), "damaged").unwrap();
+    }
+    assert_eq!(site.step(DOWN, "").await, (String::new(), "1".into()));
+}

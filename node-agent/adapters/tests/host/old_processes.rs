@@ -82,3 +82,26 @@ async fn it_is_ended_only_if_the_plan_says_so_and_ignored_outside_of_a_lockout()
     assert_eq!(old.try_wait().unwrap(), None);
     old.wait().unwrap();
 }
+
+#[tokio::test]
+async fn a_damaged_record_neither_stops_a_switch_nor_hides_an_old_job() {
+    let (root, switch) = site(Some(""));
+    let records = root.path().join("agent/services/n1");
+    fs::create_dir_all(&records).unwrap();
+    fs::write(records.join("old-processes.json"), "{").unwrap();
+    let (host, mut old) = (host(&root.path().join("agent")), job(&root));
+    host.perform(&switch, &|_| {}).await.unwrap();
+    assert!(matches!(host.postcheck(&switch).await, Postcheck::NotYet(_)));
+    old.wait().unwrap();
+    proven(&host, &switch).await.unwrap();
+}
+
+#[tokio::test]
+async fn a_directory_in_place_of_the_link_is_not_waited_for() {
+    let (root, switch) = site(Some(""));
+    let host = host(&root.path().join("agent"));
+    host.perform(&switch, &|_| {}).await.unwrap();
+    fs::remove_file(root.path().join("current")).unwrap();
+    fs::create_dir(root.path().join("current")).unwrap();
+    assert!(matches!(host.postcheck(&switch).await, Postcheck::Refuted(failure) if failure.code == "LK5302"));
+}

@@ -138,3 +138,19 @@ async fn an_idle_socket_is_no_stopped_service_and_a_failed_dependent_is_named() 
     );
     assert_eq!(sh("systemctl is-active shop shop.socket"), "active\nactive\n");
 }
+
+#[tokio::test]
+async fn damaged_records_do_not_keep_the_application_stopped() {
+    if !is_on_host() {
+        return;
+    }
+    start_all();
+    let (data, (stop, start)) = (tempfile::tempdir().unwrap(), steps(by_units()));
+    carry_out(&host(data.path()), &stop).await.unwrap();
+    for record in std::fs::read_dir(data.path().join("services/n1")).unwrap() {
+        std::fs::write(record.unwrap().path(), "{").unwrap();
+    }
+    let done = carry_out(&host(data.path()), &start).await.unwrap();
+    assert!(active().contains("shop.service"));
+    assert!(done.evidence.contains(NOTE), "its workers are unknown: {}", done.evidence);
+}

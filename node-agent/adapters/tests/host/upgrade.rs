@@ -367,3 +367,13 @@ async fn a_set_goes_back_whole_or_not_at_all() {
     assert!(refused(&restore).await.contains("1/content/a.bin was changed"));
     assert_eq!(refused(&open).await, "", "who gives no set back does not need them");
 }
+
+#[tokio::test]
+async fn a_schema_query_that_the_migration_has_broken_is_not_waited_for() {
+    let bed = Bed::granted().await;
+    let tool = TOOL.replace("update schema set version = 2", "drop table schema");
+    let (host, work) = (bed.host(), bed.upgrade(&tool, environment()));
+    host.perform(&work, &|_| {}).await.unwrap();
+    let result = host.postcheck(&work).await;
+    assert!(matches!(result, Postcheck::Refuted(_)), "{result:?}");
+}

@@ -138,6 +138,8 @@ a_failed_script_fails_the_switch() {
   stage; fails upgrade
   echo attempt >host/etc/shop-constant
   fails upgrade
+  # The rollback does not need the journal of an earlier upgrade.
+  install -D /dev/stdin "host$STORE/$OLD/undo/journal.json" <<<damaged
   roll_back; expect_state before
   is_set_aside attempt
 }

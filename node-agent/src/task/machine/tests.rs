@@ -301,3 +301,28 @@ fn a_deadline_says_what_was_waited_for() {
     };
     assert!(failure.text.ends_with("the hard deadline passed: no answer from the balancer"), "{failure}");
 }
+
+#[test]
+fn every_ending_fits_into_the_journal() {
+    use crate::journal::{Key, Record, convert::to_bytes};
+    use lockkeeper_core::ids::{Attempt, Generation, LogIndex, RolloutId, StepId, Token};
+    let token = Token { generation: Generation(1), index: LogIndex(u64::MAX) };
+    let key = Key { token, rollout: RolloutId(1), step: StepId(1), attempt: Attempt(1) };
+    let text = "x".repeat(TEXT_MAX);
+    let with_outputs = |count: usize| {
+        let outputs = (0..count).map(|n| (n.to_string(), text.clone())).collect();
+        Postcheck::Proven(Done {
+            evidence: text.clone(),
+            read_back: Some(text.clone()),
+            outputs,
+            action_ms: None,
+        })
+    };
+    let line_per_file = AgentCode::StateUnknown.failure("/srv/é is missing\n".repeat(200_000));
+    for result in (0..=OUTPUTS_MAX).map(with_outputs).chain([Postcheck::Refuted(line_per_file)]) {
+        let Ok(Stage::End(ending)) = Stage::Prove.next(Event::Proof(result), &Known::default()) else {
+            panic!()
+        };
+        to_bytes(&Record::End { key, ending }).unwrap();
+    }
+}

@@ -4,7 +4,7 @@ use crate::{
     HostCode,
     exec::{
         background,
-        spool::{read_json, write_json},
+        spool::{read_json, read_optional, write_json},
     },
 };
 use lockkeeper_agent::host::Failure;
@@ -108,7 +108,7 @@ pub fn update(data: &Path, state: &State, me: &MemberName, build: &str) -> Resul
         }
     }
     for path in unused {
-        if Entry::load(&path)?.is_some_and(|entry| entry.config < config.version) {
+        if read_optional::<Entry>(&path)?.is_some_and(|entry| entry.config < config.version) {
             fs::remove_file(&path).map_err(|error| failed(&path, &error))?;
         }
     }

@@ -127,13 +127,16 @@ impl Installation<'_> {
 
     /// The switch to this version: staged for it, or left by the switch away from it. The newer one counts.
     fn pending(&self) -> io::Result<Option<Pending>> {
-        let staged = self.new_version().pending(&self.release.replaces, false)?;
+        let staged = self.new_version().pending(&self.release.replaces, false);
         let back = self.old_version().pending(&self.release.version, true)?;
+        // A rollback needs no record of the upgrade that once brought the old version.
+        let staged = if back.is_some() { staged.unwrap_or(None) } else { staged? };
         Ok(staged.into_iter().chain(back).max_by_key(|pending| pending.staged_at))
     }
 
     fn merged(&self, pending: &Pending) -> io::Result<Merged> {
-        let known = pending.directory.copied()?.unwrap_or_default().stamps;
+        // The stamps only save reading files again.
+        let known = pending.directory.copied().ok().flatten().unwrap_or_default().stamps;
         Root::at(&self.spec.path)?.merged(&pending.change, &self.data()?, known)
     }
 

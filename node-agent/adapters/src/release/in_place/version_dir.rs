@@ -5,7 +5,7 @@
 
 use crate::release::{
     DIGEST, note, record, remove,
-    store::place_in,
+    store::{PREVIOUS, place_in},
     tree::{Exchange, Scan, Stamps, Writer},
 };
 use lockkeeper_core::{
@@ -15,7 +15,7 @@ use lockkeeper_core::{
 use serde::{Deserialize, Serialize};
 use std::{
     collections::BTreeSet,
-    io,
+    fs, io,
     path::{Path, PathBuf},
 };
 
@@ -114,7 +114,16 @@ impl VersionDir {
         if (switches % 2 == 1) != back {
             return Ok(None);
         }
-        let Some(staged) = self.staged()?.filter(|staged| staged.replaces == other.as_str()) else {
+        let is_previous =
+            || fs::read_to_string(self.0.with_file_name(PREVIOUS)).is_ok_and(|found| found == other.as_str());
+        let staged = match self.staged() {
+            // The journal of the last switch has all that its rollback needs.
+            Err(_) | Ok(None) if back && is_previous() => {
+                Some(Staged { replaces: other.to_string(), ..Staged::default() })
+            }
+            staged => staged?,
+        };
+        let Some(staged) = staged.filter(|staged| staged.replaces == other.as_str()) else {
             return Ok(None);
         };
         let last = Exchange::finished(&self.tree(switches))?;

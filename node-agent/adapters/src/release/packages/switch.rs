@@ -99,9 +99,15 @@ impl Packaged<'_> {
     /// The transaction that leads to the release, and which of its ends that is.
     pub(super) fn pending(&self) -> io::Result<(Journal, Side)> {
         let (Release { version, replaces, .. }, is_resumed) = (self.release, self.unfinished().exists());
-        Ok(if is_resumed && let Some(journal) = self.journal(replaces, version)? {
+        let back = self.journal(version, replaces);
+        let resumed = match is_resumed.then(|| self.journal(replaces, version)).transpose() {
+            // In a rollback, that is the journal of the upgrade that once brought the old version.
+            Err(_) if matches!(back, Ok(Some(_))) => None,
+            found => found?.flatten(),
+        };
+        Ok(if let Some(journal) = resumed {
             (journal, Side::New)
-        } else if let Some(mut journal) = self.journal(version, replaces)? {
+        } else if let Some(mut journal) = back? {
             journal.rollback.take_if(|_| !is_resumed);
             (journal, Side::Old)
         } else if let Some(staged) = self.staged(replaces, version)? {
