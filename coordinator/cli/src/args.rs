@@ -5,8 +5,13 @@ mod overview;
 use crate::{cmd, connect::Where, version::VERSION};
 use clap::{
     Args, CommandFactory as _, FromArgMatches as _, Parser, Subcommand,
+    builder::{NonEmptyStringValueParser, TypedValueParser},
     error::{ContextKind, ContextValue, ErrorKind},
     parser::ValueSource,
+};
+use lockkeeper_core::{
+    step::release::package_version,
+    version::{Version, VersionError},
 };
 use std::ffi::OsString;
 
@@ -216,6 +221,22 @@ pub struct Reading {
     /// Ask the leader, so that everything committed before this call is in the answer. Fails without a quorum.
     #[arg(long)]
     pub linearizable: bool,
+}
+
+/// A version as apt or dnf shows it, in Lockkeeper's spelling. Any other text stays as it was typed.
+fn version_text(typed: String) -> String {
+    let is_packages = typed.split_once(':').is_none_or(|(epoch, _)| epoch.parse::<u32>().is_ok());
+    Version::new(package_version(&typed)).ok().filter(|_| is_packages).map_or(typed, String::from)
+}
+
+/// Parses the value of `--to` where the agent validates it.
+pub fn target_text() -> impl TypedValueParser<Value = String> {
+    NonEmptyStringValueParser::new().map(version_text)
+}
+
+/// Parses the value of `--to`.
+pub fn target_version(typed: &str) -> Result<Version, VersionError> {
+    version_text(typed.to_owned()).parse()
 }
 
 #[cfg(test)]

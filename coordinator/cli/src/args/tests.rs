@@ -307,3 +307,21 @@ fn connection_options_stand_before_or_after_the_command() {
         assert_eq!(cli.place.context.as_deref(), Some("a"));
     }
 }
+
+#[test]
+fn a_version_may_be_typed_as_apt_shows_it() {
+    use clap::Parser as _;
+    for command in ["check", "trial", "plan", "upgrade", "rollback"] {
+        let parsed = |version| {
+            let more = if command == "rollback" { &["--dry-run"][..] } else { &[] };
+            format!(
+                "{:?}",
+                Cli::try_parse_from([&["lockkeeper", command, "--to", version], more].concat()).unwrap()
+            )
+        };
+        assert_eq!(parsed("1:1.43.9+dfsg-1~deb13u1"), parsed("1.43.9+dfsg-1-deb13u1"));
+    }
+    for wrong in ["shop:2.0", "1:", "~1", "1:2:3"] {
+        assert_eq!(super::target_version(wrong).unwrap_err().found, wrong);
+    }
+}

@@ -10,7 +10,7 @@ use lockkeeper_proto::client::operator::{self, OperatorClient};
 #[command(after_long_help = HELP)]
 pub struct Args {
     /// Check the plan for this version: also the new release's programs and files.
-    #[arg(long, value_name = "VERSION", value_parser = clap::builder::NonEmptyStringValueParser::new())]
+    #[arg(long, value_name = "VERSION", value_parser = crate::args::target_text())]
     to: Option<String>,
     /// List the checks that passed too.
     #[arg(long)]

@@ -27,7 +27,7 @@ pub struct Args {
     #[command(subcommand)]
     command: Option<Command>,
     /// The target version.
-    #[arg(long, value_name = "VERSION", required_unless_present_any = ["amend", "clean_up", "reboot"])]
+    #[arg(long, value_name = "VERSION", required_unless_present_any = ["amend", "clean_up", "reboot"], value_parser = crate::args::target_version)]
     to: Option<Version>,
     /// offline stops all members, migrates the database once and starts them again. rolling upgrades one
     /// member at a time without downtime; it is refused if the schema changes, and is a restart at the same

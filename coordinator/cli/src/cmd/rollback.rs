@@ -29,7 +29,7 @@ pub struct Args {
     reason: String,
     /// Refuse unless the rollback returns to this version. Also needed to go back past a rollout that was
     /// itself rolled back.
-    #[arg(long, value_name = "VERSION")]
+    #[arg(long, value_name = "VERSION", value_parser = crate::args::target_version)]
     to: Option<Version>,
     /// Only show what it would do, and what data would be lost.
     #[arg(long, conflicts_with_all = ["approve", "follow"])]

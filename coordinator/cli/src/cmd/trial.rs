@@ -24,7 +24,7 @@ use std::time::Duration;
 #[command(after_long_help = HELP)]
 pub struct Args {
     /// The version to test.
-    #[arg(long, value_name = "VERSION", group = "target", value_parser = clap::builder::NonEmptyStringValueParser::new())]
+    #[arg(long, value_name = "VERSION", group = "target", value_parser = crate::args::target_text())]
     to: Option<String>,
     #[command(flatten)]
     options: Options,

@@ -35,7 +35,7 @@ use lockkeeper_core::{
 #[command(after_long_help = HELP)]
 pub struct Args {
     /// The target version.
-    #[arg(long, value_name = "VERSION", group = "target")]
+    #[arg(long, value_name = "VERSION", group = "target", value_parser = crate::args::target_version)]
     to: Version,
     /// offline stops all members for the migration. rolling upgrades one member at a time without downtime, if the schema
     /// does not change. The default is offline, unless policy.prefer_rolling applies.
