@@ -45,6 +45,8 @@ mod release_files;
 mod replication;
 #[path = "host/responses.rs"]
 mod responses;
+#[path = "host/round_trip.rs"]
+mod round_trip;
 #[path = "host/service.rs"]
 mod service;
 #[path = "host/site_files.rs"]

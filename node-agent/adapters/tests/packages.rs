@@ -54,6 +54,7 @@ cases!(
     equals_a_twin_upgraded_by_the_plain_tool,
     goes_either_way_after_a_crash,
     a_failed_script_fails_the_switch,
+    the_steps_switch_many_files_both_ways,
     dependencies_are_each_members_own,
     a_changed_or_rebuilt_package_is_staged_again,
     a_store_of_0_3_0_switches_both_ways,

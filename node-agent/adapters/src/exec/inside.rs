@@ -12,6 +12,7 @@ use super::{
     spool::read_json,
 };
 use crate::release::directories::{data, link};
+use rustix::fs::{StatVfsMountFlags, statvfs};
 use std::{
     collections::{BTreeMap, BTreeSet},
     fs,
@@ -60,8 +61,12 @@ pub(super) fn enter(dir: &Path) -> io::Result<Apart> {
     }
     let root = dir.join("root");
     let mounts = mounts(&fs::read("/proc/self/mountinfo")?);
-    let layers =
-        Layers { dir, root: &root, kept: apart.layers.clone().unwrap_or_else(|| dir.join("layers")) };
+    let layers = Layers {
+        dir,
+        root: &root,
+        kept: apart.layers.clone().unwrap_or_else(|| dir.join("layers")),
+        tries_switch: apart.tries_switch,
+    };
     fs::create_dir_all(&root)?;
     layers.above(Path::new("/"))?;
     // A layer can be mounted only once, and these get theirs as copies.
@@ -83,6 +88,12 @@ pub(super) fn enter(dir: &Path) -> io::Result<Apart> {
     }
     if !apart.online {
         names(&layers, &apart)?;
+    }
+    if apart.tries_switch {
+        mounts
+            .iter()
+            .filter(|mount| !is_apart(&mount.at, dir))
+            .for_each(|mount| layers.keep_read_only(mount));
     }
     // Whatever serves users on this host comes first: for the processor, and for the memory that is there.
     rustix::process::nice(super::priority::NICE)?;
@@ -130,6 +141,8 @@ struct Layers<'d> {
     dir: &'d Path,
     root: &'d Path,
     kept: PathBuf,
+    /// See [`Apart::tries_switch`].
+    tries_switch: bool,
 }
 
 impl Layers<'_> {
@@ -183,9 +196,23 @@ impl Layers<'_> {
         let [lower_word, upper, work] = words;
         let options = format!("lowerdir={lower_word},upperdir={upper},workdir={work}");
         let to = self.new_place(at).display().to_string();
-        // Without the first option a directory cannot be renamed.
-        run("mount", &["-t", "overlay", "-o", &format!("redirect_dir=on,{options}"), "overlay", &to])
-            .or_else(|_| run("mount", &["-t", "overlay", "-o", &options, "overlay", &to]))
+        let mount =
+            |more: &str| run("mount", &["-t", "overlay", "-o", &format!("{more}{options}"), "overlay", &to]);
+        if self.tries_switch && mount("redirect_dir=on,metacopy=on,volatile,").is_ok() {
+            return Ok(());
+        }
+        // Without this option a directory cannot be renamed.
+        mount("redirect_dir=on,").or_else(|_| mount(""))
+    }
+
+    /// A layer would otherwise accept the writes that the host's mount refuses.
+    fn keep_read_only(&self, mount: &Mount) {
+        if !NOT_LAYERED.contains(&mount.kind.as_str())
+            && statvfs(&mount.at).is_ok_and(|found| found.f_flag.contains(StatVfsMountFlags::RDONLY))
+        {
+            let place = self.new_place(&resolved(&mount.at)).display().to_string();
+            let _may_be_hidden = run("mount", &["-o", "remount,bind,ro", &place]);
+        }
     }
 
     /// A socket or a pipe of the host can be used through a read-only mount too, but not through a layer.

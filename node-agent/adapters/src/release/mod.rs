@@ -48,7 +48,7 @@ const NOTES: &str = "notes";
 pub(crate) const UNCERTAIN_FILES: &str = "uncertain-files.txt";
 
 /// Tells a task's lines for people from the output of the commands that it runs.
-pub(crate) const TASK_NOTE: &str = "lockkeeper: note: ";
+const TASK_NOTE: &str = "lockkeeper: note: ";
 
 /// One kind of release.
 trait Kind {
@@ -150,10 +150,21 @@ pub(crate) fn was_interrupted(release: &Release) -> bool {
 }
 
 /// Tells people something from within a task.
-fn note(text: &str) {
+pub(crate) fn note(text: &str) {
     use io::Write as _;
     // The install command may not have ended its line.
     let _nobody_reads = writeln!(io::stdout(), "\n{TASK_NOTE}{text}");
+}
+
+/// The notes in a task's output.
+pub(crate) fn notes_in(output: &str) -> impl Iterator<Item = String> {
+    output.lines().filter_map(|line| Some(line.strip_prefix(TASK_NOTE)?.to_owned()))
+}
+
+/// Whether a sandbox has discarded files that the install command wrote outside the installation.
+pub(crate) fn is_partly_staged(release: &Release) -> bool {
+    let release = &*Held::open(release);
+    matches!(&release.kind, ReleaseKind::InPlace(spec) if Installation { release, spec }.is_confined())
 }
 
 fn is_installed(release: &Release) -> bool {

@@ -28,6 +28,8 @@ pub enum Task {
     Recover(Box<Release>),
     /// Become the migration command.
     Migrate(Box<Migration>),
+    /// In a trial's sandbox, switch to a release and back.
+    RoundTrip(Box<crate::system::RoundTrip>),
 }
 
 /// See [`Task::Migrate`].
@@ -64,6 +66,7 @@ impl Task {
             Self::Switch(release) => super::switch(&release),
             Self::Recover(release) => super::recover(&release),
             Self::Migrate(migration) => migration.run(),
+            Self::RoundTrip(trip) => trip.run(),
         }
     }
 }

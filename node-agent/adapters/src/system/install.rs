@@ -7,7 +7,7 @@ use super::{
 use crate::{
     HostCode,
     exec::{End, RunResult, unit::Known},
-    release::{self, MigrationFiles, TASK_NOTE, Task},
+    release::{self, MigrationFiles, Task},
 };
 use lockkeeper_agent::host::{BUSY, Failure, Postcheck, Precheck, Unit, Work};
 use lockkeeper_core::rollout::files::TRIED_LATER;
@@ -39,7 +39,7 @@ pub(super) fn task(work: &Work) -> Option<Task> {
 
 /// What a task has printed for people.
 pub(super) fn notes(result: &RunResult) -> String {
-    as_notes(result.stdout.lines().filter_map(|line| Some(line.strip_prefix(TASK_NOTE)?.to_owned())))
+    as_notes(release::notes_in(&result.stdout))
 }
 
 fn ended(work: &Work, result: &RunResult) -> Result<String, Failure> {

@@ -33,6 +33,7 @@ mod reboot;
 mod release;
 mod responses;
 mod rollback;
+mod round_trip;
 mod run;
 mod service;
 mod serving;
@@ -50,6 +51,7 @@ mod watch;
 
 pub use attempt::{AttemptDir, Note};
 pub use hold_watch::HoldWatch;
+pub use round_trip::RoundTrip;
 pub use timed::Timed;
 pub use trial::LocalTrial;
 pub use upgrade::BY_HAND_VARIABLE;
@@ -68,7 +70,7 @@ use lockkeeper_core::{
 };
 use std::{
     collections::BTreeMap,
-    path::PathBuf,
+    path::{Path, PathBuf},
     sync::{Arc, Mutex, PoisonError},
 };
 
@@ -103,11 +105,15 @@ impl SystemHost {
     /// Removes the rests of very old attempts from the spool, and touches nothing else until it is asked.
     pub fn new(settings: Settings) -> Self {
         attempt::prune(&settings.data_dir.join("spool"));
+        Self::with_trials_in(&settings.data_dir.clone(), settings)
+    }
+
+    fn with_trials_in(trials: &Path, settings: Settings) -> Self {
         crate::exec::launch::like_service::use_program(&settings.program);
         let units = Units::new(&settings.program, settings.data_dir.join("spool"));
         let engines = Engines::new(&settings);
         let (member, program) = (settings.member.clone(), settings.program.clone());
-        let tries = trial::Tries::new(engines.by_day(), &settings.data_dir, member, program);
+        let tries = trial::Tries::new(engines.by_day(), trials, member, program);
         Self {
             units,
             engines,
@@ -196,8 +202,13 @@ impl Host for SystemHost {
             }
             Action::Run(_) if work.action.reboots() => looked(self.look_rebooted(work).await),
             Action::StageRelease(step) => looked(release::look_staged(work, step).await),
-            Action::SwitchRelease(_) if self.has_files_to_put_back(work) => {
-                Precheck::Ready { captured: String::new() }
+            Action::SwitchRelease(step) if self.has_files_to_put_back(work) => {
+                match looked(release::look_switched(work, step)) {
+                    Precheck::AlreadyDone(_) | Precheck::Ready { .. } => {
+                        Precheck::Ready { captured: String::new() }
+                    }
+                    refused => refused,
+                }
             }
             Action::SwitchRelease(step) => {
                 looked(self.blocked_by_old_processes(work, looked(release::look_switched(work, step))).await)

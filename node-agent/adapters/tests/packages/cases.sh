@@ -144,6 +144,25 @@ a_failed_script_fails_the_switch() {
   is_set_aside attempt
 }
 
+the_steps_switch_many_files_both_ways() {
+  local many version trip
+  many=/usr/share/shop/$(printf '%0250d/' 1 2 3 4)
+  for version in 1 2; do
+    mkdir -p "tree$many"; (cd "tree$many"; touch {1..1100}); echo "$many" >>files
+    script post "test ! -e /refuse-$version; echo $version >>/run/installed"; pack shop $version-1
+  done
+  install_files host shop_1-1; stage
+  # This host is thrown away, as a sandbox is.
+  touch host/.lockkeeper-trial
+  trip=$(printf '{"round-trip":{"data_dir":"/run/agent","member":"n1","from":"1-1","written":%s,"switches":[%s]}}' \
+    '{"paths":[],"complete":true}' '{"link":"","directory":"","version":"2-1","release":'"$(release 2-1 1-1)}")
+  task "$trip"
+  holds /run/installed $'1\n2\n1'
+  rm -r host/run/agent; touch host/refuse-1
+  fails task "$trip"
+  holds /run/installed $'1\n2\n1\n2'
+}
+
 dependencies_are_each_members_own() {
   pack shop 1-1; pack libshop 1-1; pack libshop 2-1
   field 'Depends: libshop (>= 2), store, shared' 'Requires: libshop >= 2, store, shared'; pack shop 2-1

@@ -114,6 +114,10 @@ impl Installation<'_> {
         remove(&self.new_version().confined())
     }
 
+    pub(super) fn is_confined(&self) -> bool {
+        self.new_version().confined().exists()
+    }
+
     /// None if 0.3.0 has staged it.
     pub(super) fn switched(&self) -> io::Result<Option<Switched>> {
         let directory = self.new_version();
@@ -203,7 +207,7 @@ impl Kind for Installation<'_> {
     }
 
     fn is_reusable(&self) -> bool {
-        !self.new_version().confined().exists() && self.is_unchanged()
+        !self.is_confined() && self.is_unchanged()
     }
 
     fn is_unchanged(&self) -> bool {

@@ -10,6 +10,7 @@ mod run;
 mod space;
 mod start;
 mod tables;
+mod switch;
 mod tls;
 mod written;
 

@@ -77,12 +77,7 @@ impl Run<'_> {
         })?;
         self.report(|report| {
             report.release = release::digest(new).unwrap_or_default();
-            report.notes.extend(
-                result
-                    .stdout
-                    .lines()
-                    .filter_map(|line| Some(line.strip_prefix(release::TASK_NOTE)?.to_owned())),
-            );
+            report.notes.extend(release::notes_in(&result.stdout));
         });
         match &new.kind {
             ReleaseKind::InPlace(spec) => {
@@ -125,15 +120,7 @@ impl Run<'_> {
                     ))
                 });
             }
-            ReleaseKind::Deb(_) | ReleaseKind::Rpm(_) => {
-                // In layers of their own, so that the migration finds the packages installed once.
-                let apart =
-                    Apart { layers: Some(self.tries.place.join("rollback-layers")), ..sandbox.clone() };
-                let old =
-                    Release { version: new.replaces.clone(), replaces: new.version.clone(), ..new.clone() };
-                self.switch(&apart, new, "forwards").await?;
-                self.switch(&apart, &old, "back").await?;
-            }
+            ReleaseKind::Deb(_) | ReleaseKind::Rpm(_) => {}
         }
         Ok(())
     }
@@ -141,15 +128,17 @@ impl Run<'_> {
     /// Switches to the new release before the migration would, so that what the migration writes can be told apart.
     pub(super) async fn install(&self, sandbox: &Apart) -> Outcome<()> {
         match self.order.release.as_ref().and_then(|stage| stage.release.as_deref()) {
-            Some(new) if self.image.get().is_none() => self.switch(sandbox, new, "install").await,
+            Some(new) if self.image.get().is_none() => self.switch(sandbox, new).await,
             _ => Ok(()),
         }
     }
 
-    async fn switch(&self, sandbox: &Apart, release: &Release, name: &str) -> Outcome<()> {
+    async fn switch(&self, sandbox: &Apart, release: &Release) -> Outcome<()> {
         let title = format!("the switch from {} to {}", release.replaces, release.version);
-        let (dir, mut job) =
-            (self.directory(name, &title)?, Task::Switch(Box::new(release.clone())).job(&self.tries.program));
+        let (dir, mut job) = (
+            self.directory("install", &title)?,
+            Task::Switch(Box::new(release.clone())).job(&self.tries.program),
+        );
         job.on_agent_loss = OnAgentLoss::Kill;
         let result = self.run(sandbox.clone(), &dir, &job).await?.without_output();
         self.judged(

@@ -137,6 +137,7 @@ impl Run<'_> {
         {
             return Err(open(HostCode::NotApart.failure("the command reported success, but no change was seen in the copy; check that it belongs to the new release and uses this database")));
         }
+        self.switch_and_back(&sandbox).await?;
         match &self.order.setup.start {
             Some(Ok(start)) => self.start(Apart { shares_data: None, ..sandbox }, start).await?,
             Some(Err(why)) => self.not_started(why),
@@ -174,7 +175,7 @@ impl Run<'_> {
         self.tries.place.join("layers")
     }
 
-    fn sandbox(&self) -> Apart {
+    pub(super) fn sandbox(&self) -> Apart {
         let (setup, mut servers) = (&self.order.setup, self.copy.servers());
         servers.extend(setup.settings.database_ports.iter().map(|port| ("127.0.0.1".to_owned(), *port)));
         Apart {
