@@ -55,6 +55,7 @@ cases!(
     goes_either_way_after_a_crash,
     a_failed_script_fails_the_switch,
     the_steps_switch_many_files_both_ways,
+    members_take_turns_on_a_shared_mount,
     dependencies_are_each_members_own,
     a_changed_or_rebuilt_package_is_staged_again,
     a_store_of_0_3_0_switches_both_ways,

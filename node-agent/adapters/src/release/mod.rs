@@ -78,6 +78,10 @@ trait Kind {
     fn doubtful(&self) -> io::Result<Option<(Vec<String>, PathBuf)>> {
         Ok(None)
     }
+    /// See [`package_files`].
+    fn package_files(&self) -> Vec<String> {
+        Vec::new()
+    }
     /// Removes a version's directory from the store.
     fn discard(&self, directory: &Path) -> io::Result<()> {
         remove(directory)
@@ -141,6 +145,11 @@ pub fn files(release: &Release) -> io::Result<FileFacts> {
 /// The files that a switch to the release takes out of use although they may be the site's, and where it keeps them.
 pub(crate) fn doubtful(release: &Release) -> io::Result<Option<(Vec<String>, PathBuf)>> {
     kind(&Held::open(release)).doubtful()
+}
+
+/// The files and directories of the release's packages, as they are installed now.
+pub(crate) fn package_files(release: &Release) -> Vec<String> {
+    kind(release).package_files()
 }
 
 /// Whether a switch in place was interrupted. One that fails takes itself back, and a package manager's failure looks no different

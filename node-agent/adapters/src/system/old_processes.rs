@@ -4,7 +4,6 @@ use super::{SystemHost, blocking};
 use crate::{
     exec::{
         KILL_GRACE, UNIT_MARK,
-        blocking::ask,
         end::end_one,
         proc::{self, Identity},
         spool::{read_optional, write_json},
@@ -62,20 +61,8 @@ fn switch_of(work: &Work) -> Option<&SwitchRelease> {
 
 /// The files that the release's packages have now. Blocks.
 fn package_files(step: &SwitchRelease) -> Vec<String> {
-    let ([program, option], packages) = match step.release.as_ref().map(|release| &release.kind) {
-        Some(ReleaseKind::Deb(packages)) => (["dpkg-query", "--listfiles"], packages),
-        Some(ReleaseKind::Rpm(packages)) => (["rpm", "-ql"], packages),
-        _ => return Vec::new(),
-    };
-    // A package that the new release adds has none yet.
-    let lists: Vec<String> =
-        packages.names.iter().filter_map(|name| ask(&[program, option, name]).ok()).collect();
-    lists
-        .iter()
-        .flat_map(|list| list.lines())
-        .filter(|path| Path::new(path).is_file())
-        .map(str::to_owned)
-        .collect()
+    let paths = step.release.as_deref().map(crate::release::package_files).unwrap_or_default();
+    paths.into_iter().filter(|path| Path::new(path).is_file()).collect()
 }
 
 fn replaced_by(step: &SwitchRelease, at: (RolloutId, StepId), wanted: Option<&str>) -> Replaced {

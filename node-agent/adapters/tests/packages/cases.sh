@@ -146,7 +146,7 @@ a_failed_script_fails_the_switch() {
 
 the_steps_switch_many_files_both_ways() {
   local many version trip
-  many=/usr/share/shop/$(printf '%0250d/' 1 2 3 4)
+  many=/usr/share/shop/$(printf '%0200d/' 1 2 3 4 5)
   for version in 1 2; do
     mkdir -p "tree$many"; (cd "tree$many"; touch {1..1100}); echo "$many" >>files
     script post "test ! -e /refuse-$version; echo $version >>/run/installed"; pack shop $version-1
@@ -161,6 +161,23 @@ the_steps_switch_many_files_both_ways() {
   rm -r host/run/agent; touch host/refuse-1
   fails task "$trip"
   holds /run/installed $'1\n2\n1\n2'
+}
+
+members_take_turns_on_a_shared_mount() {
+  local version member step
+  for version in 1 2; do
+    file /var/uploads/.htaccess $version
+    script pre 'mkdir /var/uploads/busy; sleep 2; rmdir /var/uploads/busy'; pack shop $version-1
+  done
+  mkdir host/var/uploads; install_files host shop_1-1; stage; clone_twin
+  cp -a host/var/uploads uploads
+  for member in host twin; do mount --bind uploads $member/var/uploads; done
+  for step in upgrade:2 roll_back:1; do
+    ON=twin "${step%:*}" &
+    "${step%:*}"; wait $!
+    holds /var/uploads/.htaccess "${step#*:}"
+  done
+  [ "$(ls -A uploads)" = .htaccess ]
 }
 
 dependencies_are_each_members_own() {

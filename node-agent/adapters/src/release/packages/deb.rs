@@ -225,6 +225,16 @@ impl Manager for Dpkg {
         }
     }
 
+    fn files(&self, name: &str) -> Vec<String> {
+        ask(&["dpkg-query", "--listfiles", name]).unwrap_or_default().lines().map(str::to_owned).collect()
+    }
+
+    fn files_in(&self, file: &str) -> Vec<String> {
+        let sums = ask(&["dpkg-deb", "--info", file, "md5sums"]).unwrap_or_default();
+        let paths = sums.lines().filter_map(|line| Some(format!("/{}", line.split_once("  ")?.1)));
+        paths.chain(self.configuration_in(file).unwrap_or_default()).collect()
+    }
+
     fn configuration(&self, names: &[String]) -> io::Result<BTreeSet<String>> {
         if names.is_empty() {
             return Ok(BTreeSet::new());

@@ -25,6 +25,10 @@ pub(super) trait Manager {
     fn resolve(&self, wanted: &[Offer], local: &[Offer]) -> io::Result<Resolution>;
     /// Fails unless this needs no further package. Runs no script.
     fn simulate(&self, target: &Target) -> io::Result<()>;
+    /// The files and directories of a package; none if it is not installed.
+    fn files(&self, name: &str) -> Vec<String>;
+    /// The files in a package file, as far as its header lists them.
+    fn files_in(&self, file: &str) -> Vec<String>;
     /// The configuration files of installed packages.
     fn configuration(&self, names: &[String]) -> io::Result<BTreeSet<String>>;
     /// The configuration files in a package file.

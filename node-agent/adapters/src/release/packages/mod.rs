@@ -14,6 +14,7 @@ mod dnf;
 mod manager;
 mod restore;
 mod rpm;
+mod shared_mounts;
 mod skipped;
 mod snapshot;
 mod staging;
@@ -123,6 +124,10 @@ impl Kind for Packaged<'_> {
             return Ok(FileFacts::unknown("the packages are not staged"));
         }
         Ok(FileFacts { set_aside: self.conflicts()?, ..FileFacts::default() })
+    }
+
+    fn package_files(&self) -> Vec<String> {
+        self.spec.names.iter().flat_map(|name| self.manager.files(name)).collect()
     }
 
     fn is_unfinished(&self) -> bool {

@@ -193,6 +193,10 @@ fn remove_partial_files(packages: &[String]) -> io::Result<()> {
     Ok(())
 }
 
+fn file_names(selection: &[&str]) -> Vec<String> {
+    query("[%{FILENAMES}\n]", selection).unwrap_or_default().lines().map(str::to_owned).collect()
+}
+
 impl Manager for Rpm {
     fn ending(&self) -> &'static str {
         "rpm"
@@ -260,6 +264,14 @@ impl Manager for Rpm {
             .error
             .or(other.map(|name| format!("package {name} would be removed too, but was not staged")));
         error.map_or(Ok(()), fail)
+    }
+
+    fn files(&self, name: &str) -> Vec<String> {
+        file_names(&[name])
+    }
+
+    fn files_in(&self, file: &str) -> Vec<String> {
+        file_names(&["--package", file])
     }
 
     fn configuration(&self, names: &[String]) -> io::Result<BTreeSet<String>> {

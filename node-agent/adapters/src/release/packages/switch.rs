@@ -8,6 +8,7 @@ use super::{
     manager::{Installation, Marks},
     note, read_record,
     restore::{self, Restoration},
+    shared_mounts,
     skipped::{HostFiles, is_migration},
     snapshot::{self, Copies, Snapshot},
     transaction::{Package, Side, Transaction},
@@ -159,8 +160,16 @@ impl Packaged<'_> {
         Ok(displaced)
     }
 
+    fn affected_files(&self, journal: &Journal, side: Side) -> io::Result<Vec<String>> {
+        let (present, incoming) =
+            (self.present(journal)?, journal.transaction.target(side, self.store()).files());
+        let installed = present.iter().flat_map(|name| self.manager.files(name));
+        Ok(installed.chain(incoming.iter().flat_map(|file| self.manager.files_in(file))).collect())
+    }
+
     pub(super) fn carry_out(&self) -> io::Result<()> {
         let (mut journal, side) = self.pending()?;
+        let _locks = shared_mounts::lock(&self.affected_files(&journal, side)?)?;
         let edited = self.manager.edited(&self.present(&journal)?)?;
         let Release { version, replaces, .. } = self.release;
         for path in self.displaced(&journal, side, &edited)? {
