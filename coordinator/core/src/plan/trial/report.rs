@@ -8,7 +8,7 @@ const CHANGES_MAX: usize = 200;
 const LINES_MAX: usize = 12;
 const TEXT_MAX: usize = 400;
 
-/// Bytes of paths that it keeps. They must also fit into one argument of a command.
+/// Bytes of paths that it keeps, as JSON. They must also fit into one argument of a command.
 const PATH_BYTES_MAX: usize = 48 << 10;
 
 /// See the module.
@@ -74,7 +74,7 @@ impl WrittenFiles {
     pub fn of(mut paths: Vec<String>) -> Self {
         let (all, mut bytes) = (paths.len(), 0);
         paths.retain(|path| {
-            bytes += path.len();
+            bytes += serde_json::json!(path).to_string().len();
             bytes <= PATH_BYTES_MAX && !path.contains(char::REPLACEMENT_CHARACTER)
         });
         Self { complete: paths.len() == all, paths }
@@ -207,5 +207,16 @@ impl TrialReport {
             lines.iter_mut().for_each(clip);
             lines.retain(|line| seen.len() < LINES_MAX && seen.insert(line.clone()));
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn written_paths_fit_into_one_argument_of_a_command() {
+        let written = WrittenFiles::of(vec![format!("/srv/{}", "\u{1}".repeat(20)); 200_000]);
+        assert!(!written.complete && serde_json::to_string(&written).unwrap().len() < 64 << 10);
     }
 }
