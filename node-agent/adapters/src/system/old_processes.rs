@@ -23,7 +23,7 @@ use lockkeeper_core::{
 use lockkeeper_platform::fs::file_id;
 use serde::{Deserialize, Serialize};
 use std::{
-    collections::HashSet,
+    collections::BTreeSet,
     fs, io,
     path::{Path, PathBuf},
     time::Duration,
@@ -45,7 +45,7 @@ struct Replaced {
     /// Whatever runs from here is old, whenever it was started.
     directory: Option<PathBuf>,
     /// These paths lead to the new release after the switch, as do those in [`PACKAGE_FILES`].
-    shared: HashSet<PathBuf>,
+    shared: BTreeSet<PathBuf>,
     /// Who ran from them when the switch had ended; none: it has not.
     before: Option<Vec<Identity>>,
     /// A first start of the new release stays in service, so the rollout's own commands do not count.
@@ -77,7 +77,7 @@ fn replaced_by(step: &SwitchRelease, at: (RolloutId, StepId), wanted: Option<&st
             real(tree.path.as_ref()).into_iter().chain([PathBuf::from(&tree.path)]).collect()
         }
         // The container of an image has stopped with its unit.
-        Some(ReleaseKind::Deb(_) | ReleaseKind::Rpm(_) | ReleaseKind::Image(_)) => HashSet::new(),
+        Some(ReleaseKind::Deb(_) | ReleaseKind::Rpm(_) | ReleaseKind::Image(_)) => BTreeSet::new(),
     };
     Replaced { step: at, directory, shared, before: None, spares_commands: false, ended: String::new() }
 }
@@ -94,7 +94,7 @@ fn seen(pid: u32) -> Seen {
 }
 
 /// The processes that run code from these places, each with its description.
-fn running(places: &HashSet<PathBuf>, spares_commands: bool) -> io::Result<Vec<(Identity, String)>> {
+fn running(places: &BTreeSet<PathBuf>, spares_commands: bool) -> io::Result<Vec<(Identity, String)>> {
     if places.is_empty() {
         return Ok(Vec::new());
     }
@@ -123,9 +123,9 @@ fn running(places: &HashSet<PathBuf>, spares_commands: bool) -> io::Result<Vec<(
 impl Replaced {
     /// Only after the switch. Blocks.
     fn alive(&mut self, package_files: impl FnOnce() -> Vec<String>) -> io::Result<Vec<(Identity, String)>> {
-        let mut places = HashSet::new();
+        let mut places = BTreeSet::new();
         if self.before.as_ref().is_none_or(|before| before.iter().any(Identity::lives)) {
-            places.extend(package_files().into_iter().map(PathBuf::from).chain(self.shared.clone()));
+            places = package_files().into_iter().map(PathBuf::from).chain(self.shared.clone()).collect();
         }
         let mut shared = running(&places, self.spares_commands)?;
         let before =

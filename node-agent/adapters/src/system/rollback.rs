@@ -12,6 +12,7 @@ use lockkeeper_core::{
 };
 use lockkeeper_database::backup::set::BackupSet;
 use std::path::{Path, PathBuf};
+use tokio::time::timeout;
 
 /// A backup up to this size is read whole. Of a larger one only the sizes are compared; the restore reads it before it changes anything.
 const READ_UP_TO: u64 = 1 << 30;
@@ -24,17 +25,23 @@ impl SystemHost {
         let mut facts = RollbackFacts::default();
         let gone = query.directories.iter().filter(|directory| !Path::new(directory).is_dir());
         facts.problems.extend(gone.map(|directory| format!("{directory} is gone")));
-        for release in query.releases.clone() {
-            facts.problems.extend(
-                blocking(move || crate::release::kept(&release)).await.err().map(|failure| failure.text),
-            );
-        }
-        let (data_dir, asked) = (self.settings.data_dir.clone(), query.clone());
-        let files = on_files(move || rollback_preview(&data_dir, &asked));
-        facts.files = Some(match tokio::time::timeout(FILES_WITHIN, files).await {
+        let (data_dir, asked, releases) =
+            (self.settings.data_dir.clone(), query.clone(), query.releases.clone());
+        // Both read every file of the release, and its size must not prevent a rollback.
+        let (kept, files) = tokio::join!(
+            timeout(FILES_WITHIN, blocking(move || releases.iter().try_for_each(crate::release::kept))),
+            timeout(FILES_WITHIN, on_files(move || rollback_preview(&data_dir, &asked))),
+        );
+        let files = facts.files.insert(match files {
             Ok(files) => files.unwrap_or_else(|failure| FileFacts::unknown(failure.text)),
             Err(_) => FileFacts::unknown("they could not be compared in time"),
         });
+        match kept {
+            Ok(kept) => facts.problems.extend(kept.err().map(|failure| failure.text)),
+            Err(_) => files
+                .unknown
+                .push("the old release could not be checked for missing files in time".to_owned()),
+        }
         let engines = self.engines.for_one_look();
         for (name, spec) in &query.databases {
             let usable = async {

@@ -363,3 +363,14 @@ async fn a_release_that_was_changed_out_of_use_is_told_on_the_way_back() {
     let back = carry_out(&host, &switch("1.0", 4)).await.unwrap().evidence;
     assert!(back.contains("1 of its entries were changed") && back.contains("bin/app"), "{back}");
 }
+
+#[test]
+fn a_list_of_files_that_is_too_large_to_send_is_left_out() {
+    let root = tempfile::tempdir().unwrap();
+    let deep = root.path().join(vec!["x".repeat(200); 15].join("/"));
+    fs::create_dir_all(&deep).unwrap();
+    for (files, listed) in [(10, 10), (3000, 0)] {
+        (0..files).for_each(|number| fs::write(deep.join(number.to_string()), "").unwrap());
+        assert_eq!(lockkeeper_adapters::files::tree::release_files(root.path(), &[]).unwrap().len(), listed);
+    }
+}

@@ -7,7 +7,7 @@ use super::note;
 use crate::{files::trusted, release::tree::mount_points};
 use lockkeeper_platform::fs::file_id;
 use std::{
-    collections::{BTreeSet, HashSet},
+    collections::BTreeSet,
     fs::{File, TryLockError},
     io,
     path::{Path, PathBuf},
@@ -35,15 +35,15 @@ impl Drop for MountLock {
 
 /// Locks the mounts that hold these files. One that cannot be locked is named and left out.
 pub(super) fn lock(files: &[String]) -> io::Result<Vec<MountLock>> {
-    let points: HashSet<PathBuf> = mount_points()?.into_iter().collect();
-    let directories: HashSet<&Path> = files.iter().filter_map(|file| Path::new(file).parent()).collect();
+    let points: BTreeSet<PathBuf> = mount_points()?.into_iter().collect();
+    let directories: BTreeSet<&Path> = files.iter().filter_map(|file| Path::new(file).parent()).collect();
     let mount_of = |directory: &Path| {
         let real = directory.ancestors().find_map(|above| above.canonicalize().ok())?;
         real.ancestors().find(|above| above.parent().is_some() && points.contains(*above)).map(Path::to_owned)
     };
     // Sorted, so that members do not wait for each other in a circle.
     let mut mounts: BTreeSet<PathBuf> = directories.into_iter().filter_map(mount_of).collect();
-    let mut seen = HashSet::new();
+    let mut seen = BTreeSet::new();
     mounts.retain(|mount| file_id(mount).is_ok_and(|id| seen.insert(id)));
     let deadline = Instant::now() + WAIT;
     let locked = mounts.iter().filter_map(|mount| {
@@ -56,6 +56,7 @@ pub(super) fn lock(files: &[String]) -> io::Result<Vec<MountLock>> {
     Ok(locked.collect())
 }
 
+#[expect(clippy::disallowed_methods, reason = "a blocking lock has no time limit")]
 fn wait_for(path: &Path, deadline: Instant) -> io::Result<MountLock> {
     use io::ErrorKind::{NotFound, StaleNetworkFileHandle, TimedOut};
     loop {

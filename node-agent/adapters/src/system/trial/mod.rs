@@ -9,8 +9,8 @@ mod release;
 mod run;
 mod space;
 mod start;
-mod tables;
 mod switch;
+mod tables;
 mod tls;
 mod written;
 
