@@ -14,10 +14,13 @@ const SANDBOX_WORDS: [&str; 13] = [
     "refused connection",
     "failed to connect to bus",
     "scope bus via",
-    "running in chroot",
+    SYSTEMD_OFFLINE,
     "booted with systemd",
     "docker daemon",
 ];
+
+/// `systemctl` also says this in a real switch, where packages are kept from starting services.
+const SYSTEMD_OFFLINE: &str = "running in chroot";
 
 const ERROR_WORDS: [&str; 9] =
     ["error", "fatal", "exception", "panic", "failed", "denied", "cannot", "invalid", "severe"];
@@ -95,12 +98,27 @@ impl TrialReport {
             hidden.iter().filter(|path| output.contains(*path)).map(|path| format!("the files below {path}")),
         );
         if refused.is_empty() {
-            refused.extend(
-                lines_with(output, &SANDBOX_WORDS).take(1).map(|line| format!("by its output: {line}")),
+            let words = Vec::from_iter(
+                SANDBOX_WORDS.into_iter().filter(|word| !(self.staging && *word == SYSTEMD_OFFLINE)),
             );
+            refused.extend(lines_with(output, &words).take(1).map(|line| format!("by its output: {line}")));
         }
         let verdict = if is_own || refused.is_empty() { TrialVerdict::Failed } else { TrialVerdict::Open };
         self.refused.splice(..0, refused);
         verdict
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_offline_systemctl_does_not_excuse_a_failed_switch() {
+        let output = "Running in chroot, ignoring command 'restart'\ndpkg: error processing package shop";
+        for (staging, verdict) in [(true, TrialVerdict::Failed), (false, TrialVerdict::Open)] {
+            let mut report = TrialReport { staging, ..TrialReport::default() };
+            assert_eq!(report.blame(output, Vec::new(), &[], None), verdict);
+        }
     }
 }
