@@ -46,8 +46,8 @@ pub struct Apart {
     /// The command has the host's network; only its files and processes are its own.
     #[serde(default)]
     pub online: bool,
-    /// The command switches releases, and no later one uses its layers. Read-only mounts then stay read-only, a renamed
-    /// file is not copied, and nothing is flushed to disk.
+    /// The command switches releases, and no later one uses its layers. Read-only mounts then stay read-only, and
+    /// nothing is flushed to disk.
     #[serde(default)]
     pub tries_switch: bool,
     /// The release directory that gets links to the site's data inside.

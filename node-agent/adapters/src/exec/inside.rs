@@ -198,7 +198,7 @@ impl Layers<'_> {
         let to = self.new_place(at).display().to_string();
         let mount =
             |more: &str| run("mount", &["-t", "overlay", "-o", &format!("{more}{options}"), "overlay", &to]);
-        if self.tries_switch && mount("redirect_dir=on,metacopy=on,volatile,").is_ok() {
+        if self.tries_switch && mount("redirect_dir=on,volatile,").is_ok() {
             return Ok(());
         }
         // Without this option a directory cannot be renamed.

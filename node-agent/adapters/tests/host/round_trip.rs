@@ -1,8 +1,8 @@
 //! A trial's switch and switch back: they run the real steps, and change nothing on the host.
 
-use crate::support::{member, program};
+use crate::support::{command, member, program};
 use lockkeeper_adapters::{
-    exec::{End, RunResult, apart::Apart, direct},
+    exec::{End, Job, RunResult, apart::Apart, direct},
     release::Task,
 };
 use serde_json::{Value, from_value, json};
@@ -99,4 +99,15 @@ async fn an_images_tag_that_cannot_be_replaced_is_found() {
     let site = Site::new("echo TAG=1.0 >env");
     let image = json!({ "engine": "podman", "name": "localhost/shop", "files": [site.path("env")], "variable": "TAG" });
     site.passes_until(&site.release(&json!({ "image": image })), "mkdir env.lockkeeper-new", "LK5308").await;
+}
+
+/// dpkg makes such a link of each file that it replaces. An overlay with `metacopy` refuses it beyond 256 bytes.
+#[tokio::test]
+async fn a_file_with_a_long_path_can_be_hard_linked() {
+    let (name, place) = ("x".repeat(200), tempfile::tempdir().unwrap());
+    let site = Site::new(&format!("mkdir {name}; echo >{name}/{name}"));
+    let link = command(&["ln", &site.path(&format!("{name}/{name}")), &site.path("link")]);
+    let sandbox = Apart { tries_switch: true, ..Apart::default() };
+    let result = sandbox.run(&program(), place.path(), &Job::new(&link, Vec::new())).await.unwrap();
+    assert_eq!(result.end, End::Exited(0), "{result:?}");
 }
