@@ -42,7 +42,7 @@ const MARIADB: &str = "select concat('catalog:', left(sha2(coalesce(sum(cast(con
     union all select sha2(concat_ws(' ', hex(table_name), hex(index_name), seq_in_index, hex(column_name), non_unique), 256) \
         from information_schema.statistics where table_schema = database() \
     union all select sha2(concat_ws(' ', hex(event_object_table), hex(trigger_name)), 256) \
-        from information_schema.triggers where trigger_schema = database() \
+        from information_schema.triggers where event_object_schema = database() \
     union all select sha2(hex(routine_name), 256) from information_schema.routines where routine_schema = database()) as hashes";
 
 /// Before SQL Server 2016 at most 8000 bytes can be hashed, so the length stands in for the rest of a module.

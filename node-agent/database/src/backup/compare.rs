@@ -2,9 +2,17 @@
 
 use lockkeeper_core::inventory::{Fingerprinter, Inventory};
 use std::collections::BTreeMap;
+use tokio::runtime::{Handle, RuntimeFlavor};
 
 /// How many differences are told; more would not help anybody.
 const TOLD: usize = 5;
+
+/// Runs work on a whole catalog. That takes seconds with many tables, in which the agent must still answer its peers.
+pub(crate) fn computing<T>(work: impl FnOnce() -> T) -> T {
+    let has_workers =
+        Handle::try_current().is_ok_and(|runtime| runtime.runtime_flavor() == RuntimeFlavor::MultiThread);
+    if has_workers { tokio::task::block_in_place(work) } else { work() }
+}
 
 /// Lines by section.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -84,7 +92,7 @@ impl Rows {
 pub fn fingerprint(by: &Fingerprinter, inventory: &Inventory, rows: &Rows) -> String {
     let lines: Vec<String> =
         rows.0.iter().map(|(what, value)| format!("{}:{what}{value}", what.len())).collect();
-    by.take(inventory, &lines.join("\n"))
+    computing(|| by.take(inventory, &lines.join("\n")))
 }
 
 /// The same as 0.1.0 and 0.2.0 took it, for the backups that they verified.

@@ -6,7 +6,10 @@ use super::{
 };
 use crate::refusal::{Answer, DatabaseCode, Refusal};
 use lockkeeper_core::ids::{Digest, RolloutId, Token};
-use serde::{Serialize, de::DeserializeOwned};
+use serde::{
+    Serialize,
+    de::{DeserializeOwned, IgnoredAny},
+};
 use std::{
     collections::{BTreeMap, BTreeSet},
     fs, io,
@@ -17,8 +20,6 @@ use std::{
 const MANIFEST: &str = "manifest.json";
 /// Name of the proof inside a set.
 const PROOF: &str = "proof.json";
-/// Largest manifest or proof that is read: a set has a handful of files and a few hundred settings.
-const DOCUMENT_MAX: u64 = 4 * 1024 * 1024;
 
 /// A set that is being made; nobody takes it for a set.
 #[derive(Debug)]
@@ -281,18 +282,15 @@ fn write<T: Serialize>(path: &Path, value: &T) -> Answer<()> {
     durable::write_private(path, &bytes).map_err(|e| place("write", path, &e))
 }
 
+/// There is no size limit: a manifest grows with the database's objects, and is written when users are already out.
 fn read<T: DeserializeOwned>(path: &Path) -> Answer<Option<(T, Digest)>> {
-    match fs::metadata(path) {
-        Ok(meta) if meta.len() > DOCUMENT_MAX => {
-            return Err(damaged(
-                path,
-                format!("it has {} bytes, at most {DOCUMENT_MAX} are read", meta.len()),
-            ));
-        }
-        Ok(_) => {}
+    let file = match fs::File::open(path) {
+        Ok(file) => file,
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
-        Err(error) => return Err(place("inspect", path, &error)),
-    }
+        Err(error) => return Err(place("open", path, &error)),
+    };
+    // Some other file of any size is refused before it is in memory.
+    serde_json::from_reader::<_, IgnoredAny>(io::BufReader::new(file)).map_err(|e| damaged(path, e))?;
     let bytes = fs::read(path).map_err(|e| place("read", path, &e))?;
     let value = serde_json::from_slice(&bytes).map_err(|e| damaged(path, e.to_string()))?;
     Ok(Some((value, Digest::of(&bytes))))
@@ -304,4 +302,19 @@ fn place(act: &str, path: &Path, error: &io::Error) -> Refusal {
 
 fn damaged(path: &Path, why: impl std::fmt::Display) -> Refusal {
     DatabaseCode::BackupDamaged.refuse(format!("{}: {why}", path.display()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_document_of_any_size_is_read_back_and_a_huge_damaged_one_is_refused() {
+        let home = tempfile::tempdir().unwrap();
+        let (path, grants) = (home.path().join(MANIFEST), vec!["x".repeat(250); 20_000]);
+        write(&path, &grants).unwrap();
+        assert!(read::<Vec<String>>(&path).unwrap().is_some_and(|(read, _)| read == grants));
+        fs::File::create(&path).unwrap().set_len(1 << 30).unwrap();
+        assert_eq!(read::<Vec<String>>(&path).unwrap_err().code, DatabaseCode::BackupDamaged);
+    }
 }

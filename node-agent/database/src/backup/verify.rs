@@ -21,7 +21,7 @@ pub fn same(
     name: &DatabaseName,
     spec: &DatabaseSpec,
 ) -> Answer<Vec<String>> {
-    let text = match live.compare(copy, &spec.accept_differences) {
+    let text = match super::compare::computing(|| live.compare(copy, &spec.accept_differences)) {
         Verdict::Same(accepted) => {
             let told = listed(&accepted).into_iter().map(|(told, _)| format!("accepted: {told}"));
             return Ok(told.take(TOLD).collect());

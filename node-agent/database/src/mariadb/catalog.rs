@@ -13,7 +13,7 @@ use super::{
 use crate::{
     Answer, DatabaseCode,
     advisory::Catalog,
-    backup::compare::{Description, Rows},
+    backup::compare::{Description, Rows, computing},
 };
 use async_trait::async_trait;
 use lockkeeper_core::inventory::Inventory;
@@ -23,7 +23,7 @@ use std::collections::BTreeMap;
 const OBJECTS: &str = "
     select if(table_type = 'VIEW', 'view', 'table'), table_name from information_schema.tables where table_schema = database()
     union all select lower(routine_type), routine_name from information_schema.routines where routine_schema = database()
-    union all select 'trigger', trigger_name from information_schema.triggers where trigger_schema = database()
+    union all select 'trigger', trigger_name from information_schema.triggers where event_object_schema = database()
     union all select 'event', event_name from information_schema.events where event_schema = database()";
 
 /// What the database gives to new tables.
@@ -75,7 +75,7 @@ impl Catalog for Maria {
     async fn inventory(session: &Session) -> Answer<Inventory> {
         let (objects, exact) = shown(session).await?;
         let mut inventory = Inventory::default();
-        objects.iter().for_each(|object| object.add_to(&mut inventory, session.flavor()));
+        computing(|| objects.iter().for_each(|object| object.add_to(&mut inventory, session.flavor())));
         if session.is_mysql() {
             for line in session.column(super::mysql::COLLATIONS).await? {
                 inventory.add_content("collation", line);

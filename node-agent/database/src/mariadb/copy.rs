@@ -61,7 +61,7 @@ const TIES: &str = "
 const OTHERS: &str = "
     select table_name from information_schema.views where table_schema = {database} and definer <> {account}
     union all select routine_name from information_schema.routines where routine_schema = {database} and definer <> {account}
-    union all select trigger_name from information_schema.triggers where trigger_schema = {database} and definer <> {account}
+    union all select trigger_name from information_schema.triggers where event_object_schema = {database} and definer <> {account}
     union all select event_name from information_schema.events where event_schema = {database} and definer <> {account}";
 
 /// Columns that count by a sequence, which they name with its database.
@@ -85,12 +85,10 @@ const PARTITIONS: &str = "
     select table_name, if(partition_method regexp '^(RANGE|LIST)', partition_name, '') from information_schema.partitions
     where table_schema = {database}";
 
-/// Tables of `{copy}` that have another row format than the live ones, which kept an earlier default; with the live format.
+/// The row format of each table. A live one may have kept an earlier default.
 const ROW_FORMATS: &str = "
-    select live.table_name, upper(live.row_format) from information_schema.tables live
-    join information_schema.tables copied on binary copied.table_name = live.table_name and copied.table_schema = {copy}
-    where live.table_schema = {database} and live.engine = 'InnoDB' and live.row_format <> copied.row_format
-      and upper(live.row_format) in ('COMPACT', 'REDUNDANT', 'DYNAMIC') order by 1";
+    select table_name, upper(row_format) from information_schema.tables
+    where table_schema = {database} and engine = 'InnoDB' and upper(row_format) in ('COMPACT', 'REDUNDANT', 'DYNAMIC') order by 1";
 
 /// Sessions at work, without ours and those of trials.
 const ACTIVE: &str = "
@@ -383,9 +381,12 @@ impl MariaDb {
     /// A dump leaves out a row format that was the default, and limits such as that of a row's size depend on it. Returns
     /// what still differs.
     async fn match_row_formats(&self, session: &Session, copy: &str) -> Answer<Vec<String>> {
-        let differing = sql::about(&ROW_FORMATS.replace("{copy}", &sql::literal(copy)), &self.spec.name);
+        let copied = session.texts::<2>(&sql::about(ROW_FORMATS, copy)).await?;
+        let copied: BTreeMap<String, String> = copied.into_iter().map(Into::into).collect();
+        let mut differing = session.texts::<2>(&sql::about(ROW_FORMATS, &self.spec.name)).await?;
+        differing.retain(|[table, format]| copied.get(table).is_some_and(|other| other != format));
         let (mut named, mut left) = (Vec::new(), Vec::new());
-        for [table, format] in session.texts::<2>(&differing).await? {
+        for [table, format] in differing {
             // The live table may be too wide for its format already. Without the right to say so, the next statement fails.
             let _may_be_denied = session.try_rows("set session innodb_strict_mode = off").await?;
             let alter =

@@ -14,7 +14,7 @@ use super::{
 use crate::{Answer, DatabaseCode, ProgramRun, Refusal, backup::durable, blocking, workspace::Workspace};
 use secrecy::ExposeSecret;
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     fs::{File, OpenOptions},
     io,
     path::Path,
@@ -50,6 +50,10 @@ pub fn loading(flavor: Flavor) -> [&'static str; 3] {
 }
 
 const LOAD_SETTINGS: &str = "--init-command=set session autocommit = 1, max_statement_time = 0, innodb_strict_mode = 0, check_constraint_checks = 0";
+
+/// Tables with triggers. By `trigger_schema` the server would search all its databases.
+const TRIGGERED: &str =
+    "select event_object_table from information_schema.triggers where event_object_schema = {database}";
 
 /// Ends a program's options: a table's name may begin with a hyphen.
 const NAMES: &str = "--";
@@ -105,15 +109,15 @@ impl MariaDb {
             Content::Whole | Content::InUse => acting.push("--events"),
             Content::Structure => rows.push("--no-data"),
         }
-        let without = views.iter().map(|view| format!("--ignore-table={name}.{view}"));
+        // These go into the file of options, as a command line has a limit.
+        let option = |key: &str, table: &str| format!("{key}={}\n", quoted(&format!("{name}.{table}")));
+        let without = views.iter().map(|view| option("ignore-table", view));
         // mysqldump cannot leave out only a table's rows, so its definition comes later with them.
         let (skip, definition) = session
             .flavor()
-            .pick(("--ignore-table-data", "--no-create-info"), ("--ignore-table", "--add-drop-table"));
-        let later = rounded.iter().map(|table| format!("{skip}={name}.{}", table.name));
-        let without: Vec<String> = without.chain(later).chain([into(&tables)]).collect();
-        let arguments = rows.iter().copied().chain(without.iter().map(String::as_str)).chain([NAMES, name]);
-        self.run_dump(&arguments.collect::<Vec<_>>(), found).await?;
+            .pick(("ignore-table-data", "--no-create-info"), ("ignore-table", "--add-drop-table"));
+        let without: String = without.chain(rounded.iter().map(|table| option(skip, &table.name))).collect();
+        self.run_dump_with(&[&rows[..], &[&into(&tables), NAMES, name]].concat(), &without, found).await?;
         for table in rounded {
             let part = directory.join("rows.part");
             let (result, every) = (into(&part), format!("--where={}", table.condition(name)));
@@ -131,7 +135,14 @@ impl MariaDb {
             durable::write_private(&part, exact.as_bytes()).map_err(|error| unwritten(&part, &error))?;
             append(&part, &tables).await?;
         }
-        self.run_dump(&[&acting[..], &[&into(&programs), NAMES, name]].concat(), found).await?;
+        // The program asks for each table's triggers, and the server lists all tables for each answer. Its list ignores case.
+        let triggered = session.column(&sql::about(TRIGGERED, name)).await?;
+        let triggered: BTreeSet<String> = triggered.iter().map(|table| table.to_lowercase()).collect();
+        let plain = all
+            .iter()
+            .filter(|table| table.name.is_ascii() && !triggered.contains(&table.name.to_lowercase()));
+        let plain: String = plain.map(|table| option("ignore-table", &table.name)).collect();
+        self.run_dump_with(&[&acting[..], &[&into(&programs), NAMES, name]].concat(), &plain, found).await?;
         if views.is_empty() {
             // Without names the program would dump every table.
             return durable::write_private(&looks, b"").map_err(|error| unwritten(&looks, &error));
@@ -146,10 +157,11 @@ impl MariaDb {
     /// of tables that are gone; their definitions are noted, and nobody waits for more.
     pub(super) async fn dump_structure(&self, found: &Found, directory: &Path, name: &str) -> Answer<()> {
         let file = into(&directory.join("structure.sql"));
+        let has_triggers = !found.server.session.column(&sql::about(TRIGGERED, name)).await?.is_empty();
         let kinds = [
             "--no-data",
             "--routines",
-            "--triggers",
+            if has_triggers { "--triggers" } else { "--skip-triggers" },
             "--events",
             "--skip-lock-tables",
             "--force",
@@ -201,8 +213,9 @@ impl MariaDb {
                 workspace.write(file, &text)?
             };
             let database = format!("--database={name}");
-            let loaded =
-                self.fed(flavor.client(), &[binary, comments, &settings, &database], found, Some(file)).await;
+            let loaded = self
+                .fed(flavor.client(), &[binary, comments, &settings, &database], "", found, Some(file))
+                .await;
             if let Err(refusal) = loaded {
                 return Err(with_limit(&found.server.session, refusal).await);
             }
@@ -211,18 +224,25 @@ impl MariaDb {
     }
 
     async fn run_dump(&self, arguments: &[&str], found: &Found) -> Answer<()> {
+        self.run_dump_with(arguments, "", found).await
+    }
+
+    async fn run_dump_with(&self, arguments: &[&str], more_options: &str, found: &Found) -> Answer<()> {
         let flavor = found.server.session.flavor();
-        self.fed(flavor.dumper(), &[flavor.dump_options(), arguments].concat(), found, None).await
+        self.fed(flavor.dumper(), &[flavor.dump_options(), arguments].concat(), more_options, found, None)
+            .await
     }
 
     async fn fed(
         &self,
         program: &str,
         arguments: &[&str],
+        more_options: &str,
         found: &Found,
         input: Option<&Path>,
     ) -> Answer<()> {
-        let (_workspace, options) = Workspace::with_password(&self.means.data, &options(found))?;
+        let (_workspace, options) =
+            Workspace::with_password(&self.means.data, &(options(found) + more_options))?;
         let mut argv = vec![self.means.bin.join(program).to_string_lossy().into_owned()];
         // This one must come first; files of the host's own are not read then.
         argv.push(format!("--defaults-file={}", options.display()));
@@ -263,10 +283,17 @@ fn is_unreachable(said: &str) -> bool {
         .any(|code| said.contains(code))
 }
 
+/// A value in a file of options. A table's name must not end its line, or begin a comment.
+fn quoted(text: &str) -> String {
+    format!(
+        "\"{}\"",
+        text.replace('\\', "\\\\").replace('"', "\\\"").replace('\n', "\\n").replace('\r', "\\r")
+    )
+}
+
 /// Where and as whom the programs connect.
 fn options(found: &Found) -> String {
     let (instance, login) = (&found.server.instance, &found.login);
-    let quoted = |text: &str| format!("\"{}\"", text.replace('\\', "\\\\"));
     let flavor = found.server.session.flavor();
     let tls = match &instance.tls {
         Some(tls) => {

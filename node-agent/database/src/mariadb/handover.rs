@@ -17,7 +17,7 @@ const OBJECTS: &str = "
     union all select 'TRIGGER', trigger_name, successor from (
         select trigger_name, definer, lead(trigger_name) over (
             partition by binary event_object_table, action_timing, event_manipulation order by action_order) successor
-        from information_schema.triggers where trigger_schema = database()) t where definer = {who}
+        from information_schema.triggers where event_object_schema = database()) t where definer = {who}
     order by 1, 2";
 
 /// What SHOW CREATE prints before an object's name: its options, definer and kind.

@@ -30,7 +30,7 @@ const DEFINERS: &str =
 const ACTING: &str = "
     select definer from information_schema.views where table_schema = {database}
     union select definer from information_schema.routines where routine_schema = {database}
-    union select definer from information_schema.triggers where trigger_schema = {database}
+    union select definer from information_schema.triggers where event_object_schema = {database}
     union select definer from information_schema.events where event_schema = {database}";
 
 /// The bits of global privileges, which the server keeps on disk and never renumbers.

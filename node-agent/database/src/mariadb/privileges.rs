@@ -7,7 +7,7 @@
 use super::{Maria, application::OWNS, session::Session, sql};
 use crate::{Answer, DatabaseCode, advisory::ledger::Act, door::sessions::SAMPLE_GAP};
 use lockkeeper_core::ids::ClusterId;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// What was taken and not given back yet. Made by the first act that needs it: ledgers of earlier builds have none.
 const NOTES: &str = "
@@ -226,20 +226,35 @@ pub async fn taken_elsewhere(session: &Session, database: &str) -> Answer<Vec<(S
 /// Gives back what was taken, and reads each back. What an upgrade dropped took its privileges along.
 pub async fn give_back(act: &Act<'_, Maria>, group: &ClusterId, database: &str) -> Answer<()> {
     let session = act.session();
-    for [number, statement] in noted(session, group, database).await? {
-        let grant = Grant::read(&statement).ok_or_else(|| {
+    let notes = noted(session, group, database).await?;
+    let mut given: BTreeMap<&str, Vec<_>> = BTreeMap::new();
+    for [_, statement] in &notes {
+        let grant = Grant::read(statement).ok_or_else(|| {
             DatabaseCode::Ledger.refuse(format!("the fencing table has the invalid privilege {statement:?}"))
         })?;
-        if give(session, &grant, &statement).await? {
-            let now = session.column(&format!("show grants for {}", grant.to)).await?;
-            if !now.iter().filter_map(|line| Grant::read(line)).any(|now| grant.is_in(&now)) {
-                return Err(DatabaseCode::NotReturned
-                    .refuse(format!("{statement} was run, but the server does not show the privilege")));
-            }
+        if give(session, &grant, statement).await? {
+            given.entry(grant.to).or_default().push((grant, statement));
         } else {
             tracing::warn!(%statement, "a privilege is not restored because its object or account was dropped");
         }
-        session.run(&format!("delete from lockkeeper.taken_1 where id = {number}")).await?;
+    }
+    // Once for each account, which may have a privilege on every table.
+    for (account, grants) in given {
+        let lines = session.column(&format!("show grants for {account}")).await?;
+        let mut shown: BTreeMap<&str, Vec<Grant<'_>>> = BTreeMap::new();
+        for grant in lines.iter().filter_map(|line| Grant::read(line)) {
+            shown.entry(grant.object).or_default().push(grant);
+        }
+        for (grant, statement) in grants {
+            if !shown.get(grant.object).into_iter().flatten().any(|now| grant.is_in(now)) {
+                return Err(DatabaseCode::NotReturned
+                    .refuse(format!("{statement} was run, but the server does not show the privilege")));
+            }
+        }
+    }
+    for some in notes.chunks(1000) {
+        let numbers: Vec<&str> = some.iter().map(|[number, _]| number.as_str()).collect();
+        session.run(&format!("delete from lockkeeper.taken_1 where id in ({})", numbers.join(", "))).await?;
     }
     Ok(())
 }

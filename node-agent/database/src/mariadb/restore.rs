@@ -95,5 +95,23 @@ impl MariaDb {
 /// Drops a database of ours. The account of its functions goes first, as only the database tells of it.
 pub(super) async fn drop_database(session: &Session, name: &str) -> Answer<()> {
     super::definers::forget(session, name).await?;
+    if name.starts_with("lk_") {
+        drop_most_tables(session, name).await?;
+    }
     session.run(&format!("drop database if exists {}", sql::name(name))).await
+}
+
+/// DROP DATABASE locks all tables at once. That takes quadratic time, in which queries of `information_schema` wait.
+async fn drop_most_tables(session: &Session, scratch: &str) -> Answer<()> {
+    const AT_ONCE: usize = 200;
+    let tables = "select table_name from information_schema.tables where table_schema = {database} and table_type = 'BASE TABLE'";
+    for some in session.column(&sql::about(tables, scratch)).await?.chunks_exact(AT_ONCE) {
+        let names: Vec<String> =
+            some.iter().map(|table| format!("{}.{}", sql::name(scratch), sql::name(table))).collect();
+        session.run("set session foreign_key_checks = 0").await?;
+        let dropped = session.run(&format!("drop table if exists {}", names.join(", "))).await;
+        session.run("set session foreign_key_checks = default").await?;
+        dropped?;
+    }
+    Ok(())
 }

@@ -76,7 +76,7 @@ impl MariaDb {
     /// copy, where the server would run them, and without rows not every column tells its exact default.
     pub(super) async fn structures(&self, found: &Found, copy: &str) -> Answer<(Inventory, Inventory)> {
         let read = async |name: &str| {
-            let inventory = Maria::inventory(&self.inside(found, name, Purpose::Inspect).await?).await?;
+            let inventory = Maria::inventory(&self.inside(found, name, Purpose::ReadAll).await?).await?;
             Ok(inventory.map_content(|kind, line| {
                 let is_object = |start| kind == "object" && line.starts_with(start);
                 (kind != COUNTER && !is_object("event ") && !is_object(EXACT_DEFAULT)).then_some(line)

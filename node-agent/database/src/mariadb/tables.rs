@@ -3,15 +3,17 @@
 
 use super::{session::Session, sql};
 use crate::{Answer, DatabaseCode};
+use std::collections::BTreeMap;
 
-/// Every table with its columns; sequences are tables too.
+/// Every table; sequences are tables too. MariaDB would join them with their columns in quadratic time.
+const TABLES: &str = "
+    select table_name, table_type = 'SYSTEM VERSIONED' from information_schema.tables
+    where table_type <> 'VIEW' and table_schema = {database}";
+
+/// The columns of tables and views.
 const COLUMNS: &str = "
-    select t.table_name, t.table_type = 'SYSTEM VERSIONED', c.column_name, c.data_type, c.extra like '%VIRTUAL%',
-           coalesce(c.generation_expression, ''), coalesce(c.column_default, '')
-    from information_schema.tables t
-    join information_schema.columns c on c.table_schema = t.table_schema and c.table_name = t.table_name
-        and binary c.table_name = t.table_name
-    where t.table_type <> 'VIEW' and t.table_schema = ";
+    select table_name, column_name, data_type, extra like '%VIRTUAL%', coalesce(generation_expression, ''), coalesce(column_default, '')
+    from information_schema.columns where table_schema = {database} order by ordinal_position";
 
 /// What the server says of the column that tells since when a row was current.
 const ROW_START: &str = "ROW START";
@@ -48,18 +50,18 @@ pub struct Column {
 
 /// Every table of a database, by name.
 pub async fn all(session: &Session, database: &str) -> Answer<Vec<Table>> {
-    let query =
-        format!("{COLUMNS}{} order by binary t.table_name, c.ordinal_position", sql::literal(database));
-    let mut tables: Vec<Table> = Vec::new();
-    for [table, versioned, name, kind, is_virtual, made_of, default] in session.texts(&query).await? {
-        if tables.last().is_none_or(|last| last.name != table) {
-            tables.push(Table { name: table, versioned: versioned == "1", columns: Vec::new() });
-        }
-        if let Some(table) = tables.last_mut() {
+    let mut tables = BTreeMap::new();
+    for [name, versioned] in session.texts(&sql::about(TABLES, database)).await? {
+        tables.insert(name.clone(), Table { name, versioned: versioned == "1", columns: Vec::new() });
+    }
+    for [table, name, kind, is_virtual, made_of, default] in
+        session.texts(&sql::about(COLUMNS, database)).await?
+    {
+        if let Some(table) = tables.get_mut(&table) {
             table.columns.push(Column { name, kind, is_virtual: is_virtual == "1", made_of, default });
         }
     }
-    Ok(tables)
+    Ok(tables.into_values().filter(|table| !table.columns.is_empty()).collect())
 }
 
 /// Whether a dump of these tables must be told to write history. Refused where the server could not take it back.

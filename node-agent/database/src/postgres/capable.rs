@@ -62,6 +62,10 @@ impl Checks for Postgres {
             ("keep everybody out", self.could_shut(found).await),
             ("end a session", self.end_session(found).await),
         ];
+        let dumps = self.spec.way_back != WayBack::Copy;
+        let locks = async { super::room::locks::enough(&self.inspector(found).await?, dumps).await }.await;
+        let restores = restores && locks.is_ok();
+        acts.extend(locks.err().map(|refusal| ("lock all tables", Err(refusal))));
         match self.spec.way_back {
             WayBack::Copy => acts.push(("copy the database's files", self.may_copy(found).await)),
             // A restore point comes back by a dump, too.

@@ -329,6 +329,7 @@ impl Postgres {
             if *instance == found.primary.instance { refusal } else { trial_server::of_trial_server(refusal) }
         };
         readable(&live).await?;
+        super::room::locks::enough(&live, true).await.map_err(of_reading)?;
         let size = live.value("select pg_database_size(current_database())::text", &[]).await?;
         let bytes = size.parse().unwrap_or(0);
         let directory = self.trial_directory()?;

@@ -21,6 +21,9 @@ use std::{
 /// lack it, and are restored whatever they call.
 pub(super) const EXAMINED: &str = "constraints examined";
 
+/// Entries that are restored in parallel by default. Before version 17, `pg_restore` takes quadratic time to schedule its jobs.
+const PARALLEL_MAX: usize = 10_000;
+
 impl Postgres {
     pub(super) async fn load_in_parts(
         &self,
@@ -68,7 +71,8 @@ impl Postgres {
                 secure(copy, wrappers.as_mut(), &order, is_examined).await?;
             }
             let name = if at + 1 == order.content.len() { "last.list" } else { "content.list" };
-            self.load(login, source.dump, copy, Some(&listed(&workspace, name, part)?), true).await?;
+            let in_parallel = part.len() <= PARALLEL_MAX || copy.version >= 17 || self.spec.jobs.is_some();
+            self.load(login, source.dump, copy, Some(&listed(&workspace, name, part)?), in_parallel).await?;
         }
         copy.run_many(&checks).await?;
         if let Some(wrappers) = wrappers {

@@ -3,7 +3,7 @@
 //! PostgreSQL prints an expression anew after each dump and restore, and not always in the same words. Such a text is no
 //! property of the object, so it is never compared with the live database's, but with that of another copy.
 
-use crate::backup::compare::Description;
+use crate::backup::compare::{Description, computing};
 use lockkeeper_core::inventory::{DEFINITION, Inventory};
 use regex::Regex;
 use std::{collections::BTreeMap, fmt};
@@ -225,9 +225,11 @@ impl Catalog {
 
     fn classified(&self, dropped: &[Part]) -> Inventory {
         let mut inventory = Inventory::default();
-        for (section, lines) in self.first.iter().chain(&self.later) {
-            lines.iter().for_each(|line| classify(&mut inventory, section, line, dropped));
-        }
+        computing(|| {
+            for (section, lines) in self.first.iter().chain(&self.later) {
+                lines.iter().for_each(|line| classify(&mut inventory, section, line, dropped));
+            }
+        });
         inventory
     }
 
@@ -292,7 +294,7 @@ impl Catalog {
             lines.sort_unstable();
             (*section, lines)
         });
-        Description::new(sections.collect())
+        computing(|| Description::new(sections.collect()))
     }
 }
 

@@ -2,6 +2,7 @@
 //! this host its free space can be seen; elsewhere see [`df`].
 
 mod df;
+pub(super) mod locks;
 
 use super::{
     Found, Postgres,

@@ -79,6 +79,8 @@ async fn a_trial_ends_before_the_log_finds_no_room() {
 #[tokio::test]
 async fn a_server_elsewhere_is_measured_before_and_during_a_trial() {
     let bed = Bed::new();
+    bed.server.sql("postgres", "alter system set wal_recycle = off");
+    bed.server.restart();
     bed.server.sql("appdb", &format!("{BULK}; {SLOWLY}"));
     // This login is not told where the server's files are, so the server counts as another host's.
     bed.server.sql(
@@ -95,7 +97,6 @@ async fn a_server_elsewhere_is_measured_before_and_during_a_trial() {
         (None, None, false)
     );
 
-    bed.server.sql("postgres", "alter system set wal_recycle = off");
     bed.server.restart();
     assert!(measured.is_server_lost().await);
     let data = SmallDisk::under(&bed.server, bed.server.data().join("base"));
@@ -186,4 +187,25 @@ async fn a_server_that_is_not_seen_gives_no_more_than_the_room_that_was_named() 
     in_each("grant select on pg_stat_replication to public");
     let why = broken_off(&bed, &adapter, Some(30_000_000)).await;
     assert!(why.ends_with(&format!("more than 90% of the 30 MB available {named}")), "{why}");
+}
+
+#[tokio::test]
+async fn neither_check_nor_trial_overflows_the_lock_table() {
+    let bed = Bed::new();
+    let set = |setting: &str| bed.server.sql("postgres", &format!("alter system set {setting}"));
+    bed.server.sql("appdb", &String::from_iter((0..250).map(|n| format!("create table t{n} (n serial);"))));
+    set("max_connections = 20");
+    set("max_locks_per_transaction = 10");
+    bed.server.restart();
+    let adapter = bed.adapter("n1");
+    let refused = async || {
+        Vec::from_iter(adapter.own_capabilities().await.into_iter().filter_map(|(_, seen)| seen.err()))
+    };
+    let [failure] = refused().await.try_into().unwrap();
+    let trial = adapter.copier().unwrap().copy(None, &|_| {}).await.err().unwrap();
+    assert_eq!(trial.code.as_str(), failure.code);
+    let advice = regex::Regex::new("max_locks_per_transaction = [0-9]+").unwrap();
+    set(advice.find(&failure.text).unwrap().as_str());
+    bed.server.restart();
+    assert_eq!(refused().await, []);
 }
