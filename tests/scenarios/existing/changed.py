@@ -18,6 +18,7 @@ FLAWS = {
     "3.2": ("time.sleep(0.1)", "return self.send_error(500)"),
     "3.3": (LAST, f'{LAST}; print("ERROR: no table orders")'),
     "3.4": ('case "serve":', 'case "serve":\n        signal.alarm(4) if os.path.exists("/run/systemd/system/dies") else 0'),
+    "3.5": (LAST, f'{LAST}; sql("truncate runs")'),
 }
 SMOKE = ["/bin/sh", "-c", """curl -sSf -d '{"name": "smoke"}' "$LOCKKEEPER_TRIAL_URL/" """]
 
@@ -52,7 +53,27 @@ def trials(site: Site) -> None:
     assert report("3.2", 3)["smoke"] is False
     found = report("3.3", 0)
     assert (found["errors"], found["smoke"], found["check_needs_database"]) == (["ERROR: no table orders"], True, False), found
-    assert found["unknown_space"] and site.sql("select * from notes") == []
+    assert "unknown_space" not in found and site.sql("select * from notes") == []
+
+
+def emptied_table(site: Site, members: list[Host]) -> None:
+    """Nothing starts the upgrade until the loss is acknowledged. Nor does it start after a trial that lacked disk space."""
+
+    def refusal(options: str) -> str:
+        return str(json.loads(site.type(f"lockkeeper upgrade --to 3.5 --yes --json {options}", 3))["reason"])
+
+    rows = len(site.sql("select 1 from runs"))
+    assert refusal("--disk-space 1MB") == "trial-inconclusive"
+    assert [refusal(options) for options in ["", "", "--no-trial"]] == ["trial-failed"] * 3
+    report = json.loads(site.type("lockkeeper trial --json"))["trials"]["main"]["report"]
+    assert report["lost_rows"] == {"tables": [{"table": "runs", "before": rows, "after": 0}], "more": 0}, report
+    site.type("lockkeeper plan --to 3.5 -o emptying.plan", 0, 2)
+    assert "LK8017" in site.type("lockkeeper apply emptying.plan --yes 2>&1", 4)
+    assert len(site.sql("select 1 from runs")) == rows
+    site.type("lockkeeper upgrade --to 3.5 --yes --skip LK8017:main")
+    assert site.sql("select 1 from runs") == []
+    site.type("lockkeeper rollback --reason test --yes --follow")
+    serve(members, "1.0")
 
 
 def dies_in_service(site: Site, members: list[Host]) -> None:
@@ -96,5 +117,6 @@ def changes(site: Site, members: list[Host], db: Host) -> None:
 def changed(site: Site) -> None:
     members, db = install(site)
     trials(site)
+    emptied_table(site, members)
     dies_in_service(site, members)
     changes(site, members, db)

@@ -81,6 +81,27 @@ fn proposal(program: &str, listing: &str, column: &str) -> Proposal {
 }
 
 #[test]
+fn free_space_is_asked_for_where_a_large_copy_cannot_be_measured() {
+    let key = "trial.disk_space";
+    let is_asked = |proposal: &Proposal| proposal.values().any(|value| value.key == key && value.missing);
+    assert!(!is_asked(&proposal(PROGRAM, "manage.py", "django_migrations.id")));
+    let mut archived = proposal(PROGRAM, "manage.py", "django_migrations.id\ncopied archive");
+    assert!(is_asked(&archived) && archived.answer(key, "80").is_err());
+    archived.answer(key, "80GB").unwrap();
+    assert_eq!(cluster(&archived.cluster_file()).trial.disk_space, Some(80_000_000_000));
+
+    let unit =
+        "Id=shop.service\nLoadState=loaded\nActiveState=active\nEnvironment=URL=mysql://shop:pw@db/shop";
+    for (bytes, asked) in [(9_000_000_u64, false), (5_000_000_000, true)] {
+        let answers = format!("server MariaDB\nsize {bytes}");
+        let hosts = [host("web", 1, &[["units", "", unit], ["database", "client", &answers]])];
+        let remote = Site::new(&hosts, &given("shop", &[])).unwrap().proposal();
+        assert_eq!(is_asked(&remote), asked);
+        assert!(!remote.cluster_file().contains("backup_method"));
+    }
+}
+
+#[test]
 fn each_migration_tool_is_recognised_by_its_table() {
     for (column, file, word) in [
         ("alembic_version.version_num", "alembic.ini", "alembic"),
