@@ -18,6 +18,8 @@ pub struct Process {
     pub pid: u32,
     /// State letter; `Z` and `X` are gone.
     pub state: char,
+    /// Its parent; 0 on Windows, where that id may be another process's by now.
+    pub parent: u32,
     /// Its process group; on Windows who started it.
     pub group: u32,
     /// Its session; on Windows it is one of its own.
@@ -50,6 +52,7 @@ pub fn parse_stat(stat: &str) -> Option<Process> {
     Some(Process {
         pid: stat.pid.try_into().ok()?,
         state: stat.state,
+        parent: stat.ppid.try_into().ok()?,
         group: stat.pgrp.try_into().ok()?,
         session: stat.session.try_into().ok()?,
         started: stat.starttime,
@@ -78,6 +81,9 @@ mod tests {
     fn a_name_with_parentheses_and_blanks_does_not_shift_the_fields() {
         let line = "71 (a) b (c) S 1 70 69 0 -1 4194560 0 0 0 0 0 0 0 0 20 0 1 0 12345 1 2 3 0 0 0 0 0 0 0 0 0 0 0 0";
         let process = parse_stat(line).unwrap();
-        assert_eq!(process, Process { pid: 71, state: 'S', group: 70, session: 69, started: 12345 });
+        assert_eq!(
+            process,
+            Process { pid: 71, state: 'S', parent: 1, group: 70, session: 69, started: 12345 }
+        );
     }
 }

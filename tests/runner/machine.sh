@@ -10,7 +10,7 @@ for_building=(build-essential ca-certificates util-linux jq)
 for_databases=(postgresql postgresql-client postgresql-15-cron pgbouncer pgbackrest mariadb-server mariadb-client sqlite3
   python3 python3-venv libpython3.11 maven openjdk-17-jre-headless procps galera-arbitrator-4)
 # Balancers, namespaces and their firewall, clients, a clock that races, crashes and power failures.
-for_hosts=(haproxy nginx apache2-bin iproute2 nftables curl socat faketime systemd dbus python3-jsonschema strace e2fsprogs)
+for_hosts=(acl haproxy nginx apache2-bin iproute2 nftables curl socat faketime systemd dbus python3-jsonschema strace e2fsprogs)
 # Package managers, their repositories, and the attributes that packages set.
 for_packages=(acl attr createrepo-c dnf dnf-plugins-core dpkg-dev gpg gpg-agent libcap2-bin rpm)
 # A browser and a proxy for the console, the checker of alert rules, the packer of earlier releases' samples.

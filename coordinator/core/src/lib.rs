@@ -5,6 +5,7 @@
 
 pub mod audit;
 pub mod cluster;
+pub mod command_line;
 pub mod container;
 pub mod decode;
 pub mod discover;

@@ -13,6 +13,7 @@ mod rollback;
 mod servers;
 mod shared;
 
+pub use crate::step::account::{AccountQuery, SeenAccount};
 pub use drift::{Drift, DriftQuery, SiteChange};
 pub use files::{FileFacts, StagingQuery};
 pub use foreign::{ForeignLock, ForeignLocks, Life, Tool, Writer};
@@ -62,6 +63,9 @@ pub struct FactsQuery {
     /// With `prove`: directories that all members must share.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub shared: Vec<String>,
+    /// Commands whose account is wanted.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub accounts: Vec<AccountQuery>,
     /// What steps will need of this host.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub requires: Vec<Requirement>,
@@ -189,6 +193,9 @@ pub struct DatabaseQuery {
 /// What was seen, or why not, value by value.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct HostFacts {
+    /// The answers to `accounts`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub accounts: Vec<SeenAccount>,
     /// What could be counted of `responses`.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub responses: BTreeMap<String, Responses>,

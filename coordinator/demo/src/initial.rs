@@ -131,6 +131,7 @@ impl Installed<'_> {
             restart: Vec::new(),
             busy: Vec::new(),
             unit: String::new(),
+            user: String::new(),
             on_agent_loss: OnAgentLoss::Finish,
         };
         let log = text(&self.layout.home(member).join("app.out"));

@@ -11,12 +11,13 @@
 //!
 //! A command of the application goes through [`launch`] in any of these ways, which gives it the application's account.
 //!
-//! A unit is found again by its session, its process group, a mark in its environment, and the transient unit of systemd that a
-//! launch has made for it. It is gone when none of these finds a living process on the same boot, or when the machine was booted
-//! again. Without a transient unit, a command that leaves its session *and* clears its environment is not found.
+//! A command's processes are found by its session, its process group, a mark in their environment, and the transient unit of systemd
+//! that a launch has made for it; and so are all their descendants. The runner, or a direct command itself, adopts orphans, so a
+//! child stays a descendant whatever session, account or environment it takes.
 //!
 //! This room knows nothing about steps or plans: it is handed an argument vector with all placeholders filled.
 
+pub mod account;
 pub mod apart;
 pub(crate) mod arguments;
 pub mod background;

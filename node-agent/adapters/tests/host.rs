@@ -1,6 +1,8 @@
 //! The shipped host against real things: processes, a real HAProxy, sockets, directories.
 #![allow(clippy::unwrap_used, reason = "a test that cannot go on fails")]
 
+#[path = "host/accounts.rs"]
+mod accounts;
 #[path = "host/apache.rs"]
 mod apache;
 #[path = "host/apart.rs"]
@@ -59,6 +61,8 @@ mod steps;
 mod support;
 #[path = "host/systemd.rs"]
 mod systemd;
+#[path = "host/time_limits.rs"]
+mod time_limits;
 #[path = "../../database/tests/support/tsql.rs"]
 mod tsql;
 #[path = "host/units.rs"]

@@ -1,5 +1,6 @@
 """The application's account leaves a harmless marker wherever it can. None may fire as root or as a superuser."""
 
+import json
 import re
 
 from . import packaging
@@ -11,6 +12,7 @@ SECRET = "only_root_may_read_this"
 ENVIRONMENT = "LD_DEBUG=statistics\nLD_DEBUG_OUTPUT=/var/marks/loader\nBASH_ENV=/opt/shop/mark\nPATH=/opt/shop/path:/usr/sbin:/usr/bin\n"
 MARK = ": >>/var/marks/shell.$$\n"
 PROGRAM = 'VERSION = "{}"\nopen(f"/var/marks/program-{{sys.argv[1]}}.{{os.getpid()}}", "a").close()'
+WRAPPED = json.dumps(["/usr/bin/timeout", "1m", "/opt/shop/bin/shop", "version"])
 OBJECTS = """
     set role shop;
     create function mark(kind text) returns boolean immutable language plpgsql set search_path = pg_catalog as $$ begin
@@ -53,6 +55,28 @@ def install(member: Host, url: str) -> None:
         DATABASE_URL={url} runuser -u shop bin/shop migrate; systemctl enable --now shop""")
 
 
+def accounts(site: Site) -> None:
+    """What `check` and the plan say of accounts, with the table that `discover` wrote and without it."""
+
+    def told() -> tuple[set[str], set[tuple[str, str]]]:
+        site.type("lockkeeper cluster apply cluster.toml")
+        findings = json.loads(site.type("lockkeeper check --json", 0, 2))["findings"]
+        site.type("lockkeeper plan --to 3.0 -o accounts.plan --force", 2)
+        commands = json.loads(site.type("lockkeeper plan show accounts.plan --commands --json"))["commands"]
+        codes = {finding["code"] for finding in findings if finding["subject"] == "accounts"}
+        return codes, {(command["purpose"], command["user"]) for command in commands if command["purpose"] in ("migrate", "check")}
+
+    as_shop = {("migrate", "shop"), ("check", "shop")}
+    assert (seen := told()) == (set(), as_shop), seen
+    site.edit('^service = "shop".*', "")
+    assert (seen := told()) == ({"LK8051"}, as_shop), seen
+    # Only the application's account counts for data, and systemd tells which one that is.
+    for host in site.hosts:
+        host.run("install -d -o daemon /srv/third")
+    site.edit(r'^command = \["/usr/bin/timeout".*', 'command = ["/bin/ls", "/srv/private", "/srv/third"]')
+    assert (seen := told()) == ({"LK8050", "LK8051"}, {("migrate", "shop"), ("check", "root")}), seen
+
+
 def untrusted(site: Site) -> None:
     *members, db = site.boot("w1", "w2", "db")
     url = site.postgres(db, "shop")
@@ -89,6 +113,7 @@ def untrusted(site: Site) -> None:
     db.run("truncate -s 0 /var/log/postgresql/*.log")
     commands = site.discover("shop", packaging.IN_PLACE)
     site.edit(r"^query = .*", 'query = "select version from schema_migrations"')
+    site.edit(r"^\[parameters.ready\]", f"[trial]\nsmoke = {WRAPPED}\n[parameters.ready]\ncommand = {WRAPPED}")
     look("discover")
     for command in commands:
         site.type(command)
@@ -102,6 +127,8 @@ def untrusted(site: Site) -> None:
         site.type(command, *([0, 2] if stage == "check" else [0]))
         serve(members, version)
         look(stage)
+    accounts(site)
+    look("undeclared accounts")
     members[0].run("systemctl --no-block reboot")
 
     def booted() -> None:

@@ -146,6 +146,7 @@ async fn serve(settings: &Settings, telemetry: &mut Telemetry) -> Result<(), Nod
         scope: None,
     })
     .await?;
+    follow_service(coordinator.group.follow(), settings.name.clone());
     if let Some(url) = &settings.console.public_url {
         coordinator.api.public_url.get_or_init(|| url.clone());
     }
@@ -407,4 +408,24 @@ async fn revoking(mut views: watch::Receiver<Arc<lockkeeper_proto::port::View>>,
             return;
         }
     }
+}
+
+/// Lets commands find the service's account by the cluster file that is in force.
+fn follow_service(
+    views: watch::Receiver<Arc<lockkeeper_proto::port::View>>,
+    me: lockkeeper_core::ids::MemberName,
+) {
+    lockkeeper_adapters::exec::account::follow_service(move || {
+        let config = views.borrow().state.config.clone()?;
+        let (spec, catalog) = (&config.spec, lockkeeper_coordinator::planning::catalog(&config));
+        // Neither units nor accounts depend on the version.
+        let service = lockkeeper_core::plan::service_of(
+            catalog.get(&spec.profile)?,
+            spec,
+            &me,
+            &lockkeeper_core::version::Version::new("0").ok()?,
+        )
+        .ok()?;
+        Some((spec.accounts.service.clone(), service.service))
+    });
 }

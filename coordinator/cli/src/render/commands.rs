@@ -3,6 +3,8 @@
 use super::table::Table;
 use lockkeeper_core::plan::{Direction, PlannedCommand};
 
+const UNDECLARED: &str = "Where [accounts] names no account, USER is what the hosts answered when the plan was made; lockkeeper check asks again.\n";
+
 /// One line for each command.
 pub fn text(commands: &[PlannedCommand]) -> String {
     let mut table = Table::new(["STEP", "DURING", "HOST", "USER", "PURPOSE", "COMMAND"]);
@@ -17,13 +19,14 @@ pub fn text(commands: &[PlannedCommand]) -> String {
             command.step.map(|step| step.to_string()).unwrap_or_default(),
             during.to_owned(),
             command.hosts.iter().map(ToString::to_string).collect::<Vec<_>>().join("|"),
-            command.user.to_owned(),
+            command.user.clone(),
             command.purpose.clone(),
             line(command),
         ]);
     }
     table.text()
         + "\nagent: the account that runs the host's agent; as installed that is root, on Windows SYSTEM\n"
+        + if commands.iter().any(|command| command.query.is_some()) { UNDECLARED } else { "" }
 }
 
 fn line(command: &PlannedCommand) -> String {

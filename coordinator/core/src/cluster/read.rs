@@ -1,5 +1,6 @@
 //! Reads a cluster file; every fault at once, each with its place, what was found, what is allowed and what to do.
 
+mod accounts;
 mod agents;
 mod balancers;
 mod check;
@@ -79,7 +80,8 @@ fn cluster(top: &Section<'_>, profiles: &ProfileCatalog) -> Option<ClusterSpec> 
     let policy = policy::read(top);
     let window = window::read(top);
     let notify = notify::read(top);
-    let trial = trial::read(top);
+    let accounts = accounts::read(top);
+    let trial = trial::read(top, &accounts);
     let reboot = reboot::read(top);
     let balancers = balancers::read(top);
     let databases = databases::read(top);
@@ -106,6 +108,7 @@ fn cluster(top: &Section<'_>, profiles: &ProfileCatalog) -> Option<ClusterSpec> 
         policy: draft.policy.policy,
         window,
         notify,
+        accounts,
         trial,
         balancers: draft.balancers.into_iter().map(|(name, b)| (name, b.spec)).collect(),
         databases: draft.databases.into_iter().map(|(name, d)| (name, d.spec)).collect(),

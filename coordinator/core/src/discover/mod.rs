@@ -3,6 +3,7 @@
 //!
 //! Knows neither how hosts are reached nor the commands that read them.
 
+mod accounts;
 mod application;
 mod balancers;
 mod connection;
@@ -24,6 +25,7 @@ mod release;
 mod rules;
 mod site;
 mod survey;
+mod typed;
 mod unexplained;
 mod units;
 

@@ -218,7 +218,8 @@ impl Product {
         draft.table("");
         for (key, value, asked) in self.entries().filter(|(key, ..)| is_used(key)) {
             let (value, lacking) = placeholders.fill(key, value);
-            let key = &if key.starts_with("trial.") { key.to_owned() } else { format!("parameters.{key}") };
+            let has_table = key.starts_with("trial.") || key.starts_with("accounts.");
+            let key = &if has_table { key.to_owned() } else { format!("parameters.{key}") };
             match (asked, lacking) {
                 (Some(asked), None) if asked.guess.is_some() => draft.guess(key, value, &asked.question),
                 (Some(asked), lacking) => {

@@ -3,11 +3,12 @@
 use super::{
     NamedDatabase,
     draft::{Basis, Draft, Value, is_bare, list, literal},
+    typed,
 };
 use crate::{
     cluster::read_cluster,
     fault::{Fault, FaultCode},
-    profile::ProfileCatalog,
+    profile::{ProfileCatalog, model::ParameterKind},
 };
 use serde_json::json;
 
@@ -31,6 +32,8 @@ pub struct Proposal {
 pub const DATABASE_KEYS: [&str; 3] =
     ["databases.main.engine", "databases.main.instances", "databases.main.name"];
 
+const SCRIPTED: &str = "parameters.release.migration";
+
 const ANSWERED: &str = "your answer";
 
 /// One answer serves all values that lack the same text.
@@ -45,6 +48,31 @@ fn fill_gap(draft: &mut Draft, gap: &str, text: &str) {
     for value in open {
         draft.chosen(&value.key, value.value.replace(&escaped(gap), &escaped(text)), ANSWERED);
     }
+}
+
+/// A gap is a part of one argument, so no shell will read it.
+fn gap_text(key: &str, line: &str) -> Result<String, String> {
+    if typed::has_shell_syntax(line) {
+        return Err(format!(
+            "{key} needs one path here, without shell syntax; put it in single quotes, or give the whole command as a TOML list"
+        ));
+    }
+    Ok(match shlex::split(line).as_deref() {
+        Some([word]) => word.clone(),
+        _ => line.to_owned(),
+    })
+}
+
+/// A typed line as a TOML list. With `hides_migration`, a shell around it would keep it from being found in packages' scripts.
+fn typed_list(key: &str, line: &str, hides_migration: bool) -> Result<String, String> {
+    let words = if typed::is_command(key) { typed::command(line) } else { typed::words(line) };
+    let words = words.map_err(|why| format!("the value of {key} {why}"))?;
+    if hides_migration && shlex::split(line).as_ref() != Some(&words) {
+        return Err(format!(
+            "the value of {key} needs a shell, so it would not be recognised in the packages' scripts; first give their own call, or [] for none, with --answer {SCRIPTED}=COMMAND"
+        ));
+    }
+    Ok(list(words))
 }
 
 /// Whether a text is one TOML value on one line.
@@ -75,11 +103,19 @@ impl Proposal {
         &self.cluster.notes
     }
 
-    /// What `setup` would say of keys that answers or product files have brought in, and that it does not know.
+    /// What `setup` would say of keys that answers or product files have brought in, and that it does not know or that have the wrong type.
     pub fn unknown_keys(&self) -> Vec<Fault> {
         let read = read_cluster("cluster.toml", &self.cluster_file(), &ProfileCatalog::built_in());
         let mut faults = read.err().map(|report| report.faults).unwrap_or_default();
-        faults.retain(|fault| [FaultCode::UnknownKey, FaultCode::UnknownParameter].contains(&fault.code));
+        faults.retain(|fault| {
+            [
+                FaultCode::UnknownKey,
+                FaultCode::UnknownParameter,
+                FaultCode::WrongType,
+                FaultCode::ParameterType,
+            ]
+            .contains(&fault.code)
+        });
         faults
     }
 
@@ -110,6 +146,41 @@ impl Proposal {
         json!({"values": values, "notes": self.notes(), "products": self.products, "sql": self.sql, "next": next})
     }
 
+    /// `y` confirms a guess. Otherwise yes and no are hardly meant as values.
+    fn without_yes<'t>(&self, key: &str, typed: &'t str) -> Result<&'t str, String> {
+        let is_guess = self.values().any(|value| value.key == key && value.basis == Basis::Guessed);
+        match typed.to_ascii_lowercase().as_str() {
+            "y" | "yes" if is_guess => Ok(""),
+            "y" | "yes" | "n" | "no" => {
+                Err(format!("{key} needs a value, or - for none; if {typed} is the value, put it in quotes"))
+            }
+            _ => Ok(typed),
+        }
+    }
+
+    /// Stands for the example of a key that was not proposed.
+    fn empty_value(&self, key: &str, typed: &str) -> &'static str {
+        let kind = |parameter: &str| {
+            let name = self.cluster.get("profile")?.value.trim_matches(['"', '\'']).parse().ok()?;
+            Some(
+                ProfileCatalog::built_in().get(&name)?.parameters.get(parameter)?.kind == ParameterKind::List,
+            )
+        };
+        let is_flag = key == "trial.start" && typed.parse::<bool>().is_ok();
+        let is_list = key
+            .strip_prefix("parameters.")
+            .and_then(kind)
+            .unwrap_or_else(|| typed::is_command(key) && !is_flag && typed.parse::<u16>().is_err());
+        if is_list { "[\"WORD\"]" } else { "\"TEXT\"" }
+    }
+
+    /// Whether the key also says which call is skipped in the scripts of packages.
+    fn names_scripted_migration(&self, key: &str) -> bool {
+        key == "parameters.upgrade.command"
+            && self.cluster.get("parameters.release.packages").is_some()
+            && !self.values().any(|value| value.key == SCRIPTED)
+    }
+
     /// Takes what a person typed for a key: nothing confirms a guess, `-` leaves the key out, and anything else is its value.
     ///
     /// A text fills the value's [gap](Value::gap), if it has one. Else a value is TOML. Where a list or a text is expected, it may also be words as in a shell, or the text without quotes.
@@ -125,15 +196,17 @@ impl Proposal {
             crate::plan::trial::parse_space(typed.trim().trim_matches(['"', '\'']))
                 .map_err(|why| format!("{key}: {why}"))?;
         }
+        let typed = self.without_yes(key, typed.trim())?;
+        let (empty, hides_migration) = (self.empty_value(key, typed), self.names_scripted_migration(key));
         let draft = if self.hosts.get(key).is_some() { &mut self.hosts } else { &mut self.cluster };
-        let (old, typed) = (draft.get(key).cloned(), typed.trim());
-        let example = old.as_ref().map_or("\"", |old| old.value.as_str());
+        let old = draft.get(key).cloned();
+        let example = old.as_ref().map_or(empty, |old| old.value.as_str());
         if let Some(gap) = old
             .as_ref()
             .and_then(|old| old.gap.clone())
             .filter(|_| !["", "-"].contains(&typed) && !typed.starts_with('['))
         {
-            let text = serde_json::from_str(typed).unwrap_or_else(|_| typed.to_owned());
+            let text = gap_text(key, typed)?;
             fill_gap(draft, &gap, &text);
             return Ok(());
         }
@@ -152,16 +225,12 @@ impl Proposal {
             _ if is_toml && (!example.starts_with('[') || typed.starts_with('[')) => {
                 (typed.to_owned(), ANSWERED.to_owned())
             }
-            _ if typed.starts_with(['[', '{']) && !typed.starts_with("{release}")
+            _ if typed.starts_with(['[', '{']) && !typed.starts_with("{release")
                 || !example.starts_with(['"', '[']) =>
             {
                 return Err(format!("the value of {key} is not valid TOML; an example is {example}"));
             }
-            _ if example.starts_with('[') => {
-                let words =
-                    shlex::split(typed).ok_or_else(|| format!("the value of {key} has an open quote"))?;
-                (list(words), ANSWERED.to_owned())
-            }
+            _ if example.starts_with('[') => (typed_list(key, typed, hides_migration)?, ANSWERED.to_owned()),
             _ => (literal(typed), ANSWERED.to_owned()),
         };
         let is_nested =

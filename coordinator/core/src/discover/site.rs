@@ -206,6 +206,7 @@ impl<'a> Site<'a> {
         }
         self.products.iter().rev().for_each(|product| product.write(self, &mut draft));
         self.data(&mut draft);
+        self.accounts(&mut draft);
         Proposal {
             heading: format!(
                 "# Written by lockkeeper discover. Comments say where a value came from; the application was read on {}.\n\n",

@@ -128,7 +128,7 @@ fn command(planned: &PlannedCommand) -> Element {
     words.extend(planned.argv.iter().map(|word| format!("{word:?}")));
     el("li")
         .all(planned.step.map(|step| says("small", step.to_string())))
-        .put(says("span", format!("{} on {}", planned.purpose, hosts.join(" or "))))
+        .put(says("span", format!("{} on {}, as {}", planned.purpose, hosts.join(" or "), planned.user)))
         .put(says("code", words.join(" ")).class("said"))
 }
 

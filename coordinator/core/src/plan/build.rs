@@ -2,9 +2,9 @@
 
 use super::{
     action::{
-        Action, ActionKind, CommandSpec, CopyFiles, CredentialDelivery, DatabaseAction, JudgeSchema,
-        OnAgentLoss, Probe, Prove, RunCommand, SchemaJudge, ServiceAction, ServiceSpec, Setting,
-        StageRelease, SwitchRelease, Until, UpgradeDatabase, WindowsService,
+        Action, ActionKind, CommandSpec, CopyFiles, CredentialDelivery, DatabaseAction, JudgeSchema, Probe,
+        Prove, RunCommand, SchemaJudge, ServiceAction, ServiceSpec, Setting, StageRelease, SwitchRelease,
+        Until, UpgradeDatabase, WindowsService,
     },
     expand::Problem,
     observed::PlanInput,
@@ -21,7 +21,7 @@ use crate::{
         proof::{ProbeTemplate, ProofTemplate, UntilTemplate},
         resolve::{Scope, Unfilled, Versions},
     },
-    spec::ClusterSpec,
+    spec::{ClusterSpec, CommandKind},
     step::release::Release,
     version::Version,
 };
@@ -104,7 +104,7 @@ impl<'a> Build<'a> {
             ActionKind::Prove => match &step.prove {
                 Some(proof) => {
                     let by_hand = scope.list(&step.by_hand)?;
-                    Ok(Action::Prove(Prove { by_hand, ..self.prove(proof, member)? }))
+                    Ok(Action::Prove(Prove { by_hand, ..self.prove(proof, member, step.kind)? }))
                 }
                 None => Err(misplaced(step.kind)),
             },
@@ -143,9 +143,10 @@ impl<'a> Build<'a> {
             return Ok(Action::Run(run.clone()));
         }
         let With::Run { command, until } = &step.with else { return Err(misplaced(step.kind)) };
+        let done = step.prove.as_ref().map(|proof| self.probes(scope, &proof.probes, CommandKind::Step));
         Ok(Action::Run(RunCommand {
-            command: command_spec(scope, command, OnAgentLoss::Kill)?,
-            done: step.prove.as_ref().map_or(Ok(Vec::new()), |proof| self.probes(scope, &proof.probes))?,
+            command: command_spec(scope, command, CommandKind::Step)?,
+            done: done.transpose()?.unwrap_or_default(),
             until: self.until(scope, until.as_ref())?,
             reboot: None,
         }))
@@ -157,8 +158,8 @@ impl<'a> Build<'a> {
         let Some(template) = found else { return Err(misplaced(step.kind)) };
         let setting = Setting {
             name: name.clone(),
-            read: command_spec(scope, &template.read, OnAgentLoss::Kill)?,
-            write: command_spec(scope, &template.write, OnAgentLoss::Kill)?,
+            read: command_spec(scope, &template.read, CommandKind::Step)?,
+            write: command_spec(scope, &template.write, CommandKind::Step)?,
             value: scope.text(&template.value)?,
             before: scope.text(&template.before)?,
             by_hand: scope.list(&step.by_hand)?,
@@ -177,7 +178,7 @@ impl<'a> Build<'a> {
         let applies = |until: &&UntilTemplate| until.probes.iter().any(|probe| scope.holds(&probe.when));
         let Some(until) = until.filter(applies) else { return Ok(None) };
         Ok(Some(Until {
-            probes: self.probes(scope, &until.probes)?,
+            probes: self.probes(scope, &until.probes, CommandKind::Health)?,
             settle: scope.duration(&until.settle)?,
             interval: scope.duration(&until.interval)?,
             stop_wait: scope.duration(&until.stop_wait)?,
@@ -195,15 +196,14 @@ impl<'a> Build<'a> {
         let service = match scope.choose(&profile.service) {
             None => return Err(problem("no [[service]] of the profile applies")),
             Some(ServiceTemplate::Process { command, log, stop_wait }) => ServiceSpec::Process {
-                // The application outlives its agent.
-                command: command_spec(scope, command, OnAgentLoss::Finish)?,
+                command: command_spec(scope, command, CommandKind::Process)?,
                 log: scope.text(log)?,
                 stop_wait: scope.duration(stop_wait)?,
             },
             Some(ServiceTemplate::Command { start, stop, status, log }) => ServiceSpec::Command {
-                start: command_spec(scope, start, OnAgentLoss::Kill)?,
-                stop: command_spec(scope, stop, OnAgentLoss::Kill)?,
-                status: command_spec(scope, status, OnAgentLoss::Kill)?,
+                start: command_spec(scope, start, CommandKind::Control)?,
+                stop: command_spec(scope, stop, CommandKind::Control)?,
+                status: command_spec(scope, status, CommandKind::Control)?,
                 log: scope.text(log)?,
             },
             Some(ServiceTemplate::Systemd { wait, log, .. }) => match scope.units()? {
@@ -359,7 +359,7 @@ impl<'a> Build<'a> {
         let mut made: Option<(&MemberName, CommandSpec, CredentialDelivery, Option<Until>)> = None;
         for member in may {
             let scope = self.scope().of_member(member).of_database(database);
-            let command = command_spec(&scope, command, OnAgentLoss::Finish)?;
+            let command = command_spec(&scope, command, CommandKind::Migration)?;
             let credential = self.credential(&scope)?;
             let until = self.until(&scope, until.as_ref())?;
             match &made {
@@ -427,15 +427,21 @@ impl<'a> Build<'a> {
         })
     }
 
-    /// A member's proof.
-    pub(super) fn prove(&self, proof: &ProofTemplate, member: &'a MemberName) -> Result<Prove, Problem> {
+    /// A member's proof for a step of the kind `of`.
+    pub(super) fn prove(
+        &self,
+        proof: &ProofTemplate,
+        member: &'a MemberName,
+        of: ActionKind,
+    ) -> Result<Prove, Problem> {
+        let kind = if of == ActionKind::StartService { CommandKind::Health } else { CommandKind::Step };
         let scope = self.scope().of_member(member);
         Ok(Prove {
             member: member.clone(),
             probes: if scope.is_worker() {
                 units_active(&scope)?
             } else {
-                self.probes(&scope, &proof.probes)?
+                self.probes(&scope, &proof.probes, kind)?
             },
             settle: scope.duration(&proof.settle)?,
             interval: scope.duration(&proof.interval)?,
@@ -443,10 +449,15 @@ impl<'a> Build<'a> {
         })
     }
 
-    fn probes(&self, scope: &Scope<'a>, all: &[Alternative<ProbeTemplate>]) -> Result<Vec<Probe>, Problem> {
+    fn probes(
+        &self,
+        scope: &Scope<'a>,
+        all: &[Alternative<ProbeTemplate>],
+        kind: CommandKind,
+    ) -> Result<Vec<Probe>, Problem> {
         let mut probes = Vec::new();
         for probe in all.iter().filter(|p| scope.holds(&p.when)).map(|p| &p.what) {
-            probes.extend(probe_of(self.input.cluster, scope, probe)?);
+            probes.extend(probe_of(self.input.cluster, scope, probe, kind)?);
         }
         // Silence is never success: a proof without a probe proves nothing.
         if probes.is_empty() {

@@ -2,11 +2,12 @@
 
 use super::{
     Action, Direction, Plan, SharedTarget, Step, Who,
-    action::{CommandSpec, Probe, ServiceSpec, Until},
+    action::{CommandSpec, CredentialDelivery, Probe, ServiceSpec, Until, UpgradeDatabase},
 };
 use crate::{
     ids::{MemberName, StepId},
     spec::{BalancerKind, WayBack},
+    step::{account::AccountQuery, release::ReleaseKind},
 };
 use serde::Serialize;
 use std::collections::BTreeMap;
@@ -22,8 +23,11 @@ pub struct PlannedCommand {
     pub purpose: String,
     /// It runs on one of these.
     pub hosts: Vec<MemberName>,
-    /// The account that starts it. Always `agent`, the account of the host's agent: only a command itself can change to another.
-    pub user: &'static str,
+    /// The account that runs it. `agent` is that of the host's agent, and `undeclared` one that no host has told.
+    pub user: String,
+    /// How to ask a host for the account, unless it is declared.
+    #[serde(skip)]
+    pub query: Option<AccountQuery>,
     /// Program and arguments.
     pub argv: Vec<String>,
     /// Whether a shell interprets it.
@@ -36,11 +40,40 @@ pub struct PlannedCommand {
 
 impl PlannedCommand {
     fn program(purpose: &str, argv: &[String]) -> Self {
-        Self { purpose: purpose.to_owned(), user: "agent", argv: argv.to_vec(), ..Self::default() }
+        Self { purpose: purpose.to_owned(), user: "agent".to_owned(), argv: argv.to_vec(), ..Self::default() }
     }
 
     fn of(purpose: &str, spec: &CommandSpec) -> Self {
+        Self::new(purpose, spec, false)
+    }
+
+    fn migration(step: &UpgradeDatabase) -> Self {
+        let mut command = step.command.clone();
+        if let CredentialDelivery::Application { unit, user, .. } = &step.credential {
+            if command.unit.is_empty() {
+                command.unit.clone_from(unit);
+            }
+            if !user.is_empty() {
+                command.user.clone_from(user);
+            }
+        }
+        let planned = Self::new("migrate", &command, true);
+        match step.installs.as_deref().map(|release| &release.kind) {
+            Some(ReleaseKind::Image(_)) if command.user.is_empty() && !command.unit.is_empty() => {
+                Self { user: "user of the container".to_owned(), query: None, ..planned }
+            }
+            _ => planned,
+        }
+    }
+
+    fn new(purpose: &str, spec: &CommandSpec, of_application: bool) -> Self {
         Self {
+            user: match (spec.user.as_str(), spec.unit.as_str()) {
+                ("", "") => "undeclared".to_owned(),
+                ("", unit) => format!("user of {unit}"),
+                (user, _) => user.to_owned(),
+            },
+            query: AccountQuery::about(purpose, spec, of_application),
             shell: spec.shell,
             env: spec.env.clone(),
             dir: spec.dir.clone(),
@@ -58,6 +91,7 @@ pub fn commands(plan: &Plan) -> Vec<PlannedCommand> {
                 step: Some(step.id),
                 direction: Some(direction),
                 hosts: hosts(plan, step),
+                user: seen_account(plan, &command).unwrap_or(command.user),
                 ..command
             }));
         }
@@ -92,6 +126,16 @@ pub fn commands(plan: &Plan) -> Vec<PlannedCommand> {
     all
 }
 
+fn seen_account(plan: &Plan, command: &PlannedCommand) -> Option<String> {
+    let users = plan.bound.accounts.get(&command.query.as_ref()?.id)?;
+    Some(Vec::from_iter(users.iter().map(|user| user.escape_debug().to_string())).join("|"))
+}
+
+/// The commands of an action that declare no account.
+pub(crate) fn undeclared(action: &Action) -> impl Iterator<Item = AccountQuery> {
+    of_action(action).into_iter().filter_map(|command| command.query)
+}
+
 fn executors(plan: &Plan, target: &SharedTarget) -> Vec<MemberName> {
     plan.policy.executors.iter().filter(|(of, _)| of == target).flat_map(|(_, who)| who.clone()).collect()
 }
@@ -114,7 +158,7 @@ fn of_action(action: &Action) -> Vec<PlannedCommand> {
         Action::StopService(stop) => of_service(&stop.service, false),
         Action::StartService(start) => of_service(&start.service, true),
         Action::UpgradeDatabase(upgrade) => {
-            [one("migrate", &upgrade.command), until(&upgrade.until)].concat()
+            [vec![PlannedCommand::migration(upgrade)], until(&upgrade.until)].concat()
         }
         Action::Run(run) => [one("run", &run.command), of_probes(&run.done), until(&run.until)].concat(),
         Action::Prove(prove) => of_probes(&prove.probes),
@@ -123,8 +167,8 @@ fn of_action(action: &Action) -> Vec<PlannedCommand> {
             if setting.built_in.is_some() { Vec::new() } else { both.concat() }
         }
         Action::StageRelease(stage) => match stage.release.as_ref().map(|release| &release.kind) {
-            Some(crate::step::release::ReleaseKind::InPlace(tree)) => vec![PlannedCommand {
-                user: "owner of the installation",
+            Some(ReleaseKind::InPlace(tree)) => vec![PlannedCommand {
+                user: "owner of the installation".to_owned(),
                 ..PlannedCommand::program("install", &tree.install)
             }],
             _ => Vec::new(),
@@ -177,7 +221,7 @@ fn of_service(service: &ServiceSpec, starts: bool) -> Vec<PlannedCommand> {
 
 fn of_probes(probes: &[Probe]) -> Vec<PlannedCommand> {
     let commands = probes.iter().filter_map(|probe| match probe {
-        Probe::Command { command, .. } => Some(PlannedCommand::of("check", command)),
+        Probe::Command { command, .. } => Some(PlannedCommand::new("check", command, true)),
         _ => None,
     });
     commands.collect()

@@ -298,7 +298,7 @@ impl<'a> Expansion<'a> {
             return;
         }
         if let Some(proof) = &frame.template.prove {
-            let prove = build.prove(proof, member);
+            let prove = build.prove(proof, member, kind);
             let Some(prove) = self.taken(frame, prove) else { return };
             let hard = self.duration(&proof.within);
             let limits = (

@@ -41,6 +41,7 @@ pub use crate::{
 pub use adopt::Adoption;
 pub use build::service_of;
 pub(crate) use commands::hosts;
+pub(crate) use commands::undeclared;
 pub use commands::{PlannedCommand, commands};
 pub use diff::{Difference, bound_differences, check_fresh, diff};
 pub use file::read_plan;
@@ -278,6 +279,10 @@ pub struct BoundFacts {
     /// The rehearsal that the steps have their times from; none: they are estimates.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rehearsed: Option<Rehearsed>,
+    /// The accounts that hosts would give to commands that declare none, by [id](crate::step::account::AccountQuery::id). Only for
+    /// display: a host decides again when it starts the command.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub accounts: BTreeMap<String, BTreeSet<String>>,
 }
 
 /// A member as it was observed.

@@ -193,6 +193,7 @@ fn bound(input: &PlanInput<'_>) -> BoundFacts {
         Some((name.clone(), BoundDatabase { identity: seen.identity.clone(), schema: seen.schema.clone() }))
     });
     BoundFacts {
+        accounts: Default::default(),
         cluster_id: input.cluster_id.clone(),
         cluster_version: input.cluster_version,
         cluster_digest: input.cluster_digest.0.clone(),

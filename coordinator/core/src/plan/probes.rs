@@ -1,7 +1,7 @@
 //! Makes a member's health checks from a profile's templates.
 
 use super::{
-    action::{ActionKind, CommandSpec, OnAgentLoss, Probe},
+    action::{ActionKind, CommandSpec, Probe},
     limits,
 };
 use crate::{
@@ -11,7 +11,7 @@ use crate::{
         proof::ProbeTemplate,
         resolve::{Scope, Unfilled, Versions},
     },
-    spec::ClusterSpec,
+    spec::{ClusterSpec, CommandKind},
     version::Version,
 };
 
@@ -19,6 +19,7 @@ pub(super) fn probe_of(
     cluster: &ClusterSpec,
     scope: &Scope<'_>,
     probe: &ProbeTemplate,
+    kind: CommandKind,
 ) -> Result<Vec<Probe>, Unfilled> {
     Ok(match probe {
         ProbeTemplate::Http { url, status, contains, headers, json, timeout } => vec![Probe::Http {
@@ -43,7 +44,7 @@ pub(super) fn probe_of(
             probes
         }
         ProbeTemplate::Command { command, contains } => vec![Probe::Command {
-            command: command_spec(scope, command, OnAgentLoss::Kill)?,
+            command: command_spec(scope, command, kind)?,
             contains: scope.text(contains)?,
         }],
         ProbeTemplate::Log { file, must, must_not, harmless } => vec![Probe::Log {
@@ -91,7 +92,9 @@ pub fn ready_of(
     let told = told.filter(|probe| !matches!(probe, ProbeTemplate::Log { .. } | ProbeTemplate::Sql { .. }));
     let mut probes = Vec::new();
     for probe in told {
-        probes.extend(probe_of(cluster, &scope, probe).map_err(|unfilled| unfilled.to_string())?);
+        probes.extend(
+            probe_of(cluster, &scope, probe, CommandKind::Health).map_err(|unfilled| unfilled.to_string())?,
+        );
     }
     Ok(probes)
 }

@@ -56,3 +56,7 @@ pub const SPACE_UNKNOWN: &str = "LK8029";
 pub const NOT_SHARED: &str = "LK8030";
 /// A unit or balancer of the running site is not in the cluster file.
 pub const UNEXPLAINED: &str = "LK8040";
+/// Commands get root, and the cluster file does not say so.
+pub const UNDECLARED_ROOT: &str = "LK8050";
+/// Commands without a declared account do not get root.
+pub const UNDECLARED_ACCOUNT: &str = "LK8051";

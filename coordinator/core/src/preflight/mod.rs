@@ -1,6 +1,7 @@
 //! Preflight: what the steps need ([`Needs`]), what agents are asked for that ([`questions`]), what their answers mean
 //! ([`findings`]), and whether a plan may start ([`gate`]). `check`, `trial`, `apply` and `doctor` all use it.
 
+mod accounts;
 mod acts;
 mod addresses;
 mod agents;
@@ -87,6 +88,7 @@ pub fn remarks(
             })
         },
     ));
+    all.extend(accounts::findings(looks));
     let reverted = failover::reverted(state, spec, looks).into_iter();
     all.extend(reverted.map(|finding| Finding { verdict: FindingVerdict::Warning, ..finding }));
     all

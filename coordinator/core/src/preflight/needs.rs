@@ -3,7 +3,7 @@
 use crate::{
     cluster::{BalancerKind, ClusterSpec, Door},
     ids::{DatabaseName, MemberName},
-    observe::{APPLICATION, Requirement},
+    observe::{APPLICATION, AccountQuery, Requirement},
     path::lies_in,
     plan::{self, Plan},
     profile::Profile,
@@ -22,6 +22,8 @@ pub struct Needs {
     agents: BTreeMap<MemberName, BTreeMap<Precondition, (String, ActionKind)>>,
     /// What the steps act on, as findings name it.
     subjects: BTreeSet<String>,
+    /// By agent and id, the commands that declare no account.
+    undeclared: BTreeMap<MemberName, BTreeMap<String, AccountQuery>>,
 }
 
 /// What earlier steps will have done to a host.
@@ -58,7 +60,14 @@ impl Needs {
             }
             (_, None) => None,
         };
-        Self::of_ways([&steps, &undo, &restore], spec, |step| hosts(step).unwrap_or_default())
+        let mut needs =
+            Self::of_ways([&steps, &undo, &restore], spec, |step| hosts(step).unwrap_or_default());
+        // The next release will probably have the owners of the installed one.
+        let known = installed.map_or("VERSION", Version::as_str);
+        for text in needs.undeclared.values_mut().flat_map(BTreeMap::values_mut).flat_map(texts) {
+            *text = text.replace(next.as_str(), known).replace(UNNAMED, known);
+        }
+        needs
     }
 
     fn of_ways(
@@ -74,6 +83,10 @@ impl Needs {
                 let subject = subject(step);
                 for host in hosts(step) {
                     let earlier = earlier.entry(host.clone()).or_default();
+                    let undeclared = needs.undeclared.entry(host.clone()).or_default();
+                    for query in plan::undeclared(&step.action) {
+                        undeclared.entry(query.id.clone()).or_insert_with(|| earlier.located(query));
+                    }
                     let own = needs.agents.entry(host).or_default();
                     for need in step
                         .action
@@ -149,6 +162,11 @@ impl Needs {
         self.subjects.contains(subject)
     }
 
+    /// The commands of an agent that declare no account.
+    pub fn accounts(&self, agent: &MemberName) -> Vec<AccountQuery> {
+        self.undeclared.get(agent).into_iter().flat_map(BTreeMap::values).cloned().collect()
+    }
+
     /// What the host of an agent has to evaluate.
     pub fn on_host(&self, agent: &MemberName) -> Vec<Requirement> {
         let needs = self.agents.get(agent).into_iter().flatten();
@@ -171,7 +189,26 @@ fn subject(step: &Step) -> String {
     }
 }
 
+fn texts(query: &mut AccountQuery) -> impl Iterator<Item = &mut String> {
+    let command = &mut query.command;
+    command.argv.iter_mut().chain(command.env.values_mut()).chain([&mut command.dir])
+}
+
 impl<'a> Earlier<'a> {
+    /// The command with the paths at which its files are now.
+    fn located(&self, mut query: AccountQuery) -> AccountQuery {
+        for text in texts(&mut query).filter(|text| !text.contains(UNNAMED)) {
+            for (at, from) in self.moved.iter().rev().filter(|(_, from)| !from.contains(UNNAMED)) {
+                *text = if text == at {
+                    (*from).to_owned()
+                } else {
+                    text.replace(&format!("{at}/"), &format!("{from}/"))
+                };
+            }
+        }
+        query
+    }
+
     fn after(&mut self, step: &'a Step) {
         match &step.action {
             Action::StageRelease(stage) if !stage.source.is_empty() => {

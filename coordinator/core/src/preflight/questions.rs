@@ -180,6 +180,7 @@ pub fn trying(
         enter,
         elsewhere: untouched.cloned().collect(),
         requires: needs.on_host(member),
+        accounts: [needs.accounts(member), super::accounts::outside_plans(spec, profile, member)].concat(),
         application: application(spec, profile, member, installed)?
             .filter(|_| needs.has(member, &Precondition::Application)),
         ..asked

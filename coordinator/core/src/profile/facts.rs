@@ -7,7 +7,7 @@ use super::{
 };
 use crate::{
     ids::{DatabaseName, MemberName, SettingName},
-    spec::ClusterSpec,
+    spec::{ClusterSpec, CommandKind},
     step::{
         ActionKind,
         action::{CommandSpec, OnAgentLoss},
@@ -123,7 +123,7 @@ impl Scope<'_> {
             VersionTemplate::File(file) => self.text(file).map(VersionQuery::File),
             VersionTemplate::Link(link) => self.text(link).map(VersionQuery::Link),
             VersionTemplate::Command(command) => {
-                command_spec(self, command, OnAgentLoss::Kill).map(VersionQuery::Command)
+                command_spec(self, command, CommandKind::Version).map(VersionQuery::Command)
             }
         });
         query.transpose()
@@ -145,7 +145,7 @@ fn looks<'a>(
     commands: impl Iterator<Item = (&'a SettingTemplate, &'a CommandTemplate)>,
 ) -> Result<BTreeMap<SettingName, CommandSpec>, Unfilled> {
     let looks = commands.map(|(setting, command)| {
-        Ok((setting.name.clone(), command_spec(scope, command, OnAgentLoss::Kill)?))
+        Ok((setting.name.clone(), command_spec(scope, command, CommandKind::Step)?))
     });
     looks.filter(|look| !matches!(look, Err(Unfilled::NoMeaning(_)))).collect()
 }
@@ -154,12 +154,24 @@ fn looks<'a>(
 pub(crate) fn command_spec(
     scope: &Scope<'_>,
     command: &CommandTemplate,
-    on_agent_loss: OnAgentLoss,
+    kind: CommandKind,
 ) -> Result<CommandSpec, Unfilled> {
     let argv = scope.list(&command.argv)?;
     if argv.first().is_none_or(String::is_empty) {
         return Err(Unfilled::NotA(argv.join(" "), "a command: the program is missing"));
     }
+    let unit = super::units::service_name(&scope.text(&command.unit)?)?;
+    let is_in_container = kind == CommandKind::Migration
+        && matches!(scope.text(&scope.profile.release.kind).as_deref(), Ok("podman" | "docker"));
+    // A unit or a container brings its own default.
+    let accounts = &scope.spec.accounts;
+    let user = if unit.is_empty() && !is_in_container {
+        accounts.of(kind, &argv)
+    } else {
+        accounts.named(kind).to_owned()
+    };
+    let outlives_agent = matches!(kind, CommandKind::Migration | CommandKind::Process);
+    let on_agent_loss = if outlives_agent { OnAgentLoss::Finish } else { OnAgentLoss::Kill };
     Ok(CommandSpec {
         argv,
         env: scope.table(&command.env)?,
@@ -170,6 +182,7 @@ pub(crate) fn command_spec(
         restart: command.restart.clone(),
         busy: command.busy.clone(),
         on_agent_loss,
-        unit: super::units::service_name(&scope.text(&command.unit)?)?,
+        unit,
+        user,
     })
 }

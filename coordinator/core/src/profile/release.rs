@@ -6,7 +6,7 @@ use super::{
     template::Template,
 };
 use crate::{
-    spec::ClusterSpec,
+    spec::{ClusterSpec, CommandKind},
     step::release::{Image, InPlace, Packages, Release, ReleaseKind},
     version::Version,
 };
@@ -96,6 +96,12 @@ impl Scope<'_> {
                 install: filled(self.list(&layout.install)?, "release.install")?,
                 data,
                 own: self.list(&layout.own)?,
+                version_user: match self.declared_version()? {
+                    Some(VersionQuery::Command(command)) => {
+                        self.spec.accounts.of(CommandKind::Version, &command.argv)
+                    }
+                    _ => String::new(),
+                },
                 version: match self.declared_version()? {
                     Some(VersionQuery::File(file)) => vec!["cat".to_owned(), file],
                     Some(VersionQuery::Command(command)) => command.argv,

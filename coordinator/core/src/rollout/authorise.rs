@@ -135,6 +135,7 @@ fn expected(
     } else if expected.steps != plan.steps {
         expected = derive(at_planning())?;
     }
+    expected.bound.accounts.clone_from(&plan.bound.accounts);
     expected.hash = plan::hash(&expected);
     Ok(expected)
 }

@@ -183,6 +183,7 @@ pub fn make(
         adopt: None,
         hops: Vec::new(),
         bound: BoundFacts {
+            accounts: Default::default(),
             disabled: BTreeMap::new(),
             cluster_id: group.cluster.clone(),
             cluster_version: config.version,

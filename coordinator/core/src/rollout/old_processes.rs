@@ -3,6 +3,7 @@
 
 use super::state::Rollout;
 use crate::{
+    command_line::is_interpreter,
     plan::{Action, Step},
     time::Millis,
 };
@@ -10,10 +11,6 @@ use std::collections::BTreeMap;
 
 /// Input of a switch during a lockout: after how many milliseconds such processes are ended; empty: never.
 pub const OLD_PROCESSES: &str = "old-processes";
-
-/// The names of programs that run somebody else's code, without their versions.
-const INTERPRETERS: [&str; 13] =
-    ["sh", "bash", "dash", "zsh", "python", "php", "node", "ruby", "perl", "java", "dotnet", "pwsh", "deno"];
 
 /// How long a switch waits for them, beyond its own time limit and the time after which the plan ends them.
 const WAIT: Millis = Millis::from_secs(600);
@@ -37,12 +34,6 @@ pub(super) fn time_limit(rollout: &Rollout, step: &Step) -> Millis {
 /// How long they may go on before they are ended; none if the plan does not end them.
 pub fn ended_after(inputs: &BTreeMap<String, String>) -> Option<Millis> {
     inputs.get(OLD_PROCESSES)?.parse().ok().map(Millis)
-}
-
-/// Whether a program such as `/usr/bin/python3.11` runs the code that its arguments name.
-pub fn is_interpreter(program: &str) -> bool {
-    let name = program.rsplit('/').next().unwrap_or_default();
-    INTERPRETERS.contains(&name.trim_end_matches(|c: char| c.is_ascii_digit() || c == '.'))
 }
 
 /// What the kernel tells of a process.

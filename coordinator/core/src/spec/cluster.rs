@@ -31,6 +31,9 @@ pub struct ClusterSpec {
     /// Whom to tell of what.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub notify: Vec<Notify>,
+    /// Which account runs which command.
+    #[serde(default, skip_serializing_if = "super::Accounts::is_empty")]
+    pub accounts: super::Accounts,
     /// What trials have in their sandbox.
     #[serde(default, skip_serializing_if = "TrialSettings::is_empty")]
     pub trial: TrialSettings,

@@ -2,6 +2,7 @@
 //!
 //! Data only: knows neither how files are read nor what is done with a cluster.
 
+mod accounts;
 mod client_address;
 mod cluster;
 mod engine;
@@ -13,6 +14,7 @@ pub mod trial;
 mod voters;
 pub mod window;
 
+pub use accounts::{Accounts, CommandKind};
 pub use client_address::{ClientAddress, ClientAddressError};
 pub use cluster::*;
 pub use engine::{BackupMethod, Capabilities, Engine, Instances};

@@ -7,6 +7,9 @@ use serde::{Deserialize, Serialize};
 pub struct TrialSettings {
     /// Starts the new release in place of its service's command; empty: it is not started.
     pub start: Option<Vec<String>>,
+    /// Its declared account; empty: none.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub start_user: String,
     /// Started inside, before the migration and before the application.
     pub services: Vec<TrialService>,
     /// Names that lead into the sandbox.
@@ -19,6 +22,9 @@ pub struct TrialSettings {
     /// Runs beside the new release and may write; empty: nothing does.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub smoke: Vec<String>,
+    /// Its declared account; empty: none.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub smoke_user: String,
     /// Files of the authorities that the application trusts for its database. In the sandbox they also hold that of the trial.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub ca_files: Vec<String>,
@@ -37,6 +43,9 @@ pub struct TrialService {
     pub command: Vec<String>,
     /// It is ready when it listens here.
     pub port: u16,
+    /// Its declared account; empty: none.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub user: String,
 }
 
 impl TrialSettings {

@@ -2,7 +2,9 @@
 //!
 //! What plans are made of and profiles speak of. Data only: knows neither of them.
 
+pub mod account;
 pub mod action;
+mod command;
 pub mod fingerprint;
 mod kind;
 pub mod limits;

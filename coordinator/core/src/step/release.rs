@@ -45,6 +45,9 @@ pub struct InPlace {
     pub install: Vec<String>,
     /// Prints the version of what is at `path`.
     pub version: Vec<String>,
+    /// The declared account of that command; empty: none.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub version_user: String,
     /// Paths in it that are the site's. They are neither copied nor changed.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub data: Vec<String>,

@@ -2,6 +2,7 @@
 
 #![allow(clippy::disallowed_methods, reason = "the built-in product files are read from the repository")]
 
+mod commands;
 mod observed;
 mod products;
 

@@ -3,6 +3,7 @@
 #![allow(clippy::unwrap_used, reason = "a test that cannot go on says so")]
 
 mod access;
+mod accounts;
 mod adopt;
 mod advice;
 mod alfresco;

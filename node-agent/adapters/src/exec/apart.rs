@@ -120,6 +120,7 @@ impl Apart {
             .arg(dir)
             .env_clear()
             .env("PATH", SEARCH_PATH)
+            .envs(super::account::for_runner().await)
             .stdin(Stdio::piped())
             .stdout(Stdio::null())
             .stderr(said)

@@ -2,8 +2,10 @@
 
 use super::{
     KILL_GRACE,
+    account::{self, RunAs},
     end::Family,
     job::{End, FORM, Job, RunResult},
+    launch::like_service::adopting_orphans,
     priority::Priority,
     proc,
     runner::command,
@@ -40,6 +42,31 @@ pub async fn fed(job: &Job, file: Option<std::fs::File>, priority: Priority) -> 
     with_stdin(job, file.map(Stdio::from), "", priority, 0).await
 }
 
+/// Kills all processes of a command if its caller stops waiting, as at a time limit of the caller's own.
+struct Running {
+    family: Option<Family>,
+    #[cfg(unix)]
+    pipes: Vec<std::path::PathBuf>,
+}
+
+impl Running {
+    /// Those that keep its output open. Once the command itself has exited, they are nobody's descendants.
+    fn writers(&self) -> Vec<proc::Process> {
+        #[cfg(unix)]
+        return proc::writing_to(&self.pipes);
+        #[cfg(windows)]
+        Vec::new()
+    }
+}
+
+impl Drop for Running {
+    fn drop(&mut self) {
+        if let Some(family) = &self.family {
+            family.kill_with(self.writers());
+        }
+    }
+}
+
 /// `input` is written if `stdin` is a pipe.
 async fn with_stdin(
     job: &Job,
@@ -51,6 +78,10 @@ async fn with_stdin(
     let what = || job.argv.first().map(String::as_str).unwrap_or_default().to_owned();
     let not_started = |e: std::io::Error| HostCode::CommandNotStarted.failure(format!("{}: {e}", what()));
     let began_ms = clock::wall_ms();
+    // The system's tools, which the agent calls often and by their bare names, leave no orphans.
+    let is_tool = job.run_as == RunAs::Agent && !job.shell && !what().contains('/');
+    let job = account::applied(job).await.map_err(not_started)?;
+    let job = if is_tool { job } else { adopting_orphans(&job).unwrap_or(job) };
     let std_command = command(&job.argv, job.shell, &job.env, &job.dir).map_err(not_started)?;
     let mut command = Command::from(std_command);
     let mark = (LOOK_MARK.to_owned(), uuid::Uuid::now_v7().to_string());
@@ -74,7 +105,12 @@ async fn with_stdin(
     #[cfg(windows)]
     let started = tokio::task::spawn_blocking(start).await.unwrap_or_else(|e| Err(std::io::Error::other(e)));
     let (mut child, mut guard, leader) = started.map_err(not_started)?;
-    let (out, err) = (Mutex::new(Tail::longer(extra_output)), Mutex::new(Tail::default()));
+    let mut running = Running {
+        family: leader.ok().map(|leader| Family { leader, mark, spare: None }),
+        #[cfg(unix)]
+        pipes: proc::pipes_of(&child),
+    };
+    let (out, err) = (Mutex::new(Tail::longer(extra_output)), Mutex::new(Tail::longer(extra_output)));
     let (stdin, stdout, stderr) = (child.stdin.take(), child.stdout.take(), child.stderr.take());
     let readers = async {
         let out = async {
@@ -106,12 +142,17 @@ async fn with_stdin(
         Err(_) => {
             #[cfg(windows)]
             guard.kill();
-            Family { leader: leader.map_err(not_started)?, mark, spare: None }.end(KILL_GRACE).await?;
+            let family = running.family.as_ref().ok_or_else(|| {
+                HostCode::NotGone
+                    .failure(format!("{} timed out, and its process cannot be inspected", what()))
+            })?;
+            family.end_with(running.writers(), KILL_GRACE).await?;
             let _reaped = child.wait().await;
             End::TimedOut
         }
     };
     guard.ended();
+    running.family = None;
     let text = |tail: &Mutex<Tail>| tail.lock().map(|t| t.text(&job.secrets)).unwrap_or_default();
     Ok(RunResult {
         form: FORM,

@@ -42,7 +42,7 @@ pub enum EndError {
     NotGone(Vec<u32>),
 }
 
-/// Whom to end: a leader with its session and group, and everything that carries the mark.
+/// Whom to end: a leader with its session and group, everything that carries the mark, and their descendants.
 #[derive(Debug, Clone)]
 pub struct Family {
     /// The process that led them.
@@ -83,31 +83,45 @@ pub async fn end_one(process: &Identity, grace: Duration) {
 impl Family {
     /// Who is there now.
     pub fn living(&self) -> Result<Vec<Process>, EndError> {
-        let family = self.leader.family(&self.mark).map_err(EndError::Proc)?;
+        self.living_with(&[])
+    }
+
+    fn living_with(&self, known: &[Process]) -> Result<Vec<Process>, EndError> {
+        let family = self.leader.family(&self.mark, known).map_err(EndError::Proc)?;
         Ok(family.into_iter().filter(|p| Some(p.pid) != self.spare).collect())
     }
 
-    /// Two looks, since a fork between the reading of two entries hides the child from one.
+    /// Whether nobody is there.
     pub fn is_gone(&self) -> Result<bool, EndError> {
-        Ok(self.living()?.is_empty() && self.living()?.is_empty())
+        self.refresh(&mut Vec::new())
     }
 
-    fn signal(&self, signal: Signal) -> Result<(), EndError> {
-        self.living()?.iter().for_each(|seen| send(seen, signal));
-        Ok(())
+    /// Updates who is there, and tells whether that is nobody. A child stays known after its parent has ended.
+    fn refresh(&self, known: &mut Vec<Process>) -> Result<bool, EndError> {
+        *known = self.living_with(known)?;
+        if known.is_empty() {
+            // A fork between the reading of two entries hides the child from one look.
+            *known = self.living()?;
+        }
+        Ok(known.is_empty())
     }
 
-    async fn wait(&self, limit: Duration, again: Option<Signal>) -> Result<bool, EndError> {
+    async fn wait(
+        &self,
+        known: &mut Vec<Process>,
+        limit: Duration,
+        again: Option<Signal>,
+    ) -> Result<bool, EndError> {
         let end = Instant::now() + limit;
         loop {
-            if self.is_gone()? {
+            if self.refresh(known)? {
                 return Ok(true);
             }
             if Instant::now() >= end {
                 return Ok(false);
             }
             if let Some(signal) = again {
-                self.signal(signal)?;
+                known.iter().for_each(|seen| send(seen, signal));
             }
             tokio::time::sleep(POLL).await;
         }
@@ -115,19 +129,32 @@ impl Family {
 
     /// SIGTERM, `grace`, SIGKILL until nobody is left or [`GONE_LIMIT`] has passed. May be repeated.
     pub async fn end(&self, grace: Duration) -> Result<Ended, EndError> {
-        if self.is_gone()? {
+        self.end_with(Vec::new(), grace).await
+    }
+
+    /// The same, with further processes that are known to belong to it.
+    pub(super) async fn end_with(&self, mut known: Vec<Process>, grace: Duration) -> Result<Ended, EndError> {
+        if self.refresh(&mut known)? {
             return Ok(Ended::WasGone);
         }
-        self.signal(Signal::TERM)?;
-        if self.wait(grace, None).await? {
+        known.iter().for_each(|seen| send(seen, Signal::TERM));
+        if self.wait(&mut known, grace, None).await? {
             return Ok(Ended::Terminated);
         }
-        self.signal(Signal::KILL)?;
         // Again and again: a fork bomb makes children faster than one pass kills them.
-        if self.wait(GONE_LIMIT, Some(Signal::KILL)).await? {
+        if self.wait(&mut known, GONE_LIMIT, Some(Signal::KILL)).await? {
             return Ok(Ended::Killed);
         }
-        Err(EndError::NotGone(self.living()?.into_iter().map(|p| p.pid).collect()))
+        Err(EndError::NotGone(known.into_iter().map(|p| p.pid).collect()))
+    }
+
+    /// SIGKILL for all, for a caller that cannot wait.
+    pub(super) fn kill_with(&self, mut known: Vec<Process>) {
+        // The second pass finds what was forked during the first.
+        for _ in 0..2 {
+            known = self.living_with(&known).unwrap_or_default();
+            known.iter().for_each(|seen| send(seen, Signal::KILL));
+        }
     }
 }
 

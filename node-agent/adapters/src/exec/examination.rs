@@ -9,7 +9,7 @@ use crate::{
 use lockkeeper_agent::host::Failure;
 use lockkeeper_core::{
     plan::{
-        action::{CommandSpec, Probe},
+        action::Probe,
         trial::{PageStatus, origin},
     },
     time::Millis,
@@ -42,6 +42,9 @@ pub struct Examination {
     pub pages: Vec<PageStatus>,
     /// Empty for none.
     pub smoke: Vec<String>,
+    /// Its declared account; empty for none.
+    #[serde(default)]
+    pub smoke_user: String,
 }
 
 /// What was found.
@@ -101,9 +104,9 @@ impl Examination {
             return;
         }
         if !self.smoke.is_empty() {
-            let mut command = CommandSpec::plain(self.smoke.clone(), SMOKE_WITHIN);
-            command.env.insert("LOCKKEEPER_TRIAL_URL".to_owned(), origin);
-            let ran = direct::run(&Job::of_site(&command, Vec::new())).await;
+            let mut job = Job::as_user(&self.smoke_user, &self.smoke, SMOKE_WITHIN);
+            job.env.insert("LOCKKEEPER_TRIAL_URL".to_owned(), origin);
+            let ran = direct::run(&job).await;
             let printed = ran.iter().map(|ran| format!("== trial.smoke\n{}{}", ran.stdout, ran.stderr));
             found.smoke_output = masked(printed.collect::<String>().as_bytes());
             if found.smoke.insert(ran.and_then(|ran| ran.without_output().judge("trial.smoke", &[]))).is_err()

@@ -3,7 +3,7 @@
 //! A job travels through the pipe from the agent to the runner and never touches a disk, since its environment may
 //! hold a secret. A result is spooled; secrets are blacked out of its texts before that.
 
-use super::{TAIL_MAX, UNIT_MARK};
+use super::{TAIL_MAX, UNIT_MARK, account::RunAs};
 use crate::{code::HostCode, systemd::service::Service};
 use lockkeeper_agent::host::Failure;
 use lockkeeper_core::{
@@ -44,6 +44,14 @@ pub struct Job {
     /// For a sandbox: the services that its health check names.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub services: Vec<Service>,
+    /// Who runs it.
+    #[serde(default)]
+    pub run_as: RunAs,
+    /// A file that only root reads. Another account gets a copy of its own.
+    pub handed: Option<String>,
+    /// It gets `HOME` whichever account runs it.
+    #[serde(default)]
+    pub needs_home: bool,
 }
 
 /// Where a command's output goes.
@@ -113,17 +121,30 @@ impl Job {
             secrets,
             until: None,
             services: Vec::new(),
+            run_as: RunAs::Agent,
+            handed: None,
+            needs_home: false,
         }
     }
 
-    /// The same for a command of the profile or the cluster file. It runs with the settings of its unit. Without one, if an
-    /// unprivileged account can change its program, it runs as that account.
-    pub(crate) fn of_site(command: &CommandSpec, secrets: Vec<String>) -> Self {
-        let job = Self::new(command, secrets);
-        match command.unit.as_str() {
-            "" => super::launch::account::as_owner(job),
-            unit => super::launch::like_service::job(unit, job),
-        }
+    /// The same for a command of the profile or the cluster file, with its account and the settings of its unit.
+    pub fn of_site(command: &CommandSpec, secrets: Vec<String>) -> Self {
+        Self::new(command, secrets).with_account(command, false)
+    }
+
+    /// The same for a check, a version command or a command of `[trial]`.
+    pub fn of_application(command: &CommandSpec, secrets: Vec<String>) -> Self {
+        Self::new(command, secrets).with_account(command, true)
+    }
+
+    fn with_account(self, command: &CommandSpec, of_application: bool) -> Self {
+        let job = Self { run_as: RunAs::of(&command.user, of_application), ..self };
+        if command.unit.is_empty() { job } else { super::launch::like_service::job(&command.unit, job) }
+    }
+
+    /// The same for a plain command of the application. `user` is empty if none is declared.
+    pub(crate) fn as_user(user: &str, argv: &[String], timeout: Millis) -> Self {
+        Self { run_as: RunAs::of(user, true), ..Self::look(argv.to_vec(), timeout) }
     }
 
     /// A program of ours and its arguments, asked for a moment.
@@ -141,6 +162,9 @@ impl Job {
             secrets: Vec::new(),
             until: None,
             services: Vec::new(),
+            run_as: RunAs::Agent,
+            handed: None,
+            needs_home: false,
         }
     }
 

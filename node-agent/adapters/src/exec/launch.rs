@@ -15,11 +15,15 @@ pub(crate) mod like_service;
 mod modes;
 #[cfg(unix)]
 mod supply;
+#[cfg(unix)]
+mod undeclared;
+#[cfg(unix)]
+mod writers;
 
 #[cfg(unix)]
 pub(super) use modes::{as_user, launch};
 
-use super::Job;
+use super::{Job, account::RunAs};
 use crate::systemd::{environment::Environment, service::Service};
 use lockkeeper_core::{login::Substitute, time::Millis};
 use serde::{Deserialize, Serialize};
@@ -29,12 +33,6 @@ const VARIABLE: &str = "LOCKKEEPER_LAUNCH";
 
 /// The kernel's limit for one variable, in bytes.
 const VARIABLE_MAX: usize = 128 * 1024 - VARIABLE.len() - 2;
-
-/// Whether a command with this program chooses its user itself, and so would not work without root.
-pub(crate) fn chooses_user(program: &str) -> bool {
-    let choosers = ["sudo", "doas", "su", "runuser", "setpriv", "systemd-run", "docker", "podman", "chroot"];
-    choosers.contains(&program.rsplit('/').next().unwrap_or_default())
-}
 
 /// A login that takes the place of the application's. Not `Debug`: it holds a password.
 #[derive(Clone, Default, Serialize, Deserialize)]
@@ -85,6 +83,9 @@ pub(crate) struct Command {
     pub identity: Option<Identity>,
     /// Its root directory; empty: the same.
     pub root: String,
+    /// Its orphaned descendants become its children, so that a time limit finds them.
+    #[serde(default)]
+    pub adopts_orphans: bool,
 }
 
 /// What `--launch` does.
@@ -99,10 +100,15 @@ pub(crate) struct Launch {
     pub unit: String,
     /// systemd ends the command after this time, also if its caller is gone.
     pub limit: Option<Millis>,
-    /// Who runs it if there is no service; empty: the agent's user.
+    /// Who runs it if there is no service. With `unit`, a user takes the place of the unit's.
+    #[serde(default)]
+    pub run_as: RunAs,
+    /// What an agent of 0.4.0 says instead, while it still runs after its program was updated.
     pub user: String,
-    /// Its group; empty: the usual one.
+    /// With `user`; empty: the usual one.
     pub group: String,
+    /// See [`super::account::service_account`].
+    pub service_account: Option<Identity>,
     /// The command sees these files with its login. Everybody else sees them as they are.
     pub files: Vec<String>,
     /// A file that only root reads. The command gets a copy of its own wherever it names it.
@@ -155,6 +161,6 @@ impl Launch {
         if has_mounts && !self.command.argv.is_empty() {
             argv.splice(..0, ["/usr/bin/unshare", "--mount", "--propagation=slave"].map(str::to_owned));
         }
-        Ok(Job { argv, env, dir: String::new(), shell: false, ..job })
+        Ok(Job { argv, env, dir: String::new(), shell: false, run_as: RunAs::Agent, ..job })
     }
 }

@@ -11,7 +11,10 @@ use lockkeeper_platform::process_table::parse_stat;
 #[cfg(unix)]
 pub use lockkeeper_platform::process_table::process;
 pub use lockkeeper_platform::{process::boot_id, process_table::Process};
-use std::io;
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    io,
+};
 #[cfg(unix)]
 use std::{fs, path::PathBuf};
 #[cfg(windows)]
@@ -96,6 +99,39 @@ fn units_in(groups: &str) -> Vec<String> {
         .collect()
 }
 
+fn with_descendants(mut found: Vec<Process>, others: Vec<Process>) -> Vec<Process> {
+    let mut children: BTreeMap<u32, Vec<Process>> = BTreeMap::new();
+    for process in others {
+        children.entry(process.parent).or_default().push(process);
+    }
+    let mut next = 0;
+    while let Some(parent) = found.get(next).map(|process| process.pid) {
+        found.extend(children.remove(&parent).unwrap_or_default());
+        next += 1;
+    }
+    found
+}
+
+/// What tells the pipes of a child's output from others.
+#[cfg(unix)]
+pub(super) fn pipes_of(child: &tokio::process::Child) -> Vec<PathBuf> {
+    use std::os::fd::AsRawFd;
+    let ours = [child.stdout.as_ref().map(AsRawFd::as_raw_fd), child.stderr.as_ref().map(AsRawFd::as_raw_fd)];
+    ours.iter().flatten().flat_map(|fd| fs::read_link(format!("/proc/self/fd/{fd}"))).collect()
+}
+
+/// The processes whose output goes to one of these pipes.
+#[cfg(unix)]
+pub(super) fn writing_to(pipes: &[PathBuf]) -> Vec<Process> {
+    let writes = |process: &Process| {
+        [1, 2]
+            .iter()
+            .flat_map(|fd| fs::read_link(format!("/proc/{}/fd/{fd}", process.pid)))
+            .any(|open| pipes.contains(&open))
+    };
+    all().unwrap_or_default().into_iter().filter(writes).collect()
+}
+
 impl Identity {
     /// Whether this very process lives.
     pub fn lives(&self) -> bool {
@@ -105,7 +141,9 @@ impl Identity {
 
     /// Every living process that belongs to the session or group this one led, or to `mark`. An id that meanwhile
     /// belongs to another process says nothing, so then only the mark counts. Nothing survives another boot.
-    pub fn family(&self, mark: &(String, String)) -> io::Result<Vec<Process>> {
+    ///
+    /// So do those of `known` that still live, and the descendants of all.
+    pub fn family(&self, mark: &(String, String), known: &[Process]) -> io::Result<Vec<Process>> {
         if boot_id()? != self.boot {
             return Ok(Vec::new());
         }
@@ -114,18 +152,18 @@ impl Identity {
         let transient = Some(transient::name(&mark.1)).filter(|name| transient::exists(name));
         #[cfg(windows)]
         let in_job = super::job_object::members(self.pid)?;
-        Ok(all
-            .into_iter()
-            .filter(|p| {
-                let kin = !reused
-                    && (p.session == self.pid || p.group == self.pid || p.pid == self.pid)
-                    && p.started >= self.started;
-                #[cfg(windows)]
-                let kin = kin || in_job.contains(&p.pid);
-                kin || has_mark(p.pid, mark)
-                    || transient.as_ref().is_some_and(|name| units(p.pid).contains(name))
-            })
-            .collect())
+        let known: BTreeSet<_> = known.iter().map(|p| (p.pid, p.started)).collect();
+        let (found, others) = all.into_iter().partition(|p| {
+            let kin = !reused
+                && (p.session == self.pid || p.group == self.pid || p.pid == self.pid)
+                && p.started >= self.started;
+            #[cfg(windows)]
+            let kin = kin || in_job.contains(&p.pid);
+            kin || known.contains(&(p.pid, p.started))
+                || has_mark(p.pid, mark)
+                || transient.as_ref().is_some_and(|name| units(p.pid).contains(name))
+        });
+        Ok(with_descendants(found, others))
     }
 }
 

@@ -85,6 +85,9 @@ pub fn step_runner_main(args: impl IntoIterator<Item = OsString>) -> ExitCode {
     if args != ["--as-user"] {
         starting::show_files();
     }
+    if let Ok(program) = std::env::current_exe() {
+        super::launch::like_service::use_program(&program);
+    }
     let outcome = match mode(&args) {
         Ok(Mode::Spool(dir)) => run_unit(Spool::at(dir), None),
         Ok(Mode::Apart(dir)) => inside::enter(&dir)
@@ -185,7 +188,7 @@ async fn unit(
     let probes = job.until.as_ref().map_or(&[][..], |until| &until.probes);
     let cannot_fail = examination.is_some() && examination::passes(probes).await == Some(true);
     let (mut examined, started) = (Examined { cannot_fail, ..Examined::default() }, clock::boot());
-    let end = match start(&job, &spool, &tails) {
+    let end = match super::account::applied(&job).await.and_then(|job| start(&job, &spool, &tails)) {
         Err(error) => End::NotStarted(error.to_string()),
         Ok((mut child, readers)) => {
             let mut missing = String::new();
@@ -380,7 +383,7 @@ pub(super) fn command(
     Ok(command)
 }
 
-fn start(job: &Job, spool: &Spool, tails: &Tails) -> io::Result<(Child, impl Future<Output = ()>)> {
+fn start(job: &Job, spool: &Spool, tails: &Tails) -> io::Result<(Child, impl Future<Output = ()> + use<>)> {
     let mut command = Command::from(command(&job.argv, job.shell, &job.env, &job.dir)?);
     let (name, value) = Job::mark(spool.dir());
     starting::lead_group(command.env(name, value));

@@ -66,6 +66,7 @@ impl Units {
         job: Job,
         started: &(dyn Fn(Unit) + Send + Sync),
     ) -> Result<RunResult, Failure> {
+        let account = super::account::for_runner().await;
         let spool = self.spool(name);
         if !spool.create()? {
             if let Known::Begun(unit) = self.known(name)? {
@@ -81,7 +82,7 @@ impl Units {
         let mut line =
             serde_json::to_vec(&job).map_err(|_| HostCode::Spool.failure("the job cannot be encoded"))?;
         line.push(b'\n');
-        let (mut child, mut pipe) = self.spawn(&spool).map_err(|e| {
+        let (mut child, mut pipe) = self.spawn(&spool, account).map_err(|e| {
             HostCode::CommandNotStarted.failure(format!("{} step-runner: {e}", self.program.display()))
         })?;
         let pid =
@@ -109,7 +110,11 @@ impl Units {
         self.wait(&unit).await
     }
 
-    fn spawn(&self, spool: &Spool) -> io::Result<(Box<dyn ChildWrapper>, ChildStdin)> {
+    fn spawn(
+        &self,
+        spool: &Spool,
+        account: Option<(String, String)>,
+    ) -> io::Result<(Box<dyn ChildWrapper>, ChildStdin)> {
         let log = std::fs::OpenOptions::new()
             .create(true)
             .append(true)
@@ -117,7 +122,12 @@ impl Units {
             .open(spool.dir().join("runner.log"))?;
         let mut command = CommandWrap::with_new(&self.program, |c| {
             c.args(["step-runner".as_ref(), "--spool".as_ref(), spool.dir().as_os_str()]);
-            c.env_clear().stdin(Stdio::piped()).stdout(Stdio::null()).stderr(log).current_dir("/");
+            c.env_clear()
+                .envs(account)
+                .stdin(Stdio::piped())
+                .stdout(Stdio::null())
+                .stderr(log)
+                .current_dir("/");
         });
         own_session(&mut command);
         let mut child = command.spawn()?;

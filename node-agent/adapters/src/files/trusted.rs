@@ -23,12 +23,6 @@ const HELD: &str = "/proc/self/fd";
 /// Linux's limit for the links in one path.
 const LINKS_MAX: u32 = 40;
 
-/// The user and group that stand for everybody.
-const NOBODY: u32 = 65534;
-
-/// Root's group, and Debian's `staff`, which administers `/usr/local`.
-const ADMINISTRATORS: [u32; 2] = [0, 50];
-
 const STICKY: u32 = 0o1000;
 
 /// A user and a group, by their numbers.
@@ -38,16 +32,9 @@ fn is_privileged() -> bool {
     cfg!(unix) && process::is_root()
 }
 
-/// Who besides root can change a file, or any name in a directory.
-fn writer_of(found: &Metadata) -> Option<Account> {
-    let is_open = |bit: u32| found.mode() & bit != 0 && !(found.is_dir() && found.mode() & STICKY != 0);
-    if found.uid() != 0 {
-        Some((found.uid(), found.gid()))
-    } else if is_open(0o020) && !ADMINISTRATORS.contains(&found.gid()) {
-        Some((NOBODY, found.gid()))
-    } else {
-        is_open(0o002).then_some((NOBODY, NOBODY))
-    }
+/// Whether the mode lets others than the owner change a file, or any name in a directory. Its group bits also limit an ACL.
+pub(crate) fn is_shared(found: &Metadata) -> bool {
+    found.mode() & 0o022 != 0 && (found.is_file() || (found.is_dir() && found.mode() & STICKY == 0))
 }
 
 /// Whether an account other than root may have made this link in this directory.
@@ -67,8 +54,8 @@ struct Walk {
     /// From the top to where it is now, without links.
     parts: Vec<Part>,
     links: u32,
-    /// The first account that can change where it leads.
-    writer: Option<Account>,
+    /// See [`exposed_parts`].
+    exposed: Vec<(PathBuf, Metadata)>,
     /// The first link that leads to what is not its owner's, and that owner.
     planted: Option<(PathBuf, u32)>,
 }
@@ -85,8 +72,8 @@ impl Walk {
 
     fn enter(&mut self, path: PathBuf, handle: Handle) -> io::Result<()> {
         let found = handle.metadata()?;
-        if found.is_dir() || found.is_file() {
-            self.writer = self.writer.or(writer_of(&found));
+        if is_shared(&found) || (found.uid() != 0 && (found.is_dir() || found.is_file())) {
+            self.exposed.push((path.clone(), found.clone()));
         }
         self.parts.push(Part { path, handle, found });
         Ok(())
@@ -121,7 +108,7 @@ impl Walk {
             return self.enter(path, handle);
         }
         let is_foreign = is_foreign(&found, &here.found);
-        self.writer = self.writer.or(is_foreign.then(|| (found.uid(), found.gid())));
+        self.exposed.extend(is_foreign.then(|| (path.clone(), found.clone())));
         self.links += 1;
         if self.links > LINKS_MAX {
             return Err(io::Error::other("too many levels of symbolic links"));
@@ -251,11 +238,12 @@ pub(crate) fn planter(path: &Path) -> Option<u32> {
     Some(Walk::to(path).ok().filter(|_| is_privileged())?.planted?.1)
 }
 
-/// An account other than root that can change what is at a path, or could put something there.
-pub(crate) fn writer(path: &Path) -> Option<Account> {
+/// The directories, links and file on the way to a path that another account than root may be able to change.
+#[cfg(unix)]
+pub(crate) fn exposed_parts(path: &Path) -> Vec<(PathBuf, Metadata)> {
     let mut walk = Walk::default();
     let _as_far_as_it_exists = walk.follow(path);
-    walk.writer.filter(|_| is_privileged())
+    if is_privileged() { walk.exposed } else { Vec::new() }
 }
 
 /// Opens a regular file for reading. Any link may lead to one that everybody can read.

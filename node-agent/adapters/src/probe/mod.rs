@@ -73,7 +73,7 @@ async fn sight(probe: &Probe, around: &Surroundings<'_>) -> Result<Sight, Failur
         Probe::Command { command, contains } => {
             let filled = values.command(command)?;
             let what = command.argv.first().cloned().unwrap_or_default();
-            let result = direct::run(&Job::of_site(&filled, values.secrets())).await;
+            let result = direct::run(&Job::of_application(&filled, values.secrets())).await;
             match result.and_then(|result| result.judge(&what, &filled.success).map(|()| result)) {
                 Err(failure) => Sight::Missed(failure.text),
                 Ok(result) if result.stdout.contains(contains.as_str()) => {

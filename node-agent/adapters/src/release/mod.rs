@@ -4,7 +4,6 @@
 //! changes a host runs as a [`Task`] in a process of its own: it has its own mounts, outlives the agent, and works the same
 //! in a trial's sandbox. A rollback is a switch to the version that staging has kept.
 
-mod account;
 pub mod directories;
 mod image;
 mod in_place;

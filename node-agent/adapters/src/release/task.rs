@@ -57,7 +57,11 @@ impl Task {
 
     /// The same as a job that outlives the agent.
     pub fn job(&self, program: &Path) -> Job {
-        Job { on_agent_loss: OnAgentLoss::Finish, ..Job::look(self.argv(program), LIMIT) }
+        Job {
+            on_agent_loss: OnAgentLoss::Finish,
+            run_as: crate::exec::account::RunAs::Task,
+            ..Job::look(self.argv(program), LIMIT)
+        }
     }
 
     pub(crate) fn carry_out(json: &str) -> io::Result<()> {

@@ -1,9 +1,9 @@
 //! What version of the application is installed, as a file, a link or a command says it.
 
-use super::{account, directories::link};
+use super::directories::link;
 use crate::{
     code::HostCode,
-    exec::{Job, direct, launch::Command},
+    exec::{Job, direct},
     files::{failed, trusted},
 };
 use lockkeeper_agent::host::{Failure, VersionQuery};
@@ -40,27 +40,13 @@ pub async fn version(query: &VersionQuery) -> Result<String, Failure> {
             crate::system::blocking(move || crate::release::installed(&release)).await
         }
         VersionQuery::Command(command) => {
-            let job = if command.unit.is_empty() {
-                let job = Job::new(command, Vec::new());
-                crate::system::blocking(move || Ok(without_root(job))).await?
-            } else {
-                Job::of_site(command, Vec::new())
-            };
+            let job = Job::of_application(command, Vec::new());
             let result = direct::run(&job).await?;
             let what = command.argv.join(" ");
             result.judge(&what, &command.success)?;
             line(&result.stdout, &what)
         }
     }
-}
-
-/// Has the command run by the account that can change its program or the files that it names, if there is one. Blocks.
-fn without_root(job: Job) -> Job {
-    let argv = Command::of(&job).argv;
-    let directory = Path::new("/").join(&job.dir);
-    let Some(account) = account::foreign_input(&argv, &directory) else { return job };
-    let argv = [account::prefix(account, &directory), argv].concat();
-    Job { argv, dir: String::new(), shell: false, ..job }
 }
 
 fn line(text: &str, what: &str) -> Result<String, Failure> {

@@ -7,6 +7,7 @@ use super::ServiceState;
 use crate::{
     code::HostCode,
     exec::{
+        Job, account,
         detach::{self, About, Application, Record, SERVICE_MARK},
         end::{Ended, Family},
         proc,
@@ -109,8 +110,10 @@ impl ProcessService {
             "" => None,
             path => Mark::of(Path::new(path)).ok(),
         };
-        let crate::exec::Job { argv, shell, env, dir, .. } =
-            crate::exec::Job::of_site(start.filled, Vec::new());
+        let job = account::applied(&Job::of_site(start.filled, Vec::new())).await;
+        let not_started =
+            |error| HostCode::ServiceNotStarted.failure(format!("{}: {error}", start.written.argv.join(" ")));
+        let Job { argv, shell, env, dir, .. } = job.map_err(not_started)?;
         let application = Application {
             argv,
             shell,

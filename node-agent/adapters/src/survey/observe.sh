@@ -75,7 +75,7 @@ observe() {
   uname -n | item hostname
   ip -o address show scope global | awk '{sub("/.*", "", $4); print $4}' | item addresses
   units=$(systemctl show --all \
-    -p Id,LoadState,ActiveState,UnitFileState,ExecStart,EnvironmentFiles,WorkingDirectory,User,FragmentPath \
+    -p Id,LoadState,ActiveState,UnitFileState,ExecStart,EnvironmentFiles,WorkingDirectory,User,DynamicUser,FragmentPath \
     -p Triggers,TriggeredBy,PartOf,Requires,BindsTo,Listen -- '*.service' '*.timer' '*.socket' '*.path' "$@")
   say "$units" | item units
   sockets | item sockets

@@ -114,6 +114,7 @@ pub(super) mod tests {
             restart: vec![],
             busy: vec![],
             unit: String::new(),
+            user: String::new(),
             on_agent_loss: OnAgentLoss::Kill,
         }
     }

@@ -142,6 +142,7 @@ impl SystemHost {
         let site: OptionFuture<_> = query.site.as_deref().map(crate::survey::compare).into();
         let (
             unexplained,
+            accounts,
             required,
             installed,
             databases,
@@ -156,6 +157,7 @@ impl SystemHost {
             (),
         ) = tokio::join!(
             site,
+            looking.at("", "the accounts of its commands", crate::exec::account::answers(&query.accounts)),
             looking.at("", "what its steps need", required(query)),
             looking.at("", "its version", installed),
             self.databases(query, &looking),
@@ -172,6 +174,7 @@ impl SystemHost {
         facts.version = installed.flatten().map(|seen| seen.map_err(|f| f.to_string()));
         facts.isolation = isolation.flatten().flatten();
         facts.machine = machine.flatten();
+        facts.accounts = accounts.unwrap_or_default();
         facts.unexplained = unexplained.unwrap_or_default();
         (facts.balancers, facts.drift) = (balancers, drift.flatten());
         for (name, seen) in databases {

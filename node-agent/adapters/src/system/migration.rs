@@ -6,7 +6,8 @@ use crate::{
     HostCode,
     exec::{
         Job,
-        launch::{Command, Launch, Login, account},
+        account::{RunAs, service_account},
+        launch::{Command, Launch, Login},
     },
     release::{Migration, MigrationFiles, Task},
     systemd::service::Service,
@@ -48,6 +49,7 @@ impl Place<'_> {
             _ => ("", "", Vec::new()),
         };
         let unit = if step.command.unit.is_empty() { unit } else { &step.command.unit };
+        let user = if user.is_empty() { &step.command.user } else { user };
         let login = self.login(step, &mut job);
         let mut launch = Launch { command: Command::of(&job), files, ..Launch::default() };
         launch.command.login =
@@ -68,18 +70,20 @@ impl Place<'_> {
                     self.in_container(&mut launch, service, user, (image, version), &mut job).await?;
                 }
                 _ => {
-                    launch.notes = lend(&mut service, user)?;
+                    let notes = service.lend(user).map_err(|error| error.to_string())?;
+                    launch.notes = notes.into_iter().map(|note| note + "; use upgrade.environment").collect();
                     launch.service = Some(service);
                 }
             }
-        } else if !user.is_empty() {
-            user.clone_into(&mut launch.user);
-        } else if let Some(owner) = account::owner_of(&job) {
-            [launch.user, launch.group] = owner;
         }
         launch.handed = matches!(step.credential, CredentialDelivery::FileTemplate { .. })
             .then(|| self.credential.display().to_string());
-        if !unit.is_empty() || !launch.user.is_empty() || !launch.files.is_empty() {
+        if unit.is_empty() {
+            (launch.run_as, launch.service_account) = (RunAs::of(user, true), service_account().await);
+        }
+        if unit.is_empty() && launch.files.is_empty() && installs.is_none() {
+            (job.run_as, job.handed) = (launch.run_as, launch.handed);
+        } else {
             job = launch.job(self.program, job)?;
         }
         if installs.is_none() {
@@ -138,24 +142,6 @@ impl Place<'_> {
         (launch.service, launch.stays_here) = (Some(service), true);
         Ok(())
     }
-}
-
-/// Has `user` run the service's command, if that is another one. Returns what people should know.
-fn lend(service: &mut Service, user: &str) -> Result<Vec<String>, String> {
-    let own = service.shown.text("User");
-    if user.is_empty() || user == own {
-        return Ok(Vec::new());
-    }
-    let uid = account::uid_of(user).map_err(|error| format!("upgrade.user: {error}"))?;
-    if account::uid_of(if own.is_empty() { "0" } else { own }).is_ok_and(|own| own == uid) {
-        return Ok(Vec::new());
-    }
-    let note = |file| {
-        format!(
-            "{file} is not read for {user}, because another account can write it; use upgrade.environment"
-        )
-    };
-    Ok(service.lend_to(user, uid).into_iter().map(note).collect())
 }
 
 #[cfg(test)]

@@ -37,6 +37,15 @@ pub(crate) async fn kill_mode(unit: &str) -> Option<String> {
     Some(shown.ok()?.ok()?.pop()?.text("KillMode").to_owned())
 }
 
+/// A unit's `User`, `Group` and `SupplementaryGroups`.
+pub(crate) async fn account_of(unit: &str) -> Option<Properties> {
+    if !is_running() {
+        return None;
+    }
+    let shown = ask::show(&[unit.to_owned()], "User,Group,SupplementaryGroups").await.ok()?.pop();
+    shown.filter(|shown| shown.text("LoadState") == "loaded")
+}
+
 fn manager(program: &str) -> Option<&str> {
     let name = ["/usr/local/bin/", "/usr/bin/", "/usr/sbin/", "/bin/", "/sbin/", ""]
         .iter()

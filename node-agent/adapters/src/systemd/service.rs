@@ -5,7 +5,10 @@ use super::{
     environment::{self, Environment, assignments},
     is_guard, manager,
 };
-use crate::{HostCode, files::trusted};
+use crate::{
+    HostCode,
+    exec::launch::account::{uid_of, writers_of},
+};
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use lockkeeper_agent::host::Failure;
 use serde::{Deserialize, Serialize};
@@ -188,9 +191,18 @@ impl Service {
         Ok(service)
     }
 
-    /// For a command of another user, who takes nothing from a file that a third account can write. Returns those files.
-    pub(crate) fn lend_to(&mut self, user: &str, uid: u32) -> Vec<String> {
-        let is_safe = |file: &str| trusted::writer(Path::new(file)).is_none_or(|(writer, _)| writer == uid);
+    /// Has `user` run the command, if that is another one. It takes nothing from a file that a third account can write. Returns a
+    /// note about each such file.
+    pub(crate) fn lend(&mut self, user: &str) -> io::Result<Vec<String>> {
+        let own = self.shown.text("User");
+        if user.is_empty() || user == own {
+            return Ok(Vec::new());
+        }
+        let uid = uid_of(user)?;
+        if uid_of(if own.is_empty() { "0" } else { own }).is_ok_and(|own| own == uid) {
+            return Ok(Vec::new());
+        }
+        let is_safe = |file: &str| writers_of(Path::new(file)).iter().all(|writer| *writer == uid);
         let (kept, left): (Vec<_>, Vec<_>) =
             self.environment_files().into_iter().partition(|(file, _)| is_safe(file));
         let line = |(file, is_optional)| {
@@ -201,7 +213,8 @@ impl Service {
         self.shown.set("Group", []);
         self.shown.set("DynamicUser", []);
         (self.is_borrowed, self.prepare) = (true, Vec::new());
-        left.into_iter().map(|(file, _)| file).filter(|file| Path::new(file).exists()).collect()
+        let note = |(file, _)| format!("{file} is not read for {user}, because another account can write it");
+        Ok(left.into_iter().filter(|(file, _)| Path::new(file).exists()).map(note).collect())
     }
 
     pub(crate) fn name(&self) -> &str {

@@ -18,7 +18,7 @@ pub(crate) const SINCE: u32 = 240;
 const FLAGS_SINCE: u32 = 243;
 
 /// An `ExecStartPre=` may wait for the database, from which it is locked out. This is systemd's usual limit of a start.
-pub(crate) const PREPARE_WITHIN: [&str; 3] = ["/usr/bin/timeout", "--kill-after=5", "90"];
+pub(crate) const PREPARE_WITHIN: std::time::Duration = std::time::Duration::from_secs(90);
 
 /// They are given as `systemctl show` prints them.
 const COPIED: [&str; 10] = [
@@ -160,7 +160,9 @@ impl Transient<'_> {
             let flags = flags.filter(|(is_set, _)| *is_set && self.service.version >= FLAGS_SINCE);
             let words: Vec<String> = exec.argv.iter().map(|word| quoted(word).replace('\n', "\\n")).collect();
             let flags: String = flags.map(|(_, flag)| flag).collect();
-            set.push(format!("ExecStartPre=-{flags}{} {}", PREPARE_WITHIN.join(" "), words.join(" ")));
+            // systemd kills what is left of it before it runs the next command.
+            let limit = format!("/usr/bin/timeout --kill-after=5 {}", PREPARE_WITHIN.as_secs());
+            set.push(format!("ExecStartPre=-{flags}{limit} {}", words.join(" ")));
         }
 
         let options = [

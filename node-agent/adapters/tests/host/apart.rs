@@ -87,6 +87,7 @@ async fn a_start_finds_the_files_of_the_migration_and_its_services_and_its_death
     };
     let root = tempfile::tempdir().unwrap();
     let cache = TrialService {
+        user: String::new(),
         command: ["python3", "-m", "http.server", "6379"].map(str::to_owned).into(),
         port: 6379,
     };

@@ -47,7 +47,11 @@ async fn examined(start: &str, within: u64, probe: Probe, page: &str, smoke: &st
         }
     });
     let pages = vec![PageStatus { path: page.into(), old: Some(200), new: None }];
-    let examination = Some(Examination { pages, smoke: ["/bin/sh", "-c", smoke].map(String::from).into() });
+    let examination = Some(Examination {
+        pages,
+        smoke_user: String::new(),
+        smoke: ["/bin/sh", "-c", smoke].map(String::from).into(),
+    });
     let apart = Apart { servers: vec![("db".into(), 5432)], daemon: true, examination, ..Apart::default() };
     let (settle, interval, stop_wait) = (Millis(0), Millis(100), Millis(100));
     let until = Until { probes: vec![probe], settle, interval, stop_wait, log: String::new(), stays: false };

@@ -33,6 +33,7 @@ impl Site {
     async fn step(&mut self, [from, to]: [&str; 2], install: &str) -> (String, String) {
         let [path, file] = [&self.path, &self.file].map(|path| path.display().to_string());
         let tree = InPlace {
+            version_user: String::new(),
             install: ["sh", "-c", install, &file].map(String::from).into(),
             version: vec!["cat".into(), file],
             path: path.clone(),

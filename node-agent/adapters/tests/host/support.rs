@@ -64,6 +64,7 @@ pub fn command(argv: &[&str]) -> CommandSpec {
         restart: Vec::new(),
         busy: Vec::new(),
         unit: String::new(),
+        user: String::new(),
         on_agent_loss: OnAgentLoss::Kill,
     }
 }

@@ -205,7 +205,10 @@ pub fn upgrade(plan: &Plan, upgrade: &UpgradeDatabase) -> Vec<String> {
     if let CredentialDelivery::Environment { variables } = &upgrade.credential {
         command.env.extend(variables.clone());
     }
-    if let CredentialDelivery::Application { unit, variables, .. } = &upgrade.credential {
+    if let CredentialDelivery::Application { unit, user, variables, .. } = &upgrade.credential {
+        if !user.is_empty() {
+            command.user.clone_from(user);
+        }
         command.env.extend(variables.clone());
         lines.push(format!("# run it with the user and environment of the application {unit}, and a login that is not locked out"));
     }

@@ -44,6 +44,7 @@ pub fn command(plan: &Plan, spec: &CommandSpec) -> String {
         if env.is_empty() { String::new() } else { format!("env {}", env.concat()) },
         argv.join(" ")
     );
+    let call = as_user(&spec.user, call);
     let call =
         if spec.dir.is_empty() { call } else { format!("(cd {} && {call})", word(&filled(plan, &spec.dir))) };
     if spec.unit.is_empty() {
@@ -53,9 +54,24 @@ pub fn command(plan: &Plan, spec: &CommandSpec) -> String {
     }
 }
 
+/// The call as a declared account. `runuser` takes only names.
+fn as_user(user: &str, call: String) -> String {
+    match user {
+        "" | "root" => call,
+        _ if user.parse::<u32>().is_ok() => format!("runuser -u \"$(id -nu {user})\" -- {call}"),
+        _ => format!("runuser -u {} -- {call}", word(user)),
+    }
+}
+
 #[cfg(test)]
 mod tests {
-    use super::word;
+    use super::{as_user, word};
+
+    #[test]
+    fn a_declared_account_runs_the_call() {
+        let calls = ["", "shop", "33"].map(|user| as_user(user, "x".to_owned()));
+        assert_eq!(calls, ["x", "runuser -u shop -- x", "runuser -u \"$(id -nu 33)\" -- x"]);
+    }
 
     #[test]
     fn a_shell_reads_no_more_than_the_word() {

@@ -177,6 +177,7 @@ impl LocalArgs {
             restart: Vec::new(),
             busy: Vec::new(),
             unit: String::new(),
+            user: String::new(),
             on_agent_loss: OnAgentLoss::Kill,
         })
     }

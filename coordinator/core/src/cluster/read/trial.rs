@@ -3,24 +3,30 @@
 use crate::{
     document::{Item, Section, is_host},
     fault::{Fault, FaultCode},
-    spec::trial::{TrialService, TrialSettings},
+    spec::{
+        Accounts, CommandKind,
+        trial::{TrialService, TrialSettings},
+    },
 };
 use toml::de::DeValue;
 
-pub(super) fn read(top: &Section<'_>) -> TrialSettings {
+pub(super) fn read(top: &Section<'_>, accounts: &Accounts) -> TrialSettings {
     let Some(table) = top.get("trial").and_then(|item| item.table()) else { return TrialSettings::default() };
     let list = |key| table.get(key).and_then(|item| item.list()).unwrap_or_default();
     let start = table.get("start").and_then(|item| match item.value() {
         DeValue::Boolean(starts) => (!starts).then(Vec::new),
         _ => command(&item),
     });
+    let smoke = table.get("smoke").and_then(|item| command(&item)).unwrap_or_default();
     let settings = TrialSettings {
+        start_user: accounts.of(CommandKind::Trial, start.as_deref().unwrap_or_default()),
         start,
-        services: list("services").iter().filter_map(service).collect(),
+        services: list("services").iter().filter_map(|item| service(item, accounts)).collect(),
         hosts: list("hosts").iter().filter_map(host).collect(),
         database_ports: list("database_ports").iter().filter_map(port).collect(),
         pages: table.get("pages").and_then(|item| pages(&item)),
-        smoke: table.get("smoke").and_then(|item| command(&item)).unwrap_or_default(),
+        smoke_user: accounts.of(CommandKind::Trial, &smoke),
+        smoke,
         ca_files: list("ca_files").iter().filter_map(super::values::path).collect(),
         may_empty: list("may_empty").iter().filter_map(table_pattern).collect(),
         disk_space: table.get("disk_space").and_then(|item| disk_space(&item)),
@@ -72,11 +78,14 @@ fn port(item: &Item<'_>) -> Option<u16> {
     item.number(1..=65_535)?.try_into().ok()
 }
 
-fn service(item: &Item<'_>) -> Option<TrialService> {
+fn service(item: &Item<'_>, accounts: &Accounts) -> Option<TrialService> {
     let table = item.table()?;
     let command =
         table.need("command", "write command = [\"PROGRAM\", \"ARGUMENT\"]").and_then(|item| command(&item));
     let port = table.need("port", "write the port on which it listens").and_then(|item| port(&item));
+    let user = super::accounts::user(&table, "user");
     table.finish();
-    Some(TrialService { command: command?, port: port? })
+    let command = command?;
+    let user = user.unwrap_or_else(|| accounts.of(CommandKind::Trial, &command));
+    Some(TrialService { command, port: port?, user })
 }

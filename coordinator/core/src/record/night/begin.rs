@@ -115,6 +115,7 @@ fn config(plan: &Plan, at: LogTime) -> Config {
         text: String::new(),
         profile: String::new(),
         spec: ClusterSpec {
+            accounts: Default::default(),
             parameters_from: BTreeMap::new(),
             trial: Default::default(),
             cluster: plan.cluster.clone(),

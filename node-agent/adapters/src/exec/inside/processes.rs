@@ -1,7 +1,8 @@
 //! What runs in a sandbox beside its command.
 
-use crate::exec::{apart::Apart, proc, runner::command};
-use std::{collections::BTreeMap, io, time::Duration};
+use crate::exec::{Job, account, apart::Apart, proc, runner::command};
+use lockkeeper_core::time::Millis;
+use std::{io, time::Duration};
 use tokio::{
     net::TcpStream,
     time::{Instant, sleep},
@@ -19,8 +20,9 @@ impl Services {
         let mut groups = Vec::new();
         for service in &apart.services {
             let failed = |why: String| io::Error::other(format!("{}: {why}", service.command.join(" ")));
-            let mut start =
-                tokio::process::Command::from(command(&service.command, false, &BTreeMap::new(), "")?);
+            let job = Job::as_user(&service.user, &service.command, Millis(0));
+            let job = account::applied(&job).await.map_err(|error| failed(error.to_string()))?;
+            let mut start = tokio::process::Command::from(command(&job.argv, false, &job.env, "")?);
             let mut child = start
                 .process_group(0)
                 .stdout(io::stderr())

@@ -1,27 +1,17 @@
-//! Accounts, and which of them a command has to run as because it can change what the command runs.
+//! The system's accounts, and how a command is given one.
 
-use super::{Command, Identity};
+use super::{Command, Identity, Launch, like_service, undeclared::instead_of_root, writers};
 use crate::{
-    exec::{Job, SEARCH_PATH},
-    files::trusted,
+    exec::{
+        Job,
+        account::{RunAs, service_account},
+        blocking, startable,
+    },
     systemd::environment::Environment,
 };
-use lockkeeper_core::rollout::old_processes::is_interpreter;
+use lockkeeper_core::observe::{AccountQuery, SeenAccount};
 use nix::unistd::{Gid, Group, Uid, User, getgrouplist};
-use std::{
-    ffi::CString,
-    io,
-    path::{Path, PathBuf},
-};
-
-/// The command that follows one of these is run.
-const WRAPPERS: [&str; 13] =
-    ["env", "timeout", "nice", "flock", "nohup", "setsid", "exec", "if", "then", "else", "do", "while", "!"];
-
-/// Their members can become root anyway.
-const ADMINISTRATORS: [&str; 2] = ["sudo", "wheel"];
-
-const NOBODY: u32 = 65534;
+use std::{ffi::CString, io, path::Path};
 
 /// A user as the system knows it.
 pub(super) struct Account {
@@ -81,157 +71,115 @@ impl Account {
         Ok(Self { identity: Identity { uid, gid, groups }, variables })
     }
 
-    fn is_administrator(&self) -> bool {
-        ADMINISTRATORS
-            .iter()
-            .filter_map(|name| gid_of(name).ok())
-            .any(|gid| self.identity.groups.contains(&gid))
+    /// `USER` or `USER:GROUP`.
+    fn named(name: &str) -> io::Result<Self> {
+        let (user, group) = name.split_once(':').unwrap_or((name, ""));
+        Self::of(user, group, &[])
     }
-}
 
-fn name(word: &str) -> &str {
-    word.rsplit('/').next().unwrap_or_default()
-}
-
-/// Where a word of a command stands.
-#[derive(Clone, Copy, PartialEq)]
-enum Role {
-    Program,
-    Script,
-    /// After `cd`.
-    Directory,
-}
-
-/// The words that say what a command runs.
-fn programs(argv: &[String]) -> Vec<(&str, Role)> {
-    let (mut found, mut role) = (Vec::new(), Some(Role::Program));
-    let mut next = |word, role: Role| {
-        let is_module = role == Role::Script && word == "-m";
-        found.extend(is_module.then_some((".", role)));
-        let is_option = |word: &str| {
-            word.starts_with('-')
-                || (!word.starts_with('/') && word.contains('='))
-                || word.trim_end_matches('s').parse::<f64>().is_ok()
-        };
-        if is_option(word) {
-            return Some(role).filter(|_| !is_module);
-        }
-        found.push((word, role));
-        match word {
-            _ if is_interpreter(word) => Some(Role::Script),
-            "." | "source" if role != Role::Directory => Some(Role::Script),
-            "cd" => Some(Role::Directory),
-            _ => WRAPPERS.contains(&name(word)).then_some(Role::Program),
-        }
-    };
-    for (nth, argument) in argv.iter().enumerate() {
-        let Some(now) = role else { break };
-        let option = nth.checked_sub(1).and_then(|before| argv[before].strip_prefix('-'));
-        if !option.is_some_and(|option| option.ends_with('c') && !option.starts_with('-')) {
-            role = next(argument.as_str(), now);
-            continue;
-        }
-        // A shell's script.
-        for command in argument.split(|c| ";|&()`\n".contains(c)) {
-            let mut words = command
-                .split(|c: char| c.is_whitespace() || "\"'{".contains(c))
-                .filter(|word| !word.is_empty());
-            words.try_fold(Role::Program, |role, word| next(word, role));
-        }
-        break;
-    }
-    found
-}
-
-/// The programs and scripts that a command names, also missing ones: they could be there by the time it runs. What they run in
-/// turn cannot be known.
-fn code_of(command: &Command) -> Vec<PathBuf> {
-    let programs = programs(&command.argv);
-    if programs.iter().any(|(word, _)| super::chooses_user(word)) {
-        return Vec::new();
-    }
-    let (mut code, mut dir) = (Vec::new(), Path::new("/").join(&command.dir));
-    let search = command.env.get("PATH").map_or(SEARCH_PATH, String::as_str);
-    for (word, role) in programs.into_iter().filter(|(word, _)| !word.contains(['$', '}', '<', '>'])) {
-        match role {
-            Role::Directory => dir = dir.join(word),
-            Role::Program if !word.contains('/') => {
-                let mut places = search.split(':').map(|place| dir.join(place).join(word));
-                code.extend(places.find(|path| path.is_file()));
+    /// The one that runs a command; none for an undeclared one that keeps the agent's. Blocks.
+    pub(super) fn running(
+        command: &Command,
+        run_as: &RunAs,
+        service: Option<&Identity>,
+    ) -> io::Result<Option<Self>> {
+        let identity = match run_as {
+            RunAs::Agent | RunAs::Task => None,
+            RunAs::User(name) => {
+                let own = Self::named(name)?.identity;
+                Some(service.filter(|service| service.uid == own.uid).cloned().unwrap_or(own))
             }
-            Role::Program | Role::Script => code.push(dir.join(word)),
-        }
+            RunAs::Undeclared { of_application } => {
+                instead_of_root(command, *of_application, service).map(|writer| writer.account)
+            }
+        };
+        let Some(identity) = identity else { return Ok(None) };
+        Ok(Some(Self { variables: Self::named(&identity.uid.to_string())?.variables, identity }))
     }
-    code
+
+    /// Has a command run as this account. The command's own variables reach no process of root.
+    pub(super) fn give(self, command: &mut Command) {
+        command.env = self.variables.into_iter().chain(std::mem::take(&mut command.env)).collect();
+        command.identity = Some(self.identity);
+    }
 }
 
-/// The unprivileged account that can change what a command of root would run: the numbers of user and group.
-pub(crate) fn owner_of(job: &Job) -> Option<[String; 2]> {
-    let (ours, command) = (std::env::current_exe().ok(), Command::of(job));
-    let code = code_of(&command).into_iter().filter(|path| path.canonicalize().ok() != ours);
-    code.filter_map(|path| trusted::writer(&path)).find_map(|(uid, gid)| {
-        let account = Account::of(&uid.to_string(), "", &[]).ok();
-        // Where only a group may write, the user is nobody.
-        let usual = account.as_ref().map(|account| account.identity.gid).filter(|_| uid != NOBODY);
-        let gid = usual.or(Some(gid)).filter(|gid| *gid != 0).unwrap_or(NOBODY);
-        (!account.is_some_and(|account| account.is_administrator()))
-            .then(|| [uid, gid].map(|id| id.to_string()))
-    })
+/// See [`Account::of`].
+pub(crate) fn identity(user: &str, group: &str, more: &[String]) -> io::Result<Identity> {
+    Account::of(user, group, more).map(|account| account.identity)
 }
 
-/// The job as that account, if there is one. For a job whose environment is the cluster file's.
-pub(crate) fn as_owner(job: Job) -> Job {
-    let Some([uid, gid]) = owner_of(&job) else { return job };
-    let (groups, variables) = Account::of(&uid, &gid, &[])
-        .map(|account| (account.identity.groups, account.variables))
-        .unwrap_or_default();
-    let groups: Vec<String> = groups.iter().map(u32::to_string).chain([gid.clone()]).collect();
-    let setpriv = [
-        "/usr/bin/setpriv".to_owned(),
-        format!("--reuid={uid}"),
-        format!("--regid={gid}"),
+/// See [`crate::exec::account::applied`]. Blocks.
+pub(crate) fn apply(job: Job, service: Option<&Identity>) -> io::Result<Job> {
+    let mut command = Command::of(&job);
+    let own = || job.needs_home.then(|| Account::named(&Uid::effective().to_string()).ok()).flatten();
+    let Some(account) = Account::running(&command, &job.run_as, service)?.or_else(own) else {
+        return Ok(job);
+    };
+    let is_agents = account.identity.uid == Uid::effective().as_raw();
+    account.give(&mut command);
+    if job.needs_home {
+        command.env.entry("HOME".to_owned()).or_insert_with(|| "/".to_owned());
+    }
+    if is_agents {
+        return Ok(Job { env: command.env, ..job });
+    }
+    // Later a missing program would look like one that has failed.
+    match command.argv.first() {
+        Some(program) if program.starts_with('/') => std::fs::metadata(program).map(drop)?,
+        Some(program) if !program.contains('/') && !job.env.contains_key("PATH") => {
+            startable(program).map_err(io::Error::other)?
+        }
+        _ => {}
+    }
+    let launch = Launch { command, handed: job.handed.clone(), ..Launch::default() };
+    launch.job(&like_service::program(), job).map_err(io::Error::other)
+}
+
+/// Which account a command would get. `of_unit` is that of the unit that it names. Blocks.
+pub(crate) fn answer(
+    query: AccountQuery,
+    of_unit: Option<Identity>,
+    service: Option<&Identity>,
+) -> SeenAccount {
+    let command = Command::of(&Job::new(&query.command, Vec::new()));
+    let writer =
+        of_unit.is_none().then(|| instead_of_root(&command, query.of_application, service)).flatten();
+    let (account, writable) =
+        writer.map(|writer| (writer.account, writer.path.display().to_string())).unzip();
+    let uid = account.or(of_unit).map_or_else(Uid::effective, |account| Uid::from_raw(account.uid));
+    let user = User::from_uid(uid).ok().flatten().map_or_else(|| uid.to_string(), |user| user.name);
+    SeenAccount { query, user, is_root: uid.is_root(), writable }
+}
+
+/// The users besides root that can change what is at a path, or could put something there. Blocks.
+pub(crate) fn writers_of(path: &Path) -> Vec<u32> {
+    writers::of(path).iter().map(|writer| writer.account.uid).collect()
+}
+
+/// An unprivileged user that can change code that a command may run. Blocks.
+pub(crate) fn writer_of_code(argv: &[String], directory: &Path) -> Option<u32> {
+    let command = Command { argv: argv.to_vec(), dir: directory.display().to_string(), ..Command::default() };
+    let service = blocking::wait_for(async { Ok(service_account().await) }).ok().flatten();
+    instead_of_root(&command, false, service.as_ref()).map(|writer| writer.account.uid)
+}
+
+/// The words that run what follows them as this account. Only for a command with the agent's clean environment.
+pub(super) fn setpriv(account: &Identity) -> Vec<String> {
+    let groups: Vec<String> = account.groups.iter().chain([&account.gid]).map(u32::to_string).collect();
+    vec![
+        "setpriv".to_owned(),
+        format!("--reuid={}", account.uid),
+        format!("--regid={}", account.gid),
         format!("--groups={}", groups.join(",")),
-    ];
-    let Command { argv, env, .. } = Command::of(&job);
-    Job {
-        argv: [setpriv.into(), argv].concat(),
-        env: variables.into_iter().chain(env).collect(),
-        shell: false,
-        ..job
-    }
+    ]
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_program_is_told_from_a_file_that_is_only_named() {
-        let root = tempfile::tempdir().unwrap();
-        let tool = root.path().join("tool");
-        std::fs::write(&tool, "").unwrap();
-        lockkeeper_platform::fs::set_mode(&tool, 0o755).unwrap();
-        for (line, runs) in [
-            ("TOOL migrate", true),
-            ("./tool", true),
-            ("python3 -u tool", true),
-            ("python3 -m shop", true),
-            ("env A=b timeout 5 TOOL", true),
-            ("sh -c 'cd /; A=b exec \"TOOL\" >log'", true),
-            ("sh -c 'if true; then . TOOL; fi'", true),
-            ("TOOL-missing", true),
-            ("bash -ec 'cd /; cd TOOL/.. && ./tool'", true),
-            ("timeout 5s cp TOOL /backup", false),
-            ("sh -c 'cd / && ls' sh TOOL", false),
-            ("cp TOOL /backup", false),
-            ("sh -c 'test -x TOOL && cp TOOL /backup'", false),
-            ("runuser -u shop TOOL", false),
-            ("sh -c 'sudo -u shop TOOL'", false),
-        ] {
-            let argv = shlex::split(&line.replace("TOOL", tool.to_str().unwrap())).unwrap();
-            let code =
-                code_of(&Command { argv, dir: root.path().display().to_string(), ..Command::default() });
-            assert_eq!(code.iter().any(|path| path.starts_with(root.path())), runs, "{line}");
-        }
-    }
+/// The same for `USER` or `USER:GROUP`, with a working directory and the user's home.
+pub(crate) fn prefix(user: &str, directory: &Path) -> io::Result<Vec<String>> {
+    let Account { identity, variables } = Account::named(user)?;
+    let home = variables.get("HOME").map_or("/", String::as_str);
+    let env =
+        vec!["/usr/bin/env".to_owned(), format!("--chdir={}", directory.display()), format!("HOME={home}")];
+    Ok([setpriv(&identity), env].concat())
 }

@@ -8,7 +8,7 @@ use super::{
     supply,
 };
 use crate::{
-    exec::{UNIT_MARK, blocking},
+    exec::{UNIT_MARK, account::RunAs, blocking},
     systemd::{
         environment::Environment,
         service::{Exec, Service},
@@ -20,14 +20,18 @@ use std::{
     os::unix::fs::{PermissionsExt as _, chown},
     path::Path,
     process::ExitCode,
+    time::Duration,
 };
 
 pub(super) fn run(mut launch: Launch) -> io::Result<ExitCode> {
     let Some(service) = launch.service.take() else {
         if !launch.user.is_empty() {
-            let account = Account::of(&launch.user, &launch.group, &[])?;
-            launch.command.base = Some(own_environment().into_iter().chain(account.variables).collect());
-            launch.command.identity = Some(account.identity);
+            launch.run_as = RunAs::User(format!("{}:{}", launch.user, launch.group));
+        }
+        if let Some(account) =
+            Account::running(&launch.command, &launch.run_as, launch.service_account.as_ref())?
+        {
+            account.give(&mut launch.command);
         }
         show_copies(&mut launch)?;
         return launch.command.replace_process();
@@ -44,8 +48,7 @@ pub(super) fn run(mut launch: Launch) -> io::Result<ExitCode> {
         return commands.start();
     }
     for exec in service.preparation_for(&launch.command.argv) {
-        let argv = [PREPARE_WITHIN.map(str::to_owned).into(), exec.argv.clone()].concat();
-        commands.wait_for(&Exec { argv, may_fail: true, ..exec.clone() })?;
+        commands.wait_for(&Exec { may_fail: true, ..exec.clone() }, PREPARE_WITHIN)?;
     }
     let usual = commands.command(None)?;
     let dir = if launch.command.dir.is_empty() { usual.dir } else { launch.command.dir };
@@ -106,11 +109,12 @@ impl Commands<'_> {
         })
     }
 
-    fn wait_for(&self, exec: &Exec) -> io::Result<()> {
-        let (argv, variables) =
-            self.command(Some(exec))?.call(&std::env::current_exe()?).map_err(io::Error::other)?;
+    fn wait_for(&self, exec: &Exec, limit: Duration) -> io::Result<()> {
+        let (argv, variables) = Command { adopts_orphans: true, ..self.command(Some(exec))? }
+            .call(&std::env::current_exe()?)
+            .map_err(io::Error::other)?;
         let argv: Vec<&str> = argv.iter().map(String::as_str).collect();
-        let status = blocking::clean(&argv)?.envs(variables).status()?;
+        let status = blocking::status_within(blocking::clean(&argv)?.envs(variables), limit)?;
         if status.success() || exec.may_fail {
             return Ok(());
         }
@@ -121,7 +125,7 @@ impl Commands<'_> {
         let (main, before) =
             self.service.start.split_last().ok_or_else(|| io::Error::other("no ExecStart"))?;
         let _of_the_live_one = fs::remove_file(self.service.shown.text("PIDFile"));
-        self.service.prepare.iter().chain(before).try_for_each(|exec| self.wait_for(exec))?;
+        self.service.prepare.iter().chain(before).try_for_each(|exec| self.wait_for(exec, Duration::MAX))?;
         let command = self.command(Some(main))?;
         let (_open, env): (_, Environment) = supply::sockets(self.service)?;
         Command { env, ..command }.replace_process()

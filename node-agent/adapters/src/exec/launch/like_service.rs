@@ -9,7 +9,7 @@ use std::{
     sync::OnceLock,
 };
 
-/// The program that knows `step-runner`. Unset in a step-runner, which is that program.
+/// The program that knows `step-runner`.
 static PROGRAM: OnceLock<PathBuf> = OnceLock::new();
 
 /// In a sandbox, where systemd cannot be asked: the services that the agent has read for its job.
@@ -17,6 +17,22 @@ static SERVICES: OnceLock<Vec<Service>> = OnceLock::new();
 
 pub(crate) fn use_program(program: &Path) {
     PROGRAM.get_or_init(|| program.to_owned());
+}
+
+pub(super) fn program() -> PathBuf {
+    PROGRAM.get().cloned().or_else(|| std::env::current_exe().ok()).unwrap_or_default()
+}
+
+/// The job with a command that adopts its orphaned descendants. None where that cannot be arranged, or would hide why the command
+/// does not start.
+pub(in crate::exec) fn adopting_orphans(job: &Job) -> Option<Job> {
+    let program = PROGRAM.get().filter(|program| cfg!(unix) && program.is_file())?;
+    let command = Command { adopts_orphans: true, dir: String::new(), ..Command::of(job) };
+    let first = command.argv.first()?;
+    let path = if first.contains('/') { Path::new(&job.dir).join(first) } else { first.into() };
+    crate::exec::startable(path.to_str()?).ok()?;
+    let (argv, env) = command.call(program).ok()?;
+    Some(Job { argv, env, shell: false, ..job.clone() })
 }
 
 pub(in crate::exec) fn use_services(services: &[Service]) {
@@ -45,11 +61,11 @@ pub(in crate::exec) fn job(unit: &str, job: Job) -> Job {
         command: Command::of(&job),
         service: known.cloned(),
         unit: unit.to_owned(),
+        run_as: job.run_as.clone(),
         limit: Some(job.timeout),
         ..Launch::default()
     };
-    let program = PROGRAM.get().cloned().or_else(|| std::env::current_exe().ok()).unwrap_or_default();
     // It must never run with the agent's rights instead.
     let failing = Job { argv: Vec::new(), ..job.clone() };
-    launch.job(&program, job).inspect_err(|why| tracing::warn!(unit, why)).unwrap_or(failing)
+    launch.job(&program(), job).inspect_err(|why| tracing::warn!(unit, why)).unwrap_or(failing)
 }

@@ -2,7 +2,7 @@
 
 use super::{Command, Launch, VARIABLE, by_systemd, here};
 use crate::{
-    exec::blocking::run,
+    exec::{account::RunAs, blocking::run, starting::adopt_orphans},
     files::trusted,
     systemd::{self, environment::Environment, service::Service, transient},
 };
@@ -42,6 +42,11 @@ pub(in crate::exec) fn launch() -> io::Result<ExitCode> {
         let mut service = launch.service.take().map_or_else(|| read(&launch.unit), Ok)?;
         service.prepare.clear();
         service.may_run = true;
+        if let RunAs::User(user) = &launch.run_as {
+            // Standard output may be the command's answer.
+            let notes = service.lend(user)?;
+            notes.iter().try_for_each(|note| writeln!(io::stderr(), "lockkeeper: {note}"))?;
+        }
         launch.service = Some(service);
     }
     launch.notes.iter().try_for_each(|note| writeln!(io::stdout(), "lockkeeper: {note}"))?;
@@ -69,6 +74,9 @@ impl Command {
     pub(super) fn replace_process(self) -> io::Result<ExitCode> {
         let (program, arguments) =
             self.argv.split_first().ok_or_else(|| io::Error::other("the command is empty"))?;
+        if self.adopts_orphans {
+            adopt_orphans()?;
+        }
         if !self.root.is_empty() {
             chroot(&self.root)?;
             std::env::set_current_dir("/")?;

@@ -20,6 +20,7 @@ fn read(process: &sysinfo::Process) -> Process {
     Process {
         pid,
         state: 'R',
+        parent: 0,
         group: process.parent().map_or(0, Pid::as_u32),
         session: pid,
         started: process.start_time(),

@@ -9,7 +9,7 @@ use super::{
     python,
 };
 use crate::{
-    exec::blocking::run,
+    exec::blocking::run_within,
     files::wildcard,
     release::{
         Kind as _, remove,
@@ -22,6 +22,7 @@ use lockkeeper_platform::handle::path_of;
 use std::{
     fs, io,
     path::{Path, PathBuf},
+    time::Duration,
 };
 
 /// Nobody has asked for the old version's side effects. So the command gets no network, sees no process and no socket in /run, and
@@ -103,7 +104,7 @@ impl Installation<'_> {
             return Ok(None);
         }
         // Without sources on this host, it may be waiting for the network.
-        let seconds = if has_sources { "600" } else { "20" };
+        let seconds = if has_sources { 600 } else { 20 };
         let (scratch, mut found) = (self.new_version().0.join("old-release"), None);
         if let Some(top) = Root::at(path)?.open(b"")?.filter(|_| Path::new(path).is_dir()) {
             Writer::at(&scratch)?.copy(b"", &top)?;
@@ -132,7 +133,7 @@ impl Installation<'_> {
         Ok(found)
     }
 
-    fn run_confined(&self, command: &[String], seconds: &str, scratch: &Path) -> io::Result<Option<OldRun>> {
+    fn run_confined(&self, command: &[String], seconds: u64, scratch: &Path) -> io::Result<Option<OldRun>> {
         let real = fs::canonicalize(&self.spec.path)?;
         let protected = mount_points()?.into_iter().filter(|mount| !mount.starts_with(&real));
         let is_unused = |top: &&str| {
@@ -142,17 +143,12 @@ impl Installation<'_> {
         arguments.extend(
             ["--", "/run"].into_iter().chain(Some("/tmp").filter(is_unused)).chain(["--"]).map(str::to_owned),
         );
-        let confined = [
-            &["timeout", "--foreground", "--signal=KILL", seconds],
-            &NAMESPACES[..],
-            &["sh", "-c", CONFINED, "sh"],
-        ]
-        .concat();
+        let confined = [&NAMESPACES[..], &["sh", "-c", CONFINED, "sh"]].concat();
         let (succeeded, is_old) = self.in_place_of_installation(scratch, || {
             // It may fail at a write elsewhere, after it has unpacked the release.
-            let ran = self
-                .installer(command)
-                .and_then(|command| run(&with(&confined, &[arguments, command].concat())));
+            let ran = self.installer(command).and_then(|command| {
+                run_within(&with(&confined, &[arguments, command].concat()), Duration::from_secs(seconds))
+            });
             Ok((ran.is_ok(), self.installed().is_ok_and(|version| version == self.release.replaces.as_str())))
         })?;
         let mut found = Scan::default();

@@ -2,10 +2,14 @@
 
 use super::Installation;
 use crate::{
-    exec::blocking::run,
+    exec::{
+        Job,
+        blocking::{ASK_WITHIN, printed, run},
+        launch::account,
+    },
     files::trusted::{self, Account},
     release::{
-        about, account, fail,
+        about, fail,
         tree::{Root, Writer},
     },
 };
@@ -62,9 +66,17 @@ fn take_out_links(tree: &mut Writer) -> io::Result<Vec<(Name, Name, Account)>> {
     Ok(links)
 }
 
+/// It gets root's group only if that is its own.
+fn name_of((user, group): Account) -> String {
+    if group == 0 { user.to_string() } else { format!("{user}:{group}") }
+}
+
 impl Installation<'_> {
     pub(super) fn words(&self) -> impl Iterator<Item = &str> {
-        account::words(&self.spec.install)
+        // An argument may be a script for a shell.
+        self.spec.install.iter().flat_map(|argument| {
+            argument.split(|c: char| c.is_whitespace() || "\"'=;&|<()".contains(c)).chain([argument.as_str()])
+        })
     }
 
     /// The installation's owner, and the directory in which commands run.
@@ -78,26 +90,35 @@ impl Installation<'_> {
         Ok(((found.uid(), found.gid()), Path::new(if Path::new(path).is_dir() { path } else { "/" })))
     }
 
-    /// The version command as the installation's owner, or in root's stead as whoever can change what it reads.
-    pub(super) fn version_command(&self) -> io::Result<Vec<String>> {
+    /// What the version command prints. Without a declared account it runs as the installation's owner.
+    pub(super) fn printed_version(&self) -> io::Result<String> {
         let (owner, directory) = self.owner()?;
-        let other = (owner.0 == 0).then(|| account::foreign_input(&self.spec.version, directory)).flatten();
-        Ok([account::prefix(other.unwrap_or(owner), directory), self.spec.version.clone()].concat())
+        let user = match self.spec.version_user.as_str() {
+            "" if owner.0 != 0 => name_of(owner),
+            declared => declared.to_owned(),
+        };
+        let argv = &self.spec.version;
+        printed(&Job {
+            dir: directory.display().to_string(),
+            needs_home: true,
+            ..Job::as_user(&user, argv, ASK_WITHIN)
+        })
     }
 
     /// An install command as the installation's owner. Fails if that is root, and another account decides what it would do.
     pub(super) fn installer(&self, command: &[String]) -> io::Result<Vec<String>> {
         let ((owner, directory), path) = (self.owner()?, Path::new(&self.spec.path));
-        let foreign =
-            || account::foreign_program(command, directory).or_else(|| trusted::writer(path.parent()?));
-        if let Some((user, group)) = (owner.0 == 0).then(foreign).flatten() {
+        let foreign = || {
+            account::writer_of_code(command, directory).or_else(|| account::writers_of(path.parent()?).pop())
+        };
+        if let Some(user) = (owner.0 == 0).then(foreign).flatten() {
             return fail(format!(
-                "the install command would run as root, but the account {user}:{group} can change its program, its script or a \
+                "the install command would run as root, but the account {user} can change a file that it may run, or a \
                  directory above {0}; let only root write those, or give {0} to that account",
                 path.display()
             ));
         }
-        Ok([account::prefix(owner, directory), command.to_vec()].concat())
+        Ok([account::prefix(&name_of(owner), directory)?, command.to_vec()].concat())
     }
 
     /// Does something while this process and its commands see `tree` at the installation's path, and an empty store.

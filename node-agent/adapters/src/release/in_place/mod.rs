@@ -20,9 +20,8 @@ use super::{
     store::{SITE_FILES, place_in},
     stored,
     tree::{Exchange, Root, Scan},
-    with,
 };
-use crate::{exec::blocking::ask, files::trusted};
+use crate::files::trusted;
 use lockkeeper_core::{
     decode::trimmed,
     observe::FileFacts,
@@ -169,7 +168,7 @@ impl Kind for Installation<'_> {
         if self.is_unfinished() {
             return fail(format!("a switch of {} has not finished", self.spec.path));
         }
-        let printed = ask(&with(&[], &self.version_command()?))?;
+        let printed = self.printed_version()?;
         Ok(version_in(trimmed(printed.lines().next().unwrap_or_default())).to_owned())
     }
 

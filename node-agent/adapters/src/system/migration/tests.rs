@@ -168,13 +168,23 @@ async fn root_takes_neither_variables_nor_programs_nor_links_from_the_applicatio
         let refused = run(migration(like("shop", "", &["/srv/shop/link.ini"]), &["/bin/true"]).await).await;
         assert_eq!(refused.end, End::Exited(1));
 
-        for argv in [&["/srv/shop/migrate", CREDENTIAL][..], &["sh", "/srv/shop/migrate", CREDENTIAL]] {
+        for argv in [
+            &["/srv/shop/migrate", CREDENTIAL][..],
+            &["sh", "/srv/shop/migrate", CREDENTIAL],
+            &["flock", "/etc/passwd", "/srv/shop/migrate", CREDENTIAL],
+        ] {
             assert_eq!(
                 output(run(migration(template(), argv).await).await),
                 "shop\nurl = postgres://app:secret%db/shop\n"
             );
         }
         assert_eq!(output(run(migration(template(), &["id", "-un"]).await).await), "root\n");
+        let declared = CommandSpec { user: "nobody".into(), ..with_unit("", &["id", "-un"]) };
+        for credential in [template(), like("shop", "", &[])] {
+            assert!(
+                output(run(migration_by(credential, declared.clone()).await).await).ends_with("nobody\n")
+            );
+        }
     }
     assert_eq!(
         sh("find /srv/markers -type f ! -user shop; stat -Lc %U /var/lib/shop; cat /srv/shop/shop.ini"),
@@ -248,6 +258,12 @@ async fn any_command_that_names_a_unit_gets_its_settings() {
             .await;
     assert_eq!(version.unwrap(), "33");
     assert_eq!(sh("cat /run/shop/state"), "started\n", "its runtime directory is as it was");
+
+    let other = CommandSpec { user: "nobody".into(), ..check.clone() };
+    assert_eq!(
+        output(direct::run(&Job::of_application(&other, Vec::new())).await.unwrap()),
+        "nobody open started\n"
+    );
 
     let hangs =
         CommandSpec { timeout: Millis::from_secs(3), ..with_unit("shop.service", &["sleep", "4711"]) };

@@ -73,7 +73,7 @@ impl Run<'_> {
                 new: None,
             }));
         }
-        Examination { pages, smoke: settings.smoke.clone() }
+        Examination { pages, smoke: settings.smoke.clone(), smoke_user: settings.smoke_user.clone() }
     }
 
     fn verdict(&self, dir: &CommandDir, healthy: Result<(), Failure>, examined: Examined) -> Outcome<()> {

@@ -36,7 +36,9 @@ impl Run<'_> {
         start: &TrialStart,
     ) -> Outcome<Result<Job, String>> {
         let units = match (&self.order.setup.settings.start, &start.service) {
-            (Some(argv), _) => return Ok(Ok(Job::look(argv.clone(), start.within))),
+            (Some(argv), _) => {
+                return Ok(Ok(Job::as_user(&self.order.setup.settings.start_user, argv, start.within)));
+            }
             (None, ServiceSpec::Process { command, .. }) => return Ok(job(command)),
             (None, ServiceSpec::Command { start: command, stop, .. }) => match systemd::started_by(command) {
                 Some(Ok(units)) => units,

@@ -1,0 +1,55 @@
+//! `[accounts]`, from the account that the application runs as.
+
+use super::{
+    Site,
+    draft::{Draft, literal},
+};
+
+impl Site<'_> {
+    pub(super) fn accounts(&self, draft: &mut Draft) {
+        let unit = self.application.unit;
+        // A container's account need not exist on the host.
+        if self.application.container.is_some() {
+            return;
+        }
+        if unit.get("DynamicUser") == "yes" {
+            if draft.get("profile").is_some_and(|profile| profile.value == literal("linux")) {
+                draft.table("parameters.ready");
+                draft.observed(
+                    "unit",
+                    literal(unit.get("Id")),
+                    "only systemd can give a command its dynamic user",
+                );
+            }
+            return;
+        }
+        let user = unit.get("User");
+        if self.members().filter_map(|host| host.unit(unit.get("Id"))).any(|other| other.get("User") != user)
+        {
+            draft.notes.push(format!(
+                "{} has different users on the members, so accounts.service was not set",
+                unit.get("Id")
+            ));
+            return;
+        }
+        let is_root = |user| ["", "root", "0"].contains(&user);
+        draft.table("accounts");
+        match if is_root(user) { self.first().text("account") } else { user } {
+            account if is_root(account) => {
+                draft.suggest(
+                    "service",
+                    literal("root"),
+                    "the application runs as root; this gives root to all its commands",
+                );
+            }
+            account => draft.observed(
+                "service",
+                literal(account),
+                "the application runs as this account, and so will its commands",
+            ),
+        }
+        if is_root(user) && draft.get("parameters.upgrade.user").is_none() {
+            draft.observed("migration", literal("root"), "the unit starts as root");
+        }
+    }
+}

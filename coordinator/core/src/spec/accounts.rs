@@ -1,0 +1,73 @@
+//! `[accounts]`: which account runs which kind of command.
+
+use crate::command_line::changes_account;
+use serde::{Deserialize, Serialize};
+
+/// Each is a user's name or number; empty: the cluster file does not say.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Accounts {
+    /// The application's own account, and the default for its commands.
+    pub service: String,
+    /// For [`CommandKind::Migration`].
+    pub migration: String,
+    /// For [`CommandKind::Health`].
+    pub health: String,
+    /// For [`CommandKind::Version`].
+    pub version: String,
+    /// For [`CommandKind::Trial`].
+    pub trial: String,
+    /// For [`CommandKind::Process`] and [`CommandKind::Control`].
+    pub control: String,
+    /// For [`CommandKind::Step`].
+    pub steps: String,
+}
+
+/// What a command is for.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum CommandKind {
+    /// It migrates the database.
+    Migration,
+    /// It tells whether the application is ready.
+    Health,
+    /// It prints the installed version.
+    Version,
+    /// It stands in `[trial]`.
+    Trial,
+    /// It is the application, started by the agent.
+    Process,
+    /// It starts, stops or queries the application.
+    Control,
+    /// Any other step or setting of the profile.
+    Step,
+}
+
+impl Accounts {
+    /// Whether the cluster file says nothing.
+    pub fn is_empty(&self) -> bool {
+        *self == Self::default()
+    }
+
+    /// The account that is named for this very kind.
+    pub fn named(&self, kind: CommandKind) -> &str {
+        match kind {
+            CommandKind::Migration => &self.migration,
+            CommandKind::Health => &self.health,
+            CommandKind::Version => &self.version,
+            CommandKind::Trial => &self.trial,
+            CommandKind::Process | CommandKind::Control => &self.control,
+            CommandKind::Step => &self.steps,
+        }
+    }
+
+    /// The declared account of a command; empty if it has none. One that begins with `runuser` or the like takes no default,
+    /// because it names its account itself.
+    pub fn of(&self, kind: CommandKind, argv: &[String]) -> String {
+        let Some(program) = argv.first() else { return String::new() };
+        let has_default =
+            !matches!(kind, CommandKind::Control | CommandKind::Step) && !changes_account(program);
+        match self.named(kind) {
+            "" if has_default => self.service.clone(),
+            named => named.to_owned(),
+        }
+    }
+}

@@ -1,0 +1,43 @@
+//! Which account a host would give a command that declares none.
+
+use crate::{ids::Digest, step::action::CommandSpec};
+use serde::{Deserialize, Serialize};
+
+/// The question about one command.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct AccountQuery {
+    /// Tells the command from others.
+    pub id: String,
+    /// What it is run for.
+    pub purpose: String,
+    /// With the paths at which its files are now.
+    pub command: CommandSpec,
+    /// It is a migration, a check, a version command or a command of `[trial]`.
+    pub of_application: bool,
+}
+
+impl AccountQuery {
+    /// None for a command that declares its account, or is empty.
+    pub fn about(purpose: &str, command: &CommandSpec, of_application: bool) -> Option<Self> {
+        if !command.user.is_empty() || command.argv.is_empty() {
+            return None;
+        }
+        let parts = (purpose, &command.argv, &command.env, &command.dir, &command.unit);
+        let mut id = Digest::of(&serde_json::to_vec(&parts).ok()?).0;
+        id.truncate(16);
+        Some(Self { id, purpose: purpose.to_owned(), command: command.clone(), of_application })
+    }
+}
+
+/// The answer.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SeenAccount {
+    /// What was asked.
+    pub query: AccountQuery,
+    /// The account's name, or else its number.
+    pub user: String,
+    /// Whether that is root.
+    pub is_root: bool,
+    /// The path because of which the command does not get root.
+    pub writable: Option<String>,
+}
