@@ -34,6 +34,7 @@ impl Written {
 }
 
 /// Nobody noted how the writes stood before the grant.
+#[cfg(unix)]
 pub(super) const UNMARKED: &str = "its write counters before the migration are not known";
 
 /// What says so where nobody was let in.

@@ -57,4 +57,5 @@ mod mariadb {
     mod topology;
     mod trial;
     mod untrusted;
+    mod watch;
 }

@@ -61,4 +61,5 @@ mod postgres {
     mod untrusted;
     mod upgrader;
     mod versions;
+    mod watch;
 }

@@ -7,7 +7,7 @@ use super::state::{Course, Rollout, State, StepPhase};
 use crate::{
     cluster::WayBack,
     ids::DatabaseName,
-    plan::{Action, ActionKind, Plan, Step, StepValue, Target},
+    plan::{ActionKind, Plan, Step, StepValue, Target},
 };
 use serde::{Deserialize, Serialize};
 
@@ -24,7 +24,7 @@ pub const WATCH_UNTIL_UNLOCK: &str = "writes.watch_until_unlock";
 pub const LOSS_ACCEPTED: &str = "writes.loss_accepted";
 
 /// The code with which a restore refuses to discard writes.
-const WRITTEN_SINCE_BACKUP: &str = "LK5223";
+pub const WRITTEN_SINCE_BACKUP: &str = "LK5223";
 
 /// What is known of such writes since the backup.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -66,15 +66,17 @@ impl Rollout {
         matches!(self.other_writes(database), Some(OtherWrites::Seen(_)))
     }
 
+    /// Whether a step is a restore that has found such a write. Trying it again does not help.
+    pub(super) fn has_refused_loss(&self, step: &Step) -> bool {
+        step.action.kind() == ActionKind::RestoreDatabase
+            && matches!(self.phase(step.id), Some(StepPhase::Failed { code, .. }) if code == WRITTEN_SINCE_BACKUP)
+    }
+
     /// Whether the database may hold writes that are neither in its backup nor the migration's.
     pub fn may_lose_rows(&self, database: &DatabaseName) -> bool {
-        let has_refused = |step: &Step| {
-            matches!(&step.action, Action::RestoreDatabase(restore) if restore.database == *database)
-                && matches!(self.phase(step.id), Some(StepPhase::Failed { code, .. }) if code == WRITTEN_SINCE_BACKUP)
-        };
-        self.was_opened(database)
-            || self.has_other_writes(database)
-            || self.plan.restore.iter().any(has_refused)
+        let refuses =
+            |step: &Step| step.target == Target::Database(database.clone()) && self.has_refused_loss(step);
+        self.was_opened(database) || self.has_other_writes(database) || self.plan.restore.iter().any(refuses)
     }
 }
 

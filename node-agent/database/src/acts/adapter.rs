@@ -1,6 +1,6 @@
 //! Which act serves which step, and what else is asked of a database.
 
-use super::{Acting, Admits, Copies, Dialect, LoginAdapter, Opens, Reach, Reached, Shuts, Swaps};
+use super::{Acting, Admits, Copies, Dialect, LoginAdapter, Opens, Reach, Reached, Shuts, Swaps, Watches};
 use crate::{
     Answer, BeforeStart, Copier, DatabaseAdapter, Refusal, ServerSettings, Step,
     backup::set::BackupSet,
@@ -288,16 +288,13 @@ where
     async fn foreign_locks(&self) -> Result<ForeignLocks, Failure> {
         let mut seen = self.locks().await?;
         let is_admin = |login: &String| self.spec.admin.as_ref().is_some_and(|admin| admin.user == *login);
-        let mut logins = BTreeSet::from_iter(seen.writers.iter().map(|writer| writer.login.clone()));
-        logins.retain(|login| {
-            is_admin(login) || self.spec.infrastructure.iter().any(|declared| declared.login == *login)
-        });
-        if !logins.is_empty() {
-            let (found, _silent) = self.find_answering(Purpose::Inspect).await?;
-            let kept = self.sorted(&found, None).await?.writing;
-            seen.unstoppable =
-                logins.into_iter().filter(|login| is_admin(login) || kept.contains(login)).collect();
-        }
+        let logins = BTreeSet::from_iter(seen.writers.iter().map(|writer| writer.login.clone()));
+        let (found, _silent) = self.find_answering(Purpose::Inspect).await?;
+        let kept = self.sorted(&found, None).await?.writing;
+        seen.unstoppable =
+            logins.into_iter().filter(|login| is_admin(login) || kept.contains(login)).collect();
+        seen.unwatched = self.uncovered(&found, kept).await?.into_iter().collect();
+        seen.uncounted = self.why_uncounted(&found).await?;
         Ok(seen)
     }
 

@@ -95,6 +95,7 @@ where
         found.session().none_prepared(&self.spec.name).await?;
         let usual_path = self.usual_path(&found).await?;
         let found = Self::with_ledger(found).await?;
+        Box::pin(self.record_migration(work, &found)).await?;
         let act = self.begin(&found).await?;
         act.rows().may_admit(&work.cluster, work.token)?;
         same_timeline(act.rows(), work, &found)?;
@@ -137,7 +138,7 @@ where
         let member = rows.grant(&work.cluster, work.token).map(|row| row.member.clone()).unwrap_or_default();
         let limit = E::holder_sessions(&self.spec)
             .map_or(String::new(), |limit| format!("at most {limit} sessions, "));
-        Ok(evidence::done(format!(
+        let done = evidence::done(format!(
             "{}: migration attempt {} of {member} open on {}; {login} may log in, {limit}no other {} can \
              connect{}",
             self.spec.name,
@@ -145,7 +146,8 @@ where
             found.place(),
             E::LOGIN,
             if sorted.keep.is_empty() { String::new() } else { format!(" but {}", sorted.keep.join(", ")) }
-        )))
+        ));
+        self.with_record(work, found, done).await
     }
 
     /// What is looked at again and again while the holder works: still the same primary, nobody else in it, and no other
@@ -156,6 +158,7 @@ where
         rows.may_admit(&work.cluster, work.token)?;
         same_timeline(&rows, work, &found)?;
         let login = self.login_in(&rows, work)?;
+        Box::pin(self.record_sessions(work, &found, &login)).await?;
         let writers = self.writers(&found).await?;
         let judge = self.judge(found.login(), &writers, Some(&login));
         let visitors = sessions::visitors(found.session(), &self.spec.name, &judge).await?;

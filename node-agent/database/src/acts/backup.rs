@@ -101,6 +101,7 @@ where
         }
         self.prove_quiet(&found, None, 1).await?;
         self.counted(&found).await;
+        Box::pin(self.record_backup(work)).await?;
         let (before, standing) = (self.mark(&found).await?, self.unwritten(&found).await?);
         let taken_at = found.ask(E::NOW).await?;
         let (backups, name) = (self.backups()?, action.set.clone());

@@ -79,7 +79,9 @@ where
         let Some(login) = self.no_new_session(work, &found).await? else { return Ok(()) };
         let ended = self.end_holder_sessions(&found, &login).await?;
         found.session().none_prepared(&self.spec.name).await?;
-        self.settle(work, &found, &login, ended).await
+        self.settle(work, &found, &login, ended).await?;
+        self.record_end_of_writing(work).await;
+        Ok(())
     }
 
     /// Ends every session of a login that is kept out; answers how many there were.
@@ -158,14 +160,15 @@ where
             return self.kept_proof(work, found, &login).await;
         };
         let reading = self.prove_quiet(found, None, 1).await?;
-        Ok(evidence::done(format!(
+        let done = evidence::done(format!(
             "{}: migration attempt {} closed after {SAMPLES} checks without a session of {login}, which \
              is {kept}; 0 prepared transactions{}{}",
             self.spec.name,
             work.token,
             unseen(silent),
             sessions::told(&reading)
-        )))
+        ));
+        self.with_record(work, found, done).await
     }
 }
 

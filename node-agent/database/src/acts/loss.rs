@@ -1,15 +1,15 @@
 //! What a rollback would lose, table by table: the server's counters now, less those when the database was unlocked.
 
-use super::{Dialect, Found, LoginAdapter, Writes};
-use crate::{Answer, DatabaseCode};
+use super::{Change, Dialect, Found, LoginAdapter, Writes};
+use crate::Answer;
 use lockkeeper_core::{observe::WrittenRows, plan::StepValue};
 use std::collections::BTreeMap;
 
 /// Counters in one output of a step, which has 4096 bytes.
-const TABLES_PER_OUTPUT: usize = 128;
+const TABLES_PER_OUTPUT: usize = 138;
 
-/// With more written tables than fit into so many outputs (1,792), only the sum is known.
-const OUTPUTS: usize = 14;
+/// With more written tables only the sum is known: they fill 13 of a step's 16 outputs.
+const TABLES_MAX: usize = 1_792;
 
 impl<E: Dialect> LoginAdapter<E>
 where
@@ -22,7 +22,7 @@ where
     /// The counters as outputs of the step that unlocks the database.
     pub(super) async fn table_marks(&self, found: &Found<Self>) -> Answer<BTreeMap<String, String>> {
         let counters = self.table_counters(found).await?;
-        if counters.len() > TABLES_PER_OUTPUT * OUTPUTS {
+        if counters.len() > TABLES_MAX {
             return Ok(BTreeMap::new());
         }
         let parts = counters.chunks(TABLES_PER_OUTPUT).enumerate();
@@ -39,15 +39,15 @@ where
         outputs: &BTreeMap<String, String>,
     ) -> Answer<WrittenRows> {
         let Some(earlier) = outputs.get(&StepValue::OpenedMark.of(&self.name)) else {
-            return Ok(WrittenRows::default());
+            // The database is still locked, so only a write that shows counts.
+            let migrated = outputs.get(&StepValue::MigratedMark.of(&self.name)).map_or("", String::as_str);
+            let change = self.change_since(found, migrated).await?;
+            let rows = if change == Change::Unknown { Some(0) } else { change.rows() };
+            return Ok(WrittenRows { rows, ..WrittenRows::default() });
         };
-        let rows = match self.rows_since(found, earlier).await {
-            // Users are still served, and may write too often for the server's state to be read.
-            Err(refusal) if refusal.code == DatabaseCode::WrittenSinceBackup => None,
-            rows => rows?,
-        };
-        let noted = (0..OUTPUTS)
-            .filter_map(|part| outputs.get(&self.table_mark(part)))
+        let rows = self.change_since(found, earlier).await?.rows();
+        let noted = (0..TABLES_MAX)
+            .map_while(|part| outputs.get(&self.table_mark(part)))
             .flat_map(|part| part.split(' '));
         let before: BTreeMap<&str, u64> = noted
             .filter_map(|entry| entry.split_once(':'))

@@ -8,10 +8,12 @@ mod close;
 mod loss;
 mod open;
 mod quiet;
+mod record;
 mod replication;
 mod shut;
 mod stay;
 mod swap;
+mod watch;
 mod writes;
 
 pub use adapter::{Checks, Shows};
@@ -21,7 +23,8 @@ pub use close::Closes;
 pub use open::{Opens, Owed};
 pub use shut::Shuts;
 pub use swap::{Restoring, Swaps};
-pub use writes::Writes;
+pub use watch::{Watch, Watches};
+pub use writes::{Change, SCAN_LIMIT, SCAN_MAX, Writes};
 
 use super::{
     Answer, DatabaseCode, Means, Refusal, administrator, backups,
@@ -131,6 +134,9 @@ pub trait Reached: Send + Sync {
 
     /// What the ledger holds, read without a lock.
     async fn ledger(&self) -> Answer<LedgerRows>;
+
+    /// The detail of the newest audit row of this `act`, database and rollout.
+    async fn last_audited(&self, work: &Work, act: &str) -> Answer<Option<String>>;
 
     /// The only value that a statement of ours answers.
     async fn ask(&self, sql: &str) -> Answer<String>;

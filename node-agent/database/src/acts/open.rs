@@ -76,6 +76,7 @@ where
 
     pub(super) async fn open_perform(&self, work: &Work) -> Answer<()> {
         let found = Self::with_ledger(self.find().await?).await?;
+        Box::pin(self.record_unlock(work, &found)).await?;
         let act = self.begin(&found).await?;
         if act.rows().may_open(&work.cluster, work.token)? == ActStatus::Again {
             return Ok(());
@@ -120,9 +121,7 @@ where
         {
             told = format!("{refused}; {told}");
         }
-        let done = evidence::done(told);
-        let mut outputs = self.table_marks(found).await?;
-        outputs.extend([self.opened_mark(found).await?]);
-        Ok(Done { read_back: Some(Self::read_back(work, rows)?), outputs, ..done })
+        let done = Done { read_back: Some(Self::read_back(work, rows)?), ..evidence::done(told) };
+        self.with_record(work, found, done).await
     }
 }

@@ -100,6 +100,7 @@ where
         let act = self.begin(&found).await?;
         act.rows().may_shut(&work.cluster, work.token)?;
         let holder = self.holder_login(work, act.rows())?;
+        let precedes_restore = holder.is_none() && act.rows().granted_in(&work.cluster, work.rollout);
         let (captured, detail) = self.keep_out(work, &found, &act, holder.as_deref(), &writers).await?;
         act.put_door(&DoorRow {
             group: work.cluster.clone(),
@@ -116,6 +117,9 @@ where
         let samples = session.finish_logins(&self.spec.name).await?.min(2);
         for seen in sessions::end(session, &self.spec.name, &judge, Whom::AllButHolder, samples).await? {
             tracing::info!(database = %self.name, session = %seen, "session ended by the lockout");
+        }
+        if precedes_restore {
+            Box::pin(self.record_lockout(work, &found)).await?;
         }
         Ok(())
     }
@@ -152,7 +156,7 @@ where
         // A timer may have written since the step before counted the loss.
         let mut outputs = Vec::from_iter(self.loss(work, found).await?);
         outputs.extend(self.log_position(found).await.map(|at| (StepValue::LogPosition.of(&self.name), at)));
-        Ok(evidence::done_with(
+        let done = evidence::done_with(
             format!(
                 "database {} locked out with token {} on {}: {}; kept: {kept}; 0 sessions, \
                  0 prepared transactions{}; {backup}",
@@ -163,7 +167,12 @@ where
                 sessions::told(&reading)
             ),
             outputs,
-        ))
+        );
+        if rows.granted_in(&work.cluster, work.rollout) {
+            self.with_record(work, found, done).await
+        } else {
+            Ok(done)
+        }
     }
 
     /// The login of this group's grant that is not closed, if there is one.

@@ -20,7 +20,8 @@ use lockkeeper_core::plan::action::DatabaseAction;
 /// How an engine lets a set take the live database's place.
 #[async_trait]
 pub trait Swaps: Copies {
-    /// Does it, proof included, and writes it down by a [`Restoring`]. An earlier life may have crashed anywhere in it.
+    /// Does it, proof included, and writes it down by a [`Restoring`]. An earlier life may have crashed anywhere in it. It calls
+    /// `record_swap` before it changes the live database.
     async fn swap(&self, work: &Work, found: Self::Found, set: &BackupSet, proof: Proof) -> Answer<()>;
 
     /// Where what was there before is kept, and what else there is to say of it.
@@ -84,7 +85,10 @@ where
         if found.ledger().await?.may_restore(&work.cluster, work.token)? == ActStatus::Again {
             return Ok(());
         }
-        self.swap(work, found, &set, proof).await
+        self.refuse_loss(work, &found).await?;
+        self.swap(work, found, &set, proof).await?;
+        self.record_end_of_writing(work).await;
+        Ok(())
     }
 
     pub(super) async fn swap_postcheck(&self, work: &Work, action: &DatabaseAction) -> Answer<Postcheck> {
@@ -102,7 +106,9 @@ where
         if found.ledger().await?.may_restore(&work.cluster, work.token)? == ActStatus::New {
             return Ok(None);
         }
-        let done = self.swap_proof(&found, &set, &proof).await?;
+        // Where logins are only watched, one may have written between the last check and the swap.
+        self.refuse_loss(work, &found).await?;
+        let done = self.with_record(work, &found, self.swap_proof(&found, &set, &proof).await?).await?;
         Ok(Some(judged(self, &self.name, work, done).await))
     }
 

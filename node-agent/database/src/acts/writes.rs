@@ -1,6 +1,6 @@
 //! Whether anything was written in a database since an earlier reading.
 
-use super::{Dialect, Found, LoginAdapter, Reach};
+use super::{Dialect, Found, LoginAdapter, Reach, Watches};
 use crate::{
     Answer, DatabaseCode,
     backup::{manifest::Proof, set::BackupSet},
@@ -11,14 +11,38 @@ use crate::{
 use async_trait::async_trait;
 use lockkeeper_agent::host::{Done, Failure, Work};
 use lockkeeper_core::plan::{Action, StepValue};
-use std::path::PathBuf;
+use std::{path::PathBuf, time::Duration};
 
 /// What is said when something was written that the server does not count.
 const UNCOUNTED: &str = "uncounted";
 
+/// Tables whose writes no statistic shows are read instead, if together they hold at most this many bytes. Users are out meanwhile.
+pub const SCAN_MAX: u64 = 1 << 30;
+
+/// Time for that reading. The shortest step that needs it has a minute, and reads twice.
+pub const SCAN_LIMIT: Duration = Duration::from_secs(20);
+
+/// What has happened to the rows of a database since a reading.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Change {
+    /// So many were written.
+    Rows(u64),
+    /// Some have changed.
+    Uncounted,
+    /// Nothing shows a change, but one could have been missed.
+    Unknown,
+}
+
+impl Change {
+    /// The count, if there is one.
+    pub const fn rows(self) -> Option<u64> {
+        if let Self::Rows(rows) = self { Some(rows) } else { None }
+    }
+}
+
 /// What a server tells of writes.
 #[async_trait]
-pub trait Writes: Reach {
+pub trait Writes: Watches {
     /// Equal texts: nothing was written in the database in between, as long as the server did not forget anything.
     async fn counter(&self, found: &Self::Found) -> Answer<String>;
 
@@ -38,8 +62,11 @@ pub trait Writes: Reach {
     /// Where the writes stand, for [`Writes::rows_since`].
     async fn standing(&self, found: &Self::Found) -> Answer<String>;
 
-    /// How many rows were written since they stood there; none if the server cannot tell.
-    async fn rows_since(&self, found: &Self::Found, earlier: &str) -> Answer<Option<u64>>;
+    /// What was written since they stood there.
+    async fn rows_since(&self, found: &Self::Found, earlier: &str) -> Answer<Change>;
+
+    /// The size of the tables whose writes the server's statistics may miss; none if they see every write.
+    async fn uncounted_bytes(&self, found: &Self::Found) -> Answer<Option<u64>>;
 
     /// The id, name and count of written rows of each table that has any; empty if the server does not count by table.
     async fn table_counters(&self, _found: &Self::Found) -> Answer<Vec<(String, String, u64)>> {
@@ -91,15 +118,37 @@ where
         Ok("nothing was written since the backup".to_owned())
     }
 
-    /// Where the writes stand now, for the step that reopens the door.
-    pub(super) async fn opened_mark(&self, found: &Found<Self>) -> Answer<(String, String)> {
-        Ok((StepValue::OpenedMark.of(&self.name), self.standing(found).await?))
+    /// Whether statistics that see every write show none since the backup of this rollout.
+    pub(crate) async fn is_as_backed_up(&self, work: &Work, found: &Found<Self>) -> Answer<bool> {
+        Ok(work.inputs.contains_key(&StepValue::BackupMark.of(&self.name))
+            && self.uncounted_bytes(found).await?.is_none()
+            && self.written_since(work, found).await.is_ok())
+    }
+
+    /// What was written since a `baseline`, which is empty if none could be taken.
+    pub(super) async fn change_since(&self, found: &Found<Self>, baseline: &str) -> Answer<Change> {
+        if baseline.is_empty() {
+            return Ok(Change::Unknown);
+        }
+        match self.rows_since(found, baseline).await {
+            // Somebody writes too often for the server's state to be read.
+            Err(refusal) if refusal.code == DatabaseCode::WrittenSinceBackup => Ok(Change::Uncounted),
+            change => change,
+        }
+    }
+
+    /// Why no baseline could show that nothing was written, if that is so.
+    pub(super) async fn why_uncounted(&self, found: &Found<Self>) -> Answer<Option<String>> {
+        Ok(self.uncounted_bytes(found).await?.filter(|bytes| *bytes > SCAN_MAX).map(|bytes| {
+            let [held, most] = [bytes, SCAN_MAX].map(|bytes| bytes.div_ceil(1 << 20));
+            format!("its tables without reliable write statistics hold {held} MiB, and only {most} MiB are compared")
+        }))
     }
 
     /// How many rows were written since the door was reopened in this rollout; nothing if it was not.
     pub(super) async fn loss(&self, work: &Work, found: &Found<Self>) -> Answer<Option<(String, String)>> {
         let Some(earlier) = work.inputs.get(&StepValue::OpenedMark.of(&self.name)) else { return Ok(None) };
-        let rows = self.rows_since(found, earlier).await?;
+        let rows = self.change_since(found, earlier).await?.rows();
         Ok(Some((StepValue::Loss.of(&self.name), rows.map_or(UNCOUNTED.to_owned(), |rows| rows.to_string()))))
     }
 
@@ -146,10 +195,5 @@ impl<E> LoginAdapter<E> {
             }
             _ => String::new(),
         }
-    }
-
-    /// Whether a backup of this rollout was taken before the step.
-    pub(crate) fn has_backup(&self, work: &Work) -> bool {
-        work.inputs.contains_key(&StepValue::BackupMark.of(&self.name))
     }
 }

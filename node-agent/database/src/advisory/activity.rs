@@ -1,6 +1,7 @@
 //! What goes on in a database: who is there, what works there without a session, and whether anything was written.
 
 use super::{
+    Counting, LoginActivity,
     logins::{Account, Logins},
     session::Session,
 };
@@ -10,6 +11,7 @@ use crate::{
     lock_wait::Blocker,
 };
 use async_trait::async_trait;
+use std::collections::BTreeSet;
 
 /// Where a session works, as far as the server tells.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -20,6 +22,15 @@ pub enum Place {
     Elsewhere,
     /// In none, or the server does not tell.
     Anywhere,
+}
+
+/// What a counter of writes is about.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Scope {
+    /// Tables, and what acts on them.
+    Everything,
+    /// Tables alone: the unlock itself may recreate routines and triggers under another definer.
+    Rows,
 }
 
 /// What an engine shows of it.
@@ -52,7 +63,35 @@ pub trait Activity: Logins {
     async fn prepared(session: &Session<Self>, database: &str) -> Answer<Vec<String>>;
 
     /// Equal texts: nothing was written in `database` in between, as long as the server did not forget anything.
-    async fn counter(session: &Session<Self>, database: &str) -> Answer<String>;
+    async fn counter(session: &Session<Self>, database: &str, scope: Scope) -> Answer<String>;
+
+    /// The tables whose writes that counter may miss, each with its size.
+    async fn uncounted(_session: &Session<Self>, _database: &str) -> Answer<Vec<(String, u64)>> {
+        Ok(Vec::new())
+    }
+
+    /// A checksum of such a table of the session's database; none if it has none.
+    async fn checksum(_session: &Session<Self>, _table: &str) -> Answer<Option<String>> {
+        Ok(None)
+    }
+
+    /// Whether the server counts writes by login.
+    async fn counting(_session: &Session<Self>) -> Answer<Counting> {
+        Ok(Counting::Unavailable)
+    }
+
+    /// Switches that on or off, where it was [`Counting::Off`].
+    async fn set_counting(_session: &Session<Self>, _on: bool) -> Answer<()> {
+        Ok(())
+    }
+
+    /// What it has counted of `logins`; none if it does not count.
+    async fn login_activity(
+        _session: &Session<Self>,
+        _logins: &BTreeSet<String>,
+    ) -> Answer<Option<LoginActivity>> {
+        Ok(None)
+    }
 
     /// Equal texts: the server did not forget in between what it knew of writes. Empty: it may forget at any time.
     async fn memory(session: &Session<Self>) -> Answer<String>;

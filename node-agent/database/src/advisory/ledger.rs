@@ -93,6 +93,21 @@ pub async fn look<E: Ledger>(server: &Server<E>) -> Answer<LedgerRows> {
     rows(server).await
 }
 
+/// The detail of the newest audit row of this `act`, database and rollout.
+pub async fn last_audited<E: Ledger>(server: &Server<E>, work: &Work, act: &str) -> Answer<Option<String>> {
+    if server.session.value(E::MADE).await? != "1" {
+        return Ok(None);
+    }
+    let [name, group, act] = [server.name.as_str(), &work.cluster.0, act].map(E::literal);
+    let newest = format!(
+        "select detail from {0}audit_1 where id = (select max(id) from {0}audit_1
+         where name = {name} and grp = {group} and rollout = {1} and act = {act})",
+        E::SCHEMA,
+        work.rollout.0
+    );
+    Ok(server.session.column(&newest).await?.pop())
+}
+
 /// One act: nobody else acts on the server's accounts until its end or the end of the session.
 pub struct Act<'s, E: Protocol> {
     server: &'s Server<E>,

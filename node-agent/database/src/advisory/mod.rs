@@ -12,11 +12,13 @@ pub mod ledger;
 pub mod logins;
 pub mod nodes;
 pub mod session;
+mod watch;
 mod writes;
 
-pub use activity::{Activity, Place};
+pub use activity::{Activity, Place, Scope};
 pub use content::Catalog;
 pub use foreign::Tables;
+pub use watch::{Counting, LoginActivity};
 pub use writes::TABLE_IDS;
 
 use super::{
@@ -188,6 +190,10 @@ impl<E: Engine> Reached for Found<E> {
 
     async fn ledger(&self) -> Answer<LedgerRows> {
         ledger::look(&self.server).await
+    }
+
+    async fn last_audited(&self, work: &Work, act: &str) -> Answer<Option<String>> {
+        ledger::last_audited(&self.server, work, act).await
     }
 
     async fn ask(&self, sql: &str) -> Answer<String> {

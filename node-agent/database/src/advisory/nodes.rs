@@ -1,7 +1,7 @@
 //! A database whose nodes all take writes. Changes are made on one node; sessions, accounts and writes are read on each.
 
 use super::{
-    Activity,
+    Activity, Scope,
     logins::{Account, Logins},
     session::{Protocol, Session},
 };
@@ -122,19 +122,24 @@ pub async fn accounts<E: Logins>(session: &Session<E>, database: &str) -> Answer
 }
 
 /// [`Activity::counter`], with an entry for each node of a cluster. Compare by [`same_counter`].
-pub async fn counter<E: Activity>(session: &Session<E>, database: &str) -> Answer<String> {
-    let Some(server) = &session.node else { return E::counter(session, database).await };
-    let mut entries = vec![entry(server, session, database).await?];
+pub async fn counter<E: Activity>(session: &Session<E>, database: &str, scope: Scope) -> Answer<String> {
+    let Some(server) = &session.node else { return E::counter(session, database, scope).await };
+    let mut entries = vec![entry(server, session, database, scope).await?];
     for peer in &session.peers {
-        entries.extend(peer.unless_gone(session, entry(&peer.server, &peer.session, database)).await?);
+        entries.extend(peer.unless_gone(session, entry(&peer.server, &peer.session, database, scope)).await?);
     }
     entries.sort_unstable();
     Ok(format!("{PER_NODE}{}", entries.join(",")))
 }
 
 /// A restart changes the entry: the node has forgotten its writes, and may have missed some.
-async fn entry<E: Activity>(server: &str, session: &Session<E>, database: &str) -> Answer<String> {
-    let state = [E::synchronize(session).await?, E::counter(session, database).await?];
+async fn entry<E: Activity>(
+    server: &str,
+    session: &Session<E>,
+    database: &str,
+    scope: Scope,
+) -> Answer<String> {
+    let state = [E::synchronize(session).await?, E::counter(session, database, scope).await?];
     Ok(format!("{server}:{}", &blake3::hash(state.join("/").as_bytes()).to_hex()[..16]))
 }
 

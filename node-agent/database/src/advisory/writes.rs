@@ -1,11 +1,11 @@
 //! Whether anything was written in a database since an earlier reading.
 
-use super::{Engine, Found, nodes};
+use super::{Engine, Found, Scope, nodes, session::Purpose};
 use crate::{
     Answer,
-    acts::{LoginAdapter, Writes},
+    acts::{Change, LoginAdapter, SCAN_LIMIT, SCAN_MAX, Writes},
     backup::manifest::Proof,
-    left::{SINCE_BACKUP, UNMARKED, UNPROVEN, Written},
+    left::{SINCE_BACKUP, UNPROVEN, Written},
 };
 use async_trait::async_trait;
 use lockkeeper_agent::host::Work;
@@ -13,7 +13,7 @@ use lockkeeper_agent::host::Work;
 #[async_trait]
 impl<E: Engine> Writes for LoginAdapter<E> {
     async fn counter(&self, found: &Found<E>) -> Answer<String> {
-        nodes::counter(&found.server.session, &self.spec.name).await
+        nodes::counter(&found.server.session, &self.spec.name, Scope::Everything).await
     }
 
     fn same_counter(before: &str, now: &str) -> bool {
@@ -27,19 +27,25 @@ impl<E: Engine> Writes for LoginAdapter<E> {
         )
     }
 
-    /// What the server remembers of writes, with what tells whether it forgot something. Whoever may not ask that knows nothing.
     async fn standing(&self, found: &Found<E>) -> Answer<String> {
-        let memory = nodes::memory(&found.server.session).await.unwrap_or_default();
-        Ok(format!("{memory}/{}", self.counter(found).await?))
+        Ok(format!("{OF_ROWS}{}", self.reading(found, Scope::Rows).await?))
     }
 
     /// The server does not count rows.
-    async fn rows_since(&self, found: &Found<E>, earlier: &str) -> Answer<Option<u64>> {
-        Ok(stood_still(earlier, &self.standing(found).await?).then_some(0))
+    async fn rows_since(&self, found: &Found<E>, earlier: &str) -> Answer<Change> {
+        match earlier.strip_prefix(OF_ROWS) {
+            Some(earlier) => self.compare_reading(found, Scope::Rows, earlier).await,
+            None => self.compare_reading(found, Scope::Everything, earlier).await,
+        }
+    }
+
+    async fn uncounted_bytes(&self, found: &Found<E>) -> Answer<Option<u64>> {
+        let tables = E::uncounted(&found.server.session, &self.spec.name).await?;
+        Ok(tables.into_iter().map(|(_, bytes)| bytes).reduce(u64::saturating_add))
     }
 
     async fn held(&self, found: &Found<E>, content: &str) -> Answer<String> {
-        Ok(format!("{content}/{}", self.standing(found).await?))
+        Ok(format!("{content}/{}", self.reading(found, Scope::Everything).await?))
     }
 
     async fn holds(&self, found: &Found<E>, proof: &Proof) -> Answer<(String, String, String)> {
@@ -49,20 +55,80 @@ impl<E: Engine> Writes for LoginAdapter<E> {
     }
 
     async fn written(&self, work: &Work, found: &Found<E>, held: Option<&str>) -> Answer<Written> {
-        let Some((content, before)) = held.and_then(|text| text.split_once('/')) else {
+        let content = match held.and_then(|text| text.split_once('/')) {
+            Some((_, before))
+                if self.compare_reading(found, Scope::Everything, before).await? == Change::Rows(0) =>
+            {
+                return Ok(Written::Nothing("by the server's statistics nothing was written"));
+            }
+            Some((content, _)) => content.to_owned(),
             // Its holder was never let in, or by an earlier build.
-            return Ok(match self.written_since(work, found).await {
-                Ok(_) if self.has_backup(work) => Written::Nothing(SINCE_BACKUP),
-                _ => Written::Perhaps(UNMARKED.to_owned()),
-            });
+            None if self.is_as_backed_up(work, found).await? => return Ok(Written::Nothing(SINCE_BACKUP)),
+            None => self.proven_content(work).await,
         };
-        if stood_still(before, &self.standing(found).await?) {
-            return Ok(Written::Nothing("by the server's statistics nothing was written"));
-        }
         if content.is_empty() {
             return Ok(Written::Perhaps(UNPROVEN.to_owned()));
         }
-        Ok(Written::compared(content, &self.content(found, &self.spec.name, content).await?))
+        Ok(Written::compared(&content, &self.content(found, &self.spec.name, &content).await?))
+    }
+}
+
+/// Begins a reading of [`Scope::Rows`]. Up to 0.4.0 every reading was of everything.
+const OF_ROWS: &str = "rows ";
+
+/// Precedes the checksum in a reading of a database with tables that the statistics do not cover.
+const CHECKSUM: char = '|';
+
+impl<E: Engine> LoginAdapter<E> {
+    async fn reading(&self, found: &Found<E>, scope: Scope) -> Answer<String> {
+        let statistics = self.statistics(found, scope).await?;
+        Ok(match self.checksum(found).await? {
+            Some(checksum) => format!("{statistics}{CHECKSUM}{checksum}"),
+            None => statistics,
+        })
+    }
+
+    async fn compare_reading(&self, found: &Found<E>, scope: Scope, earlier: &str) -> Answer<Change> {
+        let (before, checksum) = earlier.split_once(CHECKSUM).unwrap_or((earlier, ""));
+        let now = self.statistics(found, scope).await?;
+        let memory =
+            |reading: &str| reading.split('/').next().filter(|memory| !memory.is_empty()).map(str::to_owned);
+        if !stood_still(before, &now) {
+            let remembers = memory(&now).is_some() && memory(before) == memory(&now);
+            return Ok(if remembers { Change::Uncounted } else { Change::Unknown });
+        }
+        Ok(match self.checksum(found).await? {
+            Some(now) if now.is_empty() || checksum.is_empty() => Change::Unknown,
+            Some(now) if now != checksum => Change::Uncounted,
+            Some(_) | None => Change::Rows(0),
+        })
+    }
+
+    /// What the server remembers of writes, with what tells whether it forgot something. Whoever may not ask that knows nothing.
+    async fn statistics(&self, found: &Found<E>, scope: Scope) -> Answer<String> {
+        let memory = nodes::memory(&found.server.session).await.unwrap_or_default();
+        Ok(format!("{memory}/{}", nodes::counter(&found.server.session, &self.spec.name, scope).await?))
+    }
+
+    /// Of the tables that the statistics do not cover: none if there are none, and empty if they cannot be read within the limits.
+    async fn checksum(&self, found: &Found<E>) -> Answer<Option<String>> {
+        let tables = E::uncounted(&found.server.session, &self.spec.name).await?;
+        if tables.is_empty() {
+            return Ok(None);
+        }
+        if tables.iter().map(|(_, bytes)| *bytes).fold(0, u64::saturating_add) > SCAN_MAX {
+            return Ok(Some(String::new()));
+        }
+        let reader = self.inside(found, &self.spec.name, Purpose::Value).await?;
+        let read = async {
+            let mut hasher = blake3::Hasher::new();
+            for (table, _) in &tables {
+                let Some(checksum) = E::checksum(&reader, table).await? else { return Ok(String::new()) };
+                hasher.update(format!("{checksum}\n").as_bytes());
+            }
+            Ok(hasher.finalize().to_hex()[..24].to_owned())
+        };
+        tokio::time::timeout(SCAN_LIMIT, read).await.unwrap_or(Ok(String::new())).map(Some)
     }
 }
 

@@ -148,7 +148,7 @@ pub fn open(
         Some(Err(_)) => return vec![format!("# the saved value cannot be read: {captured:?}")],
         None => return vec![format!("# `lockkeeper owed` lists the revoked privileges under {name}/door")],
     };
-    let mut statements = Vec::new();
+    let mut statements = vec![crate::postgres::watch::release(&spec.name)];
     let database = sql::name(&spec.name);
     if taken.template == Some(false) || taken.in_ledger.is_some() {
         statements.push(format!("alter database {database} is_template false"));

@@ -95,8 +95,9 @@ fn unlock(name: &DatabaseName, spec: &DatabaseSpec, door: &DoorRow) -> Answer<St
         .collect();
     // One transaction, which fails if it is run again during a later rollout.
     let statements = format!(
-        "do $lk$ begin update ledger_1.door set state = 'open' {}; if not found then raise 'this lockout has ended'; end if; end $lk$; {}{}",
+        "do $lk$ begin update ledger_1.door set state = 'open' {}; if not found then raise 'this lockout has ended'; end if; end $lk$; {}; {}{}",
         row(&sql::literal(&door.group.0), door.token),
+        crate::postgres::watch::release(&spec.name),
         taken.unlocking().replace("{database}", &sql::name(&spec.name)),
         logins.concat()
     );

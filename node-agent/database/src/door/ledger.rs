@@ -358,7 +358,7 @@ impl LedgerRows {
         Ok(())
     }
 
-    fn fresh(&self, group: &ClusterId, token: Token, act: &str) -> Answer<()> {
+    pub(crate) fn fresh(&self, group: &ClusterId, token: Token, act: &str) -> Answer<()> {
         not_below(self.highest(group), token, act)
     }
 }

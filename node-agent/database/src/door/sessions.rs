@@ -135,10 +135,12 @@ impl Judge<'_> {
 
     /// Whether a session would be ours or a declared one if it called itself something. MariaDB keeps what a session calls
     /// itself in another table than the session: one that comes or goes between the two reads has no name. PostgreSQL lists a
-    /// session a moment before it writes the name down.
+    /// session a moment before it writes the name down. MariaDB also lists a login while it refuses it.
     fn is_untold(&self, seen: &DatabaseSession) -> bool {
         let named = || self.declared(seen).any(|entry| !entry.program.is_empty());
-        seen.program.is_empty() && (seen.login == self.admin || named())
+        let passes = ["in Connect for ", "in Killed for "].iter().any(|state| seen.state.starts_with(state));
+        (passes && seen.program != PROGRAM)
+            || (seen.program.is_empty() && (seen.login == self.admin || named()))
     }
 
     /// Judges one session.

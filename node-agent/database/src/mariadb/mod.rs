@@ -6,6 +6,7 @@
 
 mod application;
 mod backup;
+mod by_login;
 mod capable;
 mod catalog;
 #[cfg(unix)]

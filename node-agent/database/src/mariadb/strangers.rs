@@ -1,14 +1,15 @@
 //! MariaDB's session list, and its event scheduler, which works in a database without a session.
 
-use super::{Maria, galera, managed, principals::Lockout, session::Session, sql, writes};
+use super::{Maria, by_login, galera, managed, principals::Lockout, session::Session, sql, writes};
 use crate::{
     Answer, DatabaseCode,
-    advisory::{Activity, Place, logins::Account},
+    advisory::{Activity, Counting, LoginActivity, Place, Scope, logins::Account},
     door::sessions::{DatabaseSession, PROGRAM, Sessions as _},
     lock_wait::Blocker,
     managed::PROVIDERS_SESSION,
 };
 use async_trait::async_trait;
+use std::collections::BTreeSet;
 
 /// Everybody but us. A log-in that is under way shows its name as soon as the client said it, and is ended like a session:
 /// the server may have read its account before that was locked. Background threads of the server are no sessions; those
@@ -155,8 +156,28 @@ impl Activity for Maria {
         Ok(ids.iter().map(|id| format!("{id} on its server: XA COMMIT or XA ROLLBACK it")).collect())
     }
 
-    async fn counter(session: &Session, database: &str) -> Answer<String> {
-        writes::counter(session, database).await
+    async fn counter(session: &Session, database: &str, scope: Scope) -> Answer<String> {
+        writes::counter(session, database, scope).await
+    }
+
+    async fn uncounted(session: &Session, database: &str) -> Answer<Vec<(String, u64)>> {
+        writes::uncounted(session, database).await
+    }
+
+    async fn checksum(session: &Session, table: &str) -> Answer<Option<String>> {
+        writes::checksum(session, table).await
+    }
+
+    async fn counting(session: &Session) -> Answer<Counting> {
+        by_login::counting(session).await
+    }
+
+    async fn set_counting(session: &Session, on: bool) -> Answer<()> {
+        session.run(&format!("set global userstat = {on}")).await
+    }
+
+    async fn login_activity(session: &Session, logins: &BTreeSet<String>) -> Answer<Option<LoginActivity>> {
+        by_login::activity(session, logins).await
     }
 
     async fn memory(session: &Session) -> Answer<String> {

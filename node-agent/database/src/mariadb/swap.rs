@@ -137,8 +137,10 @@ impl MariaDb {
         let beside = self.scratch_name(session, &beside, &work.cluster);
         self.sweep_scratch(session, &work.cluster).await?;
         // A column that counts by a sequence names it with its database, so the copy needs that of the live one.
-        // Galera refuses the default cache, even if the sequence exists.
-        for name in sequences(set)? {
+        // Galera refuses the default cache.
+        let present = tables(session, live).await?;
+        for name in sequences(set)?.into_iter().filter(|name| !present.contains(name)) {
+            self.record_swap(work, found).await?;
             let place = format!("{}.{}", sql::name(live), sql::name(&name));
             session.run(&format!("create sequence if not exists {place} nocache")).await?;
         }
@@ -148,6 +150,7 @@ impl MariaDb {
             DatabaseCode::BackupPlace.refuse(format!("cannot create {}: {error}", kept.display()))
         })?;
         self.dump_structure(found, &kept, live).await?;
+        self.record_swap(work, found).await?;
         let Some(Restoring { act, .. }) = Restoring::begin(self, work, found).await? else { return Ok(()) };
         let about = crate::failed::comment(work.rollout);
         session

@@ -3,10 +3,14 @@
 //! The server keeps for each table when it was last written, to the second. A reading waits until its own second is over
 //! for every table, so any later write shows. A restart of the server, or a table that fell out of its cache of
 //! definitions, forgets the time. Where it was known, that reads as a write; a table that was written for the first time and then
-//! forgotten reads as before, which [`memory`] shows.
+//! forgotten reads as before, which [`memory`] shows. Only InnoDB notes every write, so other tables have a [`checksum`].
 
 use super::{session::Session, sql};
-use crate::{Answer, DatabaseCode, advisory::TABLE_IDS, door::sessions::SAMPLE_GAP};
+use crate::{
+    Answer, DatabaseCode,
+    advisory::{Scope, TABLE_IDS},
+    door::sessions::SAMPLE_GAP,
+};
 
 /// How often a reading is tried again until nothing was written in its own second.
 const READINGS: u32 = 50;
@@ -26,9 +30,42 @@ const CHANGES: &str = "
             where event_schema = {database}
     ) everything order by 1, binary name";
 
-/// Equal texts: nothing was written in between.
-pub async fn counter(session: &Session, database: &str) -> Answer<String> {
-    let query = sql::about(CHANGES, database);
+/// Whether a table's time moves with every write. That of an Aria, MEMORY or CSV table or of a sequence does not, and neither
+/// server promises it for MyISAM or for partitions.
+const IS_COUNTED: &str =
+    "coalesce(engine = 'InnoDB' and table_type <> 'SEQUENCE' and create_options not like '%partitioned%', 0)";
+
+/// [`CHANGES`] of tables alone. A time that is not reliable may also move long after a write.
+const TABLE_CHANGES: &str = "
+    select concat_ws(' ', table_name, engine, changed), coalesce(changed < now(), 1) from (
+        select table_name, engine, if({is_counted}, greatest(create_time, coalesce(update_time, create_time)), null) changed
+        from information_schema.tables where table_schema = {database} and table_type <> 'VIEW'
+    ) everything order by binary table_name";
+
+/// The other tables, each with its size. Galera's nodes differ in their sequences, which hold no rows of users.
+pub async fn uncounted(session: &Session, database: &str) -> Answer<Vec<(String, u64)>> {
+    let left_out = if session.node.is_some() { "'VIEW', 'SEQUENCE'" } else { "'VIEW'" };
+    let query = format!(
+        "select table_name, data_length from information_schema.tables
+         where table_schema = {} and table_type not in ({left_out}) and not {IS_COUNTED} order by binary table_name",
+        sql::literal(database)
+    );
+    let tables = session.texts::<2>(&query).await?;
+    Ok(tables.into_iter().map(|[table, bytes]| (table, bytes.parse().unwrap_or(0))).collect())
+}
+
+/// The server's checksum of all rows of a table; none if it cannot be read.
+pub async fn checksum(session: &Session, table: &str) -> Answer<Option<String>> {
+    let sums = session.try_rows(&format!("checksum table {} extended", sql::name(table))).await?;
+    Ok(sums.ok().and_then(|mut rows| rows.pop()?.pop()?))
+}
+
+/// Equal texts: nothing was written in between, unless to an [`uncounted`] table.
+pub async fn counter(session: &Session, database: &str, scope: Scope) -> Answer<String> {
+    let query = match scope {
+        Scope::Everything => sql::about(CHANGES, database),
+        Scope::Rows => sql::about(&TABLE_CHANGES.replace("{is_counted}", IS_COUNTED), database),
+    };
     for _reading in 0..READINGS {
         let rows = session.texts::<2>(&query).await?;
         if rows.iter().all(|[_line, over]| over != "0") {
@@ -60,16 +97,17 @@ async fn table_ids(session: &Session, database: &str) -> Answer<Vec<String>> {
     session.column(&session.flavor().system_views(&query)).await
 }
 
-/// When the server was started; nothing while it has more tables than it keeps in mind. The server counts its uptime from the same
-/// clock, so that the difference stays.
+/// When the server was started. It counts its uptime from the same clock, so that the difference stays.
+pub const STARTED: &str = "unix_timestamp()
+    - (select cast(variable_value as unsigned) from information_schema.global_status where variable_name = 'UPTIME')";
+
+/// That time; nothing while it has more tables than it keeps in mind.
 const MEMORY: &str = "
-    select if((select count(*) from information_schema.innodb_sys_tables) > @@table_definition_cache, '',
-        concat('since ', unix_timestamp() - (select cast(variable_value as unsigned) from information_schema.global_status
-                                             where variable_name = 'UPTIME')))";
+    select if((select count(*) from information_schema.innodb_sys_tables) > @@table_definition_cache, '', concat('since ', {started}))";
 
 /// Equal texts: the server forgot no time in between. Empty: it may forget one at any time.
 pub async fn memory(session: &Session) -> Answer<String> {
-    session.value(&session.flavor().system_views(MEMORY)).await
+    session.value(&session.flavor().system_views(&MEMORY.replace("{started}", STARTED))).await
 }
 
 /// Whether the server knows that a table was last written before `moment`; only InnoDB notes every write.
@@ -78,7 +116,7 @@ pub async fn is_older(session: &Session, database: &str, table: &str, moment: &s
     let [database, table, moment] = [database, table, moment].map(sql::literal);
     let older = format!(
         "select count(*) from information_schema.tables where table_schema = {database} and binary table_name = {table}
-           and engine = 'InnoDB' and table_type <> 'SEQUENCE' and greatest(create_time, coalesce(update_time, create_time)) < {moment}"
+           and {IS_COUNTED} and greatest(create_time, coalesce(update_time, create_time)) < {moment}"
     );
     Ok(session.value(&older).await? == "1")
 }

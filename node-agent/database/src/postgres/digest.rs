@@ -95,16 +95,17 @@ pub(super) async fn read_at(session: &Session, moment: Option<&str>, rate: Optio
             compared.push((relation, last.clone()));
         }
     }
-    let pages = if session.value(MAY_READ_PAGES, &[]).await? == "true" {
-        LARGE_OBJECTS
-    } else {
-        LARGE_OBJECTS_ONE_BY_ONE
-    };
-    let objects = ("large objects".to_owned(), session.value(pages, &[]).await?);
+    let objects = ("large objects".to_owned(), large_objects(session).await?);
     confined.end().await?;
     first.push(objects.clone());
     compared.push(objects);
     Ok(Digests { first: Rows::new(first), compared: Rows::new(compared) })
+}
+
+/// The digest of all large objects.
+pub(super) async fn large_objects(session: &Session) -> Answer<String> {
+    let may_read = session.value(MAY_READ_PAGES, &[]).await? == "true";
+    session.value(if may_read { LARGE_OBJECTS } else { LARGE_OBJECTS_ONE_BY_ONE }, &[]).await
 }
 
 /// The one row of a query that reads the application's tables.

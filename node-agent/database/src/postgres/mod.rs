@@ -44,6 +44,7 @@ mod restore;
 mod restore_point;
 mod rights;
 mod room;
+mod row_versions;
 mod self_test;
 mod sequences;
 mod session;
@@ -63,6 +64,7 @@ mod trial_server;
 #[cfg(unix)]
 mod trial_standby;
 mod unfit;
+pub(crate) mod watch;
 mod wrappers;
 mod writes;
 
@@ -75,6 +77,7 @@ use super::{
 use crate::door::{ledger::LedgerRows, mint::Verifier, principals::Sorted, scram};
 use async_trait::async_trait;
 use ledger::{Act, Place, Server};
+use lockkeeper_agent::host::Work;
 use lockkeeper_core::observe::Replication;
 use session::{Instance, Login, Purpose, Session};
 use std::{collections::BTreeSet, time::Duration};
@@ -173,6 +176,21 @@ impl Reached for Found {
 
     async fn ledger(&self) -> Answer<LedgerRows> {
         ledger::look(&self.primary, &self.place).await
+    }
+
+    /// By the database's name, because a restore gives it another oid.
+    async fn last_audited(&self, work: &Work, act: &str) -> Answer<Option<String>> {
+        let newest = "select detail from ledger_1.audit join ledger_1.target using (system, database)
+            where system = $1 and name = (select name from ledger_1.target where system = $1 and database = $2)
+              and grp = $3 and rollout::text = $4 and act = $5 order by id desc limit 1";
+        let (session, Place { system, database, .. }) = (self.session(), &self.place);
+        if session.value(ledger::MADE, &[]).await? != "true" {
+            return Ok(None);
+        }
+        Ok(session
+            .column(newest, &[system, database, &work.cluster.0, &work.rollout.0.to_string(), &act])
+            .await?
+            .pop())
     }
 
     async fn ask(&self, sql: &str) -> Answer<String> {

@@ -84,7 +84,8 @@ pub async fn connectors(session: &Session, database: &str) -> Answer<Vec<Connect
 
 /// Roles that can write in the session's database.
 pub async fn writers(target: &Session) -> Answer<BTreeSet<String>> {
-    Ok(target.column(WRITERS, &[]).await?.into_iter().collect())
+    let read_only = super::watch::read_only(target, None).await?;
+    Ok(target.column(WRITERS, &[]).await?.into_iter().filter(|role| !read_only.contains(role)).collect())
 }
 
 fn connector(row: Row) -> Answer<Connector> {

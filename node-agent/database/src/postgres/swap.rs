@@ -14,7 +14,7 @@ use super::{
 };
 use crate::{
     Answer, DatabaseCode, FailedDatabase,
-    acts::{Acting, Reach, Restoring, Swaps},
+    acts::{Acting, Reach, Restoring, Swaps, Watches},
     backup::{
         manifest::{Proof, Reprinted},
         set::BackupSet,
@@ -152,6 +152,7 @@ impl Postgres {
     /// The names change hands in one transaction, in which the ledger goes on with the restored database.
     async fn exchange(&self, work: &Work, set: &str, found: &Found, beside: &str) -> Answer<()> {
         let other = Server::open(&found.primary.instance, &found.login, Purpose::Ledger).await?.session;
+        let watch = self.record_swap(work, found).await?;
         let Some(Restoring { act, door }) = Restoring::begin(self, work, found).await? else {
             return Ok(());
         };
@@ -178,6 +179,10 @@ impl Postgres {
             session.run(&statement).await?;
         }
         let captured = connect::take_over(session, &self.spec.name, &failed, &door.captured).await?;
+        if let Some(watch) = watch {
+            session.run(&super::watch::release(&failed)).await?;
+            self.begin_watch(&act, watch.covered).await?;
+        }
         act.follow(&self.spec.name, &DoorRow { captured, ..door }).await?;
         act.finish(work, "restore-database", &format!("{failed} is kept")).await
     }

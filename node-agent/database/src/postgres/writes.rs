@@ -15,7 +15,7 @@ use super::{
 };
 use crate::{
     Answer, DatabaseCode,
-    acts::Writes,
+    acts::{Change, Writes},
     backup::manifest::Proof,
     left::{COMPARE_LIMIT, SINCE_BACKUP, UNPROVEN, Written},
 };
@@ -62,7 +62,12 @@ const ROWS: &str = "
     where c.relkind = 'r' and c.relpersistence <> 't'
       and (n.nspname !~ '^pg_' and n.nspname <> 'information_schema' or c.oid = 'pg_largeobject'::regclass)";
 
-/// The same by table. That of large objects is always there, so that no answer is empty.
+/// What has to be read where the counters prove nothing. Indexes and values that are stored out of line do not.
+const UNCOUNTED_BYTES: &str = "
+    select case when {epoch} is null then (select sum(relpages::bigint) * current_setting('block_size')::bigint
+                                           from pg_class where relkind = 'r')::text end";
+
+/// [`ROWS`] by table. That of large objects is always there, so that no answer is empty.
 const TABLES: &str = "
 select relid::text, format('%I.%I', schemaname, relname), (n_tup_ins + n_tup_upd + n_tup_del)::text from pg_stat_all_tables
  where relid = 'pg_largeobject'::regclass
@@ -171,9 +176,13 @@ impl Writes for Postgres {
         Ok(WriteCounters::read(self, found, "").await?.text())
     }
 
-    async fn rows_since(&self, found: &Found, earlier: &str) -> Answer<Option<u64>> {
-        let Some(earlier) = WriteCounters::parse(earlier) else { return Ok(None) };
+    async fn rows_since(&self, found: &Found, earlier: &str) -> Answer<Change> {
+        let Some(earlier) = WriteCounters::parse(earlier) else { return Ok(Change::Unknown) };
         Ok(earlier.written(&WriteCounters::read(self, found, &earlier.newest).await?))
+    }
+
+    async fn uncounted_bytes(&self, found: &Found) -> Answer<Option<u64>> {
+        Ok(self.inspector(found).await?.value(&with_epoch(UNCOUNTED_BYTES, found), &[]).await?.parse().ok())
     }
 
     async fn table_counters(&self, found: &Found) -> Answer<Vec<(String, String, u64)>> {
@@ -211,10 +220,8 @@ impl Writes for Postgres {
         let held = match held.and_then(Held::parse) {
             Some(held) => held,
             // Its holder was never let in, or by an earlier build.
-            None => match self.written_since(work, found).await {
-                Ok(_) if self.has_backup(work) => return Ok(Written::Nothing(SINCE_BACKUP)),
-                _ => Held { content: self.proven_content(work).await, ..Held::default() },
-            },
+            None if self.is_as_backed_up(work, found).await? => return Ok(Written::Nothing(SINCE_BACKUP)),
+            None => Held { content: self.proven_content(work).await, ..Held::default() },
         };
         let target = self.target(&found.primary.instance, &found.login, Purpose::ReadAll).await?;
         let now = Held::read(found, &target, String::new()).await?;

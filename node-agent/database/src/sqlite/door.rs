@@ -160,6 +160,7 @@ impl Sqlite {
 
     pub(super) async fn open_perform(&self, work: &Work) -> Answer<()> {
         self.on_files(work, |this, work| {
+            this.store_baseline(work)?;
             ledger::act(&this.place, |act| {
                 if act.rows.may_open(&work.cluster, work.token)? == ActStatus::Again {
                     return Ok(());
@@ -225,9 +226,7 @@ impl Sqlite {
             );
         }
         let done = evidence::done(format!("link current -> {linked}{}", self.diverted_told()?));
-        let outputs =
-            [(StepValue::OpenedMark.of(&self.name), Content::read(&self.place.file(&linked))?.counter())]
-                .into();
+        let outputs = [(StepValue::OpenedMark.of(&self.name), self.stored_baseline(work)?)].into();
         Ok(Done { read_back: Some(self.captured()?), outputs, ..done })
     }
 }

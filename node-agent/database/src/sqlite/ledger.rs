@@ -51,6 +51,16 @@ pub fn look(place: &Place) -> Answer<LedgerRows> {
     rows(&connection, place)
 }
 
+/// The detail of the newest audit row of this `act` and rollout. The ledger must exist.
+pub fn last_audited(place: &Place, work: &Work, act: &str) -> Answer<Option<String>> {
+    let newest = "select (select detail from audit_1 where stem = ?1 and grp = ?2 and rollout = ?3 and act = ?4 order by id desc)";
+    open(place, OpenFlags::empty())?
+        .query_row(newest, params![place.stem, work.cluster.0, number(work.rollout.0)?, act], |row| {
+            row.get(0)
+        })
+        .map_err(|e| unusable("read", &e))
+}
+
 /// Whether the tables are there; they are made in one transaction.
 fn made(connection: &Connection) -> Answer<bool> {
     connection

@@ -24,7 +24,7 @@ use lockkeeper_agent::host::{DatabaseFacts, Done, Failure, Postcheck, Precheck, 
 use lockkeeper_core::{
     cluster::DatabaseSpec,
     ids::{ClusterId, DatabaseName},
-    observe::ForeignLocks,
+    observe::{ForeignLocks, WrittenRows},
     plan::StepValue,
 };
 use openers::{Look, Opener};
@@ -266,6 +266,14 @@ impl DatabaseAdapter for Sqlite {
     async fn query_value(&self, sql: &str) -> Result<String, Failure> {
         let (this, sql) = (self.clone(), sql.to_owned());
         Ok(super::blocking(move || content::value(&this.live_path()?, &sql)).await?)
+    }
+
+    async fn written_rows(&self, outputs: &BTreeMap<String, String>) -> Answer<WrittenRows> {
+        let (this, baseline) = (self.clone(), outputs.get(&StepValue::OpenedMark.of(&self.name)).cloned());
+        let Some(baseline) = baseline else { return Ok(WrittenRows::default()) };
+        let now = super::blocking(move || Ok(content::Content::read(&this.live_path()?)?.counter()));
+        let same = matches!(tokio::time::timeout(crate::acts::SCAN_LIMIT, now).await, Ok(Ok(now)) if now == baseline);
+        Ok(WrittenRows { rows: same.then_some(0), ..WrittenRows::default() })
     }
 
     async fn capabilities(&self) -> Vec<(&'static str, Result<String, Failure>)> {

@@ -140,6 +140,7 @@ impl SqlServer {
             self.prove_quiet(found, None, SAMPLES).await?;
             self.only_snapshot(found, snapshot).await?;
             self.same_content(found, set, proof, snapshot).await?;
+            self.record_swap(work, found).await?;
         }
         let Some(restoring) = Restoring::begin(self, work, found).await? else { return Ok(()) };
         restoring.act.still_ours().await?;

@@ -8,7 +8,7 @@ use super::{
 };
 use crate::{
     Answer, DatabaseCode,
-    advisory::{Activity, Place, logins::Account},
+    advisory::{Activity, Place, Scope, logins::Account},
     door::sessions::DatabaseSession,
 };
 use async_trait::async_trait;
@@ -132,7 +132,7 @@ impl Activity for MsSql {
             .collect())
     }
 
-    async fn counter(session: &Session, database: &str) -> Answer<String> {
+    async fn counter(session: &Session, database: &str, _scope: Scope) -> Answer<String> {
         writes::counter(session, database).await
     }
 

@@ -79,7 +79,7 @@ impl SqlServer {
         self.sweep_scratch(found, &work.cluster).await?;
         self.restore_as(found, set, &beside, &work.cluster).await?;
         match self.holds(found, set, proof, &beside).await {
-            Ok(()) => Ok(beside),
+            Ok(()) => self.record_swap(work, found).await.map(|_| beside),
             Err(refusal) => {
                 self.clear(found, &beside, &work.cluster).await;
                 Err(refusal)

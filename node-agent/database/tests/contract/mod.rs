@@ -6,6 +6,7 @@ mod crash;
 pub mod cycle;
 pub mod fence;
 mod ledger;
+pub mod other_writes;
 pub mod restore;
 mod stay;
 pub mod strangers;

@@ -36,6 +36,12 @@ pub const HALF_A_MIGRATION: &str = "
     create table added (n int); create view half as select * from added; drop view recent;
     create table lost (n int); create view dangling as select * from lost; drop table lost;
     alter database appdb character set latin1";
+/// A migration whose objects belong to the application afterwards.
+pub const HANDED_OVER: &str = "
+    create view half as select 1; create trigger again before update on record for each row set new.body = trim(new.body);
+    create function thrice(n int) returns int deterministic return n * 3; update metadata set value = '26'";
+/// A watched account can write as it is.
+pub const OVERRIDE: &str = "";
 pub const PREPARE: &str =
     "xa start 'night job'; insert into part values (99, 9); xa end 'night job'; xa prepare 'night job'";
 pub const ROLL_BACK_PREPARED: &str = "xa rollback 'night job'";
@@ -130,8 +136,20 @@ impl Bed {
         self.admin("select count(*) from information_schema.processlist where left(user, 3) = 'lk_'")
     }
 
+    pub fn superuser_runs(&self, sql: &str) -> bool {
+        self.server.try_sql("appdb", sql).is_ok()
+    }
+
+    /// What a watch changes on the server.
+    pub fn watch_settings(&self) -> String {
+        self.admin("show global variables like 'userstat'")
+    }
+
     pub fn audit(&self) -> String {
-        self.server.sql("lockkeeper", "select group_concat(act order by id) from audit_1")
+        self.server.sql(
+            "lockkeeper",
+            "select group_concat(act order by id) from audit_1 where act <> 'write-record'",
+        )
     }
 
     pub fn assert_locked_out(&self, evidence: &str) {

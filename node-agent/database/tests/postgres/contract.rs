@@ -32,6 +32,10 @@ pub const ACTS: [&str; 8] = [
 /// Everything the application holds, as one text, without our code.
 pub const CONTENT: &str = "select md5(string_agg(r::text, ',' order by r.id)) || (select value from metadata where name = 'schema_version') from record r";
 pub const HALF_A_MIGRATION: &str = "update metadata set value = '24' where name = 'schema_version'; delete from record where id > 300; drop view recent";
+/// A migration whose objects belong to the application afterwards.
+pub const HANDED_OVER: &str = "create view half as select 1; update metadata set value = '26'";
+/// Lets a superuser write on purpose although it is watched.
+pub const OVERRIDE: &str = "set transaction read write; set role none; ";
 pub const PREPARE: &str = "begin; create table half (n int); prepare transaction 'night job'";
 pub const ROLL_BACK_PREPARED: &str = "rollback prepared 'night job'";
 pub const DELETE: &str = "delete from record returning 1";
@@ -121,8 +125,23 @@ impl Bed {
         self.admin("select count(*) from pg_stat_activity where starts_with(usename, 'lk_')")
     }
 
+    pub fn superuser_runs(&self, sql: &str) -> bool {
+        self.server.psql("postgres", "appdb").args(["-c", sql]).output().unwrap().status.success()
+    }
+
+    /// What a watch changes on the server.
+    pub fn watch_settings(&self) -> String {
+        self.admin(
+            "select string_agg(setrole || setconfig::text, ' ' order by setrole)
+             from pg_db_role_setting join pg_database d on d.oid = setdatabase where datname = 'appdb'",
+        )
+    }
+
     pub fn audit(&self) -> String {
-        self.server.sql("lockkeeper", "select string_agg(act, ',' order by id) from ledger_1.audit")
+        self.server.sql(
+            "lockkeeper",
+            "select string_agg(act, ',' order by id) from ledger_1.audit where act <> 'write-record'",
+        )
     }
 
     pub fn assert_locked_out(&self, _evidence: &str) {

@@ -94,3 +94,16 @@ async fn a_damaged_or_unproven_set_is_not_restored() {
     assert_eq!(bed.adapter().perform(&work).await.unwrap_err().code, "LK5238");
     assert!(bed.file("main-1-20.db").exists(), "the failed file keeps its place");
 }
+
+#[tokio::test]
+async fn a_write_directly_after_the_unlock_counts() {
+    let (bed, mut rollout, _set) = touched().await;
+    let adapter = bed.adapter();
+    rollout.step(&adapter, "n1", Do::Open, token(21)).await;
+    assert_eq!(adapter.written_rows(&rollout.inputs).await.unwrap().rows, Some(0));
+    bed.sql("current", "insert into record (body) values ('job')");
+    for attempt in [21, 22] {
+        rollout.step(&adapter, "n1", Do::Open, token(attempt)).await;
+        assert_eq!(adapter.written_rows(&rollout.inputs).await.unwrap().rows, None);
+    }
+}

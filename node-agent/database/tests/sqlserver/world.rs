@@ -220,6 +220,12 @@ impl World {
 
     /// Rows of a table of the ledger, with the columns that the adapter wants of it.
     fn ledger_rows(&self, sql: &str) -> Vec<Vec<String>> {
+        if sql.starts_with("select detail from lockkeeper.dbo.audit_1") {
+            let rollout = sql.split("rollout = ").nth(1).unwrap().split(' ').next().unwrap();
+            let rows = self.ledger.get("audit_1").into_iter().flatten();
+            let newest = rows.rev().find(|row| row["rollout"] == rollout && sql.contains(&row["name"]));
+            return newest.map(|row| vec![row["detail"].clone()]).into_iter().collect();
+        }
         let tables: [(&str, &[&str]); 4] = [
             ("target_1", &["address"]),
             ("upgrade_grant_1", &["grp", "generation", "idx", "rollout", "member", "state"]),
@@ -234,6 +240,15 @@ impl World {
 
     /// Keeps a row that is written; one of the same key goes.
     fn keep(&mut self, sql: &str) {
+        if let Some((insert, detail)) = sql.split_once(", N'write-record', N'") {
+            let values: Vec<&str> = insert.split_once("values (").unwrap().1.split(", ").collect();
+            let detail = detail.strip_suffix("')").unwrap().replace("''", "'");
+            let row = [("name", values[0]), ("rollout", values[4]), ("detail", &detail)];
+            self.ledger
+                .entry("audit_1".into())
+                .or_default()
+                .push(row.map(|(key, value)| (key.into(), value.into())).into());
+        }
         let Some((_, insert)) = sql.split_once("if @@rowcount = 0 insert into lockkeeper.dbo.") else {
             return;
         };

@@ -20,6 +20,9 @@ pub(in crate::rollout) fn wait(rollout: &Rollout, step: &Step, code: &str, text:
     {
         return upgrade::failed(rollout, step, database, code, text);
     }
+    if rollout.has_refused_loss(step) {
+        return Wait::for_person(code, text, [Choice::AcceptLoss { rows: None }.into()]);
+    }
     // A retry is refused until the rollback has halted.
     if rollout.goes_on() && rollout.goes_on_past(step) {
         return Wait::for_rollout(
