@@ -33,7 +33,8 @@ declare -A about=(
   [unattended]="releases that only look healthy, changes by hand, and automatic rollbacks of real Miniflux behind nginx and HAProxy, without a failed request"
   [existing-sites]="the same for Wagtail with uploads that nobody declared; rolling upgrades and reboots with a worker"
   [miniflux]="real Miniflux from discover to rollback, under a writing client"
-  [real-products]="the same for eleven products that are installed as their vendors document; prints a table row for each"
+  [large-releases]="trial, upgrade and rollback of releases with 200,000 files"
+  [real-products]="the same for twelve products that are installed as their vendors document; prints a table row for each"
   [alfresco]="the Alfresco stand-in under Tomcat, as the zip guide and the playbooks install it"
   [samples]="the sample files of UWM, Prysm and Profisee on their stand-ins; needs pwsh or micromamba"
   [windows]="an agent on Windows, under Wine"
@@ -41,7 +42,7 @@ declare -A about=(
 )
 default_groups=(lint unit raft adapters simulation end-to-end sites patroni miniflux)
 other_groups=(keycloak databases schemas products alfresco installing samples windows exhaustive failover packages releases existing-sites real-products unattended agents postgres-versions galera
-  kinto demo mysql managed mixed-builds clones simulation-long hosts hold)
+  kinto demo mysql managed mixed-builds clones simulation-long hosts hold large-releases)
 # For the default groups, without the build. Exceeding it fails nothing, since machines differ.
 budget_minutes=30
 # These have no deadlines, and run beside the others.
@@ -118,6 +119,7 @@ run_group() {
   unattended) tests/existing-sites changed miniflux-nginx miniflux-haproxy ;;
   alfresco) tests/existing-sites alfresco-zip alfresco-playbook ;;
   existing-sites) tests/existing-sites rolling-nginx rolling-health wagtail ;;
+  large-releases) tests/existing-sites large-deb large-in-place large-directories ;;
   miniflux) tests/real-products miniflux ;;
   real-products) tests/real-products ;;
   mixed-builds | schemas) "tests/$1" ;;

@@ -11,6 +11,7 @@ from .earlier import earlier
 from .files import files
 from .guard import guard
 from .hosts import Host
+from .large import large
 from .miniflux import miniflux, pause
 from .odd import odd
 from .removal import removal
@@ -74,6 +75,15 @@ def shipped(kind: str, site: Site) -> None:
         site.type(ROLLBACK)
         installed("1.0-1")
         deliver(members[1], "new")
+        obstacle = "/etc/systemd/system/shop.service.lockkeeper-new" if kind == "podman" else "/etc/shop-refuses-1.0-1"
+        members[0].run(f"mkdir {obstacle}")
+        assert "LK5308" in site.type("lockkeeper trial --to 3.0-1 --on w1", 3)
+        members[0].run(f"rmdir {obstacle}")
+        if kind == "deb":
+            members[0].run("mount --bind -o ro /usr/bin /usr/bin")
+            assert "LK5308" in site.type("lockkeeper trial --to 3.0-1 --on w1", 2)
+            members[0].run("umount --lazy /usr/bin")
+        site.type("lockkeeper trial --to 3.0-1")
         site.type("lockkeeper upgrade --to 3.0-1 --yes")
     users.kept(site.sql("select name from notes"))
     installed("3.0-1")
@@ -162,6 +172,7 @@ CASES = {
     **{kind: partial(shipped, kind) for kind in ["deb", "rpm", "podman"]},
     **{f"rolling-{kind}": partial(rolling, kind) for kind in ["nginx", "health"]},
     "files": files,
+    **{f"large-{kind}": partial(large, kind) for kind in ["deb", "in-place", "directories"]},
     "guard": guard,
     "changed": changed,
     "odd": odd,

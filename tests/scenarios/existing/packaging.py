@@ -9,6 +9,7 @@ from .site import Site, serve
 AFTER_INSTALL = """set -e
 set -a; . /etc/default/shop
 /usr/bin/shop version >/var/lib/shop-configured
+test ! -e /etc/shop-refuses-$(cut -d' ' -f3 /var/lib/shop-configured)
 runuser -u nobody -- /usr/bin/shop migrate
 systemctl daemon-reload
 systemctl enable shop
