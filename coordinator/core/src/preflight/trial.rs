@@ -59,6 +59,9 @@ pub fn need(plan: &Plan, mut known: TrialHistory, now: LogTime, required: bool) 
     TrialNeed::Needed { outdated, objections: gate::trials(plan, &known, now, required) }
 }
 
+/// JGroups, which Keycloak and others embed, lists its running nodes here. Every clean stop of a cluster empties it.
+const NODE_LIST: &str = "jgroups_ping";
+
 fn migrated(plan: &Plan) -> BTreeSet<&DatabaseName> {
     let databases = plan.steps.iter().filter_map(|step| {
         if let Action::UpgradeDatabase(upgrade) = &step.action { Some(&upgrade.database) } else { None }
@@ -69,8 +72,9 @@ fn migrated(plan: &Plan) -> BTreeSet<&DatabaseName> {
 /// A finding for each database in which the plan's migration is known to empty a table that the cluster file does not list.
 pub fn lost_rows(plan: &Plan, known: &TrialHistory, settings: &TrialSettings) -> Vec<Finding> {
     let remedy = "if that is normal for these tables, list them as trial.may_empty in the cluster file";
+    let normal = [&settings.may_empty[..], &[NODE_LIST.to_owned()]].concat();
     let found = migrated(plan).into_iter().filter_map(|database| {
-        let text = known.lost_rows(database, &TrialWay::of(plan))?.summary(&settings.may_empty)?;
+        let text = known.lost_rows(database, &TrialWay::of(plan))?.summary(&normal)?;
         Some(Finding::new(database.as_str(), FindingVerdict::Blocked, code::ROWS_LOST, text, remedy))
     });
     found.collect()

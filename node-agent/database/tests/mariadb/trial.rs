@@ -223,9 +223,11 @@ async fn a_server_with_a_replica_gives_no_more_than_the_room_that_was_named() {
     let disks = copier.disks().await.unwrap();
     assert_eq!(disks.too_small(Some(1_000_000)), None, "the server is this host's");
     assert_eq!(disks.seen[0], std::path::Path::new(&bed.server.sql("", "select @@datadir")));
+    assert!(disks.free_here().is_some_and(|free| free > 0));
 
     let _reader = replica(&bed);
     let disks = copier.disks().await.unwrap();
+    assert_eq!(disks.free_here(), None, "that figure would not hold for the replica");
     assert!(disks.too_small(Some(10_000_000)).unwrap().ends_with("on the server's replicas"));
     // Neither the copy nor its log takes that much alone.
     let tried = async {

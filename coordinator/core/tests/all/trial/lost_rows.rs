@@ -72,7 +72,8 @@ fn a_table_is_named_if_most_of_its_rows_are_nowhere() {
 
 #[test]
 fn a_loss_blocks_until_it_is_listed_or_a_later_trial_counts_none() {
-    let lost = dropping("shop.Cache_1:a:5 log:a:3 log#1::3", TrialVerdict::Succeeded, Millis(9));
+    let lost =
+        dropping("shop.Cache_1:a:5 log:a:3 log#1::3 JGROUPS_PING:a:2", TrialVerdict::Succeeded, Millis(9));
     assert!(blocks(&[&lost], "'log'") && blocks(&[&lost], "'log', 'other.cache_1'"));
     assert!(!blocks(&[&lost], "'log', 'cache_*'"));
     assert!(blocks(&[&dropping("t:a:1", TrialVerdict::Open, FRESH)], ""));
