@@ -69,15 +69,24 @@ impl MariaDb {
 
     /// Drops what this group left of scratch databases of this database, whoever crashed over them.
     pub(super) async fn sweep_scratch(&self, session: &Session, group: &ClusterId) -> Answer<()> {
+        for name in self.scratch_databases(session, group).await? {
+            drop_database(session, &name).await?;
+        }
+        Ok(())
+    }
+
+    /// Their names.
+    pub(super) async fn scratch_databases(
+        &self,
+        session: &Session,
+        group: &ClusterId,
+    ) -> Answer<Vec<String>> {
         let mine = format!(
             "select schema_name from information_schema.schemata where {} and (schema_name like 'lk\\_scratch\\_%' \
              or schema_name like 'lk\\_restore\\_%')",
             marks::condition(session, &self.scratch_mark(group))
         );
-        for name in session.column(&mine).await? {
-            drop_database(session, &name).await?;
-        }
-        Ok(())
+        session.column(&mine).await
     }
 
     /// The full name for a scratch database.

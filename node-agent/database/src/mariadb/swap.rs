@@ -1,8 +1,10 @@
 //! Letting a restored set take the live database's place: the server cannot rename a database, so the tables of both change
-//! places in one statement.
+//! places.
 //!
 //! The failed database keeps its tables. What acts on them (triggers, routines, events, views) cannot move: it is dumped
 //! into a directory beside the set, and made anew in the live database from the set.
+
+mod moves;
 
 use super::{
     Found, MariaDb,
@@ -36,7 +38,7 @@ const TABLES: &str = "
 
 /// What cannot move to another database, as DROP takes it. A package's body goes with it.
 const PROGRAMS: &str = "
-    select 'trigger', trigger_name from information_schema.triggers where trigger_schema = {database}
+    select 'trigger', trigger_name from information_schema.triggers where event_object_schema = {database}
     union all select 'view', table_name from information_schema.views where table_schema = {database}
     union all select lower(routine_type), routine_name from information_schema.routines
               where routine_schema = {database} and routine_type <> 'PACKAGE BODY'
@@ -68,6 +70,7 @@ impl Swaps for MariaDb {
         self.prove_quiet(&found, None, SAMPLES).await?;
         let live = self.spec.name.as_str();
         let failed = failed_name(live, work.token);
+        self.finish_move(work, &found).await?;
         // An earlier life may have crashed after the tables changed places.
         if tables(&found.server.session, &failed).await?.is_empty() {
             self.exchange(work, &found, set, &proof, &failed).await?;
@@ -170,17 +173,9 @@ impl MariaDb {
         // A table with triggers does not move.
         drop_programs(session, live).await?;
         drop_programs(session, &beside).await?;
-        let mut moves = Vec::new();
-        for (from, to) in [(live, failed), (beside.as_str(), live)] {
-            for table in tables(session, from).await? {
-                let table = sql::name(&table);
-                moves.push(format!("{}.{table} to {}.{table}", sql::name(from), sql::name(to)));
-            }
-        }
-        act.still_ours().await?;
-        session.run(&format!("rename table {}", moves.join(", "))).await?;
+        let moved = moves::Move { live, failed, scratch: &beside }.run(&act).await?;
         drop_database(session, &beside).await?;
-        act.finish(work, "move-tables", &format!("{} tables, the failed ones to {failed}", moves.len())).await
+        act.finish(work, "move-tables", &format!("{moved} tables, the failed ones to {failed}")).await
     }
 
     /// Restores a set as `beside`, and compares that with what was proven.
