@@ -191,6 +191,12 @@ where
             return Ok(done);
         }
         let record = self.load_record(work, found).await?;
+        if matches!(work.action, Action::ShutDoor(_)) {
+            // An unlock that was handed out and never reported has left no baseline in the log.
+            let is_covered = record.unlock.is_none() || record.others == OtherWrites::None;
+            let loss = if is_covered { "0" } else { super::writes::UNCOUNTED };
+            done.outputs.entry(StepValue::Loss.of(&self.name)).or_insert_with(|| loss.to_owned());
+        }
         if unlocks {
             // Without a stored baseline nothing can be counted.
             done.outputs.insert(StepValue::OpenedMark.of(&self.name), String::new());

@@ -14,7 +14,7 @@ use lockkeeper_core::plan::{Action, StepValue};
 use std::{path::PathBuf, time::Duration};
 
 /// What is said when something was written that the server does not count.
-const UNCOUNTED: &str = "uncounted";
+pub(super) const UNCOUNTED: &str = "uncounted";
 
 /// Tables whose writes no statistic shows are read instead, if together they hold at most this many bytes. Users are out meanwhile.
 pub const SCAN_MAX: u64 = 1 << 30;

@@ -133,7 +133,7 @@ async fn a_write_during_a_halt_shows_in_the_preview_and_stops_the_restore() {
 async fn a_write_after_the_last_count_stops_the_restore() {
     let mut site = Watched::migrating(Bed::new(), &[WATCH]).await;
     site.step(Do::Close, 20).await;
-    site.step(Do::Shut, 30).await;
+    assert_eq!(site.step(Do::Shut, 30).await.outputs["loss.main"], "0", "it was never unlocked");
     site.bed.server.sql("appdb", &format!("{OVERRIDE}{WRITE}"));
     site.restore_needs_acceptance().await;
 }
