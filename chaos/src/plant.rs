@@ -99,11 +99,15 @@ pub enum Planted {
     LockoutForgotten,
     /// An automatic rollback counts writes only if users were admitted.
     WorkersUncounted,
+    /// The adapter reads the baseline of its write count after the unlock.
+    BaselineLate,
+    /// The adapter takes it that nobody writes during the lockout.
+    AdmittedUnwatched,
 }
 
 impl Planted {
     /// Every bug.
-    pub const ALL: [Planted; 44] = [
+    pub const ALL: [Planted; 46] = [
         Planted::LostIsOut,
         Planted::CloseLeavesSessions,
         Planted::CloseResetsSchema,
@@ -148,6 +152,8 @@ impl Planted {
         Planted::FailoverTrusted,
         Planted::LockoutForgotten,
         Planted::WorkersUncounted,
+        Planted::BaselineLate,
+        Planted::AdmittedUnwatched,
     ];
 
     /// The word on the command line.
@@ -197,6 +203,8 @@ impl Planted {
             Planted::FailoverTrusted => "failover-trusted",
             Planted::LockoutForgotten => "lockout-forgotten",
             Planted::WorkersUncounted => "workers-uncounted",
+            Planted::BaselineLate => "baseline-late",
+            Planted::AdmittedUnwatched => "admitted-unwatched",
         }
     }
 
@@ -222,7 +230,9 @@ impl Planted {
             Planted::LeftOutRuns => Story::LeftOut,
             Planted::ProofUnread => Story::Product(Product::Alfresco),
             Planted::StayUntold => Story::Stay,
-            Planted::WorkersUncounted => Story::Unattended,
+            Planted::WorkersUncounted | Planted::BaselineLate | Planted::AdmittedUnwatched => {
+                Story::Unattended
+            }
             Planted::StandbysIgnored | Planted::FailoverTrusted | Planted::LockoutForgotten => {
                 Story::Failover
             }
@@ -276,7 +286,9 @@ impl Planted {
             Planted::LeftOutRuns => Name::VersionMatch,
             Planted::ProofUnread => Name::BackupBefore,
             Planted::StayUntold => Name::OwedSettled,
-            Planted::WorkersUncounted => Name::NoWriteLost,
+            Planted::WorkersUncounted | Planted::BaselineLate | Planted::AdmittedUnwatched => {
+                Name::NoWriteLost
+            }
             Planted::StandbysIgnored | Planted::FailoverTrusted | Planted::LockoutForgotten => {
                 Name::SurvivesFailover
             }

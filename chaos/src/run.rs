@@ -84,6 +84,7 @@ pub fn run(ask: Ask) -> (Report, Vec<String>) {
     }
     // An installer needs the database open while other members have the old release; those profiles switch its jobs off.
     world.next_timer = (ask.seed.is_multiple_of(2) && !world.installs).then_some(0);
+    world.job = crate::world::jobs::Job::of(ask.seed).filter(|_| cluster.story == Story::Unattended);
     world.strike = ask.plot.effect();
     let before = Dump::of(&world);
     let tuning = Tuning {

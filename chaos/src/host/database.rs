@@ -10,6 +10,7 @@ use lockkeeper_agent::host::{Blocked, Done, Failure, Postcheck, Precheck, Work};
 use lockkeeper_core::{
     ids::{LogIndex, Token},
     plan::{StepValue, action::DatabaseAction},
+    rollout::other_writes::OtherWrites,
 };
 
 const OPEN: &str = "open";
@@ -28,7 +29,17 @@ fn with_loss(world: &World, step: &DatabaseAction, mut done: Done) -> Done {
         let written = world.database.rows.saturating_sub(opened);
         done.outputs.insert(StepValue::Loss.of(&step.database), written.to_string());
     }
+    done.outputs.extend([other_writes(world).output(&step.database)]);
     done
+}
+
+/// What the watch on admitted logins has found.
+pub(super) fn other_writes(world: &World) -> OtherWrites {
+    if world.database.written_while_locked == 0 || plant::is(Planted::AdmittedUnwatched) {
+        OtherWrites::None
+    } else {
+        OtherWrites::Seen("a job wrote".into())
+    }
 }
 
 /// Takes a token into the ledger, or says why not. Equal tokens pass: all steps of a grant have one.
@@ -325,6 +336,7 @@ impl FakeHost {
         }
         let mut done = Done { evidence: "the holder is out".into(), ..Done::default() };
         done.outputs.insert(StepValue::Judge.of(&step.database), world.database.schema.to_string());
+        done.outputs.extend([other_writes(&world).output(&step.database)]);
         if kept && !plant::is(Planted::StayUntold) {
             done.outputs.insert(StepValue::StayLogin.of(&step.database), format!("lk-{}", work.token));
         }
@@ -365,7 +377,11 @@ impl FakeHost {
 
     pub(super) async fn prove_open(&self, work: &Work) -> Result<Postcheck, Failure> {
         self.reach(Thing::Database).await?;
-        let present = door(&self.world());
+        let mut world = self.world();
+        if plant::is(Planted::BaselineLate) {
+            world.database.opened = Some(world.database.rows);
+        }
+        let present = door(&world);
         if present == work.captured.as_deref().unwrap_or(OPEN) {
             Ok(Postcheck::Proven(given_back(work, present)))
         } else {

@@ -178,7 +178,7 @@ impl FakeHost {
             Action::CloseGrant(step) if stay::is_kept(step, work) => self.drop_kept_login(&by).await,
             Action::CloseGrant(step) => self.close_grant(stay::runs_on(step, work), &by).await,
             Action::OpenDoor(_) => self.open_door(&by).await,
-            Action::RestoreDatabase(step) => self.restore(step, &by).await,
+            Action::RestoreDatabase(step) => self.restore(step, work, &by).await,
             Action::UpgradeDatabase(step) => self.upgrade(step, &by, started).await,
         }
     }

@@ -1,12 +1,19 @@
 //! The restore as the fake host does it: the proven set takes the database's place while the door is shut.
 
-use super::{Acted, FakeHost, database::claim, failure, proven};
+use super::{
+    Acted, FakeHost,
+    database::{claim, other_writes},
+    failure, proven,
+};
 use crate::{
     plant::{self, Planted},
     world::{EARLIER, EffectId, Fact, LedgerState, OLD, Part, Thing, World},
 };
 use lockkeeper_agent::host::{Done, Failure, Postcheck, Precheck, Work};
-use lockkeeper_core::plan::{StepValue, action::DatabaseAction};
+use lockkeeper_core::{
+    plan::{StepValue, action::DatabaseAction},
+    rollout::other_writes::{LOSS_ACCEPTED, OtherWrites, WRITTEN_SINCE_BACKUP},
+};
 
 /// Writes down what the restored database was put together from.
 fn parts(world: &mut World, set: &str, by: &EffectId) {
@@ -32,7 +39,7 @@ impl FakeHost {
         Ok(Precheck::Ready { captured: String::new() })
     }
 
-    pub(super) async fn restore(&self, step: &DatabaseAction, by: &EffectId) -> Acted {
+    pub(super) async fn restore(&self, step: &DatabaseAction, work: &Work, by: &EffectId) -> Acted {
         self.reach(Thing::Database).await?;
         self.wait(self.chance(50..400)).await;
         let mut done = Ok(());
@@ -46,10 +53,17 @@ impl FakeHost {
             done = match rows {
                 None => Err(failure("SIM50", "there is no proven set of this name")),
                 Some(_) if world.database.open => Err(failure("SIM51", "the door is open")),
+                Some(_)
+                    if other_writes(world) != OtherWrites::None
+                        && !work.inputs.contains_key(LOSS_ACCEPTED) =>
+                {
+                    Err(failure(WRITTEN_SINCE_BACKUP, "a job has written"))
+                }
                 Some(rows) => claim(world, by, LedgerState::Closed).map(|()| {
                     let again = world.database.restored == Some(by.token);
                     if !again {
                         world.database.rows = rows;
+                        world.database.written_while_locked = 0;
                         world.database.schema = OLD.1;
                         world.database.incomplete = false;
                         world.database.door = Some(by.token);

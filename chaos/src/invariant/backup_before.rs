@@ -26,7 +26,8 @@ impl Invariant for BackupBefore {
         let begins = case.lines.iter().any(|line| matches!(line.fact, Fact::UpgradeBegan { .. }));
         let proven = database.proven.iter().filter_map(|set| database.sets.get(set)).max();
         let backed_up = proven.copied().unwrap_or(0);
-        if begins && backed_up != database.rows {
+        // An attempt that resumes finds what an admitted job wrote during the first. `no_write_lost` guards that.
+        if begins && backed_up + database.written_while_locked != database.rows {
             return Err(Broken { rows: database.rows, backed_up }.into());
         }
         Ok(())

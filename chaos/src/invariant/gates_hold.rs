@@ -43,6 +43,7 @@ pub struct GatesHold {
     /// Whether users were served by the new release.
     served: bool,
     failed_over: bool,
+    written_while_locked: bool,
     /// Rows in the database at the last look.
     rows: u64,
 }
@@ -104,6 +105,7 @@ impl Invariant for GatesHold {
         for line in history::lines(case) {
             self.hear(&line)?;
         }
+        self.written_while_locked |= case.world.database.written_while_locked > 0;
         let before = std::mem::replace(&mut self.rows, case.world.database.rows);
         for line in case.lines {
             match (&line.fact, &line.by) {
@@ -112,8 +114,9 @@ impl Invariant for GatesHold {
                 (Fact::FailedOver { .. }, _) => self.failed_over = true,
                 (Fact::Restored { rows, .. }, _) => {
                     let lost = before.saturating_sub(*rows);
-                    // Only a failover excuses a loss that was not counted.
-                    let uncounted = self.failed_over && self.accepted.contains(&UNCOUNTED);
+                    // Only a failover or a write during the lockout excuses a loss that was not counted.
+                    let uncounted =
+                        (self.failed_over || self.written_while_locked) && self.accepted.contains(&UNCOUNTED);
                     if self.served && lost > 0 && !self.accepted.contains(&lost) && !uncounted {
                         return Err(Broken::Lost(lost).into());
                     }

@@ -1,4 +1,4 @@
-//! An automatic rollback discards no row that a member or a timer wrote, unless an operator has accepted a loss since it began.
+//! An automatic rollback discards no row that a member, a timer or a job wrote, unless an operator has accepted a loss since it began.
 //!
 //! Source: the rows in the database before and after each restore, and what people said. Not stronger: whether they accepted
 //! the right number is `gates_hold`'s.

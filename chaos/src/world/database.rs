@@ -118,6 +118,8 @@ pub struct Database {
     pub sessions: BTreeMap<SessionId, Session>,
     /// Rows the application has written.
     pub rows: u64,
+    /// Those of them that a login wrote which the lockout admits.
+    pub written_while_locked: u64,
     /// Backup sets with the rows they hold.
     pub sets: BTreeMap<String, u64>,
     /// By set under which token it was written last.
@@ -149,6 +151,7 @@ impl Database {
             mark: None,
             sessions: BTreeMap::new(),
             rows: 1_000,
+            written_while_locked: 0,
             sets: BTreeMap::new(),
             taken: BTreeMap::from([(EARLIER.to_owned(), Token::default())]),
             proven: BTreeSet::new(),

@@ -8,6 +8,7 @@ pub mod books;
 pub mod crash;
 pub mod database;
 pub mod errand;
+pub mod jobs;
 pub mod late;
 pub mod link;
 pub mod luck;
@@ -79,6 +80,8 @@ pub struct World {
     pub errands: Vec<Errand>,
     /// When the members' timers write next; none if the application has none.
     pub next_timer: Option<u64>,
+    /// A job on another host that has yet to write.
+    pub job: Option<jobs::Job>,
     /// How effects go wrong.
     pub luck: Luck,
     /// What a member's status page takes to answer, ms; none that is worth counting, unless it is slow.
@@ -121,6 +124,7 @@ impl World {
             luck: Luck { tool, ..Luck::default() },
             page: 0,
             next_timer: None,
+            job: None,
             cut: BTreeSet::new(),
             unplugged: BTreeSet::new(),
             hold: None,
@@ -144,6 +148,7 @@ impl World {
 
     /// Moves on to `now`: what runs by itself, runs.
     pub fn advance(&mut self, now: u64) {
+        self.advance_job(now.saturating_sub(self.now));
         self.now = now;
         self.advance_units();
         self.advance_services();
