@@ -116,6 +116,8 @@ impl Oracle {
                 self.aborted = true;
             }
             Command::Takeover { database, restore_first: true, .. } => self.renews(rollout, database),
+            // The node was lost before any migration began, so there is nothing to take back.
+            Command::Regrant { database, .. } if !self.no_return && self.is_at_target(rollout, database) => {}
             Command::Regrant { database, .. } if self.is_touched(rollout, database) => {
                 assert_eq!(rollout.plan.policy.on_upgrader_loss, OnUpgraderLoss::RestoreAndRegrant);
                 self.renews(rollout, database);
@@ -202,13 +204,16 @@ impl Oracle {
     fn no_further_grant_when_touched(&mut self, rollout: &Rollout, database: &DatabaseName) {
         if self.tried.remove(database) {
             let left = &self.left[database];
-            let at_target = rollout.plan.steps.iter().any(|step| {
-                matches!(&step.action, Action::UpgradeDatabase(a)
-                    if a.database == *database && left.as_deref() == Some(a.schema.after.as_str()))
-            });
-            let touched = !at_target && self.is_touched(rollout, database);
+            let touched = !self.is_at_target(rollout, database) && self.is_touched(rollout, database);
             assert!(!touched, "destructive_once: touched ({left:?}) and granted again");
         }
+    }
+
+    fn is_at_target(&self, rollout: &Rollout, database: &DatabaseName) -> bool {
+        rollout.plan.steps.iter().any(|step| {
+            matches!(&step.action, Action::UpgradeDatabase(a)
+                if a.database == *database && self.left[database].as_deref() == Some(a.schema.after.as_str()))
+        })
     }
 
     /// Whether what was read last is not the schema before, and the tool cannot go on with it.
