@@ -8,11 +8,12 @@ declare -A about=(
   [adapters]="databases, balancers, services and files on real servers"
   [simulation]="a quarter of the simulation's seeds, and those that once failed"
   [end-to-end]="about ten whole rollouts: Kinto, MariaDB, a trial, a clone, the console, earlier releases' files"
-  [sites]="five generated sites: do check and trial predict the rollout?"
+  [sites]="five generated sites: do check and trial predict the rollout? Failed upgrades beside writing jobs"
   [patroni]="one upgrade under Patroni whose primary dies with the migration unreplicated"
   [keycloak]="a Keycloak cluster: a migration that breaks and is restored, then one that succeeds"
   [databases]="the adapters' scenarios once more: with each backup method and kind of administrator, and with real applications' schemas"
   [failover]="Patroni: switchover, loss of the primary and of a standby at every database step"
+  [writers]="a failure at each step while jobs and a superuser try to write, on four database servers; needs micromamba"
   [agents]="real agents on loopback: certificates, windows, refusals, kills"
   [postgres-versions]="check, trial, restore, upgrade and planted damages on other major versions; needs micromamba"
   [galera]="three MariaDB Galera nodes: lockout on each, nodes that die and rejoin, what check refuses"
@@ -42,7 +43,7 @@ declare -A about=(
 )
 default_groups=(lint unit raft adapters simulation end-to-end sites patroni miniflux)
 other_groups=(keycloak databases schemas products alfresco installing samples windows exhaustive failover packages releases existing-sites real-products unattended agents postgres-versions galera
-  kinto demo mysql managed mixed-builds clones simulation-long hosts hold large-releases)
+  kinto demo mysql managed mixed-builds clones simulation-long hosts hold large-releases writers)
 # For the default groups, without the build. Exceeding it fails nothing, since machines differ.
 budget_minutes=30
 # These have no deadlines, and run beside the others.
@@ -97,7 +98,7 @@ on_postgres() { # VERSION
     micromamba create --quiet --yes --prefix "$prefix" --override-channels --channel conda-forge "postgresql=$1" || return 1
     touch "$prefix/installed"
   fi
-  LOCKKEEPER_POSTGRES=$prefix/bin run_tests tests 'adapters|databases' '^database/postgres::(contract::|postgres::(managed::|versions::|differences::|damage::|schemas::real_applications))'
+  LOCKKEEPER_POSTGRES=$prefix/bin run_tests tests 'adapters|databases' '^database/postgres::(contract::|postgres::(watch::|managed::|versions::|differences::|damage::|schemas::real_applications))'
 }
 
 run_group() {
@@ -114,7 +115,7 @@ run_group() {
   windows) each tests/windows 'tests/windows self-test' 'tests/windows products' ;;
   # With the program that ships, which is built for old distributions.
   packages) env -u LOCKKEEPER_BIN tests/packages ;;
-  sites) each 'tests/sites --self-test' 'tests/sites --jobs 2 --fail 7 12 35 --succeed 27 53' ;;
+  sites) each 'tests/sites --self-test' 'tests/sites --jobs 2 --fail 7 12 35 --succeed 27 53' 'tests/writers --engine postgres-15 mariadb --step upgrade-database prove' ;;
   releases) tests/existing-sites deb rpm podman files guard odd asked untrusted removal ;;
   unattended) tests/existing-sites changed miniflux-nginx miniflux-haproxy ;;
   alfresco) tests/existing-sites alfresco-zip alfresco-playbook ;;
@@ -122,7 +123,7 @@ run_group() {
   large-releases) tests/existing-sites large-deb large-in-place large-directories ;;
   miniflux) tests/real-products miniflux ;;
   real-products) tests/real-products ;;
-  mixed-builds | schemas) "tests/$1" ;;
+  mixed-builds | schemas | writers) "tests/$1" ;;
   patroni) tests/failover primary-lost/mid-migration/proxy ;;
   failover) tests/failover --jobs $(($(nproc) * 3)) ;;
   named)

@@ -41,7 +41,7 @@ enum Kit {
     PostgresStart { data: String, log: String, settings: Vec<String> },
     /// Stop its server at once
     PostgresStop { data: String },
-    /// Create an empty MariaDB in a directory and run it in the foreground, with the socket s.sock there; further arguments go to the server
+    /// Create an empty MariaDB, or the MySQL in $LOCKKEEPER_MYSQL, in a directory and run it in the foreground, with the socket s.sock there; further arguments go to the server
     Mariadb {
         home: String,
         #[arg(allow_hyphen_values = true)]
@@ -116,8 +116,9 @@ fn main() -> Result<()> {
         }
         Kit::PostgresStop { data } => postgres::run(&postgres::control(&data, &["-m", "immediate", "stop"]))?,
         Kit::Mariadb { home, options } => {
-            mariadb::create(None, Path::new(&home));
-            exec_tied("KILL", &words(&mariadb::serve(None, &home, &words(&options))))?;
+            let mysql = mariadb::mysql_programs();
+            mariadb::create(mysql.as_deref(), Path::new(&home));
+            exec_tied("KILL", &words(&mariadb::serve(mysql.as_deref(), &home, &words(&options))))?;
         }
         Kit::Haproxy { configuration, options } => {
             exec_tied("KILL", &[haproxy::ALONE, &[&configuration], &words(&options)].concat())?;

@@ -24,7 +24,7 @@ def copy_programs(host: Host, directory: str, *names: str) -> None:
 
 
 def install_base(host: Host, database_login: str) -> None:
-    copy_programs(host, "bin", "backup", "cache.py", "client.py", "control", "store.py")
+    copy_programs(host, "bin", "backup", "cache.py", "client.py", "control", "job.py", "store.py")
     host.write("etc/database.json", database_login)
     host.write("log/shop.log", "")
     (host.files / "data").mkdir()

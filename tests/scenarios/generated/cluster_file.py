@@ -28,7 +28,7 @@ def database(choices: Choices, engine: str, port: int) -> Table:
         "instances": [f"{DATABASE}:{port}"],
         "name": "shop",
         "admin": {"user": "lockkeeper", "password": "file:/srv/lockkeeper/password"},
-        "infrastructure": [{"login": login} for login in (["root", "mysql"] if engine == "mariadb" else ["postgres"])],
+        "infrastructure": [{"login": login} for login in (["postgres"] if engine == "postgres" else ["root", "mysql"])],
         "backups": "/srv/lockkeeper/backups",
         "executors": ["n1"],  # so n2 migrates and starts first, in every run
     }

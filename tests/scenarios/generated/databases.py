@@ -42,6 +42,13 @@ def postgres_programs(engine: str) -> Path:
     return prefix / "bin"
 
 
+def programs(engine: str) -> Path:
+    """Installs them if necessary, which a site cannot: it has no network."""
+    if engine.startswith("mysql-"):
+        return Path(subprocess.check_output([Path(__file__).parents[2] / "runner/mysql", engine.removeprefix("mysql-")], text=True).strip())
+    return Path("/usr/bin") if engine == "mariadb" else postgres_programs(engine)
+
+
 class Postgres:
     engine, port = "postgres", 5432
 
@@ -122,6 +129,9 @@ class Postgres:
         self.server.start("pgbouncer", *as_user("postgres"), "pgbouncer", self.server.write("pgbouncer.ini", "\n".join(lines) + "\n"))
         wait_for("PgBouncer", lambda: listens(DATABASE, POOLER_PORT))
 
+    def create_superuser(self, name: str) -> None:
+        self.sql(f"create role {name} login superuser password '{name}'")
+
     def create_monitor(self) -> None:
         self.sql("create role monitor login password 'monitor'", "grant select on meta to monitor")
 
@@ -134,10 +144,12 @@ class Postgres:
 
 
 class MariaDB:
-    engine, port = "mariadb", 3306
-    programs = Path("/usr/bin")
+    """Or MySQL."""
+
+    port = 3306
 
     def __init__(self, server: Host, choices: Choices) -> None:
+        self.engine, self.programs = choices["engine"].split("-")[0], programs(choices["engine"])
         self.server, self.choices = server, choices
         self.home = server.files / "database"
 
@@ -150,15 +162,16 @@ class MariaDB:
             return list(cursor.fetchall())
 
     def start(self) -> None:
-        self.server.start("mariadb", kit(), "mariadb", self.home, "--innodb-buffer-pool-size=32M", "--debug-no-sync", f"--bind-address={DATABASE}")
+        own_kit = ["env", f"LOCKKEEPER_MYSQL={self.programs}", kit()] if self.engine == "mysql" else [kit()]
+        options = ["--innodb-buffer-pool-size=32M", "--loose-debug-no-sync", f"--bind-address={DATABASE}"]
+        self.server.start("mariadb", *own_kit, "mariadb", self.home, *options)
         wait_for("MariaDB", lambda: (self.home / "s.sock").exists() and listens(DATABASE, self.port))
-        self.sql(
-            "create database shop",
-            "grant all on shop.* to app@'%' identified by 'app'",
-            "grant all on *.* to lockkeeper@'%' identified by 'lockkeeper' with grant option",
-            database="mysql",
-        )
+        self.sql("create database shop", "create user app identified by 'app'", "grant all on shop.* to app", database="mysql")
+        self.create_superuser("lockkeeper")
         self.sql(*schemas.TABLES, *schemas.MARIADB[self.choices["schema"]], user="app")
+
+    def create_superuser(self, name: str) -> None:
+        self.sql(f"create user {name} identified by '{name}'", f"grant all on *.* to {name} with grant option")
 
     def create_monitor(self) -> None:
         self.sql("grant select on shop.* to monitor@'%' identified by 'monitor'")

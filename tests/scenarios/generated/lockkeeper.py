@@ -23,6 +23,7 @@ class Lockkeeper:
         self.has_check_to = self.run("check", "--to", "1", "--help", log="setup").returncode == 0
         self.has_rollback = self.run("rollback", "--help", log="setup").returncode == 0
         self.loss_announced = self.going_back = False
+        self.log_filter = "info"
 
     def run(self, *words: str, must: bool = False, log: str = "lockkeeper") -> Done:
         return self.members[0].run(self.binary, "--socket", f"{HOME}/agent.sock", *words, must=must, log=log)
@@ -39,6 +40,7 @@ class Lockkeeper:
                 data = "{HOME}/data"
                 {programs}
                 socket = {{ path = "{HOME}/agent.sock", group = "" }}
+                log = {{ filter = "{self.log_filter}" }}
             """)
         first, *others = self.members
         self.start_agent(first, "found", "shop")
@@ -72,11 +74,14 @@ class Lockkeeper:
         return done.returncode
 
     def roll_out(self, *options: str) -> str:
+        return self.wait() if self.start(*options) else "refused"
+
+    def start(self, *options: str) -> bool:
         plan = f"{HOME}/upgrade.plan"
         if self.run("plan", *options, "-o", plan, "--force").returncode != 2:
-            return "refused"
+            return False
         self.run("approve", plan, "--as", "approver", must=True)
-        return "refused" if self.run("apply", plan, "--yes", "--anyway").returncode else self.wait()
+        return self.run("apply", plan, "--yes", "--anyway").returncode == 0
 
     def wait(self) -> str:
         """Waits until nothing more happens without a person. Returns the rollout's state, `waiting` or `stalled`."""

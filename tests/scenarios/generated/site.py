@@ -24,7 +24,7 @@ class Site:
         self.workers = cluster_file.workers(choices)
         self.members = [OwnHost(self.server, name, address) for name, address in (MEMBERS | self.workers).items()]
         self.other = OwnHost(self.server, "other", OTHER)
-        self.database = (MariaDB if choices["engine"] == "mariadb" else Postgres)(self.server, choices)
+        self.database = (Postgres if choices["engine"].startswith("postgres") else MariaDB)(self.server, choices)
         self.lockkeeper = Lockkeeper(binary, self.server, [*self.members, self.nginx] if self.nginx else self.members)
 
     def cluster_file(self, **changes: str) -> str:

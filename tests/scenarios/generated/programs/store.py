@@ -13,7 +13,7 @@ class Store:
         self.connection = None
 
     def connect(self) -> None:
-        if self.engine == "mariadb":
+        if self.engine != "postgres":
             import pymysql
 
             self.connection = pymysql.connect(**self.login, autocommit=True)
@@ -41,4 +41,8 @@ class Store:
 
     def write_note(self, token: str, writer: str) -> int:
         """Returns the schema version that the row was written into."""
+        if self.engine == "mysql":
+            # It has no RETURNING, and a second statement could fail after the write. The reply carries this value.
+            self.sql("insert into notes select %s, %s, last_insert_id(version) from meta", token, writer)
+            return self.connection.insert_id()
         return self.sql("insert into notes select %s, %s, version from meta returning schema_seen", token, writer)[0][0]
