@@ -89,7 +89,7 @@ class Course:
 
     def discover(self) -> None:
         product = self.product
-        right = truth.of_hosts(self.site, product.members) | product.truth()
+        right = truth.of_hosts(self.site, product.members) | truth.of_accounts(product.members[0], product.UNIT) | product.truth()
         faults = [f"without product files: {fault}" for fault in truth.faults(self.ask("../plain", "--no-products")["values"], right)]
         found = self.ask("../questions")
         faults += [f"with product files: {fault}" for fault in truth.faults(found["values"], right)]

@@ -48,6 +48,12 @@ def of_hosts(site: Site, members: list[Host]) -> dict[str, Any]:
     return {"profile": "linux", **addresses}
 
 
+def of_accounts(member: Host, unit: str) -> dict[str, Any]:
+    """By the processes that run in the unit."""
+    own = member.run(f"ps -e -o unit:80=,user:32= | awk '$1 == \"{unit.removesuffix('.service')}.service\" {{print $2}}'").split()
+    return {"accounts.service": OneOf(*sorted(set(own) - {"root"})), "accounts.migration": OneOf(*set(own) & {"root"})}
+
+
 def of_database(site: Site, members: list[Host]) -> dict[str, Any]:
     """For the database that `Site.postgres` or `Site.mariadb` made."""
     port, superusers = {"postgres": (5432, ["postgres"]), "mariadb": (3306, ["root", "mysql"])}[site.engine]
