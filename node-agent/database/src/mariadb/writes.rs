@@ -31,9 +31,10 @@ const CHANGES: &str = "
     ) everything order by 1, binary name";
 
 /// Whether a table's time moves with every write. That of an Aria, MEMORY or CSV table or of a sequence does not, and neither
-/// server promises it for MyISAM or for partitions.
-const IS_COUNTED: &str =
-    "coalesce(engine = 'InnoDB' and table_type <> 'SEQUENCE' and create_options not like '%partitioned%', 0)";
+/// server promises it for MyISAM or for partitions. No function may enclose the `and`: MariaDB would evaluate it before it has read
+/// these columns.
+const IS_COUNTED: &str = "(coalesce(engine, '') = 'InnoDB' and table_type <> 'SEQUENCE'
+    and coalesce(create_options, '') not like '%partitioned%')";
 
 /// [`CHANGES`] of tables alone. A time that is not reliable may also move long after a write.
 const TABLE_CHANGES: &str = "
