@@ -120,6 +120,6 @@ fn check_and_plan_name_the_limits_of_the_automatic_rollback() {
         let warnings = gate::warn(&looks, &night.rollout().plan);
         assert_eq!(warnings.iter().filter(|fault| fault.code.to_string() == "LK2033").count(), count);
         let (spec, catalog) = (&night.group.state.config.as_ref().unwrap().spec, ProfileCatalog::built_in());
-        assert_eq!(limits_of_site(spec, &catalog.get(&spec.profile).unwrap(), &looks).len(), count);
+        assert_eq!(limits_of_site(spec, catalog.get(&spec.profile).unwrap(), &looks).len(), count);
     }
 }
