@@ -62,6 +62,7 @@ impl Shape {
             Story::Unattended => {
                 format!("on_failure = \"rollback\"\nlongest_outage = \"{}s\"", self.lost_after * 3)
             }
+            Story::Alone => "on_failure = \"rollback\"\nlongest_outage = \"12s\"".to_owned(),
             _ => String::new(),
         };
         let mut text = SAMPLE

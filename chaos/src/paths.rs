@@ -70,11 +70,14 @@ pub enum Path {
     UnlockLost,
     InstanceExcluded,
     RolledBackAlone,
+    SetAside,
+    ExcludedAlone,
+    Reinstated,
 }
 
 impl Path {
     /// Every path.
-    pub const ALL: [Path; 56] = [
+    pub const ALL: [Path; 59] = [
         Path::FaultInGrant,
         Path::FaultOnHolder,
         Path::LeaderChangedInGrant,
@@ -131,6 +134,9 @@ impl Path {
         Path::UnlockLost,
         Path::InstanceExcluded,
         Path::RolledBackAlone,
+        Path::SetAside,
+        Path::ExcludedAlone,
+        Path::Reinstated,
     ];
 
     /// The words in tables.
@@ -191,6 +197,9 @@ impl Path {
             Path::RestoreLost => "failover lost the restore",
             Path::UnlockLost => "failover lost the unlock",
             Path::RolledBackAlone => "restored automatically",
+            Path::SetAside => "failed member set aside",
+            Path::ExcludedAlone => "silent member excluded automatically",
+            Path::Reinstated => "new release put back in service",
             Path::InstanceExcluded => "dead database server excluded",
         }
     }
@@ -287,6 +296,9 @@ impl Evidence<'_> {
             Path::RestoreLost => self.fact(|f| matches!(f, Fact::FailedOver { lost_restore: true, .. })),
             Path::UnlockLost => self.fact(|f| matches!(f, Fact::FailedOver { lost_unlock: true, .. })),
             Path::InstanceExcluded => self.deed("excludes instance", "applied"),
+            Path::SetAside => self.events(" is set aside") > 0,
+            Path::ExcludedAlone => self.events(" is excluded by policy.on_failure") > 0,
+            Path::Reinstated => self.events("the new release is put back in service") > 0,
             Path::RolledBackAlone => {
                 self.events("automatic rollback begins") > 0
                     && self.events("restore by") == 0

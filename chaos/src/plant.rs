@@ -99,6 +99,8 @@ pub enum Planted {
     LockoutForgotten,
     /// An automatic rollback counts writes only if users were admitted.
     WorkersUncounted,
+    /// The policy waits for a silent agent, however harmless its member is.
+    AbsentAwaited,
     /// The adapter reads the baseline of its write count after the unlock.
     BaselineLate,
     /// The adapter takes it that nobody writes during the lockout.
@@ -107,7 +109,7 @@ pub enum Planted {
 
 impl Planted {
     /// Every bug.
-    pub const ALL: [Planted; 46] = [
+    pub const ALL: [Planted; 47] = [
         Planted::LostIsOut,
         Planted::CloseLeavesSessions,
         Planted::CloseResetsSchema,
@@ -152,6 +154,7 @@ impl Planted {
         Planted::FailoverTrusted,
         Planted::LockoutForgotten,
         Planted::WorkersUncounted,
+        Planted::AbsentAwaited,
         Planted::BaselineLate,
         Planted::AdmittedUnwatched,
     ];
@@ -203,6 +206,7 @@ impl Planted {
             Planted::FailoverTrusted => "failover-trusted",
             Planted::LockoutForgotten => "lockout-forgotten",
             Planted::WorkersUncounted => "workers-uncounted",
+            Planted::AbsentAwaited => "absent-awaited",
             Planted::BaselineLate => "baseline-late",
             Planted::AdmittedUnwatched => "admitted-unwatched",
         }
@@ -230,6 +234,7 @@ impl Planted {
             Planted::LeftOutRuns => Story::LeftOut,
             Planted::ProofUnread => Story::Product(Product::Alfresco),
             Planted::StayUntold => Story::Stay,
+            Planted::AbsentAwaited => Story::Alone,
             Planted::WorkersUncounted | Planted::BaselineLate | Planted::AdmittedUnwatched => {
                 Story::Unattended
             }
@@ -286,6 +291,7 @@ impl Planted {
             Planted::LeftOutRuns => Name::VersionMatch,
             Planted::ProofUnread => Name::BackupBefore,
             Planted::StayUntold => Name::OwedSettled,
+            Planted::AbsentAwaited => Name::ServedAgain,
             Planted::WorkersUncounted | Planted::BaselineLate | Planted::AdmittedUnwatched => {
                 Name::NoWriteLost
             }

@@ -82,8 +82,9 @@ pub fn run(ask: Ask) -> (Report, Vec<String>) {
     if cluster.story == Story::Failover {
         world.replicas = Some(Replicas::new(ask.seed, &world.database));
     }
+    world.is_alone = cluster.story == Story::Alone && ask.plot == Plot::Seed;
     // An installer needs the database open while other members have the old release; those profiles switch its jobs off.
-    world.next_timer = (ask.seed.is_multiple_of(2) && !world.installs).then_some(0);
+    world.next_timer = (ask.seed.is_multiple_of(2) && !world.installs && !world.is_alone).then_some(0);
     world.job = crate::world::jobs::Job::of(ask.seed).filter(|_| cluster.story == Story::Unattended);
     world.strike = ask.plot.effect();
     let before = Dump::of(&world);
@@ -166,6 +167,7 @@ impl Run {
                 self.nemesis.act(&mut self.bed, &scene, begun);
             }
         }
+        self.bed.world.lock().is_alone = false;
         self.nemesis.calm(&mut self.bed);
         self.trace.add(&format!("{:>8} faults are over", self.bed.now.ms()));
         self.settle()

@@ -33,11 +33,13 @@ pub enum Story {
     Failover,
     /// An upgrade that fails with `on_failure = "rollback"`.
     Unattended,
+    /// The same with one lasting failure, while no operator acts.
+    Alone,
 }
 
 impl Story {
     /// Every story, in the order of their seeds.
-    pub const ALL: [Story; 13] = [
+    pub const ALL: [Story; 14] = [
         Story::Upgrade,
         Story::Restart,
         Story::Ladder,
@@ -51,6 +53,7 @@ impl Story {
         Story::Stay,
         Story::Failover,
         Story::Unattended,
+        Story::Alone,
     ];
 
     /// The story of a seed.
@@ -76,7 +79,8 @@ impl Story {
             | Story::LeftOut
             | Story::Stay
             | Story::Failover
-            | Story::Unattended => NEW.0,
+            | Story::Unattended
+            | Story::Alone => NEW.0,
         }
     }
 
@@ -92,7 +96,8 @@ impl Story {
             | Story::LeftOut
             | Story::Stay
             | Story::Failover
-            | Story::Unattended => self.target(),
+            | Story::Unattended
+            | Story::Alone => self.target(),
         }
     }
 
@@ -108,7 +113,8 @@ impl Story {
             | Story::LeftOut
             | Story::Stay
             | Story::Failover
-            | Story::Unattended => Strategy::Offline,
+            | Story::Unattended
+            | Story::Alone => Strategy::Offline,
         }
     }
 }

@@ -45,7 +45,7 @@ const MUST: [Path; 23] = [
 
 /// Seeds of each later story, and the path that each of them is there for.
 const STORY_SEEDS: u64 = 200;
-const STORIES: [(Story, Path); 7] = [
+const STORIES: [(Story, Path); 8] = [
     (Story::Restart, Path::Completed),
     (Story::Ladder, Path::Completed),
     (Story::Twin, Path::TwinRefused),
@@ -53,6 +53,7 @@ const STORIES: [(Story, Path); 7] = [
     (Story::LeftOut, Path::HeldForLeftOut),
     (Story::Stay, Path::StayEnded),
     (Story::Unattended, Path::RolledBackAlone),
+    (Story::Alone, Path::ExcludedAlone),
 ];
 
 #[test]

@@ -335,7 +335,10 @@ pub fn made(
 /// What was seen, in the planner's words, and what could not be seen, for people.
 pub fn observed(state: &State, looks: &Looks, at: LogTime) -> (Observed, Vec<String>) {
     let excluded = state.excluded.keys().cloned().collect();
-    let trials = known_trials(state, looks);
+    let mut trials = known_trials(state, looks);
+    if state.floor() < lockkeeper_core::rollout::automatic::RECOVERY_FEATURE {
+        trials.forget_newer();
+    }
     let (proven, earlier) = (proven(state), earlier(state));
     let schema_must_change = state.floor() < lockkeeper_core::rollout::automatic::UNATTENDED_FEATURE;
     let mut observed =

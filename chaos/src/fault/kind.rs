@@ -94,6 +94,8 @@ pub enum Kind {
     Switchover,
     /// A standby dies for good.
     StandbyLost,
+    /// The new release exits at its start, on this machine or on all.
+    CannotStart(Option<Victim>),
 }
 
 impl Kind {
@@ -141,6 +143,7 @@ impl Kind {
             Kind::Failover => "database failover",
             Kind::Switchover => "database switchover",
             Kind::StandbyLost => "standby lost",
+            Kind::CannotStart(_) => "new release cannot start",
         }
     }
 
@@ -181,6 +184,7 @@ impl Kind {
             | Kind::Failover
             | Kind::Switchover
             | Kind::StandbyLost
+            | Kind::CannotStart(_)
             | Kind::StartedByHand => false,
         }
     }

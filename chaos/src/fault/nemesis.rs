@@ -173,6 +173,7 @@ impl Nemesis {
             (Kind::Twin(_), _) => bed.world.lock().end_twin(),
             (Kind::Person(Order::Pause), _) => bed.people.order(Order::Resume),
             (Kind::Lost(_, lost), Some(who)) => lost.heal(bed, who),
+            (Kind::CannotStart(_), _) => bed.world.lock().cannot_start.clear(),
             (Kind::Page { .. }, _) => bed.world.lock().page = 0,
             (Kind::Failover | Kind::Switchover, _) => bed.world.lock().fail_over(kind == Kind::Switchover),
             (Kind::Kill(_) | Kind::Power(_) | Kind::Torn(..) | Kind::Replay(_) | Kind::Person(_), _)
@@ -213,6 +214,7 @@ fn find(bed: &Bed, scene: &Scene, kind: Kind) -> Option<MemberName> {
         | Kind::Drift(who, _)
         | Kind::Cut(who, _)
         | Kind::Replay(who)
+        | Kind::CannotStart(Some(who))
         | Kind::Lost(who, _) => who,
         Kind::Misfortune(_)
         | Kind::Slowness(_)
@@ -227,6 +229,7 @@ fn find(bed: &Bed, scene: &Scene, kind: Kind) -> Option<MemberName> {
         | Kind::Failover
         | Kind::Switchover
         | Kind::StandbyLost
+        | Kind::CannotStart(None)
         | Kind::StartedByHand => {
             return None;
         }
@@ -303,6 +306,10 @@ fn do_it(bed: &mut Bed, scene: &Scene, fault: &Fault, who: Option<&MemberName>, 
         (Kind::Person(order), _) => bed.people.order(order),
         (Kind::Lost(_, lost), Some(who)) => lost.strike(bed, who),
         (Kind::Backup { written }, _) => bed.world.lock().spoil_backup(written),
+        (Kind::CannotStart(_), who) => {
+            let members = bed.names().filter(|name| who.is_none_or(|who| who == *name)).cloned().collect();
+            bed.world.lock().cannot_start = members;
+        }
         (Kind::Sticky, _) => bed.world.lock().stick(),
         (Kind::Page { late }, _) => {
             bed.world.lock().page = if late { PAGE_LATE_MS } else { PAGE_SLOW_MS };

@@ -104,6 +104,9 @@ impl Schedule {
             _ => Tool::Fragile,
         };
         let story = Story::of(seed);
+        if story == Story::Alone {
+            return Self { eager: false, faults: vec![lasting(seed)], ..Self::quiet(seed) };
+        }
         let tool =
             if story == Story::Failover && failover::is_mid_migration(seed) { Tool::Resumes } else { tool };
         let regrants = story == Story::Upgrade && seed % REGRANTS_EVERY == REGRANTS_AT;
@@ -126,7 +129,7 @@ impl Schedule {
         }
         match shape.story {
             Story::Upgrade | Story::Ladder if seed % LATE_EVERY == LATE_AT => faults.push(late(seed)),
-            Story::Upgrade | Story::Ladder => {}
+            Story::Upgrade | Story::Ladder | Story::Alone => {}
             Story::Restart => one_by_one(seed, &mut faults),
             Story::Twin => faults.push(twin(seed)),
             Story::Restore => faults.push(cut_off(seed)),
@@ -227,6 +230,25 @@ fn cut_off(seed: u64) -> Fault {
     let mut random = StdRng::seed_from_u64(seed ^ 0xc0ff);
     let trigger = Trigger::On(ActionKind::UpgradeDatabase, random.random_range(300..1_200));
     Fault { trigger, kind: Kind::Power(Victim::Holder), lasts: random.random_range(500..4_000) }
+}
+
+/// A failure that does not pass by itself: a member dies at some step, or the new release cannot start on one member or on any.
+fn lasting(seed: u64) -> Fault {
+    use ActionKind::{Backup, OpenDoor, Prove, StartService, StopService, SwitchRelease, UpgradeDatabase};
+    let mut random = StdRng::seed_from_u64(seed ^ 0xa10e);
+    // The witness is the first machine.
+    let who = Victim::Number(random.random_range(1..4));
+    let step = *pick(
+        &mut random,
+        &[StopService, Backup, UpgradeDatabase, SwitchRelease, OpenDoor, StartService, Prove],
+    );
+    let (trigger, kind) = match seed % 6 {
+        0 => (Trigger::On(UpgradeDatabase, random.random_range(100..900)), Kind::Power(Victim::Holder)),
+        1 => (Trigger::After(0), Kind::CannotStart(None)),
+        2 | 3 => (Trigger::After(0), Kind::CannotStart(Some(who))),
+        _ => (Trigger::On(step, random.random_range(0..50)), Kind::Power(who)),
+    };
+    Fault { trigger, kind, lasts: 30_000 }
 }
 
 /// A member is lost before it is stopped, for longer than the others need up to the database's opening. Its number says how.

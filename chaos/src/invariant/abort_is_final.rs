@@ -27,6 +27,8 @@ enum Broken {
 pub struct AbortIsFinal {
     /// Since when it goes back.
     turned: Option<Moment>,
+    /// Whether only the plan has decided that, which may take it back.
+    is_unasked: bool,
     paused: Option<LogIndex>,
     attempts: Attempts,
 }
@@ -41,11 +43,14 @@ impl AbortIsFinal {
             Told::Started => (self.turned, self.paused) = (None, None),
             Told::Paused => self.paused = Some(line.moment.index),
             Told::Decided(Decision::Abort | Decision::Restore | Decision::Automatic) => {
+                self.is_unasked = line.told == Told::Decided(Decision::Automatic)
+                    && (self.turned.is_none() || self.is_unasked);
                 self.turned.get_or_insert(line.moment);
                 self.paused = None;
             }
             // A plan's own decision ends no person's pause.
-            Told::Decided(Decision::Plan) => {}
+            Told::Decided(Decision::Plan | Decision::GoesOn) => {}
+            Told::Decided(Decision::Reinstated) if self.is_unasked => self.turned = None,
             Told::Decided(_) => self.paused = None,
             _ => {}
         }

@@ -56,7 +56,7 @@ fn is_asked(wish: Wish, decision: Decision) -> bool {
         Decision::Abort => wish == Wish::Abort,
         Decision::Restore => matches!(wish, Wish::Restore(_)),
         Decision::Exclude => wish == Wish::Exclude,
-        Decision::Plan | Decision::Automatic => false,
+        Decision::Plan | Decision::Automatic | Decision::GoesOn | Decision::Reinstated => false,
     }
 }
 
@@ -70,7 +70,10 @@ impl GatesHold {
                 let asked = self.wishes.iter().position(|wish| is_asked(*wish, decision));
                 match asked {
                     Some(at) => drop(self.wishes.swap_remove(at)),
-                    None if matches!(decision, Decision::Plan | Decision::Automatic) => {}
+                    None if matches!(
+                        decision,
+                        Decision::Plan | Decision::Automatic | Decision::GoesOn | Decision::Reinstated
+                    ) => {}
                     None => return Err(Broken::Unasked { index: line.moment.index, decision }),
                 }
             }

@@ -36,6 +36,10 @@ pub enum Decision {
     Plan,
     /// The approved plan turns back after a failure.
     Automatic,
+    /// The approved plan goes on after a failure.
+    GoesOn,
+    /// The approved plan gives up its rollback, before anything was restored.
+    Reinstated,
     /// A person goes on without a member.
     Exclude,
 }
@@ -105,7 +109,12 @@ fn read(step: Option<StepId>, text: &str) -> Option<Told<'_>> {
         ("restore by ", Told::Decided(Decision::Restore)),
         ("automatic rollback begins", Told::Decided(Decision::Automatic)),
         ("automatic rollback continues", Told::Decided(Decision::Automatic)),
+        ("the upgrade continues automatically", Told::Decided(Decision::GoesOn)),
+        ("the new release is put back in service", Told::Decided(Decision::Reinstated)),
     ];
+    if text.contains(" is set aside") || text.contains(" is excluded by policy.on_failure") {
+        return Some(Told::Decided(Decision::GoesOn));
+    }
     if let Some((_, told)) = begins.into_iter().find(|(word, _)| text.starts_with(word)) {
         return Some(told);
     }

@@ -30,6 +30,7 @@ mod replication_off;
 mod same_log_same_state;
 mod schema_forward;
 mod serial_start;
+mod served_again;
 mod stale_refused;
 mod stays_alive;
 mod success_is_proven;
@@ -118,11 +119,12 @@ pub enum Name {
     DestructiveOnce,
     ReplicationOff,
     SurvivesFailover,
+    ServedAgain,
 }
 
 impl Name {
     /// Every invariant.
-    pub const ALL: [Name; 31] = [
+    pub const ALL: [Name; 32] = [
         Name::OneUpgrader,
         Name::TokenMonotone,
         Name::SchemaForward,
@@ -154,6 +156,7 @@ impl Name {
         Name::DestructiveOnce,
         Name::ReplicationOff,
         Name::SurvivesFailover,
+        Name::ServedAgain,
     ];
 
     /// The name in lists and tables.
@@ -190,6 +193,7 @@ impl Name {
             Name::DestructiveOnce => "destructive_once",
             Name::ReplicationOff => "replication_off",
             Name::SurvivesFailover => "survives_failover",
+            Name::ServedAgain => "served_again",
         }
     }
 }
@@ -266,6 +270,7 @@ impl Default for Invariants {
             Box::<destructive_once::DestructiveOnce>::default(),
             Box::<replication_off::ReplicationOff>::default(),
             Box::<survives_failover::SurvivesFailover>::default(),
+            Box::<served_again::ServedAgain>::default(),
         ];
         Self { all, broken: BTreeMap::new() }
     }

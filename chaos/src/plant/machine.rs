@@ -1,6 +1,7 @@
 //! Bugs of the rollout machine, planted from outside: each changes what the machine is shown, or what came of it.
 
 use super::Planted;
+use lockkeeper_core::rollout::automatic::Recourse;
 use lockkeeper_core::{
     audit::AuditEntry,
     ids::{LogIndex, MemberName, StepId},
@@ -243,6 +244,11 @@ impl PlantedBug for InMachine {
             return next(state, &Facts { health: None, ..facts.clone() });
         }
         let mut all = next(state, facts);
+        if self.planted == Planted::AbsentAwaited {
+            all.retain(|command| {
+                !matches!(command, Command::AutoContinue { recourse: Recourse::Exclude(_), .. })
+            });
+        }
         let Some(rollout) = &state.rollout else { return all };
         let step = |id: StepId| rollout.step(id);
         if self.planted == Planted::EveryoneExecutes {

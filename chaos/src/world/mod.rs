@@ -98,6 +98,10 @@ pub struct World {
     pub fallen: Option<MemberName>,
     /// What happened.
     pub books: Books,
+    /// Members on which the new release exits at its start.
+    pub cannot_start: BTreeSet<MemberName>,
+    /// Whether there is one failure at most, and no operator acts.
+    pub is_alone: bool,
     /// A copy of the whole group.
     pub twin: Option<twin::Twin>,
     /// Effects that were begun, over all hosts.
@@ -123,6 +127,8 @@ impl World {
             errands: Vec::new(),
             luck: Luck { tool, ..Luck::default() },
             page: 0,
+            cannot_start: BTreeSet::new(),
+            is_alone: false,
             next_timer: None,
             job: None,
             cut: BTreeSet::new(),

@@ -213,7 +213,9 @@ impl World {
         let schema = self.database.schema;
         let session = self.log_in(member, Login::App(member.clone()));
         match session {
-            Some(session) if fits(&version, schema) => {
+            Some(session)
+                if fits(&version, schema) && !(version == NEW.0 && self.cannot_start.contains(member)) =>
+            {
                 let service = Service::Serving { version: version.clone(), session: Some(session) };
                 self.set_service(member, service);
                 self.note(Some(member), None, Fact::Serving { version });

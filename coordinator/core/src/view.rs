@@ -208,6 +208,12 @@ pub struct RolloutView {
     /// What users have got from the new release, while that is counted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub responses: Option<crate::rollout::responses::Analysis>,
+    /// Once it has ended or halted: the cause, what became of the data, and whether users are served.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub closing: Option<String>,
+    /// The members that the policy has set aside or excluded, each with how to bring it back.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub without: BTreeMap<String, String>,
     /// The time of `upgrade --at`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub start_at: Option<u64>,
@@ -349,21 +355,48 @@ pub fn status(
     let shown = state.rollout.as_ref().or_else(|| state.history.back().map(AsRef::as_ref));
     let rollout = shown.map(|r| {
         let mut view = rollout_view(r);
-        view.responses = crate::rollout::responses::analyse(r, &facts.responses);
+        view.responses =
+            crate::rollout::responses::analyse(r, &facts.responses, crate::time::LogTime(stamp.as_of));
         if state.rollout.is_some() {
             view.why = why(state, facts);
         }
         view
     });
     let now = stamp.as_of;
-    StatusView {
+    let mut view = StatusView {
         cluster: state.group.as_ref().map(|g| g.name.to_string()).unwrap_or_default(),
         stamp,
         cluster_version: state.config.as_ref().map_or(0, |c| c.version),
         members: members::members(state, now, voters, sightings),
         rollout,
         changes: Vec::new(),
+    };
+    close(state, &mut view);
+    view
+}
+
+/// Words the end of the rollout. To be repeated when more is known about the site.
+pub fn close(state: &State, view: &mut StatusView) {
+    let shown = state.rollout.as_ref().or_else(|| state.history.back().map(AsRef::as_ref));
+    let closing = shown.zip(view.rollout.as_ref()).and_then(|(rollout, seen)| {
+        crate::rollout::closing::closing(rollout, service::users(view, seen), seen.responses.as_ref())
+    });
+    if let Some(rollout) = &mut view.rollout {
+        rollout.closing = closing;
     }
+}
+
+fn without(rollout: &Rollout) -> BTreeMap<String, String> {
+    let aside = rollout.set_aside().filter_map(|member| {
+        Some((
+            member.to_string(),
+            format!("fix the cause, then lockkeeper retry {}", rollout.set_aside_at(member)?),
+        ))
+    });
+    let excluded = rollout
+        .excluded_unasked()
+        .map(|member| (member.to_string(), crate::rollout::closing::way_back_in(rollout, member)));
+    aside.chain(excluded).collect()
 }
 
 /// A rollout as its plan and records tell it, without what waits.
@@ -399,6 +432,8 @@ pub fn rollout_view(rollout: &Rollout) -> RolloutView {
             _ => None,
         },
         responses: None,
+        closing: None,
+        without: without(rollout),
         start_at: rollout.start_at.map(|time| time.0),
         hold: rollout.hold_figures(),
         failovers: rollout.failovers(),

@@ -300,6 +300,7 @@ fn check_speaker(
         | Command::Finish { .. }
         | Command::Regrant { .. }
         | Command::AutoRollback { .. }
+        | Command::AutoContinue { .. }
         | Command::Notified(_)
         // Applied offline, never proposed.
         | Command::Recover { .. } => false,

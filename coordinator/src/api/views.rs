@@ -85,7 +85,12 @@ impl Api {
         let sightings = self.sightings.view(now);
         let facts = self.facts(&view.state, &sightings, now);
         let changes = lockkeeper_core::preflight::drift::reported(&view.state, &sightings);
-        StatusView { changes, ..view::status(&view.state, self.stamp(view), &voters, &sightings, &facts) }
+        let mut status = StatusView {
+            changes,
+            ..view::status(&view.state, self.stamp(view), &voters, &sightings, &facts)
+        };
+        view::close(&view.state, &mut status);
+        status
     }
 
     pub(super) fn status_json(&self, view: &View) -> String {

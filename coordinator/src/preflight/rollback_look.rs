@@ -5,7 +5,7 @@ use futures::future::{BoxFuture, pending};
 use lockkeeper_core::{
     ids::RolloutId,
     preflight::rollback::obstacle,
-    rollout::{Facts, LastLook, Rollout, State, Stop, automatic::needs_preview},
+    rollout::{Facts, LastLook, Rollout, State, Stop, automatic::needs_preview, exempt::is_unused},
     time::LogTime,
 };
 
@@ -28,7 +28,12 @@ impl RollbackLook {
             return None;
         };
         if self.halt.replace(halt) != Some(halt) {
-            self.asked = Some(Box::pin(ask(api.clone(), state.clone(), rollout.clone())));
+            self.asked = Some(Box::pin(ask(
+                api.clone(),
+                state.clone(),
+                rollout.clone(),
+                is_unused(rollout, &facts.responses),
+            )));
         }
         if self.asked.is_some() {
             Some(LastLook::UnderWay)
@@ -53,9 +58,9 @@ fn due<'a>(state: &'a State, facts: &Facts) -> Option<(&'a Rollout, Halt)> {
     Some((rollout, (rollout.id, since)))
 }
 
-async fn ask(api: Api, state: State, rollout: Rollout) -> Option<String> {
+async fn ask(api: Api, state: State, rollout: Rollout, unused: bool) -> Option<String> {
     match api.preview(&state, &rollout).await {
-        Ok(preview) => obstacle(&preview),
+        Ok(preview) => obstacle(&preview, unused),
         Err(status) => Some(format!("the hosts could not be asked: {}", status.message())),
     }
 }

@@ -101,6 +101,8 @@ pub enum HostCode {
     SettingUnread,
     /// What was changed to make room for an installer was changed again by somebody else.
     SettingStrayed,
+    /// A page that worked with the old release fails with the new one.
+    PageBroken,
     /// A command that should have gone on serving until it was ready ended before.
     EndedEarly,
     /// Something else is being installed, so an installer did nothing.
@@ -173,6 +175,7 @@ impl HostCode {
         HostCode::LogForbidden,
         HostCode::SettingUnread,
         HostCode::SettingStrayed,
+        HostCode::PageBroken,
         HostCode::EndedEarly,
         HostCode::Busy,
         HostCode::SchemaNotFinished,
@@ -235,6 +238,7 @@ impl HostCode {
             HostCode::LogForbidden => "LK5354",
             HostCode::SettingUnread => "LK5355",
             HostCode::SettingStrayed => "LK5356",
+            HostCode::PageBroken => "LK5357",
             HostCode::EndedEarly => "LK5010",
             HostCode::Busy => "LK5011",
             HostCode::SchemaNotFinished => "LK5353",

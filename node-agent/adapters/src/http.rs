@@ -45,6 +45,10 @@ pub struct Ask<'a> {
     pub unverified: bool,
     /// The proxy to use. One in the environment is ignored: a health check must reach the member itself.
     pub proxy: Option<&'a Url>,
+    /// Further headers. One of them may be `Host`; the request still goes to the URL's host.
+    pub headers: &'a [(&'a str, &'a str)],
+    /// A long body is cut short, instead of being an error.
+    pub start_only: bool,
     /// The body of the response is not read.
     pub status_only: bool,
 }
@@ -87,6 +91,9 @@ pub async fn exchange(url: &Url, ask: Ask<'_>) -> Result<Answer, String> {
     if let Some(json) = ask.json {
         request = request.header(header::CONTENT_TYPE, "application/json").body(json.to_owned());
     }
+    for (name, value) in ask.headers {
+        request = request.header(*name, *value);
+    }
     if let Some(token) = ask.token {
         request = request.bearer_auth(token);
     }
@@ -96,6 +103,9 @@ pub async fn exchange(url: &Url, ask: Ask<'_>) -> Result<Answer, String> {
         && let Some(chunk) = response.chunk().await.map_err(describe)?
     {
         if body.len() + chunk.len() > BODY_MAX {
+            if ask.start_only {
+                break;
+            }
             return Err(format!("the response exceeds the length limit of {BODY_MAX} bytes"));
         }
         body.extend_from_slice(&chunk);

@@ -83,6 +83,9 @@ pub trait TrialCopy: Send + Sync {
     /// Its tables now.
     async fn outline(&self) -> Answer<Outline>;
 
+    /// For each table a text that changes when it is written. Sessions that have ended are counted.
+    async fn write_marks(&self) -> Answer<BTreeMap<String, String>>;
+
     /// Why a session of the tool was not taken there, if one was not.
     fn refused(&self) -> Option<String>;
 

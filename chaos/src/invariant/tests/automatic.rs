@@ -34,3 +34,32 @@ fn only_a_failed_health_check_in_a_rollback_lets_the_next_member_start() {
         assert_eq!(night.broken().contains(&Name::SerialStart), is_broken, "{decision}, {failure}");
     }
 }
+
+#[test]
+fn an_outage_that_needs_no_operator_and_does_not_end_is_seen() {
+    let broken_after = |now, change: &dyn Fn(&mut World)| {
+        let (mut world, mut invariants) = (world(), Invariants::default());
+        let backup = [line("db1", Fact::BackupTaken { set: "s".into(), rows: world.database.rows })];
+        world.is_alone = true;
+        change(&mut world);
+        for (now, lines) in [(1, &backup[..]), (now, &[])] {
+            invariants.look(&Case {
+                now,
+                world: &world,
+                lines,
+                seen: &[],
+                wishes: &[],
+                approved: None,
+                over: None,
+            });
+        }
+        invariants.broken().any(|violation| violation.name == Name::ServedAgain)
+    };
+    assert!(!broken_after(19_000, &|_| ()));
+    assert!(broken_after(21_000, &|world| world.power_off(&member("n1"))));
+    assert!(!broken_after(21_000, &|world| world.power_off(&member("db1"))), "the backup is gone");
+    let written = |world: &mut World| {
+        (world.database.rows, world.cannot_start) = (99_999, [member("n1"), member("n2")].into())
+    };
+    assert!(!broken_after(21_000, &written));
+}

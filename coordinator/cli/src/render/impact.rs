@@ -75,7 +75,7 @@ pub fn users(view: &StatusView, rollout: &RolloutView, moment: &Moment) -> Strin
     let members = states.iter().map(sentence).collect::<Vec<_>>().join("; ");
     let users = service::users(view, rollout);
     let down = users.text();
-    if users == Users::Served {
+    if matches!(users, Users::Served | Users::Failing) {
         return format!("Users: the application {down}; {members}.");
     }
     let outage = picture::outage_ms(rollout, moment.now).filter(|_| picture::outage_ended(rollout).is_none());

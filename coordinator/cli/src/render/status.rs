@@ -143,6 +143,7 @@ fn progress(rollout: &RolloutView, moment: &Moment) -> Vec<String> {
     let start = start.map(|time| format!("starts at {}", moment.full(time)));
     let responses = rollout.responses.as_ref().map(|found| match found.error_rate {
         ErrorRate::Risen => format!("MORE ERRORS: {}", found.text()),
+        ErrorRate::Doubtful => format!("more requests are refused: {}", found.text()),
         ErrorRate::Steady => format!("errors have not risen: {}", found.text()),
         ErrorRate::Unknown => format!("too little traffic to compare errors: {}", found.text()),
     });

@@ -114,6 +114,9 @@ fn report(report: &TrialReport, output: &str) -> Vec<String> {
     }
     lines.extend(report.loss_warning());
     lines.extend(report.pages.iter().map(PageStatus::text));
+    lines.extend(report.pages_warning().map(str::to_owned));
+    let written = Some(report.start_writes.join(", ")).filter(|tables| !tables.is_empty());
+    lines.extend(written.map(|tables| format!("without any user, the new release wrote to: {tables}")));
     lines.extend((report.smoke == Some(true)).then(|| "trial.smoke passed".to_owned()));
     lines.extend(report.check_needs_database.map(|needs| match needs {
         true => "the health check fails without the database, as it should".to_owned(),

@@ -4,7 +4,7 @@ use super::{
     Site,
     balancers::Entrance,
     draft::{Basis, Draft, list, literal},
-    pools::Check,
+    pools::{Check, paths, pools},
 };
 
 const USUAL: [&str; 9] = [
@@ -37,6 +37,11 @@ fn may_be_static(path: &str) -> bool {
     path == "/" || [".txt", ".html", ".htm", ".ico", ".png", ".gif"].iter().any(|end| path.ends_with(end))
 }
 
+/// `/shop/` for `/shop/api/health`.
+fn first_directory(path: &str) -> Option<String> {
+    Some(format!("/{}/", path.strip_prefix('/')?.split_once('/')?.0))
+}
+
 /// How to ask the application on the first member.
 pub(super) struct Health<'a> {
     site: &'a Site<'a>,
@@ -44,7 +49,7 @@ pub(super) struct Health<'a> {
     /// Whether users were seen to come in there, or there is no other way in.
     is_certain: bool,
     check: Check,
-    /// What the paths of the deployed applications begin with.
+    /// What the paths of the deployed applications begin with, or else those that proxies pass on.
     prefixes: Vec<String>,
 }
 
@@ -69,8 +74,20 @@ impl Site<'_> {
         let (entrance, check) = used.or_else(|| {
             Some((own.iter().find(|entrance| entrance.port().is_some())?.clone(), Check::default()))
         })?;
-        let mut prefixes: Vec<String> =
-            self.application.deployed().into_iter().map(|one| one.prefix).take(4).collect();
+        let leading =
+            self.hosts.iter().flat_map(self::pools).filter(|pool| {
+                pool.servers.iter().any(|(_, address)| self.behind(pool.host, address).is_some())
+            });
+        let deployed = self.application.deployed().into_iter().map(|one| one.prefix);
+        let mut prefixes: Vec<String> = deployed.collect();
+        if prefixes.is_empty() {
+            let is_plain =
+                |path: &String| path.len() < 100 && path.bytes().all(|byte| byte.is_ascii_graphic());
+            prefixes.extend(std::collections::BTreeSet::from_iter(
+                leading.flat_map(|pool| paths(&pool)).filter(is_plain),
+            ));
+        }
+        prefixes.truncate(4);
         if prefixes.is_empty() {
             prefixes.push(String::new());
         }
@@ -90,8 +107,9 @@ impl Site<'_> {
             .iter()
             .flat_map(|product| [product.health.clone(), product.version_page.clone()])
             .flatten();
-        let mut paths: Vec<String> =
-            health.balancers_path().into_iter().chain(documented).chain(usual).collect();
+        let mut paths: Vec<String> = health.balancers_path().into_iter().chain(documented).collect();
+        paths.extend(Vec::from_iter(paths.iter().filter_map(|path| first_directory(path))));
+        paths.extend(usual);
         paths.sort();
         paths.dedup();
         let socket = if let Entrance::Socket(path) = &health.entrance { path.clone() } else { String::new() };
@@ -251,6 +269,28 @@ impl Health<'_> {
             );
         } else if let Some((path, product)) = documented.filter(|(path, _)| self.body(path).is_some()) {
             draft.put(Basis::Documented, "version", literal(url(&path)), format!("{product}; it answered"));
+        }
+    }
+
+    /// Proposes the application's start pages. Beside an application below a path, `/` belongs to the web server.
+    pub(super) fn write_pages(&self, draft: &mut Draft) {
+        let health = self.path().map(|(path, ..)| path);
+        let starts = self.prefixes.iter().map(|prefix| format!("{prefix}/"));
+        let answers =
+            |path: &String| self.answer(path).is_some_and(|(status, _)| (200..400).contains(&status));
+        let mut pages: Vec<String> =
+            starts.chain(health.as_deref().and_then(first_directory)).filter(answers).collect();
+        pages.dedup();
+        draft.table("trial");
+        if pages.is_empty() {
+            let why = "no start page answered; name one that needs no login, or a release whose pages fail can pass";
+            draft.suggest("pages", list(["/login"]), why);
+        } else {
+            draft.chosen(
+                "pages",
+                list(pages),
+                "they answered; the new release must show them before it gets users",
+            );
         }
     }
 

@@ -212,6 +212,27 @@ pub(super) fn pools(host: &Survey) -> Vec<Pool<'_>> {
     [haproxy(host), nginx(host), apache(host)].concat()
 }
 
+/// The paths below which a host's proxies pass requests to a pool, without a slash at their end.
+pub(super) fn paths(pool: &Pool<'_>) -> Vec<String> {
+    let is_ours = |target: &str| {
+        target == pool.name || pool.servers.iter().any(|(_, address)| *address == with_port(target))
+    };
+    let configuration = Configuration::read(pool.host.text("nginx"));
+    let of_nginx =
+        configuration.locations().into_iter().filter(|(_, target)| is_ours(target)).map(|(path, _)| path);
+    let of_apache = lines(pool.host, "apache").filter_map(|words| {
+        let url = words
+            .iter()
+            .find(|word| word.contains("://"))
+            .filter(|_| after(&words, "proxypass").is_some())?;
+        let rest = url.split_once("://")?.1;
+        let (target, path) = rest.split_at(rest.find('/').unwrap_or(rest.len()));
+        (target == pool.name || pool.servers.iter().any(|(_, address)| address == url.trim_end_matches('/')))
+            .then(|| path.to_owned())
+    });
+    of_nginx.chain(of_apache).map(|path| path.trim_end_matches('/').to_owned()).collect()
+}
+
 /// The hosts that a host's pools lead to.
 pub(super) fn server_names(host: &Survey) -> BTreeSet<String> {
     let addresses = pools(host).into_iter().flat_map(|pool| pool.servers).map(|(_, address)| address);

@@ -196,7 +196,10 @@ impl<'a> Site<'a> {
             self.migration(&mut draft);
             draft.table("parameters.ready");
             match self.health() {
-                Some(health) => health.write(&mut draft, &version),
+                Some(health) => {
+                    health.write(&mut draft, &version);
+                    health.write_pages(&mut draft);
+                }
                 None => draft.ask(
                     "http",
                     literal("http://{member.host}:PORT/"),

@@ -14,7 +14,7 @@ pub(super) fn law(case: &Case<'_>, faults: &mut Vec<Fault>) {
     for database in case.plan.targets.databases.keys() {
         let rests = case.plan.bound.databases.get(database).map(|bound| bound.schema.as_str());
         let finished = adoption.finished.get(database);
-        if !finished.is_some_and(|j| !j.query.is_empty() && !j.after.is_empty() && rests == Some(&j.after)) {
+        if !finished.is_some_and(|j| j.knows_after() && rests == Some(&j.after)) {
             let text = format!("the migration of {database} was not complete when the plan was made");
             faults.push(broken_whole(FaultCode::LawAdoptedJudged, text).found(rests.unwrap_or_default()));
         }

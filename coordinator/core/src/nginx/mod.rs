@@ -211,6 +211,22 @@ impl Configuration {
         found
     }
 
+    /// The prefix of each `location` that passes requests on, with where it passes them. A path in the target replaces the prefix.
+    pub fn locations(&self) -> Vec<(String, &str)> {
+        let blocks = self.directives().into_iter().filter(|(_, directive)| directive.word(0) == "location");
+        let passing = blocks.flat_map(|(file, block)| {
+            let prefix = block.word(if block.word(1) == "^~" { 2 } else { 1 });
+            self.content(file, block).into_iter().filter_map(move |(_, directive)| {
+                let own =
+                    directive.word(1).split_once("://").and_then(|(_, rest)| Some(&rest[rest.find('/')?..]));
+                let path = own.filter(|_| !directive.word(1).contains("unix:")).unwrap_or(prefix);
+                (prefix.starts_with('/') && !path.contains('$'))
+                    .then_some((path.to_owned(), passes_to(directive)?))
+            })
+        });
+        passing.collect()
+    }
+
     /// Whether a directive is an `include` of this file.
     pub fn includes(&self, directive: &Directive, path: &str) -> bool {
         if directive.word(0) != "include" {

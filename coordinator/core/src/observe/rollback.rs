@@ -44,6 +44,9 @@ pub struct RollbackFacts {
 pub struct WrittenRows {
     /// In all; none if the server cannot tell.
     pub rows: Option<u64>,
+    /// Whether it is known that all are in exempt tables.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub all_exempt: bool,
     /// By table, as far as it can.
     pub tables: BTreeMap<String, u64>,
 }

@@ -21,9 +21,14 @@ pub struct DirectoryFacts {
 }
 
 impl DirectoryFacts {
+    /// Whether no other host can mount a file system of this type.
+    pub fn is_local(file_system: &str) -> bool {
+        LOCAL.contains(&file_system)
+    }
+
     /// Whether it is certain that another host's is another directory. Of other file systems nothing is known.
     pub fn differs_from(&self, other: &Self) -> bool {
-        let is_local = |one: &Self| LOCAL.contains(&one.file_system.as_str());
+        let is_local = |one: &Self| Self::is_local(&one.file_system);
         let is_known = |one: &Self| is_local(one) || matches!(one.file_system.as_str(), "nfs" | "nfs4");
         let other_kernel = self.kernel.as_ref().zip(other.kernel.as_ref()).is_some_and(|(a, b)| a != b);
         let elsewhere = is_local(self) && is_local(other) && (other_kernel || self.device != other.device);

@@ -55,7 +55,9 @@ fn is_about(rollout: &Rollout, cause: &HaltCause, id: u32) -> bool {
         | HaltCause::MemberLost { step, .. }
         | HaltCause::NoAnswer { step, .. }
         | HaltCause::TwinGroup { step } => step.0 == id,
-        HaltCause::OutageTooLong { .. } | HaltCause::ErrorsRose { .. } => false,
+        HaltCause::OutageTooLong { .. } | HaltCause::ErrorsRose { .. } | HaltCause::BackInService { .. } => {
+            false
+        }
         HaltCause::UpgraderLost { database, .. } => {
             planned.is_some_and(|step| step.grant.as_ref() == Some(database))
         }

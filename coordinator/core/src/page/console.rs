@@ -148,7 +148,10 @@ fn now_part(page: &Page, has_plan: bool, clock: Clock<'_>) -> Element {
         .put(says("span", format!("rollout {}", rollout.id)))
         .put(who);
     // The figures of a past rollout would be mistaken for those of the plan below them.
-    top.put(line).all((!has_plan || rollout.ended.is_none()).then(|| clocks(page, rollout, clock)))
+    let is_shown = !has_plan || rollout.ended.is_none();
+    let closing =
+        rollout.closing.as_deref().filter(|_| is_shown).map(|text| says("p", text).class("closing"));
+    top.put(line).all(closing).all(is_shown.then(|| clocks(page, rollout, clock)))
 }
 
 /// A rolling upgrade that was taken back is `aborted` in the log.
@@ -169,6 +172,7 @@ fn versions(rollout: &RolloutView) -> String {
 fn users(page: &Page, rollout: &RolloutView) -> (Element, String) {
     let word = match service::users(&page.status, rollout) {
         Users::Served => "served",
+        Users::Failing => "failing",
         Users::Unknown => "unknown",
         Users::NotServed if page.holding => "held",
         Users::NotServed => "not served",

@@ -33,6 +33,10 @@ impl Message {
         let what = match notice.kind {
             NoticeKind::Halt if notice.code == crate::rollout::Word::MemberFailed.as_str() => "MEMBER FAILED",
             NoticeKind::Halt if notice.code == crate::rollout::Word::ErrorsRose.as_str() => "MORE ERRORS",
+            NoticeKind::Halt if notice.code == crate::rollout::Word::RefusalsRose.as_str() => {
+                "more requests refused"
+            }
+            NoticeKind::Halt if notice.code == crate::rollout::Word::Excluded.as_str() => "MEMBER EXCLUDED",
             NoticeKind::Halt => "HALTED",
             NoticeKind::Hold => "on hold",
             NoticeKind::Gate => "action needed",
@@ -54,6 +58,7 @@ impl Message {
             _ => (format!("{}: {}", plain_subject(&notice.subject), notice.text), notice.remedy.as_str()),
         };
         let text = match notice.kind {
+            NoticeKind::Halt | NoticeKind::Done if let Some(closing) = &notice.closing => closing.clone(),
             NoticeKind::Halt | NoticeKind::Done => format!("The application {}. {text}", notice.users.text()),
             NoticeKind::Hold | NoticeKind::Gate | NoticeKind::OwedAge | NoticeKind::Test => text,
         };
@@ -158,6 +163,7 @@ mod tests {
         Notice {
             id: "halt-1-2".into(),
             users: crate::view::service::Users::NotServed,
+            closing: None,
             kind,
             cluster: "library".into(),
             rollout: RolloutId(1),

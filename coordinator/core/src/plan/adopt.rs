@@ -19,6 +19,7 @@ use crate::{
         model::{On, Stage, StepTemplate, Wait, With},
         proof::ProbeTemplate,
     },
+    step::fingerprint::is_fingerprint,
     version::Version,
 };
 use serde::{Deserialize, Serialize};
@@ -66,6 +67,16 @@ pub(super) fn servers_out(input: &PlanInput<'_>) -> Servers {
     balancers.filter(|(_, servers)| !servers.is_empty()).collect()
 }
 
+/// The schema that the last rollout left with the target version, for the adoption of members that it went without.
+pub(super) fn proven_schema(input: &PlanInput<'_>, database: &DatabaseName) -> Option<String> {
+    let proven =
+        input.observed.proven.as_ref().filter(|proven| input.adopt && proven.version == *input.to)?;
+    let (left, seen) = (proven.schemas.get(database)?, &input.observed.databases.get(database)?.schema);
+    // A catalog changes in ordinary operation. The members that still have the version are proven on it before anything else.
+    let may_drift = is_fingerprint(left) && is_fingerprint(seen) && !new_members(input).is_empty();
+    Some(if may_drift { seen } else { left }.clone())
+}
+
 /// What is adopted, or why nothing can be.
 pub(super) fn adoption(input: &PlanInput<'_>, from: &Version) -> Result<Adoption, Report> {
     let mut faults = Vec::new();
@@ -81,7 +92,7 @@ pub(super) fn adoption(input: &PlanInput<'_>, from: &Version) -> Result<Adoption
             }
         };
         let Some(seen) = input.observed.databases.get(database) else { continue };
-        if judge.query.is_empty() || judge.after.is_empty() {
+        if !judge.knows_after() {
             faults.push(unjudged(database));
         } else if seen.schema.trim() != judge.after {
             faults.push(touched(input, database, &seen.schema, &judge.after));

@@ -304,23 +304,17 @@ impl<'a> Build<'a> {
         }
     }
 
-    /// What a finished schema reads; empty if the profile does not say it.
+    /// What a finished schema reads; empty if neither the profile nor, in an adoption, an earlier rollout says it.
     pub(super) fn finished(&self, database: &DatabaseName) -> Result<SchemaJudge, Unfilled> {
         let scope = self.scope().of_database(database);
-        let Some(schema) = &self.input.profile.schema else {
-            return Ok(SchemaJudge {
-                query: String::new(),
-                before: String::new(),
-                after: String::new(),
-                may_stay: false,
-            });
+        let (query, mut after) = match &self.input.profile.schema {
+            Some(schema) => (scope.text(&schema.query)?, scope.text(&schema.after)?.trim().to_owned()),
+            None => Default::default(),
         };
-        Ok(SchemaJudge {
-            query: scope.text(&schema.query)?,
-            before: String::new(),
-            after: scope.text(&schema.after)?.trim().to_owned(),
-            may_stay: false,
-        })
+        if after.is_empty() {
+            after = super::adopt::proven_schema(self.input, database).unwrap_or_default();
+        }
+        Ok(SchemaJudge { query, before: String::new(), after, may_stay: false })
     }
 
     /// Whether the migration may leave the schema version as it is.

@@ -209,10 +209,23 @@ impl Plan {
         format!("Expected pause: {}.{limit}{drain}", Millis::from_secs(outage.0.div_ceil(1000)))
     }
 
-    fn on_failure_text(&self) -> &'static str {
-        match self.policy.on_failure {
-            OnFailure::Halt => "halt, and wait for an operator",
-            OnFailure::Rollback => "roll back automatically; halt if that could lose a write",
+    fn on_failure_text(&self) -> String {
+        let action = match (self.policy.on_failure, self.strategy) {
+            (OnFailure::Halt, _) => "halt, and wait for an operator",
+            (OnFailure::Rollback, Strategy::Rolling) => {
+                "roll back automatically; halt if that could lose a write"
+            }
+            (OnFailure::Rollback, Strategy::Offline) => {
+                "go on without a failed member, or roll back automatically; halt if that could lose a write"
+            }
+        };
+        let exempt =
+            self.policy.exempt_tables.values().flatten().map(|table| table.replace(char::is_control, "?"));
+        match Vec::from_iter(exempt).join(", ") {
+            tables if tables.is_empty() => action.to_owned(),
+            tables => format!(
+                "{action}. Until a user is served, rows in these tables count as the release's own: {tables}"
+            ),
         }
     }
 
@@ -347,6 +360,9 @@ pub struct PlanPolicy {
     /// An outage that lasts longer counts as a failure.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub longest_outage: Option<Millis>,
+    /// Tables that the new release writes by itself. Their rows do not keep it from being rolled back automatically.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub exempt_tables: BTreeMap<DatabaseName, Vec<String>>,
     /// Whether `upgrade` goes member by member if the trial's migration changes nothing.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub prefer_rolling: bool,

@@ -82,12 +82,12 @@ pub struct Observed {
     pub lockout_gaps: super::lockout::LockoutGaps,
 }
 
-/// A version that a completed rollout proved on the members, with the schemas it was proven with.
+/// A version that a rollout left the members at, with the schemas it was proven with.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Proven {
     /// The version.
     pub version: Version,
-    /// What each database read; empty if its upgrade did not say it.
+    /// What each database read; empty if that is unknown.
     pub schemas: BTreeMap<DatabaseName, String>,
 }
 

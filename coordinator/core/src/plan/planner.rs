@@ -88,6 +88,7 @@ pub fn plan(input: &PlanInput<'_>) -> Result<(Plan, PlanReport), Report> {
         &input.observed.trials,
         input.profile.schema.as_ref().is_some_and(|schema| schema.from_trial),
     );
+    plan.policy.exempt_tables = trial::exempt_tables(&plan, &input.observed.trials, &input.cluster.trial);
     plan.hash = hash(&plan);
     may.warnings.extend(LockoutGaps::of(&plan).warnings());
     let mut report = PlanReport::new(&plan, Some(&input.cluster.voter_names()), may.warnings);
@@ -224,6 +225,7 @@ fn policy(input: &PlanInput<'_>, may: &safety::WhoMay) -> PlanPolicy {
     PlanPolicy {
         on_failure: if is_upgrade { policy.on_failure } else { crate::spec::OnFailure::Halt },
         longest_outage: policy.longest_outage.filter(|_| is_upgrade && input.strategy == Strategy::Offline),
+        exempt_tables: Default::default(),
         prefer_rolling: policy.prefer_rolling && is_upgrade,
         settle_in_service: policy.settle_in_service && is_upgrade && input.strategy == Strategy::Offline,
         keep_upgrades: policy.keep_upgrades,

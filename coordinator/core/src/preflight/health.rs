@@ -40,7 +40,7 @@ pub(super) fn errors(
     Some(Finding::new(
         format!("rollout {}", rollout.id),
         FindingVerdict::Warning,
-        Word::ErrorsRose,
+        analysis.word(),
         analysis.text(),
         remedy,
     ))

@@ -40,10 +40,11 @@ pub fn may_begin(preview: &RollbackView) -> Result<(), NotReady> {
 }
 
 /// What speaks against a rollback that no operator has seen the preview of. Writes that cannot be counted do. So do files
-/// of unknown fate, if users have written them: a restore begins by itself only while the new release serves nobody.
-pub fn obstacle(preview: &RollbackView) -> Option<String> {
+/// of unknown fate, if users may have written them. `unused`: the new release has given nobody a good answer.
+pub fn obstacle(preview: &RollbackView, unused: bool) -> Option<String> {
     let rows = preview.backups.iter().find_map(|(database, backup)| match backup.lost.rows {
         Some(0) => None,
+        _ if unused && backup.lost.all_exempt => None,
         Some(rows) => Some(format!("{rows} rows were written to database {database} since it was unlocked")),
         None => Some(format!(
             "database {database} has changed since it was unlocked, or its writes cannot be counted"
@@ -51,7 +52,7 @@ pub fn obstacle(preview: &RollbackView) -> Option<String> {
     });
     let files = || {
         preview.files.iter().find_map(|(member, files)| {
-            let unknown = files.unknown.first().filter(|_| preview.method == Method::SwitchBack);
+            let unknown = files.unknown.first().filter(|_| preview.method == Method::SwitchBack || !unused);
             match (files.set_aside.first(), unknown) {
                 (Some(path), _) => {
                     Some(format!("the old release would not see changes to {path} on {member}"))

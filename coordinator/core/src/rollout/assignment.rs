@@ -138,6 +138,8 @@ fn inputs(state: &State, rollout: &Rollout, step: &Step) -> BTreeMap<String, Str
         inputs.insert(super::health::SETTLES_LATER.to_owned(), String::new());
     }
     inputs.extend(rollout.hold_input(step));
+    inputs.extend(super::evidence::input(state, rollout, step));
+    inputs.extend(super::exempt::input(rollout, step));
     inputs.extend(super::files::inputs(state, rollout, step));
     inputs.extend(super::other_writes::inputs(state, rollout, step));
     inputs.extend(super::old_processes::input(rollout, step));

@@ -3,6 +3,7 @@
 
 use super::{
     Command, Envelope, OutcomeResult, Rejection, Reply, TrustCommand,
+    automatic::Recourse,
     command::{AttemptRef, CommandKind, HaltCause},
     people::PeopleCommand,
 };
@@ -101,6 +102,12 @@ fn about(command: &Command) -> String {
         Command::AcceptSchema { version, schemas, .. } => {
             crate::rollout::accepted::describe(version.as_str(), schemas)
         }
+        Command::AutoContinue { rollout, recourse } => match recourse {
+            Recourse::Resume => format!("rollout {rollout}"),
+            Recourse::SetAside => format!("rollout {rollout}, with failed members set aside"),
+            Recourse::Exclude(member) => format!("rollout {rollout}, without {member}"),
+            Recourse::Reinstate => format!("rollout {rollout}, back in service"),
+        },
         Command::AutoRollback { rollout, .. } => format!("rollout {rollout}"),
         Command::Apply { plan, .. } | Command::Submit { plan } => {
             format!("plan {}: {} {} -> {}", plan.hash, plan.cluster, plan.from, plan.to)
@@ -229,9 +236,10 @@ fn why(command: &Command) -> String {
             }
             HaltCause::UpgraderLost { member, database } => format!("{}: {member}, {database}", cause.code()),
             HaltCause::OwedDiffers { key: OwedKey(key) } => format!("{}: {key}", cause.code()),
-            HaltCause::Recovered { .. } | HaltCause::OutageTooLong { .. } | HaltCause::ErrorsRose { .. } => {
-                cause.code().to_owned()
-            }
+            HaltCause::Recovered { .. }
+            | HaltCause::OutageTooLong { .. }
+            | HaltCause::ErrorsRose { .. }
+            | HaltCause::BackInService { .. } => cause.code().to_owned(),
         },
         Command::Init { .. }
         | Command::Enrol(_)
@@ -250,6 +258,7 @@ fn why(command: &Command) -> String {
         | Command::Retry { .. }
         | Command::Regrant { .. }
         | Command::AutoRollback { .. }
+        | Command::AutoContinue { .. }
         | Command::Finish { .. }
         | Command::Notified(_)
         | Command::LateStop { .. }

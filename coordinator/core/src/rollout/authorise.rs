@@ -135,6 +135,10 @@ fn expected(
     } else if expected.steps != plan.steps {
         expected = derive(at_planning())?;
     }
+    // A later trial may have seen the release write other tables.
+    if expected.policy.exempt_tables != plan.policy.exempt_tables {
+        expected.policy.exempt_tables = derive(at_planning())?.policy.exempt_tables;
+    }
     expected.bound.accounts.clone_from(&plan.bound.accounts);
     expected.hash = plan::hash(&expected);
     Ok(expected)

@@ -1,33 +1,58 @@
-//! The rollback that `on_failure = "rollback"` asks for: whether it is safe, and what it does next.
+//! What `on_failure = "rollback"` does after a failure: [`choose`] finds the best safe way to serve users.
 //!
-//! A failure always halts first. [`stage`] reads from the log what the policy makes of that halt, and the leader proposes it.
+//! The first row that fits decides. Rollouts that began below [`RECOVERY_FEATURE`] have only the rows without a star.
+//!
+//! | Situation | Action |
+//! |---|---|
+//! | an operator has paused or cancelled, or the recorded state is in doubt | halt |
+//! | * the rollback has stopped a release that served users, and cannot restore | [put it back in service](reinstate) |
+//! | * the silent agent is back | go on |
+//! | * members have failed, another is sound, and half of all are left | [set them aside](aside), and go on |
+//! | * an agent is silent, and its member can do no harm | [exclude it](absent), and go on or back |
+//! | * a sound member serves, and nothing shows that the release is bad | halt; users are served |
+//! | going back loses no user's write | go back |
+//! | * members have failed, and another is left to try | set them aside, and go on |
+//! | * only the outage is too long | go on |
+//! | anything else | halt |
+//!
 //! Once the database has been unlocked, two checks guard acknowledged writes. Before the rollout turns back, the hosts must
 //! report that nothing was written. Then, with all members stopped, the restore waits for an exact count of zero.
-//! For writes during the lockout see [`other_writes`].
+//! For writes during the lockout see [`other_writes`], and for those of the release itself [`exempt`](super::exempt).
 
 pub(crate) use super::rules::stopped::describe;
 use super::{
-    Command, Facts, LastLook,
+    Command, Facts, LastLook, absent,
     apply::{failed_steps, may_regrant},
+    aside,
     command::{HaltCause, Verdict},
-    loss, other_writes,
+    loss, other_writes, reinstate,
     rollback::Method,
     rules::stopped::is_back,
     state::{Course, GrantState, Rollout, StepPhase, Stop},
 };
 use crate::{
-    ids::{Attempt, DatabaseName, MemberName},
+    ids::{Attempt, DatabaseName, MemberName, StepId},
     plan::{Action, ActionKind, Direction, Phase, Step, StepValue, Strategy},
     spec::OnFailure,
     time::{LogTime, Millis},
 };
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
 
 /// The feature of [`Command::AutoRollback`], of a start time, and of rollbacks that can be amended and pass a bad member.
 pub const UNATTENDED_FEATURE: u32 = 9;
 
+/// The feature of [`Command::AutoContinue`], of exempt tables, and of pages and responses as a condition for success.
+pub const RECOVERY_FEATURE: u32 = 10;
+
 /// How often an automatic rollback continues by itself after it has halted.
 const CONTINUATIONS_MAX: u32 = 3;
+
+/// After so many halts the upgrade no longer goes on for an agent that comes and goes.
+const RESUMED_HALTS_MAX: usize = 4;
+
+/// Stands where the name of an operator would.
+pub const BY_POLICY: &str = "policy.on_failure";
 
 /// What the policy has done in a rollout.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -38,16 +63,38 @@ pub struct Automatic {
     pub declined: Option<(LogTime, String)>,
     /// How often the rollback has continued by itself.
     pub continuations: u32,
+    /// Whether the rollout began at [`RECOVERY_FEATURE`].
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub recovers: bool,
+    /// Members that were set aside, each with the attempt that failed. That ends when the step is tried again.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub set_aside: BTreeMap<MemberName, (StepId, Attempt)>,
+    /// When and why the new release was put back in service.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reinstated: Option<(LogTime, String)>,
 }
 
 impl Automatic {
-    /// Whether the policy has done nothing.
+    /// Whether nothing has to be stored.
     pub fn is_empty(&self) -> bool {
         *self == Self::default()
     }
 }
 
-/// What the policy makes of a halt.
+/// A way to serve users other than turning back.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Recourse {
+    /// End the halt; nothing has failed.
+    Resume,
+    /// Take the members that have failed out of service, and start the others.
+    SetAside,
+    /// Exclude a member whose agent is silent.
+    Exclude(MemberName),
+    /// Give up the rollback, and start the new release again.
+    Reinstate,
+}
+
+/// What the policy makes of a halt, as far as the log tells.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Stage {
     /// An operator has to decide, for this reason.
@@ -60,28 +107,108 @@ pub enum Stage {
     Turn,
     /// Let the rollback continue.
     Continue,
+    /// Go on with the upgrade.
+    GoOn(Recourse),
 }
 
-/// None if the rollout is not halted, or the policy has no say in it.
+/// What the leader proposes for the policy.
+pub(super) fn choose(rollout: &Rollout, facts: &Facts) -> Option<Command> {
+    let go_on = |recourse| Some(Command::AutoContinue { rollout: rollout.id, recourse });
+    if let Some(limit) = exceeded(rollout, facts) {
+        return Some(Command::Halt { rollout: rollout.id, cause: HaltCause::OutageTooLong { limit } });
+    }
+    if waits_for_agent(rollout).is_some_and(|member| is_back(rollout, facts, member)) {
+        return go_on(Recourse::Resume);
+    }
+    let stage = stage(rollout);
+    if let Some(Stage::GoOn(recourse)) = stage {
+        return go_on(recourse);
+    }
+    if let Some(command) = absent::next(rollout, facts) {
+        return Some(command);
+    }
+    let obstacle = match (stage?, &facts.rollback_look) {
+        (Stage::Declined(_) | Stage::Wait | Stage::GoOn(_), _) | (Stage::Turn, Some(LastLook::UnderWay)) => {
+            return None;
+        }
+        (Stage::Turn, Some(LastLook::Stops(obstacle))) => Some(obstacle.clone()),
+        (Stage::Turn | Stage::EndMigration | Stage::Continue, _) => None,
+    };
+    missing(rollout, facts).is_none().then_some(Command::AutoRollback { rollout: rollout.id, obstacle })
+}
+
+/// The rows that need only the log. None if the rollout goes its way, or the policy has no say in it.
 pub fn stage(rollout: &Rollout) -> Option<Stage> {
-    let Some(Stop::Halted { cause, since }) = &rollout.stop else { return None };
     if rollout.plan.policy.on_failure != OnFailure::Rollback {
         return None;
     }
     if rollout.way() != Direction::Forward {
-        return may_continue(rollout, cause).then_some(Stage::Continue);
+        return match rollout.halted() {
+            Some(cause) if may_continue(rollout, cause) => Some(Stage::Continue),
+            Some(cause) if left_to_operators(rollout, cause).is_err() => None,
+            None if !loss_stops_restore(rollout) => None,
+            _ => reinstate::is_possible(rollout).then(|| once_idle(rollout, |_| true, Recourse::Reinstate)),
+        };
     }
-    if let Some((_, obstacle)) = rollout.automatic.declined.as_ref().filter(|(halt, _)| halt == since) {
-        return Some(Stage::Declined(obstacle.clone()));
+    let cause = rollout.halted()?;
+    if let Err(reason) = left_to_operators(rollout, cause) {
+        return Some(Stage::Declined(reason.to_owned()));
     }
-    let stage = left_to_operators(rollout, cause).and_then(|()| match rollout.rollback_method() {
-        Method::Abort | Method::SwitchBack => Ok(Stage::Turn),
-        Method::Restore => before_restore(rollout),
-    });
-    Some(stage.unwrap_or_else(|reason| Stage::Declined(reason.to_owned())))
+    let back = going_back(rollout);
+    if !rollout.automatic.recovers || !absent::allow(rollout, Direction::Forward) {
+        return Some(back);
+    }
+    let (failed, cannot_go_back) = (aside::failed_members(rollout), matches!(back, Stage::Declined(_)));
+    let has_sound_member = rollout.has_sound_member();
+    let set_aside = || once_idle(rollout, |step| aside::concerns(step, &failed), Recourse::SetAside);
+    Some(match cause {
+        HaltCause::ErrorsRose { .. } | HaltCause::BackInService { .. } => back,
+        _ if !failed.is_empty() && has_sound_member && aside::leaves_enough(rollout, &failed) => set_aside(),
+        _ if failed.is_empty() && has_sound_member && has_let_users_in(rollout) => {
+            Stage::Declined("the new release serves users, and nothing shows that it is bad".to_owned())
+        }
+        _ if !failed.is_empty() && cannot_go_back => set_aside(),
+        HaltCause::OutageTooLong { .. } if cannot_go_back && !rollout.is_stopped_by_failure() => {
+            Stage::GoOn(Recourse::Resume)
+        }
+        _ => back,
+    })
 }
 
-fn left_to_operators(rollout: &Rollout, cause: &HaltCause) -> Result<(), &'static str> {
+/// What a restore or an abort of this halted upgrade needs next.
+pub(super) fn going_back(rollout: &Rollout) -> Stage {
+    let Automatic { declined, reinstated, .. } = &rollout.automatic;
+    let is_now = |halt: &LogTime| matches!(rollout.stop, Some(Stop::Halted { since, .. }) if since == *halt);
+    if let Some((_, obstacle)) = declined.as_ref().filter(|(halt, _)| is_now(halt)).or(reinstated.as_ref()) {
+        return Stage::Declined(obstacle.clone());
+    }
+    match rollout.rollback_method() {
+        Method::Abort | Method::SwitchBack => Stage::Turn,
+        Method::Restore => before_restore(rollout).unwrap_or_else(|why| Stage::Declined(why.to_owned())),
+    }
+}
+
+fn once_idle(rollout: &Rollout, matters: impl Fn(&Step) -> bool, recourse: Recourse) -> Stage {
+    let is_busy = rollout.plan.every_step().any(|step| matters(step) && is_assigned(rollout, step));
+    if is_busy { Stage::Wait } else { Stage::GoOn(recourse) }
+}
+
+/// The member for whose silence alone the upgrade has halted, if it may go on when that ends.
+pub(super) fn waits_for_agent(rollout: &Rollout) -> Option<&MemberName> {
+    let cause @ HaltCause::MemberLost { member, .. } = rollout.halted()? else { return None };
+    let may = rollout.automatic.recovers
+        && rollout.plan.policy.on_failure == OnFailure::Rollback
+        && rollout.way() == Direction::Forward
+        && left_to_operators(rollout, cause).is_ok()
+        && !rollout.excluded.has(member)
+        && absent::allow(rollout, Direction::Forward)
+        && !rollout.is_stopped_by_failure()
+        && rollout.grants.values().all(|grant| grant.state != GrantState::Closing)
+        && rollout.incidents.halts.len() <= RESUMED_HALTS_MAX;
+    may.then_some(member)
+}
+
+pub(super) fn left_to_operators(rollout: &Rollout, cause: &HaltCause) -> Result<(), &'static str> {
     match cause {
         _ if matches!(rollout.course, Course::Forward { pause: Some(_), .. }) => {
             Err("an operator has paused the rollout")
@@ -98,7 +225,8 @@ fn left_to_operators(rollout: &Rollout, cause: &HaltCause) -> Result<(), &'stati
         | HaltCause::UpgraderLost { .. }
         | HaltCause::NoAnswer { .. }
         | HaltCause::OutageTooLong { .. }
-        | HaltCause::ErrorsRose { .. } => Ok(()),
+        | HaltCause::ErrorsRose { .. }
+        | HaltCause::BackInService { .. } => Ok(()),
     }
 }
 
@@ -110,8 +238,11 @@ fn before_restore(rollout: &Rollout) -> Result<Stage, &'static str> {
     if plan.targets.databases.keys().any(|database| rollout.is_exposed(database)) {
         return Err("a database failover lifted the lockout, so clients may have written since the backup");
     }
-    if has_let_users_in(rollout) && !rollout.serving().is_empty() {
+    if !rollout.automatic.recovers && has_let_users_in(rollout) && !rollout.serving().is_empty() {
         return Err("the new release serves users, and a restore would lose what they write");
+    }
+    if !absent::allow(rollout, Direction::Restore) {
+        return Err("an excluded member could run the new release on the restored database");
     }
     let of_kind = |kind| plan.steps.iter().filter(move |step: &&Step| step.action.kind() == kind);
     let has_failed = |step: &Step| matches!(rollout.phase(step.id), Some(StepPhase::Failed { .. }));
@@ -154,7 +285,7 @@ pub(super) fn is_unmodified(rollout: &Rollout, database: &DatabaseName) -> bool 
 }
 
 /// Without a balancer, users reach a member as soon as it runs.
-fn has_let_users_in(rollout: &Rollout) -> bool {
+pub(super) fn has_let_users_in(rollout: &Rollout) -> bool {
     rollout.has_served() || (rollout.plan.targets.balancers.is_empty() && !rollout.serving().is_empty())
 }
 
@@ -164,16 +295,17 @@ fn is_assigned(rollout: &Rollout, step: &Step) -> bool {
 
 /// Running steps of the upgrade that can take long, and whose result a rollback does not need.
 pub(super) fn cancellable(rollout: &Rollout) -> impl Iterator<Item = &Step> {
-    use ActionKind::{Backup, Prove, ProveBackup, StartService, UpgradeDatabase};
+    use ActionKind::{Admit, Backup, Prove, ProveBackup, StartService, UpgradeDatabase};
     rollout.plan.steps.iter().filter(|step| {
-        matches!(step.action.kind(), Backup | ProveBackup | UpgradeDatabase | StartService | Prove)
+        (matches!(step.action.kind(), Backup | ProveBackup | UpgradeDatabase | StartService | Prove)
+            || (step.action.kind() == Admit && rollout.automatic.recovers))
             && is_assigned(rollout, step)
             && !rollout.is_cancelled(step.id)
     })
 }
 
 /// A lost agent may come back, and a step gets a second attempt. A health check has had its whole time limit already.
-fn may_continue(rollout: &Rollout, cause: &HaltCause) -> bool {
+pub(super) fn may_continue(rollout: &Rollout, cause: &HaltCause) -> bool {
     let may_repeat = |id| {
         rollout.step(id).is_some_and(|step| step.action.kind() != ActionKind::Prove)
             && rollout.record(id).is_some_and(|record| record.attempt == Attempt(1))
@@ -187,9 +319,17 @@ fn may_continue(rollout: &Rollout, cause: &HaltCause) -> bool {
 
 /// Whether the rollout stands still until an operator acts, so that holding requests is pointless.
 pub fn needs_operator(rollout: &Rollout) -> bool {
-    if rollout.halted().is_some() {
-        return matches!(stage(rollout), None | Some(Stage::Declined(_)));
+    match stage(rollout) {
+        None => rollout.halted().is_some() || loss_stops_restore(rollout),
+        Some(Stage::Declined(_)) => {
+            waits_for_agent(rollout).is_none_or(|member| absent::course(rollout, member).is_none())
+        }
+        Some(_) => false,
     }
+}
+
+/// Whether an automatic rollback has found writes that its restore would lose.
+fn loss_stops_restore(rollout: &Rollout) -> bool {
     let is_counted = |database| rollout.outputs.contains_key(&StepValue::Loss.of(database));
     rollout.automatic.cause.is_some()
         && (rollout.plan.targets.databases.keys().all(is_counted) || loss::discards_other_writes(rollout))
@@ -217,24 +357,13 @@ pub fn needs_preview(rollout: &Rollout, facts: &Facts) -> bool {
     could_write && stage(rollout) == Some(Stage::Turn) && missing(rollout, facts).is_none()
 }
 
-/// What the leader proposes for the policy.
-pub(super) fn next(rollout: &Rollout, facts: &Facts) -> Option<Command> {
-    if let Some(limit) = exceeded(rollout, facts) {
-        return Some(Command::Halt { rollout: rollout.id, cause: HaltCause::OutageTooLong { limit } });
-    }
-    let obstacle = match (stage(rollout)?, &facts.rollback_look) {
-        (Stage::Declined(_) | Stage::Wait, _) | (Stage::Turn, Some(LastLook::UnderWay)) => return None,
-        (Stage::Turn, Some(LastLook::Stops(obstacle))) => Some(obstacle.clone()),
-        (Stage::Turn | Stage::EndMigration | Stage::Continue, _) => None,
-    };
-    missing(rollout, facts).is_none().then_some(Command::AutoRollback { rollout: rollout.id, obstacle })
-}
-
-/// The longest outage, if users have been out for longer. It no longer applies once an operator has ended a halt.
+/// The longest outage, if users have been out for longer. It applies once, and not after an operator has ended a halt.
 fn exceeded(rollout: &Rollout, facts: &Facts) -> Option<Millis> {
     let limit = rollout.plan.policy.longest_outage?;
-    let attended =
-        rollout.incidents.halts.iter().any(|halt| halt.end.as_ref().is_some_and(|end| end.by.is_some()));
+    let attended = rollout.incidents.halts.iter().any(|halt| {
+        let was_too_long = matches!(halt.cause, HaltCause::OutageTooLong { .. });
+        halt.end.as_ref().is_some_and(|end| end.by.is_some() || was_too_long)
+    });
     let applies = rollout.plan.strategy == Strategy::Offline
         && rollout.way() == Direction::Forward
         && rollout.goes_on()

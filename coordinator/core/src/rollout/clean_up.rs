@@ -215,6 +215,7 @@ pub fn make(
             end_old_processes: None,
             on_failure: crate::spec::OnFailure::Halt,
             longest_outage: None,
+            exempt_tables: BTreeMap::new(),
             prefer_rolling: false,
             settle_in_service: false,
             keep_upgrades: None,

@@ -322,6 +322,13 @@ pub enum Command {
         /// What the hosts have reported against it. The rollout then stays halted.
         obstacle: Option<String>,
     },
+    /// The leader lets the rollout go on after a failure, as the approved plan says.
+    AutoContinue {
+        /// Which rollout.
+        rollout: RolloutId,
+        /// How.
+        recourse: super::automatic::Recourse,
+    },
     /// An operator says that the installed release works with the present schemas.
     AcceptSchema {
         /// The release.
@@ -453,6 +460,9 @@ impl Command {
     pub fn feature(&self) -> u32 {
         match self {
             Command::Trust(command) => command.feature(),
+            Command::AutoContinue { .. } | Command::Halt { cause: HaltCause::BackInService { .. }, .. } => {
+                super::automatic::RECOVERY_FEATURE
+            }
             Command::AutoRollback { .. }
             | Command::Apply { start_at: Some(_), .. }
             | Command::Halt {

@@ -74,6 +74,11 @@ pub enum HaltCause {
         /// The counts.
         text: String,
     },
+    /// The new release has failed, could not be rolled back, and serves users again.
+    BackInService {
+        /// How it failed.
+        text: String,
+    },
 }
 
 impl HaltCause {
@@ -90,6 +95,7 @@ impl HaltCause {
             HaltCause::MemberFailed { .. } => Word::MemberFailed,
             HaltCause::OutageTooLong { .. } => Word::OutageTooLong,
             HaltCause::ErrorsRose { .. } => Word::ErrorsRose,
+            HaltCause::BackInService { .. } => Word::BackInService,
         };
         word.as_str()
     }
@@ -100,6 +106,7 @@ impl HaltCause {
             HaltCause::StepFailed { .. }
             | HaltCause::MemberFailed { .. }
             | HaltCause::OutageTooLong { .. }
+            | HaltCause::BackInService { .. }
             | HaltCause::ErrorsRose { .. } => self.to_string(),
             HaltCause::MemberLost { member, step } => {
                 format!("{member} stopped responding during step {step}")
@@ -139,6 +146,7 @@ impl fmt::Display for HaltCause {
             }
             HaltCause::OutageTooLong { limit } => write!(f, "the outage has lasted longer than {limit}"),
             HaltCause::ErrorsRose { text } => write!(f, "users get more errors: {text}"),
+            HaltCause::BackInService { text } => write!(f, "{text}; the new release was put back in service"),
             HaltCause::OwedDiffers { key } => write!(f, "{key} was given back but reads differently"),
             HaltCause::Recovered { generation } => write!(
                 f,

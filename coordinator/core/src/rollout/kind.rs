@@ -61,11 +61,12 @@ pub enum CommandKind {
     AutoRollback,
     AcceptSchema,
     Removed,
+    AutoContinue,
 }
 
 impl CommandKind {
     /// Every kind.
-    pub const ALL: [CommandKind; 54] = [
+    pub const ALL: [CommandKind; 55] = [
         CommandKind::Init,
         CommandKind::Enrol,
         CommandKind::TokenCreate,
@@ -120,6 +121,7 @@ impl CommandKind {
         CommandKind::AutoRollback,
         CommandKind::AcceptSchema,
         CommandKind::Removed,
+        CommandKind::AutoContinue,
     ];
 }
 
@@ -160,6 +162,7 @@ impl Command {
             Command::PermitAddress { .. } => CommandKind::PermitAddress,
             Command::ExcludeBalancer { .. } => CommandKind::ExcludeBalancer,
             Command::TrialEnded { .. } => CommandKind::TrialEnded,
+            Command::AutoContinue { .. } => CommandKind::AutoContinue,
             Command::AutoRollback { .. } => CommandKind::AutoRollback,
             Command::Removed { .. } => CommandKind::Removed,
             Command::AcceptSchema { .. } => CommandKind::AcceptSchema,

@@ -3,18 +3,23 @@
 //! `apply` is the only way to change the state and is the same on every member; `next` runs on the leader alone and
 //! only proposes. Neither reads a clock. This module knows nothing about Raft, agents' journals or adapters.
 
+pub mod absent;
 pub mod accepted;
 pub mod advice;
 pub mod amend;
 pub mod apply;
+mod aside;
 pub mod assignment;
 mod audited;
 pub mod authorise;
 pub mod automatic;
 mod blocked;
 pub mod clean_up;
+pub mod closing;
 pub mod command;
+pub mod evidence;
 pub mod excluded;
+pub mod exempt;
 pub mod files;
 mod halt;
 pub mod health;
@@ -35,6 +40,7 @@ pub mod people;
 #[cfg(feature = "plant")]
 pub mod plant;
 mod proven;
+mod reinstate;
 pub mod rejection;
 pub mod replication;
 pub mod responses;

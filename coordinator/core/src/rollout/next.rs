@@ -124,7 +124,7 @@ pub fn next(state: &State, facts: &Facts) -> Vec<Command> {
     if let Some(database) = rollout.grants.keys().find(|database| may_regrant(rollout, database).is_ok()) {
         return vec![Command::Regrant { rollout: rollout.id, database: database.clone() }];
     }
-    if let Some(command) = super::automatic::next(rollout, facts) {
+    if let Some(command) = super::automatic::choose(rollout, facts) {
         return vec![command];
     }
     let rechecks = health::applies(state, rollout);
@@ -132,11 +132,16 @@ pub fn next(state: &State, facts: &Facts) -> Vec<Command> {
     if let Some(cause) = failed.or_else(|| super::responses::failure(rollout, facts)) {
         return vec![Command::Halt { rollout: rollout.id, cause }];
     }
-    if rollout.goes_on()
-        && may_finish(rollout).is_ok()
-        && !(rechecks && health::unconfirmed(rollout, facts).is_some())
-    {
-        return vec![Command::Finish { rollout: rollout.id }];
+    let is_judged = || {
+        !(rechecks && health::unconfirmed(rollout, facts).is_some())
+            && super::responses::watching(rollout, facts).is_none()
+    };
+    if rollout.goes_on() && may_finish(rollout).is_ok() && is_judged() {
+        let halt = super::reinstate::halt(rollout).map(|cause| Command::Halt { rollout: rollout.id, cause });
+        return vec![halt.unwrap_or(Command::Finish { rollout: rollout.id })];
+    }
+    if let Some(cause) = member_aside(rollout).filter(|_| is_judged()) {
+        return vec![Command::Halt { rollout: rollout.id, cause }];
     }
     let mut commands: Vec<Command> = Vec::new();
     let mut inside: BTreeMap<&str, &MemberName> = BTreeMap::new();
@@ -155,6 +160,14 @@ pub fn next(state: &State, facts: &Facts) -> Vec<Command> {
         commands.extend(bad_member(rollout).map(|cause| Command::Halt { rollout: rollout.id, cause }));
     }
     commands
+}
+
+/// An upgrade that has set a member aside halts when all else is done.
+fn member_aside(rollout: &Rollout) -> Option<HaltCause> {
+    let step = rollout.set_aside().find_map(|member| rollout.set_aside_at(member))?;
+    let Some(StepPhase::Failed { code, .. }) = rollout.phase(step) else { return None };
+    let is_last = rollout.goes_on() && rollout.way_steps().iter().all(|step| rollout.is_behind(step.id));
+    is_last.then(|| HaltCause::StepFailed { step, code: code.clone() })
 }
 
 /// A rollback that has gone on past a bad member halts when nothing else is left to do.

@@ -75,6 +75,9 @@ pub struct Notice {
     pub since: LogTime,
     /// Whether users are served now.
     pub users: Users,
+    /// The cause, what became of the data, and whether users are served; for a rollout that has ended or halted.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub closing: Option<String>,
 }
 
 /// A notice that one receiver did not get yet.
@@ -125,6 +128,8 @@ fn recipient_key(key: &str, address: &str) -> String {
 pub enum Users {
     /// At least one member serves.
     Served,
+    /// Members get requests, and clearly more of those fail than before the upgrade.
+    Failing,
     /// No member does.
     NotServed,
     /// No member is known to, but one may.
@@ -145,7 +150,17 @@ pub(crate) fn errands(
     let mut notices = notices(state, facts, now);
     if !notices.is_empty() {
         let users = users();
-        notices.iter_mut().for_each(|notice| notice.users = users);
+        let shown = state.rollout.as_ref().or(state.history.back().map(AsRef::as_ref));
+        let closing = shown.and_then(|rollout| {
+            let responses = super::responses::analyse(rollout, &facts.responses, now);
+            Some((rollout.id, super::closing::closing(rollout, users, responses.as_ref())?))
+        });
+        for notice in &mut notices {
+            notice.users = users;
+            let is_whole = notice.subject == format!("rollout {}", notice.rollout);
+            let own = closing.as_ref().filter(|(id, _)| is_whole && *id == notice.rollout);
+            notice.closing = own.map(|(_, text)| text.clone());
+        }
     }
     let receivers = config.spec.notify.iter().enumerate();
     let all = receivers.flat_map(|(at, notify)| {
@@ -181,6 +196,8 @@ fn notices(state: &State, facts: &Facts, now: LogTime) -> Vec<Notice> {
     }
     all.extend(failed_since(state, facts, now));
     all.extend(errors_since(state, facts, now));
+    let shown = state.rollout.as_ref().or(state.history.back().map(AsRef::as_ref));
+    all.extend(shown.into_iter().flat_map(|rollout| recourses(state, rollout, now)));
     let Some(rollout) = &state.rollout else { return all };
     all.extend(owed_long(rollout, now));
     let waits = why(state, facts);
@@ -248,6 +265,7 @@ fn notice(rollout: &Rollout, kind: NoticeKind, mark: &str, why: &Why) -> Notice 
         remedy: why.remedy.clone(),
         since: why.since,
         users: Users::Unknown,
+        closing: None,
     }
 }
 
@@ -301,9 +319,42 @@ fn errors_since(state: &State, facts: &Facts, now: LogTime) -> Option<Notice> {
     let why = Why::new(
         format!("rollout {}", rollout.id),
         now,
-        Wait::for_person(Word::ErrorsRose, analysis.text(), [remedy]),
+        Wait::for_person(analysis.word(), analysis.text(), [remedy]),
     );
-    Some(notice(rollout, NoticeKind::Halt, "after-errors", &why))
+    let mark = if analysis.word() == Word::ErrorsRose { "after-errors" } else { "after-refusals" };
+    Some(notice(rollout, NoticeKind::Halt, mark, &why))
+}
+
+/// What the policy has done that leaves work for an operator, told at once.
+fn recourses(state: &State, rollout: &Rollout, now: LogTime) -> Vec<Notice> {
+    let excluded = rollout.excluded_unasked().filter_map(|member| {
+        let since = state.excluded.get(member).filter(|known| now.0.saturating_sub(known.at.0) < NEWS_MS)?.at;
+        let text = format!("{member} does not answer, and the rollout continues without it");
+        let wait =
+            Wait::for_person(Word::Excluded, text, [manual(super::closing::way_back_in(rollout, member))]);
+        Some(notice(
+            rollout,
+            NoticeKind::Halt,
+            &format!("without-{member}"),
+            &Why::new(member.to_string(), since, wait),
+        ))
+    });
+    let is_returning = rollout.goes_on() && super::reinstate::halt(rollout).is_some();
+    let reinstated =
+        rollout.automatic.reinstated.as_ref().filter(|_| is_returning).map(|(since, obstacle)| {
+            let text = format!(
+                "{}; no automatic rollback: {obstacle}. The new release is started again",
+                super::reinstate::cause(rollout)
+            );
+            let wait = Wait::for_person(Word::BackInService, text, super::rules::remedy::rollback(rollout));
+            notice(
+                rollout,
+                NoticeKind::Halt,
+                "reinstated",
+                &Why::new(format!("rollout {}", rollout.id), *since, wait),
+            )
+        });
+    excluded.chain(reinstated).collect()
 }
 
 /// One notice for all that is owed for long, named after the oldest.

@@ -45,6 +45,7 @@ pub fn notice(cluster: &ClusterName, node: &MemberName, requested_by: &str, now:
         remedy: "nothing to do".to_owned(),
         since: now,
         users: super::notices::Users::Unknown,
+        closing: None,
     }
 }
 

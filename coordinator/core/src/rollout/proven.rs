@@ -3,22 +3,39 @@
 use super::state::{Rollout, State, Status, StepPhase};
 use crate::{
     ids::DatabaseName,
-    plan::{Action, Proven, Strategy, Timings},
+    plan::{Action, Direction, Proven, StepValue, Strategy, Timings},
     time::Millis,
 };
 use std::collections::BTreeMap;
 
-/// The version that all members were proven at, with the schemas they were proven with. Rollouts that were aborted or
-/// restored since gave both back.
+/// The version that the last rollout left the members at, with the schemas they were proven with.
 pub fn proven(state: &State) -> Option<Proven> {
-    // A clean-up looks at no database.
-    let proves = |r: &Rollout| matches!(r.status(), Status::Completed { .. }) && !r.plan.is_clean_up();
+    let proves = |rollout: &Rollout| match rollout.status() {
+        // A clean-up looks at no database.
+        Status::Completed { .. } => !rollout.plan.is_clean_up(),
+        // These tell something new only to a member that they went without.
+        Status::Aborted { .. } | Status::Restored { .. } => {
+            rollout.plan.adopt.is_none() && !rollout.excluded.members.is_empty()
+        }
+        Status::Running
+        | Status::Paused(_)
+        | Status::Halted { .. }
+        | Status::Aborting
+        | Status::Restoring => false,
+    };
     let last = state.history.iter().rev().find(|rollout| proves(rollout))?;
     let bound = last.plan.bound.databases.iter().map(|(name, bound)| (name.clone(), bound.schema.clone()));
     let mut schemas: BTreeMap<DatabaseName, String> = bound.collect();
+    if last.way() != Direction::Forward {
+        return Some(Proven { version: last.plan.from.clone(), schemas });
+    }
     for step in &last.plan.steps {
         if let Action::UpgradeDatabase(upgrade) = &step.action {
-            schemas.insert(upgrade.database.clone(), upgrade.schema.after.clone());
+            let read = [StepValue::CatalogMigrated, StepValue::Judge]
+                .iter()
+                .find_map(|value| last.outputs.get(&value.of(&upgrade.database)));
+            let after = read.filter(|_| upgrade.schema.after.is_empty()).unwrap_or(&upgrade.schema.after);
+            schemas.insert(upgrade.database.clone(), after.trim().to_owned());
         }
     }
     Some(Proven { version: last.plan.to.clone(), schemas })

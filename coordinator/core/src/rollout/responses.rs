@@ -1,4 +1,4 @@
-//! Judges a new release by what users get: each admitted member's share of 5xx responses against the share before the upgrade.
+//! Judges a new release by what users get: each admitted member's share of bad answers against the share before the upgrade.
 //!
 //! A drain records the responses so far, and an admission where counting begins. The balancer's executor then reports the
 //! counts with its signs of life. nginx counts only for the whole site, so there one count stands for all members.
@@ -7,14 +7,16 @@ use super::{
     Facts,
     command::HaltCause,
     health::watched,
-    state::{Rollout, State},
+    rules::Wait,
+    state::{Rollout, State, StepPhase},
+    word::Word,
 };
 use crate::{
     ids::MemberName,
     observe::{Responses, ResponsesQuery},
-    plan::{Action, Direction, SharedTarget, action::BalancerServer},
-    spec::BalancerKind,
-    time::LogTime,
+    plan::{Action, ActionKind, Direction, SharedTarget, action::BalancerServer},
+    spec::{BalancerKind, OnFailure},
+    time::{LogTime, Millis},
 };
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -34,6 +36,19 @@ const MARGIN: f64 = 0.05;
 /// Standard deviations by which it must do so. The counts are judged every few seconds, so chance gets many tries.
 const DEVIATIONS: f64 = 3.0;
 
+/// After the last admission the rollout waits for so many responses of each member, but no longer than [`WATCH`].
+const WATCHED: u64 = 40;
+const WATCH: Millis = Millis::from_secs(10);
+
+/// It waits at least so long, for the first counts to arrive.
+const WATCH_MIN: Millis = Millis::from_secs(3);
+
+/// Refusals count as a failure once they have lasted so long. By then users have logged in again.
+const REFUSALS_LAST: Millis = Millis::from_secs(30);
+
+/// So does a member that has requests and answers none. Most balancers have given up on the first of them by then.
+const SILENCE_LASTS: Millis = Millis::from_secs(70);
+
 /// Counts by the name that [`queries`] has given them.
 pub type Counts = BTreeMap<String, Responses>;
 
@@ -47,6 +62,12 @@ pub fn cursor_key(at: &BalancerServer) -> String {
     format!("responses.cursor.{}/{}", at.balancer, at.member)
 }
 
+/// The output of a later drain: how many good answers the server has given since its first admission. Anything but a number
+/// means that nobody knows.
+pub fn good_key(at: &BalancerServer) -> String {
+    format!("responses.good.{}/{}", at.balancer, at.member)
+}
+
 /// What the responses say about the new release.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
@@ -55,19 +76,43 @@ pub enum ErrorRate {
     Unknown,
     /// No clear rise.
     Steady,
+    /// Clearly more requests are refused, but a crawler or expired logins would look the same.
+    Doubtful,
     /// A clear rise.
     Risen,
 }
 
-/// Compares the lower end of the Wilson interval of `after` with `before`.
+/// Compares the lower end of the Wilson interval of a share in `after` with that share in `before`.
 #[expect(clippy::cast_precision_loss, reason = "counts stay far below 2^52")]
-pub fn judge(before: Responses, after: Responses) -> ErrorRate {
-    let earlier = if before.total < ENOUGH { ASSUMED } else { before.errors as f64 / before.total as f64 };
-    let (total, errors, z2) =
-        (after.total as f64, after.errors.min(after.total) as f64, DEVIATIONS * DEVIATIONS);
-    let spread = || DEVIATIONS * (errors * (total - errors) / total + z2 / 4.0).sqrt();
-    if after.errors >= ERRORS_MIN && (errors + z2 / 2.0 - spread()) / (total + z2) > 2.0 * earlier + MARGIN {
+fn has_risen(before: Responses, after: Responses, count: impl Fn(Responses) -> u64) -> bool {
+    let earlier = if before.total < ENOUGH { ASSUMED } else { count(before) as f64 / before.total as f64 };
+    let (total, bad, z2) =
+        (after.total as f64, count(after).min(after.total) as f64, DEVIATIONS * DEVIATIONS);
+    let spread = || DEVIATIONS * (bad * (total - bad) / total + z2 / 4.0).sqrt();
+    count(after) >= ERRORS_MIN && (bad + z2 / 2.0 - spread()) / (total + z2) > 2.0 * earlier + MARGIN
+}
+
+/// Whether requests pile up at a member that has answered few.
+const fn is_stuck(after: Responses) -> bool {
+    after.waiting >= ERRORS_MIN && after.waiting > after.total.saturating_mul(2)
+}
+
+/// What the responses say, `watched` after the last admission.
+pub fn judge(before: Responses, after: Responses, watched: Millis) -> ErrorRate {
+    let are_refused = has_risen(before, after, |responses| responses.refused);
+    let refusals_fail = match after.denied {
+        Some(_) => has_risen(before, after, |responses| responses.denied.unwrap_or(responses.refused)),
+        // Without statuses only this is clear: hardly anybody gets a good answer any more.
+        None => are_refused && after.total >= ENOUGH && after.good() <= after.total / 10,
+    };
+    if has_risen(before, after, |responses| responses.errors)
+        || (refusals_fail && watched >= REFUSALS_LAST)
+        // An access log has no line yet for a WebSocket, or for what is still in its buffer.
+        || (is_stuck(after) && after.good() == 0 && after.denied.is_none() && watched >= SILENCE_LASTS)
+    {
         ErrorRate::Risen
+    } else if refusals_fail || (are_refused && (after.denied.is_none() || after.good() == 0)) {
+        ErrorRate::Doubtful
     } else if after.total < ENOUGH || before.total < ENOUGH {
         ErrorRate::Unknown
     } else {
@@ -89,10 +134,27 @@ pub struct Analysis {
 }
 
 impl Analysis {
+    /// The word of a rise.
+    pub fn word(&self) -> Word {
+        if self.error_rate == ErrorRate::Doubtful { Word::RefusalsRose } else { Word::ErrorsRose }
+    }
+
     /// The counts in a sentence.
     pub fn text(&self) -> String {
         let of = self.member.as_ref().map(|member| format!(" of {member}")).unwrap_or_default();
-        format!("{} responses{of} were 5xx since the upgrade, and {} before", self.after, self.before)
+        let Self { before, after, .. } = *self;
+        if is_stuck(after) {
+            format!(
+                "{} requests{of} are waiting, and {} were answered since the upgrade",
+                after.waiting,
+                after.good()
+            )
+        } else if after.refused > after.errors && self.error_rate >= ErrorRate::Doubtful {
+            let [after, before] = [after, before].map(|seen| format!("{} of {}", seen.refused, seen.total));
+            format!("{after} responses{of} were 4xx since the upgrade, and {before} before")
+        } else {
+            format!("{after} responses{of} were 5xx or missing since the upgrade, and {before} before")
+        }
     }
 }
 
@@ -104,7 +166,7 @@ fn counted(rollout: &Rollout) -> Vec<(&BalancerServer, bool)> {
     }
     let mut admissions: Vec<_> = plan.steps.iter().filter(|step| !step.ends_stay).collect();
     admissions.sort_by_key(|step| match rollout.phase(step.id) {
-        Some(super::StepPhase::Done { ended, .. }) => Some(*ended),
+        Some(StepPhase::Done { ended, .. }) => Some(*ended),
         _ => None,
     });
     let mut whole_sites = BTreeSet::new();
@@ -142,19 +204,88 @@ pub fn queries(state: &State, me: &MemberName, now: LogTime) -> BTreeMap<String,
 }
 
 /// None while nothing is counted.
-pub fn analyse(rollout: &Rollout, counts: &Counts) -> Option<Analysis> {
+pub fn analyse(rollout: &Rollout, counts: &Counts, now: LogTime) -> Option<Analysis> {
     if counts.is_empty() {
         return None;
     }
     let servers = counted(rollout);
     let after = |at| counts.get(&name(rollout, at)).copied();
     servers.iter().find_map(|(at, _)| after(at))?;
-    let before = before(rollout);
-    let analysis = |member, after| Analysis { error_rate: judge(before, after), member, before, after };
+    let (before, watched) = (before(rollout), since_admission(rollout, now));
+    let analysis =
+        |member, after| Analysis { error_rate: judge(before, after, watched), member, before, after };
     let own = servers.iter().filter(|(_, own)| *own);
     let mut members = own.filter_map(|(at, _)| Some(analysis(Some(at.member.clone()), after(at)?)));
     let risen = members.find(|member| member.error_rate == ErrorRate::Risen);
     Some(risen.unwrap_or_else(|| analysis(None, servers.iter().filter_map(|(at, _)| after(at)).sum())))
+}
+
+/// Since the last one. A leader whose clock is behind that of the log does not wait for it.
+fn since_admission(rollout: &Rollout, now: LogTime) -> Millis {
+    let admissions =
+        rollout.plan.steps.iter().filter(|step| step.action.kind() == ActionKind::Admit && !step.ends_stay);
+    let ended = admissions.filter_map(|step| match rollout.phase(step.id)? {
+        StepPhase::Done { ended, .. } => Some(ended.0),
+        StepPhase::Pending | StepPhase::Assigned { .. } | StepPhase::Failed { .. } | StepPhase::NotNeeded => {
+            None
+        }
+    });
+    match ended.max() {
+        Some(last) if last <= now.0.saturating_add(WATCH.0) => Millis(now.0.saturating_sub(last)),
+        Some(_) | None => SILENCE_LASTS,
+    }
+}
+
+/// The wait before a rollout completes, so that its last member is judged too. A site that had no traffic has none.
+pub(super) fn watching(rollout: &Rollout, facts: &Facts) -> Option<Wait> {
+    let servers = counted(rollout);
+    if !rollout.automatic.recovers || servers.is_empty() || before(rollout).total == 0 {
+        return None;
+    }
+    let now = facts.wall?;
+    let counts = || {
+        servers
+            .iter()
+            .map(|(at, own)| (facts.responses.get(&name(rollout, at)).copied().unwrap_or_default(), *own))
+    };
+    let is_doubtful =
+        analyse(rollout, &facts.responses, now).is_some_and(|found| found.error_rate == ErrorRate::Doubtful);
+    let limit = if counts().any(|(after, _)| is_stuck(after)) {
+        SILENCE_LASTS
+    } else if is_doubtful {
+        REFUSALS_LAST
+    } else if counts().all(|(after, own)| own && after.total >= WATCHED)
+        || counts().all(|(after, _)| after.total + after.waiting == 0)
+    {
+        WATCH_MIN
+    } else {
+        WATCH
+    };
+    let text = format!("the answers that users get are counted, for up to {limit} after the last admission");
+    (since_admission(rollout, now) < limit).then(|| Wait::for_rollout(Word::Watching, text))
+}
+
+/// How many good answers the new release has given; none if a balancer cannot tell. `live` has those of servers that are not
+/// drained yet. An access log proves nothing, since it may be buffered or leave requests out.
+pub(super) fn good_answers(rollout: &Rollout, live: Option<&Counts>) -> Option<u64> {
+    let admitted = rollout.plan.steps.iter().filter(|step| rollout.is_tried(step.id)).filter_map(|step| {
+        match &step.action {
+            Action::Admit(at) => Some((at, rollout.is_done(step.id))),
+            _ => None,
+        }
+    });
+    let good = |(at, serves): (&BalancerServer, bool)| {
+        let is_exact =
+            matches!(rollout.plan.targets.balancers.get(&at.balancer)?.kind, BalancerKind::Haproxy { .. });
+        let earlier = rollout.outputs.get(&good_key(at)).map(|good| good.parse::<u64>().ok());
+        let now = match live {
+            Some(live) if serves => live.get(&name(rollout, at))?.good(),
+            Some(_) => 0,
+            None => earlier.and(Some(0))?,
+        };
+        Some(earlier.unwrap_or(Some(0))? + now).filter(|_| is_exact)
+    };
+    admitted.map(good).sum()
 }
 
 fn before(rollout: &Rollout) -> Responses {
@@ -173,12 +304,37 @@ fn before(rollout: &Rollout) -> Responses {
 pub(super) fn failure(rollout: &Rollout, facts: &Facts) -> Option<HaltCause> {
     let accepted =
         || rollout.incidents.halts.iter().any(|halt| matches!(halt.cause, HaltCause::ErrorsRose { .. }));
-    let analysis = analyse(rollout, &facts.responses).filter(|found| found.error_rate == ErrorRate::Risen)?;
-    (rollout.goes_on() && !accepted()).then(|| HaltCause::ErrorsRose { text: analysis.text() })
+    let analysis = analyse(rollout, &facts.responses, facts.wall.unwrap_or(rollout.started))?;
+    if analysis.error_rate != ErrorRate::Risen || !rollout.goes_on() {
+        return None;
+    }
+    let text = analysis.text();
+    match analysis
+        .member
+        .as_ref()
+        .and_then(|member| Some((member, fails_alone(rollout, &facts.responses, member)?)))
+    {
+        Some((member, step)) => Some(HaltCause::MemberFailed { member: member.clone(), step, text }),
+        None => (!accepted()).then_some(HaltCause::ErrorsRose { text }),
+    }
 }
 
-/// A clear rise after the rollout has completed.
+/// The health check of a member that the policy can set aside, because another one answers well.
+fn fails_alone(rollout: &Rollout, counts: &Counts, member: &MemberName) -> Option<crate::ids::StepId> {
+    let plan = &rollout.plan;
+    let answers_well = |(at, _): &(&BalancerServer, bool)| {
+        let after = counts.get(&name(rollout, at)).copied().unwrap_or_default();
+        at.member != *member && after.good() >= ERRORS_MIN && after.total - after.good() <= after.total / 10
+    };
+    let may = rollout.automatic.recovers
+        && plan.policy.on_failure == OnFailure::Rollback
+        && plan.strategy == crate::plan::Strategy::Offline
+        && counted(rollout).iter().any(answers_well);
+    rollout.serving().get(member).filter(|check| may && !check.ends_stay).map(|check| check.id)
+}
+
+/// A clear rise after the rollout has completed, or a doubtful one.
 pub fn risen_since<'a>(state: &'a State, counts: &Counts, now: LogTime) -> Option<(&'a Rollout, Analysis)> {
     let rollout = watched(state, now)?;
-    Some((rollout, analyse(rollout, counts).filter(|found| found.error_rate == ErrorRate::Risen)?))
+    Some((rollout, analyse(rollout, counts, now).filter(|found| found.error_rate >= ErrorRate::Doubtful)?))
 }

@@ -38,6 +38,7 @@ pub fn untold_trials(state: &State, me: &MemberName, ended: &TrialHistory) -> Ve
         }
         if state.floor() < crate::plan::trial::LOST_ROWS_FEATURE {
             trial.report.lost_rows = None;
+            trial.report.forget_newer();
         }
         let told = &mut trial.end.as_mut()?.told;
         told.truncate(told.floor_char_boundary(TEXT_MAX));

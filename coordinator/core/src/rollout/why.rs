@@ -97,6 +97,9 @@ pub fn why(state: &State, facts: &Facts) -> Vec<Why> {
         let unconfirmed = unconfirmed.filter(|_| super::rules::health::applies(state, rollout));
         all.extend(unconfirmed.map(|wait| whole((since(rollout), wait))));
     }
+    if rollout.goes_on() && rollout.way_steps().iter().all(|step| rollout.is_behind(step.id)) {
+        all.extend(super::responses::watching(rollout, facts).map(|wait| whole((since(rollout), wait))));
+    }
     all.extend(owed::waits(rollout));
 
     // An agent of 0.2.0 knows neither `logs` nor `cancel`, and `rollback` only in part.

@@ -113,6 +113,12 @@ words! {
     OutageTooLong = "outage-too-long";
     /// Users get clearly more server errors than before the upgrade.
     ErrorsRose = "errors-rose";
+    /// More requests are refused than before the upgrade, which may have a harmless cause.
+    RefusalsRose = "refusals-rose";
+    /// The answers that users get from the new release are being counted.
+    Watching = "watching";
+    /// The new release has failed, could not be rolled back, and serves users again.
+    BackInService = "back-in-service";
     /// The policy answers a failure with a rollback.
     AutomaticRollback = "automatic-rollback";
     /// The rollout waits for the time of `upgrade --at`.

@@ -16,7 +16,7 @@ pub struct TrialSettings {
     pub hosts: Vec<String>,
     /// Ports on which the application reaches its database, besides the server's own.
     pub database_ports: Vec<u16>,
-    /// Paths whose status is compared between the old and the new release; none: only `/`.
+    /// Paths whose status is compared between the old and the new release; none: see `page_paths`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pages: Option<Vec<String>>,
     /// Runs beside the new release and may write; empty: nothing does.
@@ -31,6 +31,9 @@ pub struct TrialSettings {
     /// Patterns for the tables that a migration may empty or drop without an acknowledgement.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub may_empty: Vec<String>,
+    /// The tables that the release writes by itself; none: those that the trial has seen it write.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub exempt_tables: Option<Vec<String>>,
     /// Free bytes on the database's disks, for trials that are given no figure.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub disk_space: Option<u64>,

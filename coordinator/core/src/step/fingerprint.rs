@@ -21,6 +21,11 @@ impl SchemaJudge {
         self.query.trim().is_empty() && is_fingerprint(&self.before)
     }
 
+    /// Whether it can tell a finished schema without having seen the migration.
+    pub fn knows_after(&self) -> bool {
+        if self.query.is_empty() { is_fingerprint(&self.after) } else { !self.after.is_empty() }
+    }
+
     /// With the fingerprint at the backup as `before`, if `outputs` have one: the application ran on after planning.
     pub fn at_backup(&self, database: &DatabaseName, outputs: &BTreeMap<String, String>) -> Self {
         let before = outputs.get(&StepValue::CatalogAtBackup.of(database)).filter(|_| self.by_fingerprint());

@@ -21,6 +21,8 @@ pub enum StepValue {
     Files(String),
     /// Where the writes stood when the door was reopened.
     OpenedMark,
+    /// The same without the exempt tables, and which those are.
+    OpenedNotExempt,
     /// Where the writes stood when the database held what its set holds.
     HeldMark,
     /// Where the writes stood when the migration had ended; empty while it may write.
@@ -29,6 +31,8 @@ pub enum StepValue {
     OtherWrites,
     /// Rows written since the door was reopened: a number, or another word when they cannot be counted.
     Loss,
+    /// The same without the exempt tables.
+    LossNotExempt,
     /// The schema's version after a closed grant or a restore; followed by the reason where it reads as before or as finished and
     /// is not.
     Judge,
@@ -62,7 +66,9 @@ pub enum StepValue {
 
 impl StepValue {
     /// All but the copied files.
-    const FIXED: [StepValue; 25] = [
+    const FIXED: [StepValue; 27] = [
+        StepValue::OpenedNotExempt,
+        StepValue::LossNotExempt,
         StepValue::Replication,
         StepValue::History,
         StepValue::Path,
@@ -101,6 +107,8 @@ impl StepValue {
             StepValue::BackupMark => ("backup", Some("mark")),
             StepValue::Files(directory) => ("files", Some(directory)),
             StepValue::OpenedMark => ("opened", Some("mark")),
+            StepValue::OpenedNotExempt => ("opened", Some("rest")),
+            StepValue::LossNotExempt => ("loss", Some("rest")),
             StepValue::HeldMark => ("held", Some("mark")),
             StepValue::MigratedMark => ("migrated", Some("mark")),
             StepValue::OtherWrites => ("others", Some("writes")),
@@ -128,6 +136,11 @@ impl StepValue {
             (before, Some(after)) => format!("{before}.{database}.{after}"),
             (before, None) => format!("{before}.{database}"),
         }
+    }
+
+    /// Whether a name is that of a baseline which an unlock has taken.
+    pub fn is_of_unlock(name: &str) -> bool {
+        name.split('.').next() == Some(StepValue::OpenedMark.words().0)
     }
 
     /// What a name stands for; nothing for one that this build does not know.
@@ -166,6 +179,8 @@ mod tests {
             ("migrated.a-b.mark", StepValue::MigratedMark),
             ("others.a-b.writes", StepValue::OtherWrites),
             ("loss.a-b", StepValue::Loss),
+            ("opened.a-b.rest", StepValue::OpenedNotExempt),
+            ("loss.a-b.rest", StepValue::LossNotExempt),
             ("judge.a-b", StepValue::Judge),
             ("schema.a-b.query", StepValue::SchemaQuery),
             ("schema.a-b.before", StepValue::SchemaBefore),

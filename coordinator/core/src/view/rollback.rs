@@ -180,7 +180,7 @@ pub fn rollback(
         };
         let counted =
             || answers.get(member)?.as_ref().ok()?.rollback.as_ref()?.written.get(&backup.database).cloned();
-        let none = WrittenRows { rows: Some(0), tables: BTreeMap::new() };
+        let none = WrittenRows { rows: Some(0), ..WrittenRows::default() };
         let database = &backup.database;
         let others = rollout.other_writes(database);
         let lost = if rollout.is_exposed(database) || matches!(others, Some(OtherWrites::Seen(_))) {

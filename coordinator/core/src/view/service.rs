@@ -10,7 +10,7 @@ use crate::{
     rollout::{
         Facts, State,
         notices::{self, Errand},
-        responses::Counts,
+        responses::{self, Analysis, Counts, ErrorRate},
     },
     time::LogTime,
 };
@@ -103,10 +103,17 @@ impl Users {
         }
     }
 
+    /// Running members do not serve users who get errors.
+    fn given(self, responses: Option<&Analysis>) -> Self {
+        let are_failing = responses.is_some_and(|found| found.error_rate == ErrorRate::Risen);
+        if self == Users::Served && are_failing { Users::Failing } else { self }
+    }
+
     /// Completes "the application …".
     pub const fn text(self) -> &'static str {
         match self {
             Users::Served => "is up",
+            Users::Failing => "is FAILING requests",
             Users::NotServed => "is DOWN",
             Users::Unknown => "may be down",
         }
@@ -140,6 +147,7 @@ pub fn members<'a>(view: &'a StatusView, rollout: &RolloutView) -> Vec<(&'a str,
 /// Whether the site of a status serves.
 pub fn users(view: &StatusView, rollout: &RolloutView) -> Users {
     Users::of(members(view, rollout).into_iter().map(|(_, service)| service))
+        .given(rollout.responses.as_ref())
 }
 
 /// The responses that all agents have counted.
@@ -149,10 +157,10 @@ pub fn reported(sightings: &BTreeMap<MemberName, Sighting>) -> Counts {
 
 /// Every notice that is still to be sent, with whether the site serves. `now` is the leader's wall clock.
 pub fn errands(state: &State, facts: &Facts, now: LogTime) -> Vec<Errand> {
-    notices::errands(state, facts, now, || users_now(state, facts))
+    notices::errands(state, facts, now, || users_now(state, facts, now))
 }
 
-fn users_now(state: &State, facts: &Facts) -> Users {
+fn users_now(state: &State, facts: &Facts, now: LogTime) -> Users {
     let Some(rollout) = state.rollout.as_ref().or(state.history.back().map(AsRef::as_ref)) else {
         return Users::Unknown;
     };
@@ -166,6 +174,7 @@ fn users_now(state: &State, facts: &Facts) -> Users {
         };
         member(&view, seen).behind_balancer(facts.balancer_lost)
     }))
+    .given(responses::analyse(rollout, &facts.responses, now).as_ref())
 }
 
 /// Whether its stop has begun and not succeeded.

@@ -466,3 +466,24 @@ proptest! {
         prop_assert!(plan.undo.iter().chain(&plan.restore).all(|s| s.action.kind() != ActionKind::StartService));
     }
 }
+
+#[test]
+fn a_member_that_a_rollout_went_without_is_adopted_on_the_schema_that_the_rollout_left() {
+    let text = SAMPLE.replace(", after = \"26\"", "");
+    assert_ne!(text, SAMPLE);
+    let mut group = Group::new(&text);
+    let first = group.plan("26.5.0");
+    group.approve_and_start(&first);
+    group.left = "26".to_owned();
+    group.work(|_| false);
+    let spec = cluster(&text);
+    let (_, mut seen) = half(&["n1", "n2"], "26");
+    assert!(plan_with(&spec, &seen, "26.5.0", true).err().unwrap().has(FaultCode::AdoptUnjudged));
+    seen.proven = lockkeeper_core::rollout::proven(&group.state);
+    let (plan, _) = plan_with(&spec, &seen, "26.5.0", true).unwrap_or_else(|r| panic!("{r}"));
+    assert_eq!(lint(&plan).errors(), 0, "{}", lint(&plan));
+    assert!(way(&plan).contains(&"switch-release n3".to_owned()));
+    // Somebody has restored the database since.
+    seen.databases.values_mut().for_each(|database| database.schema = "23".to_owned());
+    assert!(plan_with(&spec, &seen, "26.5.0", true).err().unwrap().has(FaultCode::AdoptTouched));
+}

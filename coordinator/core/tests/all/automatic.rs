@@ -220,7 +220,7 @@ fn files_of_unknown_fate_stop_only_a_rollback_of_members_that_have_served() {
     ] {
         preview.method = method;
         preview.files = [(member("app1"), files)].into();
-        assert_eq!(obstacle(&preview).is_some(), stops, "{method:?} {:?}", preview.files);
+        assert_eq!(obstacle(&preview, true).is_some(), stops, "{method:?} {:?}", preview.files);
     }
 }
 

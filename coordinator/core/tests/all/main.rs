@@ -46,6 +46,7 @@ mod plan;
 mod products;
 mod profisee;
 mod record;
+mod recovery;
 mod renamed;
 mod responses;
 mod restore_first;

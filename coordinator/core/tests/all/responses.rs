@@ -1,4 +1,4 @@
-//! A release is judged by its share of 5xx responses.
+//! A release is judged by its share of bad answers.
 
 use crate::common::{
     SAMPLE,
@@ -14,12 +14,12 @@ use lockkeeper_core::{
         automatic::UNATTENDED_FEATURE,
         responses::{ErrorRate, before_key, cursor_key, judge, queries},
     },
-    time::LogTime,
+    time::{LogTime, Millis},
     view::service::errands,
 };
 
 const fn of(errors: u64, total: u64) -> Responses {
-    Responses { total, errors }
+    Responses { total, errors, refused: 0, denied: None, waiting: 0 }
 }
 
 #[test]
@@ -34,7 +34,33 @@ fn only_a_clear_rise_counts_and_little_traffic_is_unknown() {
         (of(0, 1000), of(0, 0), ErrorRate::Unknown),
         (of(0, 5), of(30, 100), ErrorRate::Unknown),
     ] {
-        assert_eq!(judge(before, after), wanted, "{before}, then {after}");
+        assert_eq!(judge(before, after, Millis(0)), wanted, "{before}, then {after}");
+    }
+}
+
+#[test]
+fn refusals_and_silence_fail_a_release_only_when_nothing_harmless_explains_them() {
+    use ErrorRate::{Doubtful, Risen, Steady, Unknown};
+    let counted = |refused| Responses { refused, ..of(0, 200) };
+    let logged = |statuses: &[(u16, usize)]| {
+        let lines = statuses.iter().map(|(status, count)| format!("- \"GET /\" {status} 5\n").repeat(*count));
+        Responses::in_access_log(&lines.collect::<String>())
+    };
+    let waiting = |total| Responses { waiting: 30, ..of(0, total) };
+    for (what, after, at_first, at_last) in [
+        ("a crawler, or refused forms", counted(80), Doubtful, Doubtful),
+        ("everybody is refused", counted(195), Doubtful, Risen),
+        ("a crawler in the log", logged(&[(200, 20), (404, 180)]), Steady, Steady),
+        ("expired logins in the log", logged(&[(200, 20), (302, 30), (401, 150)]), Steady, Steady),
+        ("only missing pages", logged(&[(404, 200)]), Doubtful, Doubtful),
+        ("refused forms in the log", logged(&[(200, 160), (403, 40)]), Doubtful, Risen),
+        ("clients give up", logged(&[(200, 50), (499, 50)]), Risen, Risen),
+        ("no answers", waiting(0), Unknown, Risen),
+        ("long polls", waiting(3), Unknown, Unknown),
+    ] {
+        let found =
+            [0, 90].map(|seconds| judge(logged(&[(200, 990), (404, 10)]), after, Millis::from_secs(seconds)));
+        assert_eq!(found, [at_first, at_last], "{what}");
     }
 }
 
@@ -51,7 +77,7 @@ fn a_steady_two_percent_never_looks_like_a_rise_and_failing_writes_always_do() {
             let mut after = Responses::default();
             let risen = (0..500).any(|_| {
                 after = of(after.errors + u64::from(chance(percent)), after.total + 1);
-                judge(before, after) == ErrorRate::Risen
+                judge(before, after, Millis(0)) == ErrorRate::Risen
             });
             assert_eq!(risen, rises, "{before}, then {after}");
         }
@@ -63,7 +89,7 @@ fn a_request_cannot_forge_its_status_in_an_access_log() {
     let log = "0 500 7 \"-\" \"cut off\"\n\
                ::1 - - [01/Jan/2027:00:00:00 +0000] \"GET /\\x22 500 HTTP/1.1\" 200 5 \"-\" \"a 500 b\"\n\
                ::1 - - [01/Jan/2027:00:00:01 +0000] \"POST / HTTP/1.1\" 502 5 \"-\" \"-\"\n{\"status\": 500}\n";
-    assert_eq!(Responses::in_access_log(log), of(1, 2));
+    assert_eq!(Responses::in_access_log(log), Responses { denied: Some(0), ..of(1, 2) });
 }
 
 /// A rollout whose first member has just been admitted.

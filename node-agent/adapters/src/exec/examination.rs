@@ -2,7 +2,6 @@
 
 use super::{Job, direct, transcript::masked};
 use crate::{
-    http::{Ask, exchange, parse},
     probe::{self, Sight, Surroundings},
     template::Values,
 };
@@ -20,12 +19,6 @@ use tokio::time::{sleep, timeout};
 
 /// Holds the [`Examined`], in the job's directory.
 pub const FILE: &str = "examined.json";
-
-/// A first page may have to be compiled, at the sandbox's low priority.
-const PAGE_WITHIN: Duration = Duration::from_secs(60);
-
-/// The pauses before a page that failed is asked for again: the application may still be warming up.
-const PAGE_PAUSES: [u64; 3] = [0, 1, 2];
 
 const SMOKE_WITHIN: Millis = Millis::from_secs(300);
 
@@ -66,14 +59,6 @@ pub struct Examined {
     pub needs_database: Option<bool>,
 }
 
-/// The status of a page of the application that `probes` ask; none without an HTTP response.
-pub async fn status(probes: &[Probe], path: &str, within: Duration) -> Option<u16> {
-    let (url, https) =
-        (parse(&format!("{}{path}", origin(probes)?))?, lockkeeper_core::step::action::Https::of(probes));
-    let answer = timeout(within, exchange(&url, Ask { status_only: true, ..Ask::trusting(&https) })).await;
-    Some(answer.ok()?.ok()?.status.as_u16())
-}
-
 /// Whether all probes pass now. Unknown if one of them is not about the running application.
 pub(super) async fn passes(probes: &[Probe]) -> Option<bool> {
     let (values, databases, marks) = (Values::default(), BTreeMap::new(), BTreeMap::new());
@@ -91,16 +76,7 @@ impl Examination {
     pub(super) async fn run(&self, probes: &[Probe], cut: impl FnOnce(), found: &mut Examined) {
         let origin = origin(probes).unwrap_or_default();
         found.pages.clone_from(&self.pages);
-        for page in found.pages.iter_mut().filter(|page| page.works_today()) {
-            for pause in PAGE_PAUSES {
-                sleep(Duration::from_secs(pause)).await;
-                page.new = status(probes, &page.path, PAGE_WITHIN).await;
-                if !page.is_broken() {
-                    break;
-                }
-            }
-        }
-        if found.pages.iter().any(PageStatus::is_broken) {
+        if probe::page::compare(probes, &mut found.pages).await.is_some() {
             return;
         }
         if !self.smoke.is_empty() {

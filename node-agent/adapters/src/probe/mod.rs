@@ -4,6 +4,7 @@ pub mod http;
 pub mod log;
 #[cfg(unix)]
 mod mounts;
+pub mod page;
 pub mod release;
 mod settings;
 pub mod settle;

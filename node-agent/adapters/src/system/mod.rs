@@ -26,6 +26,7 @@ pub mod machine;
 mod migration;
 mod old_processes;
 mod output;
+mod pages;
 mod pooler;
 mod precondition;
 mod prove;
@@ -132,6 +133,18 @@ impl SystemHost {
 
     fn attempt(&self, work: &Work) -> AttemptDir {
         AttemptDir::new(&self.settings.data_dir.join("spool"), work)
+    }
+
+    /// What later decisions need to know of this host.
+    async fn add_observations(&self, work: &Work, done: &mut Done) {
+        match &work.action {
+            Action::StageRelease(_) => Box::pin(pages::note(work, &self.settings.member, done)).await,
+            Action::StopService(action) if self.boots_unguarded(work, &action.service).await => {
+                done.outputs
+                    .insert(lockkeeper_core::rollout::absent::unguarded_key(&action.member), String::new());
+            }
+            _ => {}
+        }
     }
 
     fn take_progress(&self, name: &str) -> Progress {
@@ -247,6 +260,10 @@ impl Host for SystemHost {
                 Err(failure) => Precheck::Unknown(failure.to_string()),
             },
         };
+        if let Precheck::AlreadyDone(mut done) = seen {
+            self.add_observations(work, &mut done).await;
+            return Precheck::AlreadyDone(done);
+        }
         if !matches!(seen, Precheck::Ready { .. }) {
             return seen;
         }
@@ -368,7 +385,7 @@ impl Host for SystemHost {
     }
 
     async fn postcheck(&self, work: &Work) -> Postcheck {
-        match &work.action {
+        let mut seen = match &work.action {
             Action::StageRelease(step @ StageRelease { release: Some(release), .. }) => {
                 proven(self.prove_fetched(work, step, release).await)
             }
@@ -423,7 +440,11 @@ impl Host for SystemHost {
                 Ok(adapter) => self.postcheck_with_catalog(work, adapter.postcheck(work).await).await,
                 Err(failure) => Postcheck::Refuted(failure),
             },
+        };
+        if let Postcheck::Proven(done) = &mut seen {
+            self.add_observations(work, done).await;
         }
+        seen
     }
 
     async fn remove_saved_files(&self, needed_from: lockkeeper_core::ids::RolloutId) -> Result<(), Failure> {

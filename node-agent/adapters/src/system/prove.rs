@@ -82,10 +82,15 @@ impl SystemHost {
             return Postcheck::Refuted(failure);
         }
         match finding {
-            Finding::Settled(evidence) => match attempt.done(evidence) {
-                Ok(done) => Postcheck::Proven(done),
-                Err(error) => Postcheck::Refuted(error.into()),
-            },
+            Finding::Settled(evidence) => {
+                let finished = async {
+                    let mut lines = vec![evidence];
+                    lines.extend(super::pages::pass(work, &step.probes).await?);
+                    lines.extend(Some(self.start_held_back(work).await?).filter(|told| !told.is_empty()));
+                    Ok(attempt.done(lines.join("\n"))?)
+                };
+                Box::pin(finished).await.map_or_else(Postcheck::Refuted, Postcheck::Proven)
+            }
             Finding::NotYet(why) => {
                 let waited = Millis(progress.age().0.saturating_sub(settle.0));
                 if let Some(failure) = first_start.unfit(waited, &why) {

@@ -7,7 +7,7 @@ use lockkeeper_agent::host::{Done, Work};
 use lockkeeper_core::{
     observe::{Responses, ResponsesQuery},
     plan::action::BalancerServer,
-    rollout::responses::{Counts, before_key, cursor_key},
+    rollout::responses::{Counts, before_key, cursor_key, good_key},
 };
 use lockkeeper_platform::fs::MetadataExt as _;
 use serde::{Deserialize, Serialize};
@@ -32,21 +32,39 @@ enum Cursor {
     Logs(BTreeMap<PathBuf, (u64, u64)>),
 }
 
-/// Adds the responses before the upgrade to the result of a drain. HAProxy's counters stand still until the admission, so the
-/// cursor is taken here too, and no held request is missed.
+/// Adds the responses before the upgrade to the result of a drain, and to a later one the good answers since. HAProxy's counters
+/// stand still until the admission, so the cursor is taken here too, and no held request is missed.
 pub(super) async fn at_drain(work: &Work, at: &BalancerServer, balancer: &dyn Balancer, done: &mut Done) {
-    if work.inputs.contains_key(&before_key(at)) {
-        return;
-    }
+    let is_first = !work.inputs.contains_key(&before_key(at));
     if let Some(haproxy) = balancer.as_kind::<Haproxy>() {
-        let Some((pid, counted)) = counters(haproxy, &at.server).await else { return };
-        record(done, before_key(at), &counted);
+        let now = counters(haproxy, &at.server).await;
+        if !is_first {
+            done.outputs.insert(
+                good_key(at),
+                good_answers(work, at, now.as_ref()).map_or("unknown".to_owned(), |good| good.to_string()),
+            );
+        }
+        let Some((pid, counted)) = now else { return };
+        if is_first {
+            record(done, before_key(at), &counted);
+        }
         record(done, cursor_key(at), &Cursor::Haproxy { pid, counted });
-    } else if let Some(nginx) = balancer.as_kind::<Nginx>() {
+    } else if let Some(nginx) = balancer.as_kind::<Nginx>().filter(|_| is_first) {
         let logs = nginx.access_logs().await.into_iter().take(LOGS_MAX);
         let before: Responses = logs.filter_map(|log| in_log(&log, None).ok()).sum();
         record(done, before_key(at), &before);
     }
+}
+
+/// Since the first drain; none if a reload has lost some counts.
+fn good_answers(work: &Work, at: &BalancerServer, now: Option<&(String, Responses)>) -> Option<u64> {
+    let Cursor::Haproxy { pid, counted } = serde_json::from_str(work.inputs.get(&cursor_key(at))?).ok()?
+    else {
+        return None;
+    };
+    let (_, now) = now.filter(|(now, _)| *now == pid)?;
+    let earlier = work.inputs.get(&good_key(at)).map_or(Some(0), |good| good.parse().ok())?;
+    Some(now.since(&counted)?.good() + earlier)
 }
 
 /// Adds nginx's cursor to the result of an admission. An earlier one would count the errors of the outage.
@@ -85,19 +103,35 @@ async fn since(query: &ResponsesQuery) -> Option<Responses> {
     match serde_json::from_slice(query.cursor.as_bytes()).ok()? {
         Cursor::Haproxy { pid, counted } => {
             let (now_pid, now) = counters(balancer.as_kind()?, &query.server).await?;
-            let rest = now.total.checked_sub(counted.total).zip(now.errors.checked_sub(counted.errors));
-            Some(rest.filter(|_| pid == now_pid).map_or(now, |(total, errors)| Responses { total, errors }))
+            Some(now.since(&counted).filter(|_| pid == now_pid).unwrap_or(now))
         }
-        Cursor::Logs(ends) => ends.iter().map(|(log, end)| in_log(log, Some(*end)).ok()).sum(),
+        Cursor::Logs(ends) => {
+            let logged: Responses =
+                ends.iter().map(|(log, end)| in_log(log, Some(*end)).ok()).sum::<Option<_>>()?;
+            let waiting = balancer.read(&query.server).await.map_or(0, |reading| reading.sessions);
+            Some(Responses { waiting, denied: logged.denied.or(Some(0)), ..logged })
+        }
     }
 }
 
 async fn counters(haproxy: &Haproxy, server: &str) -> Option<(String, Responses)> {
     let (pid, stat) = (haproxy.info("Pid").await.ok()?, haproxy.stat().await.ok()?);
-    let class = |class| stat.count(server, &format!("hrsp_{class}xx"));
+    let count = |column: &str| stat.count(server, column);
+    let class = |class| count(&format!("hrsp_{class}xx"));
+    // The server's own columns lack what HAProxy answers for it, and requests whose client has left.
+    let answered: u64 = (1..=5).map(class).sum();
+    let unanswered = count("stot").saturating_sub(count("wretr") + count("wredis") + answered);
+    let waiting = unanswered.min(count("scur"));
+    let lost = (unanswered - waiting).max(count("eresp") + count("econ")).min(unanswered);
+    let counted = Responses {
+        total: answered + lost,
+        errors: class(5) + lost,
+        refused: class(4),
+        denied: None,
+        waiting,
+    };
     // A backend in TCP mode has no such columns.
-    (!stat.text(server, "hrsp_5xx").is_empty())
-        .then(|| (pid, Responses { total: (1..=5).map(class).sum(), errors: class(5) }))
+    (!stat.text(server, "hrsp_5xx").is_empty()).then_some((pid, counted))
 }
 
 /// Counts the end of a log, but nothing before `end` unless the log was rotated since. A pipe or a link is not opened: the

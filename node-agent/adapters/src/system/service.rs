@@ -87,7 +87,9 @@ impl SystemHost {
                 command::state(&Job::of_site(&self.filled(work, status)?, Vec::new())).await
             }
             ServiceSpec::Windows(service) => windows::state(service).await,
-            ServiceSpec::Systemd { units, .. } => systemd::state(units).await,
+            ServiceSpec::Systemd { units, wait, .. } => {
+                systemd::state(&self.units_due(work, units, *wait)).await
+            }
         })
     }
 
@@ -329,7 +331,12 @@ impl SystemHost {
             }
             ServiceSpec::Systemd { units, wait, log } => {
                 self.mark_log(log)?;
-                return self.settings.units(units.clone(), *wait, Some(work.rollout)).start().await;
+                let first = super::units::first_units(work);
+                return self
+                    .settings
+                    .units(units.clone(), *wait, Some(work.rollout))
+                    .start(first.as_deref())
+                    .await;
             }
             ServiceSpec::Windows(service) => {
                 self.mark_log(&service.log)?;

@@ -6,7 +6,12 @@ use crate::{
     systemd::{self, Units},
 };
 use lockkeeper_agent::host::{Failure, Work};
-use lockkeeper_core::{ids::RolloutId, plan::action::ServiceSpec, time::Millis};
+use lockkeeper_core::{
+    ids::RolloutId,
+    plan::{Action, action::ServiceSpec},
+    rollout::evidence::{FIRST_UNITS, NOTES_BOOT},
+    time::Millis,
+};
 use std::path::PathBuf;
 
 impl Settings {
@@ -18,6 +23,11 @@ impl Settings {
     pub(super) fn units(&self, names: Vec<String>, wait: Millis, rollout: Option<RolloutId>) -> Units {
         Units { names, wait, record: self.of_service("units.json"), rollout }
     }
+}
+
+/// The units that start before the health check has passed; none if all do.
+pub(super) fn first_units(work: &Work) -> Option<Vec<String>> {
+    serde_json::from_str(work.inputs.get(FIRST_UNITS)?).ok()
 }
 
 impl SystemHost {
@@ -40,10 +50,43 @@ impl SystemHost {
         Some(self.settings.units(names, wait, Some(work.rollout)))
     }
 
+    /// Whether a boot is known to start the application without asking the boot guard. Nothing tells that of a site's commands.
+    pub(super) async fn boots_unguarded(&self, work: &Work, service: &ServiceSpec) -> bool {
+        if !work.inputs.contains_key(NOTES_BOOT) {
+            return false;
+        }
+        let Some(units) = self.units_behind(work, service).await else {
+            return matches!(service, ServiceSpec::Windows(_));
+        };
+        let look = move || {
+            Ok(units.names.iter().any(|unit| systemd::Manager::default().lacks_guard(unit).is_some()))
+        };
+        super::blocking(look).await.unwrap_or(true)
+    }
+
+    /// The application's own units without those that wait for its health check, as long as a step is to see it start.
+    pub(super) fn units_due(&self, work: &Work, names: &[String], wait: Millis) -> Vec<String> {
+        let units = self.settings.units(names.to_vec(), wait, Some(work.rollout));
+        if matches!(work.action, Action::StartService(_) | Action::Prove(_)) {
+            units.not_held_back()
+        } else {
+            units.names
+        }
+    }
+
+    /// After the health check has passed: starts the workers and timers that have waited for that. Returns a line for people.
+    pub(super) async fn start_held_back(&self, work: &Work) -> Result<String, Failure> {
+        let Some(expected) = &work.expected else { return Ok(String::new()) };
+        match self.units_behind(work, &expected.service.service).await {
+            Some(units) => units.start_held_back().await,
+            None => Ok(String::new()),
+        }
+    }
+
     /// After the site's start command: starts the units that were stopped with the application. Returns a line for people.
     pub(super) async fn start_others(&self, work: &Work, service: &ServiceSpec) -> Result<String, Failure> {
         let Some(units) = self.units_behind(work, service).await else { return Ok(String::new()) };
-        Ok(Some(units.after_start().await?)
+        Ok(Some(units.after_start(first_units(work).as_deref()).await?)
             .filter(|told| !told.is_empty())
             .map(|told| format!("\n{told}"))
             .unwrap_or_default())

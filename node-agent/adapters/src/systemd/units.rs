@@ -69,6 +69,9 @@ struct Stopped {
     /// An earlier record was damaged, so `units` may lack some.
     #[serde(default)]
     incomplete: bool,
+    /// Units that a start has left off until the health check passes. The application's own are named as its profile does.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    held_back: Vec<String>,
 }
 
 /// An application's own units.
@@ -90,7 +93,7 @@ impl Units {
         if let Some(stopped) = read_optional(&self.record)? {
             return Ok(stopped);
         }
-        let empty = Stopped { rollout: self.rollout, units: BTreeSet::new(), incomplete: existed };
+        let empty = Stopped { rollout: self.rollout, incomplete: existed, ..Stopped::default() };
         if existed {
             write_json(&self.record, &empty)?;
         }
@@ -108,7 +111,10 @@ impl Units {
         }
         let others = Vec::from_iter(units.iter().map(String::as_str)).join(", ");
         let mut told = if units.is_empty() { String::new() } else { format!("stopped with it: {others}.\n") };
-        write_json(&self.record, &Stopped { rollout: self.rollout, units, incomplete: earlier.incomplete })?;
+        write_json(
+            &self.record,
+            &Stopped { rollout: self.rollout, units, incomplete: earlier.incomplete, held_back: Vec::new() },
+        )?;
 
         let (schedulers, sockets): (Vec<_>, Vec<_>) =
             graph.triggers.into_iter().partition(|unit| is_scheduler(unit));
@@ -145,15 +151,22 @@ impl Units {
     }
 
     /// Starts the other units that ran before. One that fails is named, but does not keep the application from its users.
-    pub async fn after_start(&self) -> Result<String, Failure> {
-        let Stopped { units, incomplete, .. } = self.recorded()?;
-        let recorded = Vec::from_iter(units);
+    /// With `first`, workers and timers wait for [`Self::start_held_back`].
+    pub async fn after_start(&self, first: Option<&[String]>) -> Result<String, Failure> {
+        let Stopped { units, incomplete, mut held_back, .. } = self.recorded()?;
+        let first = self.needed(first).await?;
+        let (waiting, recorded): (Vec<String>, Vec<String>) =
+            units.into_iter().partition(|unit| waits(unit, first));
         // Also those that are still stopping, so that the start waits for that.
         let shown = show(&recorded, "ActiveState").await?;
         let present = shown.iter().filter(|unit| unit.text("LoadState") == "loaded");
         let units: Vec<String> = present.map(|unit| unit.text("Id").to_owned()).collect();
         let _read_back_below = systemctl(&["start"], &units, self.wait).await;
-        let mut told = match self.missing().await?.join(", ") {
+        let mut told = match Vec::from_iter(
+            self.missing().await?.into_iter().filter(|unit| !waiting.contains(unit)),
+        )
+        .join(", ")
+        {
             _ if units.is_empty() => String::new(),
             failed if failed.is_empty() => format!("started with it: {}.", units.join(", ")),
             failed => {
@@ -167,19 +180,107 @@ impl Units {
                 "\n{NOTE}the list of units that were stopped with the application was damaged; check that its timers and workers run."
             );
         }
-        write_json(&self.record, &Stopped::default())?;
+        held_back.extend(waiting.iter().cloned());
+        if !held_back.is_empty() {
+            told += &format!("\nwaiting for the health check: {}.", held_back.join(", "));
+        }
+        write_json(
+            &self.record,
+            &Stopped {
+                rollout: self.rollout,
+                units: waiting.into_iter().collect(),
+                incomplete: false,
+                held_back,
+            },
+        )?;
         Ok(told.trim_start().to_owned())
     }
 
     /// Starts them in their order. One that runs already is restarted, since nobody knows of which release it is.
-    pub async fn start(&self) -> Result<String, Failure> {
+    pub async fn start(&self, first: Option<&[String]>) -> Result<String, Failure> {
         // Some versions of systemd would first wait out the delay of a start that the boot guard has refused.
         self.stop().await?;
         let _none_may_have_failed = systemctl(&["reset-failed"], &self.names, ASK_WITHIN).await;
         self.before_start().await?;
-        for unit in self.names.chunks(1) {
+        let (needed, own) = (self.needed(first).await?, loaded(&self.names).await?);
+        let held_back = self.names.iter().zip(&own).filter(|(_, unit)| waits(unit.text("Id"), needed));
+        let held_back: Vec<String> = held_back.map(|(name, _)| name.clone()).collect();
+        let now = Vec::from_iter(self.names.iter().filter(|name| !held_back.contains(name)).cloned());
+        write_json(&self.record, &Stopped { held_back, ..self.recorded()? })?;
+        for unit in now.chunks(1) {
             systemctl(&["start"], unit, self.wait).await?;
         }
-        self.after_start().await
+        self.after_start(first).await
+    }
+
+    /// `first` as far as it holds on this member: one with other units than the trial's host holds only its timers back.
+    async fn needed<'a>(&self, first: Option<&'a [String]>) -> Result<Option<&'a [String]>, Failure> {
+        let Some(first) = first else { return Ok(None) };
+        let own = loaded(&self.names).await?;
+        let main = own.iter().map(|unit| unit.text("Id")).find(|unit| unit.ends_with(".service"));
+        Ok(main.map(|main| if first.iter().any(|unit| unit == main) { first } else { &[] }))
+    }
+
+    /// The own units that should be running by now.
+    pub fn not_held_back(&self) -> Vec<String> {
+        let held_back = self.recorded().map(|record| record.held_back).unwrap_or_default();
+        self.names.iter().filter(|name| !held_back.contains(name)).cloned().collect()
+    }
+
+    /// Starts the units that have waited for the health check. Returns a line for people.
+    pub async fn start_held_back(&self) -> Result<String, Failure> {
+        let record = self.recorded()?;
+        if record.held_back.is_empty() {
+            return Ok(String::new());
+        }
+        let own = Vec::from_iter(self.names.iter().filter(|name| record.held_back.contains(name)).cloned());
+        for unit in own.chunks(1) {
+            systemctl(&["start"], unit, self.wait).await?;
+        }
+        write_json(&self.record, &Stopped { held_back: Vec::new(), ..record })?;
+        let own = if own.is_empty() { String::new() } else { format!("started now: {}.\n", own.join(", ")) };
+        Ok((own + &self.after_start(None).await?).trim_end().to_owned())
+    }
+}
+
+/// Whether a unit waits for the health check, which needs only the services in `first`. If none are named, it may need any.
+fn waits(unit: &str, first: Option<&[String]>) -> bool {
+    first.is_some_and(|first| {
+        is_scheduler(unit)
+            || (unit.ends_with(".service") && !first.is_empty() && first.iter().all(|needed| needed != unit))
+    })
+}
+
+#[cfg(test)]
+#[cfg(target_os = "linux")]
+mod tests {
+    use super::*;
+    use lockkeeper_kit::systemd::{install, is_on_host, sh};
+
+    #[tokio::test]
+    async fn workers_and_timers_wait_for_the_health_check() {
+        if !is_on_host() {
+            return;
+        }
+        let service = "[Service]\nExecStart=/bin/sleep infinity\n";
+        install(&format!(
+            "== web.service\n{service}== worker.service\n{service}== mailer.service\n[Unit]\nRequires=web.service\n{service}\
+             == report.service\n[Unit]\nRequires=web.service\n{service}== report.timer\n[Timer]\nOnActiveSec=1h\n"
+        ));
+        sh("systemctl start web worker mailer report.timer");
+        let names = ["web", "worker"].map(str::to_owned).into();
+        let units =
+            Units { names, wait: Millis::from_secs(30), record: "/srv/units.json".into(), rollout: None };
+        let active = || sh("systemctl is-active web worker mailer report.timer | grep -cx active || true");
+        // By the trial's word, without one, and on a member that has other units than the trial's host.
+        for (first, at_first) in [(&["web.service"][..], "1"), (&[], "3"), (&["other.service"], "3")] {
+            units.start(Some(&Vec::from_iter(first.iter().map(|unit| (*unit).to_owned())))).await.unwrap();
+            assert_eq!(active().trim(), at_first, "{first:?}");
+            assert!(matches!(state(&units.not_held_back()).await, ServiceState::Running { .. }));
+            // A rollback in between forgets none of them.
+            units.start(Some(&["web.service".to_owned()])).await.unwrap();
+            units.start_held_back().await.unwrap();
+            assert_eq!((active().trim(), units.not_held_back().len()), ("4", 2));
+        }
     }
 }

@@ -46,7 +46,7 @@ async fn examined(start: &str, within: u64, probe: Probe, page: &str, smoke: &st
             let _may_have_left = session.write_all(b"1").await;
         }
     });
-    let pages = vec![PageStatus { path: page.into(), old: Some(200), new: None }];
+    let pages = vec![PageStatus { path: page.into(), old: Some(200), ..PageStatus::default() }];
     let examination = Some(Examination {
         pages,
         smoke_user: String::new(),

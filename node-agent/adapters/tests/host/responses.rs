@@ -58,8 +58,67 @@ async fn haproxy_counts_each_server_since_its_drain() {
         socket: format!("unix:{}", proxy.path("sock").display()),
         backend: "app".into(),
     };
-    let wanted = [Responses { total: 6, errors: 6 }, Responses { total: 12, errors: 12 }];
+    let wanted = [6, 12].map(|total| Responses { total, errors: total, ..Responses::default() });
     assert_eq!(counted(&proxy, &kind, || {}).await, wanted);
+}
+
+#[tokio::test]
+async fn haproxy_also_counts_what_it_answers_itself_and_what_still_waits() {
+    use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+    let server = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let (address, front) =
+        (server.local_addr().unwrap(), format!("127.0.0.1:{}", lockkeeper_kit::ports::free()));
+    tokio::spawn(async move {
+        while let Ok((mut client, _)) = server.accept().await {
+            tokio::spawn(async move {
+                let mut request = [0; 1024];
+                let _length = client.read(&mut request).await;
+                let status = std::str::from_utf8(&request[5..8]).unwrap().to_owned();
+                match status.as_str() {
+                    "cut" => {}
+                    "owe" => tokio::time::sleep(std::time::Duration::from_secs(60)).await,
+                    _ => drop(
+                        client
+                            .write_all(format!("HTTP/1.0 {status} X\r\ncontent-length: 0\r\n\r\n").as_bytes())
+                            .await,
+                    ),
+                }
+            });
+        }
+    });
+    let more = format!("listen odd\n bind {front}\n timeout server 3s\n server N1 {address}\n");
+    let proxy = Proxy::start(lockkeeper_kit::haproxy::ALONE, &format!("{HAPROXY}{more}")).await;
+    let kind = BalancerKind::Haproxy {
+        socket: format!("unix:{}", proxy.path("sock").display()),
+        backend: "odd".into(),
+    };
+    let mut drain = proxy.step(&kind, 0, 5_000, Action::Drain);
+    drain.inputs = carry_out(&proxy.host, &drain).await.unwrap().outputs;
+    carry_out(&proxy.host, &proxy.step(&kind, 0, 5_000, Action::Admit)).await.unwrap();
+    let query = ResponsesQuery {
+        spec: drain.targets.balancers.values().next().unwrap().clone(),
+        server: proxy.webs[0].address.to_string(),
+        cursor: drain.inputs["responses.cursor.front/n1"].clone(),
+    };
+    let query = FactsQuery { responses: [(String::new(), query)].into(), ..FactsQuery::default() };
+    let mut clients = Vec::new();
+    for path in ["200", "302", "403", "500", "cut", "owe"] {
+        let mut client = tokio::net::TcpStream::connect(&front).await.unwrap();
+        client.write_all(format!("GET /{path} HTTP/1.0\r\n\r\n").as_bytes()).await.unwrap();
+        clients.push(client);
+    }
+    let waits = Responses { total: 5, errors: 2, refused: 1, denied: None, waiting: 1 };
+    for wanted in [waits, Responses { total: 6, errors: 3, waiting: 0, ..waits }] {
+        let began = std::time::Instant::now();
+        loop {
+            let counted = proxy.host.facts(&query).await.responses[""];
+            if counted == wanted {
+                break;
+            }
+            assert!(began.elapsed().as_secs() < 30, "{counted:?}, not {wanted:?}");
+        }
+    }
+    assert_eq!(carry_out(&proxy.host, &drain).await.unwrap().outputs["responses.good.front/n1"], "2");
 }
 
 #[tokio::test]
@@ -68,5 +127,8 @@ async fn nginx_counts_the_site_in_its_own_log_also_after_a_rotation() {
     Nginx::new("app", &proxy.command).unwrap().enable(false).await.unwrap();
     let kind = BalancerKind::Nginx { upstream: "app".into(), command: proxy.command.clone() };
     let truncate = || std::fs::write(proxy.path("access.log"), "").unwrap();
-    assert_eq!(counted(&proxy, &kind, truncate).await, [Responses { total: 12, errors: 6 }; 2]);
+    assert_eq!(
+        counted(&proxy, &kind, truncate).await,
+        [Responses { total: 12, errors: 6, denied: Some(0), ..Responses::default() }; 2]
+    );
 }

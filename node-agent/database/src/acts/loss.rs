@@ -8,8 +8,8 @@ use std::collections::BTreeMap;
 /// Counters in one output of a step, which has 4096 bytes.
 const TABLES_PER_OUTPUT: usize = 138;
 
-/// With more written tables only the sum is known: they fill 13 of a step's 16 outputs.
-const TABLES_MAX: usize = 1_792;
+/// With more written tables only the sum is known: they fill 12 of a step's 16 outputs.
+const TABLES_MAX: usize = 1_656;
 
 impl<E: Dialect> LoginAdapter<E>
 where
@@ -58,6 +58,7 @@ where
         let tables = now.into_iter().map(|(id, name, rows)| {
             (name, rows.saturating_sub(before.get(id.as_str()).copied().unwrap_or(0)))
         });
-        Ok(WrittenRows { rows, tables: tables.filter(|(_, rows)| *rows > 0).collect() })
+        let all_exempt = rows != Some(0) && self.only_exempt(found, outputs).await?;
+        Ok(WrittenRows { rows, all_exempt, tables: tables.filter(|(_, rows)| *rows > 0).collect() })
     }
 }

@@ -90,7 +90,7 @@ where
         };
         let reading = self.prove_quiet(&found, None, samples).await?;
         let loss = self.loss(work, &found).await?;
-        let written = loss.as_ref().map_or(String::new(), |(_, rows)| {
+        let written = loss.first().map_or(String::new(), |(_, rows)| {
             format!("; rows written since the database was unlocked: {rows}")
         });
         let mut done =

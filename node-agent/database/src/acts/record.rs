@@ -10,7 +10,11 @@ use lockkeeper_agent::host::{Done, Work};
 use lockkeeper_core::{
     ids::Token,
     plan::{Action, StepValue},
-    rollout::other_writes::{LOSS_ACCEPTED, OtherWrites, WATCH, WATCH_UNTIL_UNLOCK},
+    rollout::{
+        exempt::EXEMPT_TABLES,
+        limits::TEXT_MAX,
+        other_writes::{LOSS_ACCEPTED, OtherWrites, WATCH, WATCH_UNTIL_UNLOCK},
+    },
 };
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -131,14 +135,17 @@ where
             return Ok(());
         }
         let earlier = record.baseline.clone();
+        // Before the other readings, which so cover the time until it is taken.
+        let mut not_exempt = self.baseline_not_exempt(work, found).await?;
         self.next_period(work, found, &mut record, Writer::Nobody).await?;
         // Somebody may have unlocked it by hand, and another database's unlock may have enabled a login that both share.
         let first_start = work.inputs.get(&StepValue::StayLogin.of(&self.name)).map(String::as_str);
         if record.baseline != earlier && !self.sorted(found, first_start).await?.disable.is_empty() {
-            record.baseline = earlier;
+            (record.baseline, not_exempt) = (earlier, None);
         }
         let mut outputs = or_unknown(self.table_marks(found).await, BTreeMap::new())?;
         outputs.insert(StepValue::OpenedMark.of(&self.name), record.baseline.clone());
+        outputs.extend(not_exempt);
         record.unlock = Some((lockout, outputs));
         self.store_unwatched(work, found, record).await
     }
@@ -256,7 +263,21 @@ where
     }
 
     async fn baseline(&self, found: &Found<Self>) -> Answer<String> {
-        or_unknown(self.standing(found).await, String::new())
+        or_unknown(self.standing(found, &[]).await, String::new())
+    }
+
+    /// The output with a baseline that leaves out the exempt tables, if the plan has any.
+    async fn baseline_not_exempt(
+        &self,
+        work: &Work,
+        found: &Found<Self>,
+    ) -> Answer<Option<(String, String)>> {
+        let exempt =
+            work.inputs.get(EXEMPT_TABLES).and_then(|json| serde_json::from_str::<Vec<String>>(json).ok());
+        let Some(exempt) = exempt else { return Ok(None) };
+        let baseline = or_unknown(self.standing(found, &exempt).await, String::new())?;
+        let json = serde_json::json!([exempt, baseline]).to_string();
+        Ok((json.len() <= TEXT_MAX).then(|| (StepValue::OpenedNotExempt.of(&self.name), json)))
     }
 
     async fn load_record(&self, work: &Work, found: &Found<Self>) -> Answer<Record> {

@@ -154,7 +154,7 @@ where
         };
         let kept = if sorted.keep.is_empty() { "none".to_owned() } else { sorted.keep.join(", ") };
         // A timer may have written since the step before counted the loss.
-        let mut outputs = Vec::from_iter(self.loss(work, found).await?);
+        let mut outputs = self.loss(work, found).await?;
         outputs.extend(self.log_position(found).await.map(|at| (StepValue::LogPosition.of(&self.name), at)));
         let done = evidence::done_with(
             format!(

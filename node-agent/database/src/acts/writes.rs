@@ -11,7 +11,7 @@ use crate::{
 use async_trait::async_trait;
 use lockkeeper_agent::host::{Done, Failure, Work};
 use lockkeeper_core::plan::{Action, StepValue};
-use std::{path::PathBuf, time::Duration};
+use std::{collections::BTreeMap, path::PathBuf, time::Duration};
 
 /// What is said when something was written that the server does not count.
 pub(super) const UNCOUNTED: &str = "uncounted";
@@ -59,11 +59,11 @@ pub trait Writes: Watches {
     /// Says that the counter of a backup is another one now.
     fn moved(backup: &str, now: &str) -> String;
 
-    /// Where the writes stand, for [`Writes::rows_since`].
-    async fn standing(&self, found: &Self::Found) -> Answer<String>;
+    /// Where the writes stand, for [`Writes::rows_since`]. An engine that can leaves the `exempt` tables out.
+    async fn standing(&self, found: &Self::Found, exempt: &[String]) -> Answer<String>;
 
     /// What was written since they stood there.
-    async fn rows_since(&self, found: &Self::Found, earlier: &str) -> Answer<Change>;
+    async fn rows_since(&self, found: &Self::Found, earlier: &str, exempt: &[String]) -> Answer<Change>;
 
     /// The size of the tables whose writes the server's statistics may miss; none if they see every write.
     async fn uncounted_bytes(&self, found: &Self::Found) -> Answer<Option<u64>>;
@@ -127,10 +127,29 @@ where
 
     /// What was written since a `baseline`, which is empty if none could be taken.
     pub(super) async fn change_since(&self, found: &Found<Self>, baseline: &str) -> Answer<Change> {
+        self.change_beside(found, baseline, &[]).await
+    }
+
+    /// Whether only exempt tables were written since the unlock that left these outputs.
+    pub(super) async fn only_exempt(
+        &self,
+        found: &Found<Self>,
+        outputs: &BTreeMap<String, String>,
+    ) -> Answer<bool> {
+        let noted = outputs.get(&StepValue::OpenedNotExempt.of(&self.name));
+        let Some((exempt, baseline)) =
+            noted.and_then(|json| serde_json::from_str::<(Vec<String>, String)>(json).ok())
+        else {
+            return Ok(false);
+        };
+        Ok(self.change_beside(found, &baseline, &exempt).await? == Change::Rows(0))
+    }
+
+    async fn change_beside(&self, found: &Found<Self>, baseline: &str, exempt: &[String]) -> Answer<Change> {
         if baseline.is_empty() {
             return Ok(Change::Unknown);
         }
-        match self.rows_since(found, baseline).await {
+        match self.rows_since(found, baseline, exempt).await {
             // Somebody writes too often for the server's state to be read.
             Err(refusal) if refusal.code == DatabaseCode::WrittenSinceBackup => Ok(Change::Uncounted),
             change => change,
@@ -145,11 +164,20 @@ where
         }))
     }
 
-    /// How many rows were written since the door was reopened in this rollout; nothing if it was not.
-    pub(super) async fn loss(&self, work: &Work, found: &Found<Self>) -> Answer<Option<(String, String)>> {
-        let Some(earlier) = work.inputs.get(&StepValue::OpenedMark.of(&self.name)) else { return Ok(None) };
+    /// How many rows were written since the door was reopened in this rollout, and then those outside the exempt tables;
+    /// nothing if it was not.
+    pub(super) async fn loss(&self, work: &Work, found: &Found<Self>) -> Answer<Vec<(String, String)>> {
+        let Some(earlier) = work.inputs.get(&StepValue::OpenedMark.of(&self.name)) else {
+            return Ok(Vec::new());
+        };
         let rows = self.change_since(found, earlier).await?.rows();
-        Ok(Some((StepValue::Loss.of(&self.name), rows.map_or(UNCOUNTED.to_owned(), |rows| rows.to_string()))))
+        let text = |rows: Option<u64>| rows.map_or(UNCOUNTED.to_owned(), |rows| rows.to_string());
+        let mut outputs = vec![(StepValue::Loss.of(&self.name), text(rows))];
+        if work.inputs.contains_key(&StepValue::OpenedNotExempt.of(&self.name)) {
+            let is_none = rows == Some(0) || self.only_exempt(found, &work.inputs).await?;
+            outputs.push((StepValue::LossNotExempt.of(&self.name), text(is_none.then_some(0))));
+        }
+        Ok(outputs)
     }
 
     /// Adds where the writes stand, for whoever judges what the grant leaves. The first grant's reading counts for all of them, until

@@ -26,11 +26,11 @@ pub enum Place {
 
 /// What a counter of writes is about.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Scope {
+pub enum Scope<'a> {
     /// Tables, and what acts on them.
     Everything,
-    /// Tables alone: the unlock itself may recreate routines and triggers under another definer.
-    Rows,
+    /// Tables alone, without these: the unlock itself may recreate routines and triggers under another definer.
+    Rows(&'a [String]),
 }
 
 /// What an engine shows of it.
@@ -63,7 +63,7 @@ pub trait Activity: Logins {
     async fn prepared(session: &Session<Self>, database: &str) -> Answer<Vec<String>>;
 
     /// Equal texts: nothing was written in `database` in between, as long as the server did not forget anything.
-    async fn counter(session: &Session<Self>, database: &str, scope: Scope) -> Answer<String>;
+    async fn counter(session: &Session<Self>, database: &str, scope: Scope<'_>) -> Answer<String>;
 
     /// The tables whose writes that counter may miss, each with its size.
     async fn uncounted(_session: &Session<Self>, _database: &str) -> Answer<Vec<(String, u64)>> {

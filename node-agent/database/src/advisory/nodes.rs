@@ -122,7 +122,7 @@ pub async fn accounts<E: Logins>(session: &Session<E>, database: &str) -> Answer
 }
 
 /// [`Activity::counter`], with an entry for each node of a cluster. Compare by [`same_counter`].
-pub async fn counter<E: Activity>(session: &Session<E>, database: &str, scope: Scope) -> Answer<String> {
+pub async fn counter<E: Activity>(session: &Session<E>, database: &str, scope: Scope<'_>) -> Answer<String> {
     let Some(server) = &session.node else { return E::counter(session, database, scope).await };
     let mut entries = vec![entry(server, session, database, scope).await?];
     for peer in &session.peers {
@@ -137,7 +137,7 @@ async fn entry<E: Activity>(
     server: &str,
     session: &Session<E>,
     database: &str,
-    scope: Scope,
+    scope: Scope<'_>,
 ) -> Answer<String> {
     let state = [E::synchronize(session).await?, E::counter(session, database, scope).await?];
     Ok(format!("{server}:{}", &blake3::hash(state.join("/").as_bytes()).to_hex()[..16]))

@@ -27,14 +27,14 @@ impl<E: Engine> Writes for LoginAdapter<E> {
         )
     }
 
-    async fn standing(&self, found: &Found<E>) -> Answer<String> {
-        Ok(format!("{OF_ROWS}{}", self.reading(found, Scope::Rows).await?))
+    async fn standing(&self, found: &Found<E>, exempt: &[String]) -> Answer<String> {
+        Ok(format!("{OF_ROWS}{}", self.reading(found, Scope::Rows(exempt)).await?))
     }
 
     /// The server does not count rows.
-    async fn rows_since(&self, found: &Found<E>, earlier: &str) -> Answer<Change> {
+    async fn rows_since(&self, found: &Found<E>, earlier: &str, exempt: &[String]) -> Answer<Change> {
         match earlier.strip_prefix(OF_ROWS) {
-            Some(earlier) => self.compare_reading(found, Scope::Rows, earlier).await,
+            Some(earlier) => self.compare_reading(found, Scope::Rows(exempt), earlier).await,
             None => self.compare_reading(found, Scope::Everything, earlier).await,
         }
     }
@@ -80,15 +80,15 @@ const OF_ROWS: &str = "rows ";
 const CHECKSUM: char = '|';
 
 impl<E: Engine> LoginAdapter<E> {
-    async fn reading(&self, found: &Found<E>, scope: Scope) -> Answer<String> {
+    async fn reading(&self, found: &Found<E>, scope: Scope<'_>) -> Answer<String> {
         let statistics = self.statistics(found, scope).await?;
-        Ok(match self.checksum(found).await? {
+        Ok(match self.checksum(found, scope).await? {
             Some(checksum) => format!("{statistics}{CHECKSUM}{checksum}"),
             None => statistics,
         })
     }
 
-    async fn compare_reading(&self, found: &Found<E>, scope: Scope, earlier: &str) -> Answer<Change> {
+    async fn compare_reading(&self, found: &Found<E>, scope: Scope<'_>, earlier: &str) -> Answer<Change> {
         let (before, checksum) = earlier.split_once(CHECKSUM).unwrap_or((earlier, ""));
         let now = self.statistics(found, scope).await?;
         let memory =
@@ -97,7 +97,7 @@ impl<E: Engine> LoginAdapter<E> {
             let remembers = memory(&now).is_some() && memory(before) == memory(&now);
             return Ok(if remembers { Change::Uncounted } else { Change::Unknown });
         }
-        Ok(match self.checksum(found).await? {
+        Ok(match self.checksum(found, scope).await? {
             Some(now) if now.is_empty() || checksum.is_empty() => Change::Unknown,
             Some(now) if now != checksum => Change::Uncounted,
             Some(_) | None => Change::Rows(0),
@@ -105,14 +105,15 @@ impl<E: Engine> LoginAdapter<E> {
     }
 
     /// What the server remembers of writes, with what tells whether it forgot something. Whoever may not ask that knows nothing.
-    async fn statistics(&self, found: &Found<E>, scope: Scope) -> Answer<String> {
+    async fn statistics(&self, found: &Found<E>, scope: Scope<'_>) -> Answer<String> {
         let memory = nodes::memory(&found.server.session).await.unwrap_or_default();
         Ok(format!("{memory}/{}", nodes::counter(&found.server.session, &self.spec.name, scope).await?))
     }
 
     /// Of the tables that the statistics do not cover: none if there are none, and empty if they cannot be read within the limits.
-    async fn checksum(&self, found: &Found<E>) -> Answer<Option<String>> {
-        let tables = E::uncounted(&found.server.session, &self.spec.name).await?;
+    async fn checksum(&self, found: &Found<E>, scope: Scope<'_>) -> Answer<Option<String>> {
+        let mut tables = E::uncounted(&found.server.session, &self.spec.name).await?;
+        tables.retain(|(table, _)| !matches!(scope, Scope::Rows(exempt) if exempt.contains(table)));
         if tables.is_empty() {
             return Ok(None);
         }

@@ -142,6 +142,10 @@ impl TrialCopy for Copy {
         self.differences.clone()
     }
 
+    async fn write_marks(&self) -> Answer<BTreeMap<String, String>> {
+        writes::marks(&self.alone.server.session, &self.route.copy).await
+    }
+
     async fn outline(&self) -> Answer<Outline> {
         let (session, copy) = (&self.alone.server.session, &self.route.copy);
         let mut outline = outline(session.texts(&sql::about(PARTS, copy)).await?);

@@ -156,7 +156,7 @@ impl Activity for Maria {
         Ok(ids.iter().map(|id| format!("{id} on its server: XA COMMIT or XA ROLLBACK it")).collect())
     }
 
-    async fn counter(session: &Session, database: &str, scope: Scope) -> Answer<String> {
+    async fn counter(session: &Session, database: &str, scope: Scope<'_>) -> Answer<String> {
         writes::counter(session, database, scope).await
     }
 

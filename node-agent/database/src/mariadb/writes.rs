@@ -40,7 +40,7 @@ const IS_COUNTED: &str = "(coalesce(engine, '') = 'InnoDB' and table_type <> 'SE
 const TABLE_CHANGES: &str = "
     select concat_ws(' ', table_name, engine, changed), coalesce(changed < now(), 1) from (
         select table_name, engine, if({is_counted}, greatest(create_time, coalesce(update_time, create_time)), null) changed
-        from information_schema.tables where table_schema = {database} and table_type <> 'VIEW'
+        from information_schema.tables where table_schema = {database} and table_type <> 'VIEW'{without}
     ) everything order by binary table_name";
 
 /// The other tables, each with its size. Galera's nodes differ in their sequences, which hold no rows of users.
@@ -62,10 +62,17 @@ pub async fn checksum(session: &Session, table: &str) -> Answer<Option<String>> 
 }
 
 /// Equal texts: nothing was written in between, unless to an [`uncounted`] table.
-pub async fn counter(session: &Session, database: &str, scope: Scope) -> Answer<String> {
+pub async fn counter(session: &Session, database: &str, scope: Scope<'_>) -> Answer<String> {
     let query = match scope {
         Scope::Everything => sql::about(CHANGES, database),
-        Scope::Rows => sql::about(&TABLE_CHANGES.replace("{is_counted}", IS_COUNTED), database),
+        Scope::Rows(exempt) => {
+            let without: String = exempt
+                .iter()
+                .map(|table| format!(" and binary table_name <> {}", sql::literal(table)))
+                .collect();
+            let (before, after) = TABLE_CHANGES.split_once("{without}").unwrap_or_default();
+            sql::about(&before.replace("{is_counted}", IS_COUNTED), database) + &without + after
+        }
     };
     for _reading in 0..READINGS {
         let rows = session.texts::<2>(&query).await?;
@@ -84,6 +91,25 @@ pub async fn counter(session: &Session, database: &str, scope: Scope) -> Answer<
     }
     Err(DatabaseCode::WrittenSinceBackup
         .refuse(format!("{database} is written continuously, so its write state cannot be recorded")))
+}
+
+/// For each table a text that changes when it is written.
+#[cfg(unix)]
+pub async fn marks(session: &Session, database: &str) -> Answer<std::collections::BTreeMap<String, String>> {
+    // A later write must fall into a later second.
+    counter(session, database, Scope::Rows(&[])).await?;
+    let times = format!(
+        "select table_name, concat_ws(' ', create_time, update_time) from information_schema.tables
+         where table_schema = {} and table_type <> 'VIEW'",
+        sql::literal(database)
+    );
+    let mut marks =
+        std::collections::BTreeMap::from_iter(session.texts::<2>(&times).await?.into_iter().map(Into::into));
+    for (table, _) in uncounted(session, database).await? {
+        let sum = format!("checksum table {}.{} extended", sql::name(database), sql::name(&table));
+        marks.insert(table, session.texts::<2>(&sum).await?.concat().concat());
+    }
+    Ok(marks)
 }
 
 /// InnoDB's ids of a database's tables. TRUNCATE leaves no time in the catalog, but gives the table a new id.

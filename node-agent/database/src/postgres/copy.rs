@@ -128,6 +128,10 @@ impl TrialCopy for Copy {
         self.differences.clone()
     }
 
+    async fn write_marks(&self) -> Answer<BTreeMap<String, String>> {
+        outline::write_marks(&self.session(Purpose::ReadAll).await?).await
+    }
+
     async fn outline(&self) -> Answer<Outline> {
         outline::read(&self.session(Purpose::ReadAll).await?).await
     }

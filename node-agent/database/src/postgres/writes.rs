@@ -172,13 +172,13 @@ impl Writes for Postgres {
         format!("the backup was taken at write counter {backup}, it is now {now}")
     }
 
-    async fn standing(&self, found: &Found) -> Answer<String> {
-        Ok(WriteCounters::read(self, found, "").await?.text())
+    async fn standing(&self, found: &Found, exempt: &[String]) -> Answer<String> {
+        Ok(WriteCounters::read(self, found, "", exempt).await?.text())
     }
 
-    async fn rows_since(&self, found: &Found, earlier: &str) -> Answer<Change> {
+    async fn rows_since(&self, found: &Found, earlier: &str, exempt: &[String]) -> Answer<Change> {
         let Some(earlier) = WriteCounters::parse(earlier) else { return Ok(Change::Unknown) };
-        Ok(earlier.written(&WriteCounters::read(self, found, &earlier.newest).await?))
+        Ok(earlier.written(&WriteCounters::read(self, found, &earlier.newest, exempt).await?))
     }
 
     async fn uncounted_bytes(&self, found: &Found) -> Answer<Option<u64>> {

@@ -132,7 +132,7 @@ impl Activity for MsSql {
             .collect())
     }
 
-    async fn counter(session: &Session, database: &str, _scope: Scope) -> Answer<String> {
+    async fn counter(session: &Session, database: &str, _scope: Scope<'_>) -> Answer<String> {
         writes::counter(session, database).await
     }
 

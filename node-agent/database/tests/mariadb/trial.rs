@@ -274,6 +274,25 @@ async fn the_application_gets_the_copy_with_its_own_password_and_changes_are_cou
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn the_tables_that_a_start_writes_are_told() {
+    let bed = Bed::new();
+    bed.server.sql(
+        "appdb",
+        "create table nodes engine = MyISAM as select 1 n; create table idle engine = MyISAM as select 1 n",
+    );
+    let copy = copied(&bed.adapter("n1"), None).await.unwrap();
+    let before = copy.write_marks().await.unwrap();
+    tool(
+        &*copy,
+        &["appdb", "-e", "update metadata set value = 'x'; update nodes set n = 2; select * from idle"],
+    )
+    .await
+    .unwrap();
+    let written = lockkeeper_core::plan::trial::written_tables(&before, &copy.write_marks().await.unwrap());
+    assert_eq!(written.unwrap(), ["metadata", "nodes"]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn tables_that_lose_their_rows_are_named_whatever_the_statement() {
     let bed = Bed::new();
     let ranges = "ranges (id int) partition by range (id) subpartition by hash (id) subpartitions 2

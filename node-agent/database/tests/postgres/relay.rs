@@ -154,6 +154,19 @@ async fn a_check_that_reads_a_table_which_is_loaded_later_is_restored() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn the_tables_that_a_start_writes_are_told() {
+    let bed = Bed::new();
+    bed.server.sql("appdb", "set role appowner; create table cache as select 1 n");
+    let copy = copied(&bed).await;
+    let before = copy.write_marks().await.unwrap();
+    tool(&*copy, "update metadata set value = value; truncate cache; select count(*) from record")
+        .await
+        .unwrap();
+    let written = lockkeeper_core::plan::trial::written_tables(&before, &copy.write_marks().await.unwrap());
+    assert_eq!(written.unwrap(), ["cache", "metadata"]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn tables_that_lose_their_rows_are_named_whatever_the_statement() {
     let bed = Bed::new();
     let tables = ["truncated", "recreated", "dropped", "renamed", "undone", "guarded", "\"a'b\".\"c d\""]

@@ -1,6 +1,9 @@
 //! How `upgrade` ended: its last line, or with `--json` its only object.
 
-use crate::{exit::Exit, render::moment::Moment};
+use crate::{
+    exit::Exit,
+    render::{moment::Moment, visible},
+};
 use lockkeeper_core::{
     ids::RolloutId,
     rollout::hold::HoldFigures,
@@ -11,6 +14,7 @@ use lockkeeper_core::{
     },
 };
 use serde::Serialize;
+use std::collections::BTreeMap;
 
 /// The word for scripts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
@@ -56,6 +60,9 @@ pub(super) struct Ending {
     failure: Option<FailureView>,
     outage_ms: Option<u64>,
     hold: Option<HoldFigures>,
+    /// The members that it went on without, each with how to bring it back.
+    without: BTreeMap<String, String>,
+    closing: Option<String>,
     #[serde(skip)]
     pub(super) exit: Exit,
     /// Empty if all has been said.
@@ -74,7 +81,20 @@ impl Ending {
         };
         let (to, users, text) = (to.to_string(), Users::Unknown, String::new());
         let (reason, rollout, failure, outage_ms, hold) = (None, None, None, None, None);
-        Self { result, reason, to, rollout, users, failure, outage_ms, hold, exit, text }
+        Self {
+            result,
+            reason,
+            to,
+            rollout,
+            users,
+            failure,
+            outage_ms,
+            hold,
+            without: BTreeMap::new(),
+            closing: None,
+            exit,
+            text,
+        }
     }
 
     /// The command has refused to start a rollout.
@@ -120,7 +140,15 @@ impl Ending {
             }
         };
         let (outage_ms, hold) = (picture::outage_ms(rollout, view.stamp.as_of), rollout.hold);
-        Self { result, users, failure, outage_ms, hold, exit, text, ..unseen }
+        let (without, closing) = (rollout.without.clone(), rollout.closing.clone());
+        // A halt has its own screen with the commands, and an older agent has no closing words.
+        let remedies = without
+            .iter()
+            .filter(|_| result != Outcome::Halted)
+            .map(|(member, how)| format!("To bring {member} back, {how}\n"));
+        let text =
+            closing.as_deref().map_or(text, |closing| remedies.chain([visible::line(closing)]).collect());
+        Self { result, users, failure, outage_ms, hold, without, closing, exit, text, ..unseen }
     }
 }
 

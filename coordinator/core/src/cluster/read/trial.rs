@@ -29,6 +29,7 @@ pub(super) fn read(top: &Section<'_>, accounts: &Accounts) -> TrialSettings {
         smoke,
         ca_files: list("ca_files").iter().filter_map(super::values::path).collect(),
         may_empty: list("may_empty").iter().filter_map(table_pattern).collect(),
+        exempt_tables: table.get("exempt_tables").and_then(|item| exempt_tables(&item)),
         disk_space: table.get("disk_space").and_then(|item| disk_space(&item)),
     };
     table.finish();
@@ -54,6 +55,16 @@ fn pages(item: &Item<'_>) -> Option<Vec<String>> {
             .help("leave out the scheme and the host, and percent-encode other characters"),
     );
     None
+}
+
+fn exempt_tables(item: &Item<'_>) -> Option<Vec<String>> {
+    let (tables, most) = (item.texts()?, crate::plan::trial::EXEMPT_BYTES_MAX);
+    if tables.iter().any(|table| table.is_empty() || table.contains('*'))
+        || serde_json::json!(tables).to_string().len() > most
+    {
+        return item.wrong_type(&format!("names of tables without patterns, of at most {most} bytes in all"));
+    }
+    Some(tables)
 }
 
 fn table_pattern(item: &Item<'_>) -> Option<String> {

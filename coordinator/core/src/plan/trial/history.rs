@@ -64,6 +64,11 @@ impl TrialHistory {
         self
     }
 
+    /// Without what agents below feature 10 could not read in a plan.
+    pub fn forget_newer(&mut self) {
+        self.trials_mut().for_each(|trial| trial.report.forget_newer());
+    }
+
     /// The trials that had ended at `moment`.
     #[must_use]
     pub fn ended_by(&self, moment: LogTime) -> Self {

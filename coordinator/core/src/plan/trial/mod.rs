@@ -4,6 +4,7 @@
 
 mod blame;
 mod estimate;
+mod exempt;
 mod expect;
 mod history;
 mod lost_rows;
@@ -13,10 +14,12 @@ mod setup;
 mod space;
 mod tried;
 
+pub(super) use exempt::exempt_tables;
+pub use exempt::{EXEMPT_BYTES_MAX, written_tables};
 pub(super) use expect::expect;
 pub use history::{TRIALS_KEPT, TrialHistory};
 pub use lost_rows::{LOST_ROWS_FEATURE, LostRows, TableLoss, table_losses};
-pub use pages::{PageStatus, origin};
+pub use pages::{PageDetail, PageFault, PageStatus, origin, untested};
 pub use report::{Outline, SchemaChange, StartState, TableOutline, TrialReport, WrittenFiles, changes};
 pub use setup::{TrialSetup, TrialStart};
 pub use space::{SMALL_COPY, SPACE_CONFIRMED, parse_space};
@@ -437,6 +440,8 @@ pub(super) fn put_on(plan: &mut Plan, trials: &TrialHistory) -> Vec<String> {
             trial.server.as_ref().map(|server| format!("; times are those of trial server {server}"));
         lines.push(told(database, trial) + &elsewhere.unwrap_or_default() + untimed);
         lines.extend(trial.report.loss_warning());
+        lines.extend(trial.report.pages_warning().map(str::to_owned));
+        lines.extend(trial.report.files_warning(plan));
         lines.extend(
             plan.targets.databases.get(database).and_then(|spec| faster_backup(database, spec, trial.bytes)),
         );

@@ -28,6 +28,15 @@ pub struct TrialReport {
     /// From that start until the health check had passed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub start_took: Option<crate::time::Millis>,
+    /// The tables that the release wrote while it started and showed its pages.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub start_writes: Vec<String>,
+    /// The units of systemd that were enough to pass; empty if it was started in another way.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub started_units: Vec<String>,
+    /// Those of the migration's files that are on no shared file system, and outside the release.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub local_files: Vec<String>,
     /// What the sandbox or the copy refused.
     pub refused: Vec<String>,
     /// What differs from the rollout, or was not tried.
@@ -196,13 +205,32 @@ impl TrialReport {
         Some(format!("warning: {}", self.lost_rows.as_ref()?.summary(&[])?))
     }
 
+    /// Says so if the release was started, and no page has shown that it works.
+    pub fn pages_warning(&self) -> Option<&'static str> {
+        super::untested(&self.pages).filter(|_| self.start == Some(StartState::Healthy))
+    }
+
+    /// Names the files that only the migrating member would have.
+    pub(super) fn files_warning(&self, plan: &crate::plan::Plan) -> Option<String> {
+        (!self.local_files.is_empty() && plan.bound.members.len() > 1).then(|| {
+            let paths = crate::tree::name::listed(&self.local_files);
+            format!("warning: the migration writes files on its own host, which the other members will lack: {paths}")
+        })
+    }
+
+    /// Removes what agents below feature 10 cannot store.
+    pub fn forget_newer(&mut self) {
+        (self.start_writes, self.started_units, self.local_files) = Default::default();
+        self.pages.iter_mut().for_each(|page| (page.old_detail, page.new_detail) = (None, None));
+    }
+
     /// Cuts it to what the log keeps, without repeated lines.
     pub fn shorten(&mut self) {
         let clip = |text: &mut String| text.truncate(text.floor_char_boundary(TEXT_MAX));
         self.more_changes += self.changes.len().saturating_sub(CHANGES_MAX) as u64;
         self.changes.truncate(CHANGES_MAX);
         self.changes.iter_mut().for_each(|change| clip(&mut change.detail));
-        for lines in [&mut self.refused, &mut self.notes, &mut self.errors] {
+        for lines in [&mut self.refused, &mut self.notes, &mut self.errors, &mut self.local_files] {
             let mut seen = BTreeSet::new();
             lines.iter_mut().for_each(clip);
             lines.retain(|line| seen.len() < LINES_MAX && seen.insert(line.clone()));

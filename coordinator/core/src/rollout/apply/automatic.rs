@@ -5,16 +5,13 @@ use crate::{
     ids::RolloutId,
     plan::Action,
     rollout::{
-        automatic::{Stage, cancellable, is_unmodified, stage},
+        automatic::{BY_POLICY, Stage, cancellable, is_unmodified, stage},
         command::HaltCause,
         rejection::Rejection,
         rollback::Method,
         state::{Course, Decision, Restore, Rollout, State, StepPhase, Stop},
     },
 };
-
-/// Stands where the name of an operator would.
-const BY_POLICY: &str = "policy.on_failure";
 
 pub(super) fn auto_rollback(
     state: &mut State,

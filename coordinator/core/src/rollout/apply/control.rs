@@ -210,7 +210,7 @@ pub(super) fn go_on_as_decided(rollout: &mut Rollout) {
 }
 
 fn is_mended(rollout: &Rollout) -> bool {
-    rollout.halted().is_some() && failed_steps(rollout).next().is_none()
+    rollout.halted().is_some() && !rollout.is_stopped_by_failure()
 }
 
 /// A person lets it go its way.

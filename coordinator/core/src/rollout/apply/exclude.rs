@@ -9,13 +9,14 @@ use crate::{
     cluster::ClientAddress,
     identity::Right,
     ids::{BalancerName, DatabaseName, MemberName, StepId},
-    plan::{Action, ActionKind, Direction, OwedKey, SharedTarget, Step, Target},
+    plan::{Action, ActionKind, Direction, OwedKey, SharedTarget, Step, StepValue, Target},
     rollout::{
+        automatic::BY_POLICY,
         command::HaltCause,
         excluded::{Exclusion, about, is_spared},
         limits,
         rejection::Rejection,
-        state::{GrantState, Rollout, State, StepPhase},
+        state::{Grant, GrantState, Rollout, State, StepPhase},
     },
     version::Version,
 };
@@ -46,7 +47,7 @@ pub(super) fn exclude(
         Some(rollout) => {
             may_exclude(rollout, member, alone)?;
             exclusion.version = version_of(rollout, member).cloned();
-            exclusion.off = exclusion.off.or_else(|| stopped_before(rollout, member));
+            exclusion.off = exclusion.off.or_else(|| stopped_before(rollout, member, true));
             leave_out(rollout, at, member, &exclusion);
         }
         None => {
@@ -139,6 +140,15 @@ pub(in crate::rollout) fn may_exclude(
     member: &MemberName,
     alone: bool,
 ) -> Result<(), Rejection> {
+    check(rollout, member, alone, is_lost(rollout, member))
+}
+
+/// The same for a member whose agent the leader misses.
+pub(in crate::rollout) fn may_exclude_lost(rollout: &Rollout, member: &MemberName) -> Result<(), Rejection> {
+    check(rollout, member, false, true)
+}
+
+fn check(rollout: &Rollout, member: &MemberName, alone: bool, is_lost: bool) -> Result<(), Rejection> {
     let plan = &rollout.plan;
     let stays = |m: &&MemberName| *m != member && !rollout.excluded.has(m);
     if !plan.bound.members.contains_key(member) || rollout.excluded.has(member) {
@@ -155,7 +165,7 @@ pub(in crate::rollout) fn may_exclude(
             continue;
         };
         let spared = is_spared(step) && about(step) == Some(member);
-        if (who == member && !is_lost(rollout, member)) || (who != member && spared) {
+        if (who == member && !is_lost) || (who != member && spared) {
             let text = format!(
                 "step {} ({} {}) is under way, its outcome comes first",
                 step.id,
@@ -228,6 +238,7 @@ pub(super) fn is_lost(rollout: &Rollout, member: &MemberName) -> bool {
             | HaltCause::Recovered { .. }
             | HaltCause::OutageTooLong { .. }
             | HaltCause::ErrorsRose { .. }
+            | HaltCause::BackInService { .. }
             | HaltCause::MemberFailed { .. }
             | HaltCause::TwinGroup { .. },
         )
@@ -275,17 +286,22 @@ fn version_of<'a>(rollout: &'a Rollout, member: &MemberName) -> Option<&'a Versi
 }
 
 /// The rollout's own stop of a member's application, if nothing of the rollout started it since.
-fn stopped_before(rollout: &Rollout, member: &MemberName) -> Option<String> {
+fn stopped_before(rollout: &Rollout, member: &MemberName, counts_first_start: bool) -> Option<String> {
     let mut stop = None;
+    // The stop of a member that is set aside is the last thing that it has done.
+    let is_aside = rollout.set_aside_at(member).is_some();
     for step in rollout.plan.every_step() {
         let Some(record) = rollout.record(step.id) else { continue };
         match &step.action {
             Action::StopService(_) if about(step) == Some(member) && record.attempt.0 > 0 => {
                 stop = matches!(record.phase, StepPhase::Done { .. }).then_some(step.id);
+                if is_aside {
+                    break;
+                }
             }
             Action::StartService(_) if about(step) == Some(member) && record.attempt.0 > 0 => stop = None,
             // The upgrade of some products is their first start.
-            Action::UpgradeDatabase(upgrade) if upgrade.until.is_some() => {
+            Action::UpgradeDatabase(upgrade) if upgrade.until.is_some() && counts_first_start => {
                 // Who held an earlier grant is not known any more.
                 let held = rollout.grants.get(&upgrade.database).is_some_and(|grant| grant.member == *member);
                 if held || record.attempt.0 > 1 {
@@ -296,6 +312,28 @@ fn stopped_before(rollout: &Rollout, member: &MemberName) -> Option<String> {
         }
     }
     stop.map(|step| format!("step {step} stopped its application"))
+}
+
+/// The same, where a first start counts only if it has kept its login. Without one it cannot reach the database.
+pub(in crate::rollout) fn stopped_by_rollout(rollout: &Rollout, member: &MemberName) -> Option<String> {
+    let has_login = |(database, grant): (&DatabaseName, &Grant)| {
+        grant.member == *member && rollout.outputs.contains_key(&StepValue::StayLogin.of(database))
+    };
+    stopped_before(rollout, member, rollout.grants.iter().any(has_login))
+}
+
+/// Excludes a member in the name of the policy.
+pub(super) fn unasked(rollout: &mut Rollout, at: &At<'_>, member: &MemberName) -> Exclusion {
+    let exclusion = Exclusion {
+        by: BY_POLICY.to_owned(),
+        reason: "its agent does not answer".to_owned(),
+        at: at.time,
+        version: version_of(rollout, member).cloned(),
+        stopped: None,
+        off: stopped_by_rollout(rollout, member),
+    };
+    leave_out(rollout, at, member, &exclusion);
+    exclusion
 }
 
 fn leave_out(rollout: &mut Rollout, at: &At<'_>, member: &MemberName, exclusion: &Exclusion) {

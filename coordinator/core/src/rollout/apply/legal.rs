@@ -124,6 +124,8 @@ pub const fn legality(status: Option<StatusKind>, command: CommandKind) -> Legal
         (C::Regrant | C::AutoRollback, Some(S::Running | S::Paused | S::Aborting | S::Restoring)) => {
             WrongState
         }
+        (C::AutoContinue, Some(S::Running | S::Halted | S::Aborting | S::Restoring)) => Possible,
+        (C::AutoContinue, Some(S::Paused)) => WrongState,
         // Saying it again while it restores is how a counted loss is accepted.
         (C::Restore, Some(S::Paused | S::Halted | S::Restoring)) => Possible,
         (C::Restore, Some(S::Running | S::Aborting)) => WrongState,

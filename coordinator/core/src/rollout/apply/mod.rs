@@ -22,6 +22,7 @@ mod outcome;
 mod owed;
 mod people;
 mod plans;
+mod recourse;
 mod recover;
 mod replication;
 mod restore;
@@ -50,7 +51,7 @@ use legal::StatusKind;
 pub(crate) use approvals::check_approvals;
 pub(super) use assign::{is_shutting, stays_out};
 pub(super) use control::{failed_steps, may_retry};
-pub(super) use exclude::may_exclude;
+pub(super) use exclude::{may_exclude, may_exclude_lost, stopped_by_rollout};
 pub(super) use finish::{is_all_done, may_finish};
 pub use grant::judge;
 pub(super) use grant::{first_step as grant_first_step, upgrade_step};
@@ -157,6 +158,7 @@ fn change(state: &mut State, at: &At<'_>, command: &Command) -> Result<Option<Ro
         Command::AutoRollback { rollout, obstacle } => {
             automatic::auto_rollback(state, at, *rollout, obstacle.as_deref())?
         }
+        Command::AutoContinue { rollout, recourse } => recourse::take(state, at, *rollout, recourse)?,
         Command::SetExecutor { rollout, target, member } => {
             assign::set_executor(state, at, *rollout, target, member)?;
         }

@@ -2,7 +2,7 @@
 
 use super::{At, active, grant, owed};
 use crate::{
-    plan::{ActionKind, Step},
+    plan::{ActionKind, Direction, Step, StepValue},
     rollout::{
         command::{AttemptRef, BlockedReport, HaltCause, OutcomeResult},
         limits,
@@ -105,7 +105,13 @@ pub(super) fn outcome(
                 halt(rollout, at, HaltCause::StepFailed { step: step.id, code });
                 return Ok(());
             }
-            rollout.outputs.extend(outputs.iter().map(|(k, v)| (k.clone(), v.clone())));
+            // A later rollback counts its loss from the first unlock.
+            let unlocks_again =
+                rollout.automatic.reinstated.is_some() && rollout.way_of(step.id) == Direction::Forward;
+            let is_new = |name: &String| !(unlocks_again && StepValue::is_of_unlock(name));
+            rollout
+                .outputs
+                .extend(outputs.iter().filter(|(k, _)| is_new(k)).map(|(k, v)| (k.clone(), v.clone())));
             let began = match rollout.phase(step.id) {
                 Some(StepPhase::Assigned { at, .. }) => *at,
                 _ => at.time,

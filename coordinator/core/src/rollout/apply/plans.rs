@@ -7,7 +7,7 @@ use crate::{
     ids::{Digest, MemberName, RolloutId},
     plan::{Plan, Step},
     rollout::{
-        automatic::Automatic,
+        automatic::{Automatic, RECOVERY_FEATURE},
         clean_up,
         excluded::Excluded,
         rejection::Rejection,
@@ -100,7 +100,7 @@ pub(super) fn start(
         by: actor.clone(),
         approvals,
         rollback: None,
-        automatic: Automatic::default(),
+        automatic: Automatic { recovers: state.floor() >= RECOVERY_FEATURE, ..Automatic::default() },
         start_at,
         skipped: skipped.clone(),
         cancelled: BTreeMap::new(),

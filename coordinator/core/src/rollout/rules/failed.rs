@@ -30,6 +30,12 @@ pub(in crate::rollout) fn wait(rollout: &Rollout, step: &Step, code: &str, text:
             format!("{text}; the rollback continues with the other members first"),
         );
     }
+    if rollout.goes_on() && rollout.passed_over_for(step).is_some() {
+        return Wait::for_rollout(
+            code,
+            format!("{text}; the upgrade continues with the other members first"),
+        );
+    }
     let restore = remedy::rollback(rollout).filter(|_| rollout.may_restore());
     let without = match &step.who {
         Who::Member(member) => remedy::without(rollout, member),

@@ -73,7 +73,9 @@ pub(super) fn holds(sight: &Sight<'_>, step: &Step) -> Option<Wait> {
         && about(step).is_some_and(|member| sight.rollout.plan.rolls_undrained(member));
     if !(step.action.kind() == ActionKind::Drain || stops_worker)
         || sight.rollout.way() != Direction::Forward
-        || about(step).is_some_and(|member| sight.rollout.excluded.has(member))
+        || about(step).is_some_and(|member| {
+            sight.rollout.excluded.has(member) || sight.rollout.set_aside_at(member).is_some()
+        })
     {
         return None;
     }

@@ -31,11 +31,14 @@ pub fn loss(rollout: &Rollout) -> Loss {
     if rollout.databases.values().any(|history| history.exposed) || discards_other_writes(rollout) {
         return Loss::Uncounted;
     }
-    // Where nobody has decided on the rollback, what workers and starting members wrote counts too.
+    // Where nobody has decided on the rollback, what workers and starting members wrote counts too, unless it is exempt.
     let unlocked = |step: &Step| matches!(step.action, Action::OpenDoor(_)) && rollout.is_tried(step.id);
     if !(rollout.has_served()
         || (rollout.automatic.cause.is_some() && rollout.plan.steps.iter().any(unlocked)))
     {
+        return Loss::Rows(0);
+    }
+    if crate::rollout::exempt::covers_loss(rollout) {
         return Loss::Rows(0);
     }
     let mut rows = 0_u64;

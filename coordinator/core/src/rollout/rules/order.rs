@@ -18,7 +18,7 @@ use std::collections::{BTreeMap, BTreeSet};
 /// Everything before a step is settled. A way back moreover waits until nothing of the way forward is under way.
 pub(super) fn refuses<'a>(survey: &Survey<'a>, step: &Step) -> Option<Refusal<'a>> {
     let (rollout, id) = (survey.rollout, step.id);
-    let waits_for = survey.frontier.open_before(rollout, step)?;
+    let waits_for = rollout.passed_over_for(step).or_else(|| survey.frontier.open_before(rollout, step))?;
     let rejection = Rejection::NotReady { step: id, waits_for };
     Some(Refusal::new(rejection, move |facts, text| wait(rollout, facts, id, waits_for, text)))
 }
@@ -49,7 +49,7 @@ pub(super) struct Frontier {
 
 impl Frontier {
     pub(super) fn of(rollout: &Rollout) -> Self {
-        let open = |steps: &[Step]| steps.iter().map(|s| s.id).find(|id| !rollout.is_settled(*id));
+        let open = |steps: &[Step]| steps.iter().map(|s| s.id).find(|id| !rollout.is_behind(*id));
         let assigned =
             |id: &StepId| rollout.record(*id).is_some_and(|r| matches!(r.phase, StepPhase::Assigned { .. }));
         Self {
@@ -69,7 +69,12 @@ impl Frontier {
             let renewed = || step.grant.as_ref().and_then(|database| rollout.open_renewal_step(database));
             self.waits_for(rollout, way, step).or_else(renewed)
         };
-        let any = step.after_any.first().filter(|_| !step.after_any.iter().any(|id| rollout.is_settled(*id)));
+        // A step that was passed over has let nobody in.
+        let counts = |id: &StepId| {
+            if rollout.automatic.recovers { rollout.is_done(*id) } else { rollout.is_settled(*id) }
+        };
+        let open = step.after_any.iter().find(|id| !rollout.is_settled(**id));
+        let any = open.filter(|_| !step.after_any.iter().any(counts));
         let busy = self.busy.filter(|_| way != Direction::Forward && !between_grants);
         before.or(any.copied()).or(busy)
     }
@@ -94,7 +99,7 @@ impl Frontier {
                 return Some(first);
             }
             for after in step.after.iter().copied().filter(|after| *after >= first && seen.insert(*after)) {
-                if !rollout.is_settled(after) {
+                if !rollout.is_behind(after) {
                     return Some(after);
                 }
                 steps.extend(rollout.step(after));

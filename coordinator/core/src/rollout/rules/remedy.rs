@@ -4,8 +4,10 @@ use crate::{
     ids::MemberName,
     plan::{ActionKind, Direction, Step},
     rollout::{
+        absent::unguarded_key,
         advice::{Advice, Choice, manual},
-        apply::may_exclude,
+        apply::{may_exclude, stopped_by_rollout},
+        automatic,
         excluded::worked,
         rollback::Method,
         state::{Rollout, StepPhase},
@@ -30,6 +32,22 @@ pub(super) fn without(rollout: &Rollout, member: &MemberName) -> Option<Advice> 
     let exclude = Choice::Exclude { member: member.clone(), powered_off: false };
     may_exclude(rollout, member, false).ok()?;
     Some(Advice { admin: may_exclude(rollout, member, true).is_err(), ..exclude.into() })
+}
+
+/// The one command that ends an outage which waits for a silent agent; none while users are served, and can wait for it.
+pub(super) fn without_silent(rollout: &Rollout, member: &MemberName) -> Option<Advice> {
+    let is_out = automatic::outage_began(rollout).is_some()
+        && (rollout.serving().is_empty() || !automatic::has_let_users_in(rollout));
+    let advice = without(rollout, member).filter(|_| is_out && rollout.automatic.recovers)?;
+    if stopped_by_rollout(rollout, member).is_some() && !rollout.outputs.contains_key(&unguarded_key(member))
+    {
+        return Some(advice);
+    }
+    let off = Choice::Exclude { member: member.clone(), powered_off: true };
+    Some(Advice {
+        admin: advice.admin,
+        ..off.after(format!("make sure that {member} is off, and stays off"))
+    })
 }
 
 /// How a rollout goes on without the balancer that a step works.

@@ -84,7 +84,7 @@ struct Pass {
     proven: bool,
     /// Its start is repeated, and the earlier one may still be under way.
     restarts: bool,
-    /// A step of it has failed in a rollback, which goes on with the other members.
+    /// A step of it has failed, and the rollout goes on with the other members.
     given_up: bool,
 }
 
@@ -136,6 +136,7 @@ impl<'a> Runs<'a> {
                 && !record.phase.is_settled()
                 && rollout.outputs.get(&restart_mark(step.id)).is_some_and(|mark| mark == UNCHECKED);
             pass.given_up |= matches!(record.phase, StepPhase::Failed { .. }) && rollout.goes_on_past(step);
+            pass.given_up |= way == Direction::Forward && rollout.set_aside_at(&serial.member).is_some();
             pass.proven |= step.action.kind() == ActionKind::Prove && rollout.is_done(step.id);
             if had_ended && !pass.ended {
                 open.push((key, &serial.member));

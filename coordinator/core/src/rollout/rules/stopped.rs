@@ -1,14 +1,14 @@
 //! The rollout as a whole stands still: a person paused it, or something is wrong.
 
 use super::{Wait, failed, remedy, twin, upgrade};
-use crate::rollout::advice::Choice;
+use crate::rollout::advice::{Advice, Choice};
 use crate::{
     ids::MemberName,
     plan::ActionKind,
     rollout::{
         apply::failed_steps,
         automatic::{self, Stage},
-        command::HaltCause,
+        command::{Command, HaltCause},
         next::Facts,
         state::{Decision, Rollout, Status, StepPhase},
         word::Word,
@@ -36,17 +36,27 @@ pub(in crate::rollout) fn wait(rollout: &Rollout, facts: &Facts) -> Option<(LogT
 
 /// Adds what `on_failure` makes of the halt.
 fn with_policy(rollout: &Rollout, facts: &Facts, cause: &HaltCause) -> Wait {
-    let wait = halted(rollout, facts, cause);
-    let more = match (automatic::stage(rollout), automatic::missing(rollout, facts)) {
-        (None, _) => return wait,
-        (Some(Stage::Declined(reason)), _) => format!("no automatic rollback: {reason}"),
-        (Some(_), Some(member)) => format!("the automatic rollback waits for the agent of {member}"),
-        (Some(_), None) => {
-            let text = format!("{}; rolling back automatically", describe(rollout, cause));
-            return Wait::for_rollout(Word::AutomaticRollback, text);
-        }
+    let by_itself = |how: &str| {
+        Wait::for_rollout(Word::AutomaticRollback, format!("{}; {how}", describe(rollout, cause)))
     };
-    Wait { text: format!("{}; {more}", wait.text), ..wait }
+    let (stage, missing) = (automatic::stage(rollout), automatic::missing(rollout, facts));
+    if matches!(automatic::choose(rollout, facts), Some(Command::AutoContinue { .. })) {
+        return by_itself("continuing automatically");
+    }
+    let wait = halted(rollout, facts, cause);
+    let (more, first) = match (stage, missing) {
+        (None, _) => return wait,
+        (Some(Stage::Declined(reason)), _) => (format!("no automatic rollback: {reason}"), None),
+        // The policy does the rest.
+        (Some(_), Some(member)) => (
+            format!("the automatic rollback waits for the agent of {member}"),
+            remedy::without_silent(rollout, member),
+        ),
+        (Some(_), None) => return by_itself("rolling back automatically"),
+    };
+    let is_other = |advice: &&Advice| first.is_none() || !matches!(advice.choice, Choice::Exclude { .. });
+    let actions = first.iter().chain(wait.actions.iter().filter(is_other)).cloned().collect();
+    Wait { text: format!("{}; {more}", wait.text), actions, ..wait }
 }
 
 /// As long as a step is failed, only trying that again helps, whatever the first cause was.
@@ -72,6 +82,12 @@ fn halted(rollout: &Rollout, facts: &Facts, cause: &HaltCause) -> Wait {
     }
     let (first, without) = match cause {
         HaltCause::StepFailed { .. } => (remedy::FIX.to_owned(), failed.and_then(remedy::without_balancer)),
+        HaltCause::MemberLost { member, .. }
+            if let Some(without) = remedy::without_silent(rollout, member) =>
+        {
+            let back = next.after(format!("bring {member}'s agent back"));
+            return Wait::for_person(code, text, [without, back]);
+        }
         HaltCause::MemberLost { member, .. } | HaltCause::NoAnswer { member, .. } => {
             (format!("bring {member}'s agent back"), remedy::without(rollout, member))
         }
@@ -80,7 +96,7 @@ fn halted(rollout: &Rollout, facts: &Facts, cause: &HaltCause) -> Wait {
         HaltCause::OwedDiffers { key } => (format!("fix {key} by hand"), None),
         HaltCause::Recovered { .. } => ("join the lost members again".to_owned(), None),
         HaltCause::OutageTooLong { .. } => return Wait::for_person(code, text, [next.into()]),
-        HaltCause::ErrorsRose { .. } => {
+        HaltCause::ErrorsRose { .. } | HaltCause::BackInService { .. } => {
             let accept = next.after("if the errors are acceptable");
             return Wait::for_person(code, text, remedy::rollback(rollout).into_iter().chain([accept]));
         }

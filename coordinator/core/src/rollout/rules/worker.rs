@@ -42,9 +42,14 @@ pub(in crate::rollout) fn choose(rollout: &Rollout, facts: &Facts, step: &Step) 
         }
     };
     chosen.map_err(|(word, text)| {
-        let without =
-            if let Who::Member(member) = &step.who { remedy::without(rollout, member) } else { None };
-        let remedy = remedy::or(manual("bring its agent back, see lockkeeper members"), without);
+        let back = manual("bring its agent back, see lockkeeper members");
+        let remedy = match &step.who {
+            Who::Member(member) if let Some(without) = remedy::without_silent(rollout, member) => {
+                vec![without, back]
+            }
+            Who::Member(member) => remedy::or(back, remedy::without(rollout, member)),
+            Who::Holder(_) | Who::Executor | Who::ExecutorNotHolder => vec![back],
+        };
         // Who waits for a grant waits for its first step.
         Wait { holds: word != Word::NoGrant, ..Wait::for_person(word, text, remedy) }
     })

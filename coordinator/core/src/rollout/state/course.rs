@@ -8,7 +8,7 @@ use crate::{
     time::LogTime,
 };
 
-/// Where a rollout goes. Whoever turned back never goes forward again.
+/// Where a rollout goes. An operator who turned back never goes forward again; for the policy see `rollout::reinstate`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Course {
     /// To the new version.

@@ -234,6 +234,18 @@ enum CommandV1 {
         member: String,
         leftover: String,
     },
+    AutoContinue {
+        rollout: u64,
+        recourse: RecourseV1,
+    },
+}
+
+#[derive(Serialize, Deserialize)]
+enum RecourseV1 {
+    Resume,
+    SetAside,
+    Exclude(String),
+    Reinstate,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -303,6 +315,7 @@ enum HaltV1 {
     MemberFailed { member: String, step: u32, text: String },
     OutageTooLong { limit: u64 },
     ErrorsRose { text: String },
+    BackInService { text: String },
 }
 
 impl EnvelopeV1 {
@@ -442,6 +455,7 @@ impl HaltV1 {
             }
             HaltCause::NoAnswer { member, step } => HaltV1::NoAnswer { member: member.into(), step: step.0 },
             HaltCause::OutageTooLong { limit } => HaltV1::OutageTooLong { limit: limit.0 },
+            HaltCause::BackInService { text } => HaltV1::BackInService { text },
             HaltCause::ErrorsRose { text } => HaltV1::ErrorsRose { text },
             HaltCause::OwedDiffers { key } => HaltV1::OwedDiffers { key: key.0 },
             HaltCause::Recovered { generation } => HaltV1::Recovered { generation: generation.0 },
@@ -465,6 +479,7 @@ impl HaltV1 {
                 HaltCause::NoAnswer { member: member(&m)?, step: StepId(step) }
             }
             HaltV1::OutageTooLong { limit } => HaltCause::OutageTooLong { limit: crate::time::Millis(limit) },
+            HaltV1::BackInService { text } => HaltCause::BackInService { text },
             HaltV1::ErrorsRose { text } => HaltCause::ErrorsRose { text },
             HaltV1::OwedDiffers { key } => HaltCause::OwedDiffers { key: OwedKey(key) },
             HaltV1::Recovered { generation } => HaltCause::Recovered { generation: Generation(generation) },

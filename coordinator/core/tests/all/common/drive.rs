@@ -194,7 +194,7 @@ impl Group {
         )
     }
 
-    fn planned(
+    pub fn planned(
         &self,
         observed: &Observed,
         strategy: lockkeeper_core::plan::Strategy,

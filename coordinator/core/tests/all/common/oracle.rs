@@ -1,5 +1,6 @@
 //! Judges every entry of a log with books of its own. Shares nothing with `apply`.
 
+use lockkeeper_core::rollout::automatic::Recourse;
 use lockkeeper_core::{
     cluster::OnUpgraderLoss,
     ids::{DatabaseName, MemberName, StepId, Token},
@@ -135,6 +136,17 @@ impl Oracle {
                 assert!(!rollout.plan.policy.on_failure.is_halt(), "no_silent_way_back: no such policy");
                 assert!(!self.no_return || self.running.is_empty(), "a restore beside a migration");
                 (self.restoring, self.aborted) = (self.no_return, !self.no_return);
+            }
+            Command::AutoContinue { recourse: Recourse::Exclude(member), .. } => {
+                assert!(self.running.values().all(|(holder, _)| holder != member), "a holder is left out");
+                self.excluded.insert(member.clone());
+            }
+            Command::AutoContinue { recourse: Recourse::Reinstate, .. } => {
+                assert!(
+                    self.restoring && self.back.is_empty(),
+                    "the new release starts on a restored database"
+                );
+                self.restoring = false;
             }
             // Of the active rollout, or of a completed one.
             Command::Rollback { accept_loss, .. }
@@ -358,6 +370,13 @@ impl Oracle {
                     let inside = starting.iter().any(|p| begun(p)) && !proving.iter().all(|p| settled(p));
                     let failed = proving.iter().any(|p| matches!(p, StepPhase::Failed { .. }));
                     let inside = inside && !(failed && list != &plan.steps);
+                    let has_failed = |s: &lockkeeper_core::plan::Step| {
+                        matches!(old.steps[&s.id].phase, StepPhase::Failed { .. })
+                    };
+                    let is_aside = self.stopped.contains(other)
+                        && !plan.policy.on_failure.is_halt()
+                        && plan.steps.iter().any(has_failed);
+                    let inside = inside && !is_aside;
                     // A profile may let the others start together, once the migrating node has passed its check.
                     let migrated = |x: &Action| matches!(x, Action::Prove(p) if old.grants.values().any(|g| g.member == p.member));
                     let together = forward
@@ -386,8 +405,12 @@ impl Oracle {
         assert!(!busy, "a step of the way forward is under way");
         let admits = old.plan.steps.iter().filter(|s| s.action.kind() == ActionKind::Admit);
         let served = admits.map(|s| old.steps[&s.id].attempt.0).any(|tries| tries > 0);
+        let counted = |name: &str| old.outputs.get(name).is_some_and(|rows| rows == "0");
+        let unanswered =
+            old.outputs.iter().all(|(name, good)| !name.starts_with("responses.good.") || good == "0");
+        let loses_nothing = counted("loss.main") || (counted("loss.main.rest") && unanswered);
         assert!(
-            !served || matches!(self.accepted, Some(super::drive::LOSS | u64::MAX)),
+            !served || loses_nothing || matches!(self.accepted, Some(super::drive::LOSS | u64::MAX)),
             "a loss that nobody accepted"
         );
     }

@@ -96,7 +96,7 @@ fn a_command_that_was_not_asked_for_is_a_list_too() {
         assert_eq!(value(&proposal, key), typed);
     }
     assert_eq!(proposal.unknown_keys(), []);
-    proposal.answer("trial.pages", "/login").unwrap();
+    proposal.answer("trial.hosts", "cache").unwrap();
     assert_eq!(proposal.unknown_keys().len(), 1);
 }
 

@@ -221,6 +221,40 @@ fn the_health_check_is_the_balancers_and_never_a_welcome_page() {
 }
 
 #[test]
+fn pages_and_the_health_check_are_found_below_the_proxys_location() {
+    for (location, answers, pages, health) in [
+        (
+            "/hub/ { proxy_pass http://web:80; }",
+            &[("/", 200), ("/hub/", 302), ("/hub/health", 200)][..],
+            Some(r#"["/hub/"]"#),
+            "/hub/health",
+        ),
+        (
+            "/hub/ { proxy_pass http://web:80/; }",
+            &[("/", 200), ("/hub/", 404), ("/health", 200)],
+            Some(r#"["/"]"#),
+            "/health",
+        ),
+        ("/ { proxy_pass http://web:80; }", &[("/", 404), ("/health", 200)], None, "/health"),
+    ] {
+        let mut member = shop(&[["sockets", "", "listen *:80 - shop.service shop"]]);
+        let answer = |(path, status): &(&str, u16)| {
+            ["http".to_owned(), format!("http://10.0.0.1:80{path}"), format!("{path}\n{status}")]
+        };
+        member.items.extend(answers.iter().map(answer));
+        let nginx = format!(
+            "# configuration file /etc/nginx/nginx.conf:\nhttp {{ server {{ location {location} }} }}"
+        );
+        let proposal = found(&[member, host("lb", 4, &[["nginx", "", &nginx]])], &given("shop", &[]));
+        assert_eq!(
+            proposal.values().find(|value| value.key == "trial.pages").map(|value| &*value.value),
+            pages
+        );
+        assert_eq!(told(&proposal, HTTP).1, format!("\"http://{{member.host}}:80{health}\""));
+    }
+}
+
+#[test]
 fn every_way_to_the_application_is_a_balancer() {
     let worker = [service("shop-stream", "/usr/bin/shop stream", "")].join("");
     let nginx = "# configuration file /etc/nginx/nginx.conf:\nhttp { upstream blog { server web:81; } upstream stream { server 10.0.0.2:4000; }\n\

@@ -129,7 +129,7 @@ async fn twelve_vendors_units_give_the_migration_what_they_give_the_service() {
         own.stop().await.unwrap();
         let job = migration(like(unit, "", &[]), &["/srv/probe", "migrate"]).await;
         assert_eq!(output(for_real(job).await), wanted, "{unit}: the migration");
-        own.start().await.unwrap();
+        own.start(None).await.unwrap();
         assert_eq!(active(), before, "{unit}");
     }
     assert_eq!(sh("find /run/lockkeeper-commands -mindepth 1 -type d"), "");

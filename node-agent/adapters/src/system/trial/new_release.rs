@@ -14,17 +14,15 @@ use crate::{
         spool::read_json,
         transcript,
     },
+    probe::page,
     system::blocking,
 };
 use lockkeeper_agent::host::Failure;
 use lockkeeper_core::plan::{
     action::OnAgentLoss,
-    trial::{PageStatus, StartState, TrialStart},
+    trial::{StartState, TrialStart, written_tables},
 };
-use std::{path::PathBuf, time::Duration};
-
-/// For a page of the running release.
-const PAGE_WITHIN: Duration = Duration::from_secs(10);
+use std::{collections::BTreeMap, path::PathBuf};
 
 const CUT: &str = "== at the end the database was cut off on purpose, to test the health check\n";
 
@@ -41,6 +39,7 @@ impl Run<'_> {
             }
         };
         self.report(|report| report.start = Some(StartState::Starting));
+        let marks = self.copy.write_marks().await.ok();
         self.copy.admit_application();
         let (dir, layers) = (self.directory("start", "start of the new release")?, self.layers());
         let logs = blocking(move || Ok(written::Logs::of(layers))).await.map_err(open)?;
@@ -57,22 +56,36 @@ impl Run<'_> {
         let logged = blocking(move || Ok(logs.added(&shown))).await.map_err(open)?;
         let cut = if examined.needs_database.is_some() { CUT } else { "" };
         append(&dir.path.join(transcript::FILE), &(logged + &examined.smoke_output + cut));
-        self.verdict(&dir, result.without_output().judge("the new release", &[]), examined)
+        self.verdict(&dir, result.without_output().judge("the new release", &[]), examined)?;
+        self.note_start_writes(marks).await;
+        Ok(())
+    }
+
+    /// Reports the tables that the release has written since `before`. Whatever cannot be told is not exempt.
+    async fn note_start_writes(&self, before: Option<BTreeMap<String, String>>) {
+        let settings = &self.order.setup.settings;
+        let marks = before.zip(self.copy.write_marks().await.ok());
+        let tables = match marks.map(|(before, after)| written_tables(&before, &after)) {
+            Some(Some(tables)) if settings.smoke.is_empty() || tables.is_empty() => Ok(tables),
+            Some(Some(_)) => Err("its own writes cannot be told from those of trial.smoke"),
+            Some(None) => Err("it has written to too many tables"),
+            None => Err("its writes could not be read"),
+        };
+        self.report(|report| match tables {
+            Ok(tables) => report.start_writes = tables,
+            Err(_) if settings.exempt_tables.is_some() => {}
+            Err(why) => report.notes.push(format!(
+                "rows that the new release writes at its start will prevent an automatic rollback, because {why}; name their tables in trial.exempt_tables"
+            )),
+        });
     }
 
     /// Asks the running release for its pages.
     async fn examination(&self, start: &TrialStart) -> Examination {
         let settings = &self.order.setup.settings;
-        let mut pages = Vec::new();
-        for path in settings.page_paths() {
-            let old = examination::status(&start.until.probes, &path, PAGE_WITHIN).await;
-            // Not every application speaks HTTP.
-            pages.extend((old.is_some() || settings.pages.is_some()).then_some(PageStatus {
-                path,
-                old,
-                new: None,
-            }));
-        }
+        let mut pages = page::survey(&start.until.probes, &settings.page_paths(&start.until.probes)).await;
+        // Not every application speaks HTTP.
+        pages.retain(|page| page.old.is_some() || settings.pages.is_some());
         Examination { pages, smoke: settings.smoke.clone(), smoke_user: settings.smoke_user.clone() }
     }
 

@@ -118,11 +118,12 @@ impl Run<'_> {
         let layers = self.layers();
         let ignored = self.not_the_sites(&sandbox);
         let read = move || {
-            Ok((written::owned_by_root(&layers), Layers::read(&layers).written_since(&installed, &ignored)))
+            let files = Layers::read(&layers).written_since(&installed, &ignored);
+            Ok((written::owned_by_root(&layers), written::on_local_disks(&files), files))
         };
-        let (of_root, files) = blocking(read).await.map_err(open)?;
+        let (of_root, local, files) = blocking(read).await.map_err(open)?;
         self.report(|report| {
-            report.written = Some(WrittenFiles::of(files));
+            (report.written, report.local_files) = (Some(WrittenFiles::of(files)), local);
             report.notes.extend(of_root.iter().map(|file| {
                 format!(
                     "the migration leaves {} owned by root, in a directory of another user",

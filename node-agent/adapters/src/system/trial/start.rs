@@ -72,6 +72,12 @@ impl Run<'_> {
                 return Err(open(HostCode::NotApart.failure(format!("the migration passed, but {why}"))));
             }
         }
+        // A private service may stand in for a unit that the real health check needs.
+        if self.order.setup.settings.services.is_empty() {
+            let units =
+                Vec::from_iter([&service].into_iter().chain(&beside).map(|unit| unit.name().to_owned()));
+            self.report(|report| report.started_units = units);
+        }
         Ok(self.unit_job(service, beside, start).await)
     }
 

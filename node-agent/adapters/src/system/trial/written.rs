@@ -91,3 +91,15 @@ fn common_lines(live: &Path, copy: &Path) -> io::Result<u64> {
         .map(|(line, _)| line.len() as u64 + 1)
         .sum())
 }
+
+/// Those of these paths that no other host can see.
+pub(super) fn on_local_disks(paths: &[String]) -> Vec<String> {
+    let table = std::fs::read_to_string("/proc/self/mountinfo").unwrap_or_default();
+    let mounts = Vec::from_iter(crate::mountinfo::parse(&table));
+    let is_local = |path: &&String| {
+        let above = mounts.iter().filter(|mount| std::path::Path::new(path).starts_with(&mount.mount_point));
+        let nearest = above.max_by_key(|mount| mount.mount_point.as_os_str().len());
+        nearest.is_some_and(|mount| lockkeeper_core::observe::DirectoryFacts::is_local(&mount.fs_type))
+    };
+    paths.iter().filter(is_local).cloned().collect()
+}

@@ -40,6 +40,16 @@ pub(super) async fn read(copy: &Session) -> Answer<Outline> {
     Ok(tables)
 }
 
+/// TRUNCATE counts no row, but gives the table another file.
+const MARKS: &str = "
+select concat(nullif(schemaname, 'public') || '.', relname), concat_ws(' ', n_tup_ins + n_tup_upd + n_tup_del, pg_relation_filenode(relid))
+from pg_stat_user_tables where schemaname !~ '^pg_'";
+
+pub(super) async fn write_marks(copy: &Session) -> Answer<std::collections::BTreeMap<String, String>> {
+    tokio::time::sleep(COUNTED_AFTER).await;
+    Ok(copy.texts::<2>(MARKS).await?.into_iter().map(Into::into).collect())
+}
+
 /// Name, id, topmost parent, quoted name and reader of each table, sorted by reader.
 fn counted_tables() -> String {
     format!(

@@ -1,6 +1,8 @@
 //! Commands to their frozen form and back.
 
+use super::RecourseV1;
 use super::*;
+use crate::rollout::automatic::Recourse;
 
 impl CommandV1 {
     pub(super) fn of(command: &Command) -> Result<Self, StoredError> {
@@ -35,6 +37,15 @@ impl CommandV1 {
             Command::Approve { plan, reference, credential: None } => {
                 CommandV1::Approve { plan: plan.0, reference }
             }
+            Command::AutoContinue { rollout, recourse } => CommandV1::AutoContinue {
+                rollout: rollout.0,
+                recourse: match recourse {
+                    Recourse::Resume => RecourseV1::Resume,
+                    Recourse::SetAside => RecourseV1::SetAside,
+                    Recourse::Exclude(member) => RecourseV1::Exclude(member.into()),
+                    Recourse::Reinstate => RecourseV1::Reinstate,
+                },
+            },
             Command::AutoRollback { rollout, obstacle } => {
                 CommandV1::AutoRollback { rollout: rollout.0, obstacle }
             }
@@ -181,6 +192,15 @@ impl CommandV1 {
                 plan: PlanHash(plan),
                 reference,
                 credential: Some(crate::ids::CredentialId(credential)),
+            },
+            CommandV1::AutoContinue { rollout, recourse } => Command::AutoContinue {
+                rollout: RolloutId(rollout),
+                recourse: match recourse {
+                    RecourseV1::Resume => Recourse::Resume,
+                    RecourseV1::SetAside => Recourse::SetAside,
+                    RecourseV1::Exclude(name) => Recourse::Exclude(member(&name)?),
+                    RecourseV1::Reinstate => Recourse::Reinstate,
+                },
             },
             CommandV1::AutoRollback { rollout, obstacle } => {
                 Command::AutoRollback { rollout: RolloutId(rollout), obstacle }

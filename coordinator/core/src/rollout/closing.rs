@@ -1,0 +1,142 @@
+//! The words with which the terminal, notices and the console end: the cause, what became of the data, and whether users are served.
+
+use super::{
+    automatic::{self, Stage},
+    command::{HaltCause, Verdict},
+    excluded::about,
+    exempt,
+    loss::{Loss, loss},
+    notices::Users,
+    other_writes::OtherWrites,
+    responses::{Analysis, ErrorRate},
+    state::{Rollout, Status, StepPhase},
+};
+use crate::{
+    ids::MemberName,
+    plan::{ActionKind, Step},
+    wording,
+};
+
+/// Characters of a failed step's own text that are repeated.
+const DETAIL_MAX: usize = 300;
+
+/// None while the rollout goes on. It holds no output of a program, so everybody may read it.
+pub fn closing(rollout: &Rollout, users: Users, responses: Option<&Analysis>) -> Option<String> {
+    let (from, to) = (&rollout.plan.from, &rollout.plan.to);
+    let result = match (rollout.status(), &rollout.automatic.cause) {
+        (Status::Completed { .. }, _) if from == to => "The rollout has completed.".to_owned(),
+        (Status::Completed { .. }, _) => format!("Upgraded to {to}."),
+        (Status::Aborted { .. } | Status::Restored { .. }, Some(failure)) => format!(
+            "The upgrade to {to} FAILED, and was rolled back to {from} automatically. Cause: {}.",
+            cause(rollout, failure)
+        ),
+        (Status::Aborted { .. }, None) if from == to => "The rollout was aborted.".to_owned(),
+        (Status::Aborted { .. } | Status::Restored { .. }, None) => {
+            format!("The upgrade to {to} was rolled back to {from}.")
+        }
+        (Status::Halted { cause: failure, .. }, _) => {
+            let what = if rollout.way() == crate::plan::Direction::Forward { "rollout" } else { "rollback" };
+            let declined = match automatic::stage(rollout) {
+                Some(Stage::Declined(reason)) => format!(" No automatic rollback: {}.", public(&reason)),
+                _ => String::new(),
+            };
+            format!("The {what} has HALTED. Cause: {}.{declined}", cause(rollout, &failure))
+        }
+        (Status::Running | Status::Paused(_) | Status::Aborting | Status::Restoring, _) => return None,
+    };
+    let doubt =
+        responses.filter(|found| found.error_rate >= ErrorRate::Doubtful && rollout.halted().is_none());
+    let users = match users {
+        Users::Served => "Users are served",
+        Users::Failing => "Users get ERRORS",
+        Users::NotServed => "Users are NOT served",
+        Users::Unknown => "Whether users are served is unknown",
+    };
+    let users = doubt.map_or(format!("{users}."), |found| format!("{users}; {}.", found.text()));
+    let aside = rollout.set_aside().map(|member| format!("{member} is out of service."));
+    let excluded =
+        rollout.excluded_unasked().map(|member| format!("{member} does not answer, and was excluded."));
+    Some(
+        Vec::from_iter([result].into_iter().chain(aside).chain(excluded).chain([data(rollout), users]))
+            .join(" "),
+    )
+}
+
+/// How to bring back a member that the rollout has excluded by itself.
+pub fn way_back_in(rollout: &Rollout, member: &MemberName) -> String {
+    let plan = &rollout.plan;
+    let version = if rollout.way() == crate::plan::Direction::Forward { &plan.to } else { &plan.from };
+    let switches =
+        |step: &&Step| step.action.kind() == ActionKind::SwitchRelease && about(step) == Some(member);
+    let has_switched = |steps: &[Step]| steps.iter().filter(switches).any(|step| rollout.is_done(step.id));
+    let has_new = has_switched(&plan.steps) && !has_switched(&plan.restore);
+    // An adoption upgrades an old member. It only checks and admits one that has the version, and installs no older one.
+    let by_hand = match (*version == plan.to, has_new) {
+        (true, false) => String::new(),
+        (true, true) | (false, false) => "start its application; ".to_owned(),
+        (false, true) => format!("return it to {version} and start its application; "),
+    };
+    format!(
+        "when {member} is repaired and no rollout is active: lockkeeper include {member} --reason R; {by_hand}\
+         lockkeeper plan --to {version} --adopt -o {member}.plan; lockkeeper apply {member}.plan"
+    )
+}
+
+/// The first line of a text, without any program's output.
+fn public(text: &str) -> String {
+    let mut text = text.to_owned();
+    crate::output::withhold(&mut text);
+    text.lines().next().unwrap_or_default().trim_end_matches('.').chars().take(DETAIL_MAX).collect()
+}
+
+fn cause(rollout: &Rollout, cause: &HaltCause) -> String {
+    let described = public(&automatic::describe(rollout, cause));
+    match cause {
+        HaltCause::StepFailed { step, .. }
+            if let Some(StepPhase::Failed { text, .. }) = rollout.phase(*step) =>
+        {
+            format!("{described}: {}", public(&wording::failure(text)))
+        }
+        _ => described,
+    }
+}
+
+fn data(rollout: &Rollout) -> String {
+    let plan = &rollout.plan;
+    let all_done = |steps: &[Step], kind| {
+        steps.iter().filter(|step| step.action.kind() == kind).all(|step| rollout.is_settled(step.id))
+    };
+    let is_untouched = |grant: &super::state::Grant| grant.verdict == Some(Verdict::Untouched);
+    let text = match rollout.way() {
+        _ if rollout.no_return().is_none() => "No database was migrated, and no row was lost.",
+        crate::plan::Direction::Restore if all_done(&plan.restore, ActionKind::RestoreDatabase) => {
+            return restored(rollout);
+        }
+        crate::plan::Direction::Restore => "The backup is not restored yet.",
+        _ if all_done(&plan.steps, ActionKind::UpgradeDatabase) => {
+            "The database is migrated, and no row was lost."
+        }
+        _ if rollout.grants.values().all(is_untouched) => "The database was not modified.",
+        _ => "The database may be partly migrated; its backup is verified.",
+    };
+    text.to_owned()
+}
+
+fn restored(rollout: &Rollout) -> String {
+    let mut databases = rollout.plan.targets.databases.keys();
+    let is_unknown =
+        databases.any(|name| matches!(rollout.other_writes(name), Some(OtherWrites::Unknown(_))));
+    // Only an automatic rollback counts what workers wrote before any user was admitted.
+    let was_counted =
+        rollout.automatic.cause.is_some() || !rollout.has_tried(ActionKind::OpenDoor) || rollout.has_served();
+    let lost = match (loss(rollout), exempt::discarded(rollout).join(", ")) {
+        (Loss::Rows(0), _) if is_unknown || !was_counted => "no write is known to be lost".to_owned(),
+        (Loss::Rows(0), tables) if tables.is_empty() => "no write was lost".to_owned(),
+        (Loss::Rows(0), tables) => {
+            format!("only the release's own writes to {} were discarded", public(&tables))
+        }
+        (Loss::Rows(rows), _) => format!("{rows} rows that were written later are discarded"),
+        (Loss::Uncounted, _) => "what was written later is discarded".to_owned(),
+    };
+    format!("The database is as it was before the upgrade, and {lost}.")
+}

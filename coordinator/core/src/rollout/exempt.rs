@@ -1,0 +1,51 @@
+//! What the new release writes by itself is not users' data.
+//!
+//! The plan names the tables that the release wrote in its trial, where no user reached it. The unlock takes a second baseline
+//! without them. An automatic rollback may discard their rows, but only while no request has been answered successfully: after
+//! that a user's write could be among them. The failed database is kept, and never expires.
+
+use super::{
+    responses::{self, Counts},
+    state::Rollout,
+};
+use crate::plan::{Action, Step, StepValue};
+
+/// Input of the unlock: the exempt tables, as a JSON list.
+pub const EXEMPT_TABLES: &str = "writes.exempt";
+
+pub(super) fn input(rollout: &Rollout, step: &Step) -> Option<(String, String)> {
+    let Action::OpenDoor(unlock) = &step.action else { return None };
+    let tables = rollout.plan.policy.exempt_tables.get(&unlock.database)?;
+    let is_upgrade = rollout.way_of(step.id) == crate::plan::Direction::Forward;
+    Some((EXEMPT_TABLES.to_owned(), serde_json::to_string(tables).ok().filter(|_| is_upgrade)?))
+}
+
+/// Whether the new release has given nobody a good answer, by what the balancers count at this moment.
+pub fn is_unused(rollout: &Rollout, counts: &Counts) -> bool {
+    !rollout.automatic.recovers
+        || !super::automatic::has_let_users_in(rollout)
+        || (rollout.has_served() && responses::good_answers(rollout, Some(counts)) == Some(0))
+}
+
+/// Whether an automatic rollback, with all members drained and stopped, has found writes to exempt tables alone.
+pub(super) fn covers_loss(rollout: &Rollout) -> bool {
+    let is_none =
+        |value: StepValue, database| rollout.outputs.get(&value.of(database)).is_some_and(|rows| rows == "0");
+    let mut databases = rollout.plan.targets.databases.keys();
+    rollout.automatic.cause.is_some()
+        && !rollout.plan.policy.exempt_tables.is_empty()
+        && responses::good_answers(rollout, None) == Some(0)
+        && databases.all(|name| is_none(StepValue::Loss, name) || is_none(StepValue::LossNotExempt, name))
+}
+
+/// The exempt tables whose rows a restore has discarded.
+pub(crate) fn discarded(rollout: &Rollout) -> Vec<&str> {
+    let was_written = |name| rollout.outputs.get(&StepValue::Loss.of(name)).is_some_and(|rows| rows != "0");
+    let tables = rollout
+        .plan
+        .policy
+        .exempt_tables
+        .iter()
+        .filter(|(name, _)| covers_loss(rollout) && was_written(name));
+    tables.flat_map(|(_, tables)| tables.iter().map(String::as_str)).collect()
+}

@@ -1,0 +1,447 @@
+//! The decision table of `on_failure = "rollback"`: go on, go on without a member, or go back.
+
+use crate::common::{
+    SAMPLE,
+    drive::{Group, bad, done, good, person},
+    member,
+    night::{Night, code, main},
+};
+use ActionKind::{
+    Admit, Drain, OpenDoor, Prove, ProveNoWriters, RestoreDatabase, StartService, StopService, SwitchRelease,
+    UpgradeDatabase,
+};
+use lockkeeper_core::{
+    identity::Role,
+    ids::MemberName,
+    observe::Responses,
+    plan::{
+        Action, ActionKind, Direction, StepValue,
+        trial::{Trial, TrialReport, TrialVerdict},
+    },
+    rollout::{
+        Assignment, Command, LastLook, OutcomeResult, Reply,
+        absent::unguarded_key,
+        advice::Choice,
+        automatic::{RECOVERY_FEATURE, Recourse},
+        exempt::EXEMPT_TABLES,
+        responses::{before_key, cursor_key, good_key, queries},
+        state::StepPhase,
+        why,
+    },
+    time::{LogTime, Millis},
+    view::service::{Users, errands},
+};
+
+fn night_with(policy: &str, start_writes: &[&str]) -> Night {
+    let text = SAMPLE
+        .replace("[policy]", &format!("[policy]\n{policy}"))
+        .replace("[balancers.front]", "[balancers.front]\nhold = \"30s\"");
+    let mut group = Group::new(&format!(
+        "{text}\n[[notify]]\non = [\"halt\", \"done\"]\nwebhook = \"https://chat.example/hook\"\n"
+    ));
+    group.learn(RECOVERY_FEATURE);
+    let mut plan = group.plan("26.5.0");
+    if !start_writes.is_empty() {
+        plan.policy.exempt_tables =
+            [(main(), start_writes.iter().map(|table| (*table).to_owned()).collect())].into();
+        plan.hash = lockkeeper_core::plan::hash(&plan);
+    }
+    group.approve_and_start(&plan);
+    Night { group }
+}
+
+fn night() -> Night {
+    night_with("on_failure = \"rollback\"", &[])
+}
+
+/// The next step of this kind succeeds, with further outputs.
+fn finish(
+    night: &mut Night,
+    kind: ActionKind,
+    more: impl Fn(&Assignment) -> Vec<(String, String)>,
+) -> Assignment {
+    let assignment = night.until(kind);
+    if assignment.step.owes.is_some() {
+        let captured = crate::common::drive::original(&assignment.step.action).to_owned();
+        night.group.must(None, Command::OwedIntent { attempt: assignment.attempt.clone(), captured });
+    }
+    let mut result = good(&assignment);
+    if let OutcomeResult::Done { outputs, .. } = &mut result {
+        outputs.extend(more(&assignment));
+    }
+    night.group.outcome(&assignment.attempt, result);
+    assignment
+}
+
+fn with(value: StepValue, text: &str) -> (String, String) {
+    (value.of(&main()), text.to_owned())
+}
+
+fn fail(night: &mut Night, kind: ActionKind) -> Assignment {
+    let assignment = night.until(kind);
+    night.group.outcome(&assignment.attempt, bad(None));
+    assignment
+}
+
+/// Goes on until so many members have users. The site had traffic before.
+fn admit(night: &mut Night, members: usize) {
+    for _ in 0..3 {
+        finish(night, Drain, |drain| {
+            let Action::Drain(at) = &drain.step.action else { unreachable!() };
+            vec![
+                (before_key(at), serde_json::to_string(&seen(0, 100)).unwrap()),
+                (cursor_key(at), "here".to_owned()),
+            ]
+        });
+    }
+    finish(night, OpenDoor, |_| vec![with(StepValue::OpenedMark, "first")]);
+    for _ in 0..members {
+        finish(night, Admit, |_| Vec::new());
+    }
+}
+
+fn seen(errors: u64, total: u64) -> Responses {
+    Responses { total, errors, ..Responses::default() }
+}
+
+/// What the balancer counts for the admitted members, in the order of their names.
+fn count(night: &mut Night, counts: &[Responses]) {
+    let asked = queries(&night.group.state, &member("db1"), LogTime(night.group.clock));
+    night.group.responses = asked.into_keys().zip(counts.iter().copied()).collect();
+}
+
+/// Lets all happen that needs no operator, and answers how the rollout stands then.
+fn settles(night: &mut Night) -> &'static str {
+    night.group.work(|_| false);
+    night.group.clock += 5_000;
+    night.group.work(|_| false);
+    let state = &night.group.state;
+    state.rollout.as_ref().unwrap_or_else(|| &state.history[0]).status().word()
+}
+
+fn notices(night: &mut Night) -> Vec<(String, Users)> {
+    let facts = night.group.facts();
+    let due = errands(&night.group.state, &facts, LogTime(night.group.clock));
+    due.into_iter().map(|errand| (errand.notice.code, errand.notice.users)).collect()
+}
+
+fn admitted(night: &Night) -> usize {
+    let rollout = night.rollout();
+    rollout.plan.steps.iter().filter(|step| step.action.kind() == Admit && rollout.is_done(step.id)).count()
+}
+
+fn operator(night: &mut Night, command: Command) -> String {
+    code(&night.group.commit(Some(&person("ola", Role::Operator)), command))
+}
+
+fn dies(night: &mut Night, who: &MemberName) {
+    night.group.facts();
+    night.group.up.remove(who);
+    night.group.leader = member("db1");
+    night.group.clock += 60_000;
+}
+
+/// A member that does not migrate.
+fn bystander(night: &Night) -> MemberName {
+    member(if night.grant().0 == member("n3") { "n2" } else { "n3" })
+}
+
+#[test]
+fn a_member_that_fails_beside_a_sound_one_is_set_aside_until_it_is_retried() {
+    for kind in [StartService, Prove, Admit] {
+        let mut night = night();
+        admit(&mut night, 1);
+        let (failed, from) = (fail(&mut night, kind), night.group.log.len());
+        assert_eq!((settles(&mut night), admitted(&night)), ("halted", 2), "{kind}");
+        let kinds = done(&night.group, &failed.plan, from);
+        assert_eq!(
+            (kinds.contains(&StopService), kinds.contains(&Drain)),
+            (true, kind == Admit),
+            "{kinds:?}"
+        );
+        assert_eq!(notices(&mut night), [("step-failed".to_owned(), Users::Served)]);
+        assert_eq!(operator(&mut night, Command::Retry { step: failed.step.id }), "applied");
+        assert_eq!(settles(&mut night), "completed");
+    }
+}
+
+#[test]
+fn without_the_policy_nobody_is_set_aside() {
+    let mut night = night_with("", &[]);
+    admit(&mut night, 1);
+    fail(&mut night, Prove);
+    assert_eq!((settles(&mut night), admitted(&night)), ("halted", 1));
+    let command = Command::AutoContinue { rollout: night.rollout().id, recourse: Recourse::SetAside };
+    assert!(matches!(night.group.commit(None, command), Reply::Rejected(_)));
+}
+
+#[test]
+fn the_first_member_is_set_aside_only_if_there_is_no_way_back() {
+    for (obstacle, way) in
+        [(None, Direction::Restore), (Some(LastLook::Stops("3 rows".into())), Direction::Forward)]
+    {
+        let mut night = night();
+        admit(&mut night, 0);
+        fail(&mut night, Prove);
+        night.group.rollback_look = obstacle;
+        night.group.lead();
+        assert!(!night.rollout().holds_for(&member("db1"))[0].halted, "requests stay held");
+        settles(&mut night);
+        assert_eq!(
+            (night.rollout().way(), admitted(&night)),
+            (way, if way == Direction::Forward { 2 } else { 0 })
+        );
+    }
+}
+
+#[test]
+fn a_release_that_fails_on_most_members_goes_back() {
+    let mut night = night();
+    admit(&mut night, 1);
+    fail(&mut night, Prove);
+    fail(&mut night, Prove);
+    finish(&mut night, ProveNoWriters, |_| vec![with(StepValue::Loss, "0")]);
+    assert_eq!(settles(&mut night), "restored");
+}
+
+#[test]
+fn a_release_that_fails_its_users_goes_back_unless_they_have_written() {
+    let failing = || {
+        let mut night = night();
+        admit(&mut night, 1);
+        count(&mut night, &[seen(30, 30)]);
+        night
+    };
+    let mut night = failing();
+    finish(&mut night, ProveNoWriters, |_| vec![with(StepValue::Loss, "0")]);
+    assert_eq!(settles(&mut night), "restored");
+    assert_eq!(notices(&mut night), [("automatic-rollback".to_owned(), Users::Served)]);
+
+    let mut night = failing();
+    night.group.rollback_look = Some(LastLook::Stops("3 rows".into()));
+    assert_eq!((settles(&mut night), admitted(&night)), ("halted", 1));
+    assert_eq!(notices(&mut night), [("errors-rose".to_owned(), Users::Failing)]);
+}
+
+#[test]
+fn writes_that_show_only_after_the_stop_put_the_release_back_in_service() {
+    for shows_at in [ProveNoWriters, ActionKind::ShutDoor] {
+        let mut night = night();
+        admit(&mut night, 1);
+        count(&mut night, &[seen(30, 30)]);
+        let from = night.group.log.len();
+        if shows_at != ProveNoWriters {
+            finish(&mut night, ProveNoWriters, |_| vec![with(StepValue::Loss, "0")]);
+        }
+        finish(&mut night, shows_at, |_| vec![with(StepValue::Loss, "2")]);
+        assert!(!night.rollout().holds_for(&member("db1"))[0].halted, "requests stay held");
+        night.group.lead();
+        assert_eq!(notices(&mut night)[0].0, "back-in-service", "at once");
+        if shows_at != ProveNoWriters {
+            finish(&mut night, OpenDoor, |_| vec![with(StepValue::OpenedMark, "second")]);
+        }
+        night.group.responses.clear();
+        assert_eq!((settles(&mut night), admitted(&night)), ("halted", 3));
+        let rollout = night.rollout();
+        assert_eq!(rollout.halted().unwrap().code(), "back-in-service");
+        assert_eq!(
+            (rollout.owed_open().count(), &*rollout.outputs[&StepValue::OpenedMark.of(&main())]),
+            (0, "first")
+        );
+        assert!(!done(&night.group, &rollout.plan, from).contains(&RestoreDatabase));
+        let rollback = Command::Rollback { rollout: rollout.id, reason: "bad".into(), accept_loss: true };
+        let (command, end) =
+            if shows_at == ProveNoWriters { (Command::Resume, "completed") } else { (rollback, "restored") };
+        assert_eq!(operator(&mut night, command), "applied");
+        assert_eq!(settles(&mut night), end);
+    }
+}
+
+#[test]
+fn rows_in_exempt_tables_stop_a_restore_only_if_a_user_may_have_written_them() {
+    for (members, good_answers, rest, end) in [
+        (0, "", "0", "restored"),
+        (0, "", "uncounted", "restoring"),
+        (1, "0", "0", "restored"),
+        (1, "1", "0", "halted"),
+        (1, "unknown", "0", "halted"),
+    ] {
+        let mut night = night_with("on_failure = \"rollback\"", &["nodes"]);
+        admit(&mut night, members);
+        if members == 0 {
+            fail(&mut night, Prove);
+        } else {
+            count(&mut night, &[seen(30, 30)]);
+            for _ in 0..3 {
+                finish(&mut night, Drain, |drain| {
+                    let Action::Drain(at) = &drain.step.action else { unreachable!() };
+                    vec![(good_key(at), good_answers.to_owned())]
+                });
+            }
+            night.group.responses.clear();
+        }
+        finish(&mut night, ProveNoWriters, |_| {
+            vec![with(StepValue::Loss, "1"), with(StepValue::LossNotExempt, rest)]
+        });
+        assert_eq!(settles(&mut night), end, "{members} {good_answers} {rest}");
+    }
+    let mut night = night_with("on_failure = \"rollback\"", &["nodes"]);
+    assert_eq!(night.until(OpenDoor).inputs[EXEMPT_TABLES], r#"["nodes"]"#);
+}
+
+#[test]
+fn the_plan_exempts_what_the_trial_saw_unless_the_cluster_file_says_otherwise() {
+    for (more, wanted) in [
+        ("", &["nodes"][..]),
+        ("[trial]\nexempt_tables = []", &[]),
+        ("[trial]\nexempt_tables = [\"log\"]", &["log"]),
+    ] {
+        let text = format!("{}\n{more}\n", SAMPLE.replace("[policy]", "[policy]\non_failure = \"rollback\""));
+        let spec = crate::common::cluster_with(&text, "");
+        let mut observed = crate::common::observed(&spec, "20.6.1", "23");
+        let report = TrialReport { start_writes: vec!["nodes".into()], ..TrialReport::default() };
+        observed
+            .trials
+            .add(&main(), &Trial { report, ..crate::trial::tried(TrialVerdict::Succeeded, Millis(1)) });
+        let plan = Group::new(&text).planned(
+            &observed,
+            lockkeeper_core::plan::Strategy::Offline,
+            &crate::common::version("26.5.0"),
+            None,
+        );
+        assert_eq!(Vec::from_iter(plan.policy.exempt_tables.into_values().flatten()), wanted);
+    }
+}
+
+#[test]
+fn the_last_member_is_watched_and_drained_if_it_alone_fails() {
+    let mut night = night();
+    admit(&mut night, 3);
+    count(&mut night, &[seen(0, 50), seen(0, 50), seen(1, 1)]);
+    assert_eq!(settles(&mut night), "running");
+    count(&mut night, &[seen(0, 60), seen(0, 60), seen(10, 10)]);
+    let (plan, from) = (night.rollout().plan.clone(), night.group.log.len());
+    assert_eq!((settles(&mut night), admitted(&night)), ("halted", 2));
+    assert_eq!(done(&night.group, &plan, from), [Drain, StopService]);
+    assert_eq!(Vec::from_iter(night.rollout().set_aside()), [&member("n3")]);
+}
+
+#[test]
+fn a_rollout_does_not_complete_while_requests_get_no_answer() {
+    let mut night = night();
+    admit(&mut night, 3);
+    count(&mut night, &[Responses { waiting: 9, ..seen(0, 0) }; 3]);
+    night.group.clock += 40_000;
+    assert_eq!(settles(&mut night), "running");
+    night.group.clock += 40_000;
+    finish(&mut night, ProveNoWriters, |_| vec![with(StepValue::Loss, "0")]);
+    assert_eq!(settles(&mut night), "restored");
+}
+
+#[test]
+fn a_dead_member_is_left_behind_in_the_direction_in_which_it_is_harmless() {
+    for (is_guarded, dies_at, end) in [
+        (true, UpgradeDatabase, "completed"),
+        (false, UpgradeDatabase, "restored"),
+        (false, OpenDoor, "completed"),
+        // Nobody knows which release it has.
+        (false, SwitchRelease, "halted"),
+    ] {
+        let mut night = night();
+        for _ in 0..3 {
+            finish(&mut night, StopService, |stop| {
+                Vec::from_iter((!is_guarded).then(|| (unguarded_key(&stop.attempt.member), String::new())))
+            });
+        }
+        night.until(dies_at);
+        let dead = bystander(&night);
+        dies(&mut night, &dead);
+        if end == "restored" {
+            finish(&mut night, ProveNoWriters, |_| vec![with(StepValue::Loss, "0")]);
+        }
+        assert_eq!(settles(&mut night), end, "{is_guarded} {dies_at}");
+        assert_eq!(night.group.state.excluded.contains_key(&dead), end != "halted");
+        if end == "halted" {
+            let facts = night.group.facts();
+            let first = why(&night.group.state, &facts).remove(0).actions.remove(0).choice;
+            assert_eq!(first, Choice::Exclude { member: dead.clone(), powered_off: true });
+            assert_eq!(
+                operator(
+                    &mut night,
+                    Command::Exclude { member: dead, reason: "dead".into(), powered_off: true }
+                ),
+                "applied"
+            );
+            assert_eq!(settles(&mut night), "completed");
+        } else {
+            assert!(notices(&mut night).contains(&("excluded".to_owned(), Users::Served)));
+        }
+    }
+}
+
+#[test]
+fn requests_are_held_until_a_member_that_is_alive_is_admitted() {
+    let mut night = night();
+    night.until(UpgradeDatabase);
+    let dead = bystander(&night);
+    dies(&mut night, &dead);
+    assert_eq!(settles(&mut night), "completed");
+    let rollout = &night.group.state.history[0];
+    let first = |kind| {
+        let steps = rollout.plan.steps.iter().filter(|step| step.action.kind() == kind);
+        let times = steps.filter_map(|step| match rollout.phase(step.id) {
+            Some(StepPhase::Done { began, ended, .. }) => Some((*began, *ended)),
+            _ => None,
+        });
+        times.min().unwrap()
+    };
+    assert!(first(Admit).1 <= first(ActionKind::MaintenanceOff).0);
+}
+
+#[test]
+fn a_member_that_was_not_stopped_is_left_behind_only_with_the_old_release() {
+    let mut night = night();
+    let stop = night.until(StopService);
+    dies(&mut night, &stop.attempt.member);
+    assert_eq!(settles(&mut night), "aborted");
+}
+
+#[test]
+fn the_loss_of_the_migrating_node_ends_served_by_itself_or_by_the_first_advice() {
+    let mut night = night();
+    night.group.leader = member("db1");
+    night.lose("25");
+    finish(&mut night, ProveNoWriters, |_| vec![with(StepValue::Loss, "0")]);
+    assert_eq!(settles(&mut night), "restored");
+
+    let mut night = night_with("", &[]);
+    night.group.leader = member("db1");
+    night.lose("25");
+    assert_eq!(settles(&mut night), "halted");
+    let facts = night.group.facts();
+    let first = why(&night.group.state, &facts).remove(0).actions.remove(0).choice;
+    assert_eq!(first, Choice::Takeover { database: main(), restore_first: true });
+    assert_eq!(night.restore_first(), "applied");
+    night.group.left = "26".into();
+    assert_eq!(settles(&mut night), "completed");
+}
+
+#[test]
+fn an_agent_that_is_back_in_time_lets_the_upgrade_go_on() {
+    let mut night = night();
+    let stage = night.until(ActionKind::StageRelease);
+    dies(&mut night, &stage.attempt.member);
+    assert_eq!(settles(&mut night), "halted", "users are served, so it waits");
+    night.group.up.insert(stage.attempt.member);
+    assert_eq!(settles(&mut night), "completed");
+}
+
+#[test]
+fn an_outage_that_is_too_long_goes_on_if_it_cannot_go_back() {
+    let mut night = night_with("on_failure = \"rollback\"\nlongest_outage = \"20s\"", &[]);
+    admit(&mut night, 0);
+    night.group.rollback_look = Some(LastLook::Stops("3 rows".into()));
+    night.group.clock += 21_000;
+    assert_eq!(settles(&mut night), "completed");
+    assert_eq!(night.group.state.history[0].incidents.halts.len(), 1);
+}
