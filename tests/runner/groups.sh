@@ -119,7 +119,7 @@ run_group() {
   releases) tests/existing-sites deb rpm podman files guard odd asked untrusted removal ;;
   unattended) tests/existing-sites changed miniflux-nginx miniflux-haproxy ;;
   alfresco) tests/existing-sites alfresco-zip alfresco-playbook ;;
-  existing-sites) tests/existing-sites rolling-nginx rolling-health wagtail ;;
+  existing-sites) tests/existing-sites rolling-nginx rolling-health held-haproxy held-nginx wagtail ;;
   large-releases) tests/existing-sites large-deb large-in-place large-directories ;;
   miniflux) tests/real-products miniflux ;;
   real-products) tests/real-products ;;

@@ -175,6 +175,7 @@ pub enum Command {
     Isolate(cmd::isolation::IsolateArgs),
     Isolation(cmd::isolation::Args),
     Nginx(cmd::nginx::Args),
+    Hold(cmd::hold::Args),
     Health(cmd::health::Args),
     Member(cmd::member::Args),
     Ca(cmd::ca::Args),

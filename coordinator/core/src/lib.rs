@@ -12,6 +12,7 @@ pub mod discover;
 pub mod document;
 pub mod fault;
 pub mod guard;
+pub mod haproxy;
 pub mod identity;
 pub mod ids;
 pub mod inventory;

@@ -217,6 +217,9 @@ pub struct RolloutView {
     /// When that ended.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub second_outage_ended: Option<u64>,
+    /// How long the plan lets clients wait, if it holds requests.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub client_wait: Option<crate::plan::ClientWait>,
     /// What became of held requests, once they are released.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub hold: Option<crate::rollout::hold::HoldFigures>,
@@ -400,6 +403,7 @@ pub fn rollout_view(rollout: &Rollout) -> RolloutView {
         },
         responses: None,
         start_at: rollout.start_at.map(|time| time.0),
+        client_wait: crate::plan::ClientWait::of(&rollout.plan),
         hold: rollout.hold_figures(),
         failovers: rollout.failovers(),
         id: rollout.id.0,

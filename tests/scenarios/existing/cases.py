@@ -10,6 +10,7 @@ from .changed import changed
 from .earlier import earlier
 from .files import files
 from .guard import guard
+from .held import held
 from .hosts import Host
 from .large import large
 from .miniflux import miniflux, pause
@@ -171,6 +172,7 @@ def bare(site: Site) -> None:
 CASES = {
     **{kind: partial(shipped, kind) for kind in ["deb", "rpm", "podman"]},
     **{f"rolling-{kind}": partial(rolling, kind) for kind in ["nginx", "health"]},
+    **{f"held-{kind}": partial(held, kind) for kind in ["nginx", "haproxy"]},
     "files": files,
     **{f"large-{kind}": partial(large, kind) for kind in ["deb", "in-place", "directories"]},
     "guard": guard,

@@ -107,7 +107,7 @@ def changes(site: Site, members: list[Host], db: Host) -> None:
     eventually(lambda: status_shows(expected), 150)
     assert reported("doctor", "findings") == expected
     site.type("lockkeeper guard accept --reason hotfix")
-    site.type("lockkeeper setup hosts.toml")
+    site.type("lockkeeper setup hosts.toml --yes")
     assert reported("doctor", "findings") == set()
     eventually(lambda: status_shows(set()))
     members[1].run("systemctl restart shop")

@@ -97,9 +97,9 @@ def set_up(site: Site, longest_outage: str = "") -> None:
         "parameters.upgrade.command": ["/usr/bin/miniflux", "-migrate"],
     }
     commands = site.discover("miniflux", answers)
-    site.edit(r"^# hold = ", "hold = ")
+    site.edit('^hold = "auto"', 'hold = "30s"')
     if longest_outage:
-        site.edit(r'^# longest_outage = "\w+"', f'longest_outage = "{longest_outage}"')
+        site.edit('^longest_outage = "auto"', f'longest_outage = "{longest_outage}"')
     for command in commands:
         site.type(command)
 

@@ -129,13 +129,16 @@ class Site:
         assert password not in str(found)
         for file in self.desk.glob("[!.]*"):
             assert PASSWORD not in file.read_text() and (password not in file.read_text() or file.stat().st_mode & 0o777 == 0o600), file
-        return found["next"]
+        # setup asks before it prepares a balancer.
+        holds = any(value["key"].endswith(".hold") and value.get("basis") == "chosen" for value in found["values"])
+        return [f"{command} --yes" if holds and command.startswith("lockkeeper setup") else command for command in found["next"]]
 
 
 class Users:
     """Writes five times a second, on a new connection each time, and never retries."""
 
     PAUSE, STORED = 0.2, "200"
+    patience = 60.0
 
     def __init__(self, balancer: Host, path: str = "/") -> None:
         self.address, self.path, self.over = balancer.address, path, threading.Event()
@@ -151,7 +154,7 @@ class Users:
 
     def write(self) -> None:
         while not self.over.wait(self.PAUSE):
-            name, sent, connection = uuid.uuid4().hex, time.time(), http.client.HTTPConnection(self.address, timeout=60)
+            name, sent, connection = uuid.uuid4().hex, time.time(), http.client.HTTPConnection(self.address, timeout=self.patience)
             try:
                 status = self.send(connection, name)
             except (OSError, http.client.HTTPException) as error:

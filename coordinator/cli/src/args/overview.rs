@@ -30,7 +30,7 @@ pub const GROUPS: [(&str, &[&str]); 8] = [
         ],
     ),
     ("Nodes and access", &["init", "token", "join", "member", "operator", "ca"]),
-    ("Load balancers", &["nginx", "health"]),
+    ("Load balancers", &["nginx", "hold", "health"]),
     ("Clones and tools", &["rehearse", "isolate", "isolation", "record", "replay", "completions", "man"]),
 ];
 

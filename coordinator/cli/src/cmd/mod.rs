@@ -26,6 +26,7 @@ pub mod guard;
 mod guard_accept;
 pub mod health;
 pub mod history;
+pub mod hold;
 pub mod home;
 pub mod init;
 pub mod isolation;
@@ -163,6 +164,7 @@ async fn dispatch(scene: &Scene, command: Command) -> Result<Exit, CliError> {
         Command::Members(args) => members::run(scene, args).await,
         Command::Isolate(args) => isolation::isolate(scene, args).await,
         Command::Isolation(args) => isolation::run(scene, args).await,
+        Command::Hold(args) => hold::run(args).await,
         Command::Nginx(args) => nginx::run(args).await,
         Command::Health(args) => health::run(scene, args).await,
         Command::Member(args) => member::run(scene, args).await,

@@ -69,9 +69,16 @@ fn help(changes: &str, exits: &str, example: &str) -> String {
 }
 
 pub async fn run(args: Args) -> Result<Exit, CliError> {
+    on_files(carry_out(args.command)).await
+}
+
+/// Does work on a balancer's files to its end, whether or not Ctrl-C is pressed, and prints its result.
+pub(super) async fn on_files(
+    work: impl Future<Output = Result<(String, Exit), Failure>>,
+) -> Result<Exit, CliError> {
     let _ignored = signal(SignalKind::interrupt())
         .map_err(|source| CliError::Start { action: "catch Ctrl-C", source })?;
-    let (text, exit) = carry_out(args.command).await.map_err(CliError::Host)?;
+    let (text, exit) = work.await.map_err(CliError::Host)?;
     out::data(&text)?;
     Ok(exit)
 }
@@ -101,14 +108,16 @@ async fn carry_out(command: Command) -> Result<(String, Exit), Failure> {
 
 impl Move {
     fn outcome(&self, state: &str, files: &[PathBuf]) -> (String, Exit) {
-        let name = &self.upstream;
-        let list = files.iter().map(|file| file.display().to_string()).collect::<Vec<_>>().join(", ");
-        match (files.is_empty(), self.check) {
-            (true, _) => (format!("upstream {name} is {state} already"), Exit::Done),
-            (false, true) => {
-                (format!("upstream {name} is not {state}; that would change {list}"), Exit::Changes)
-            }
-            (false, false) => (format!("upstream {name} is {state}; changed {list}"), Exit::Done),
-        }
+        outcome(&format!("upstream {}", self.upstream), state, self.check, files)
+    }
+}
+
+/// `files` have changed to bring `subject` into `state`; with `check`, they would.
+pub(super) fn outcome(subject: &str, state: &str, check: bool, files: &[PathBuf]) -> (String, Exit) {
+    let list = files.iter().map(|file| file.display().to_string()).collect::<Vec<_>>().join(", ");
+    match (files.is_empty(), check) {
+        (true, _) => (format!("{subject} is {state} already"), Exit::Done),
+        (false, true) => (format!("{subject} is not {state}; that would change {list}"), Exit::Changes),
+        (false, false) => (format!("{subject} is {state}; changed {list}"), Exit::Done),
     }
 }

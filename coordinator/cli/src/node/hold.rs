@@ -14,11 +14,13 @@ pub async fn watch(settings: Settings, group: Arc<dyn Group>) {
         return;
     }
     loop {
-        let state = views.borrow_and_update().state.clone();
+        let view = views.borrow_and_update().clone();
         let holds =
-            state.rollout.as_ref().map(|rollout| rollout.holds_for(&settings.name)).unwrap_or_default();
+            view.state.rollout.as_ref().map(|rollout| rollout.holds_for(&settings.name)).unwrap_or_default();
         let mut looks = Vec::new();
-        for open in holds {
+        for mut open in holds {
+            // An agent that is cut off may not know that the hold is over.
+            open.in_force &= view.quorum;
             let key = (open.balancer.clone(), open.round);
             let watch = watches.remove(&key).map_or_else(|| HoldWatch::new(&settings.data, &open), Ok);
             looks.extend(watch.ok().map(|mut watch| async move {

@@ -46,6 +46,7 @@ pub fn covers(rollout: &RolloutView, why: &Why, now: u64) -> bool {
     let is_halt = rollout.state == "halted" && why.subject == format!("rollout {}", rollout.id);
     picture::is_persons(why)
         || is_halt
+        || Word::is_long_outage(&why.code)
         || failed_step(rollout, why).is_some()
         || is_overdue(rollout, why, now)
 }
@@ -85,6 +86,8 @@ pub fn lines(view: &StatusView, moment: &Moment, paint: Paint, limit: usize) -> 
             "Lockkeeper waits until the step times out. To retry or roll back sooner, cancel it first:"
                 .to_owned(),
         );
+    } else if rollout.state != "halted" && reasons.iter().any(|why| Word::is_long_outage(&why.code)) {
+        lines.push("Lockkeeper continues. You can:".to_owned());
     } else {
         lines.push("Lockkeeper is still handling this failure. You can:".to_owned());
         commands.push(("lockkeeper status --watch".to_owned(), "wait for the result".to_owned()));
@@ -123,6 +126,7 @@ fn cause(rollout: &RolloutView, why: &Why, paint: Paint) -> Vec<String> {
             format!("{} has not succeeded yet (step {})", step::title(step), step.id)
         }
         Some(step) => format!("{} is blocked (step {}, {code})", step::title(step), step.id),
+        None if Word::is_long_outage(code) => format!("The outage is overdue ({code})"),
         None if why.subject.starts_with("rollout ") => {
             let what = if rollout.goes_back { "rollback" } else { "upgrade" };
             match rollout.state.as_str() {

@@ -7,7 +7,7 @@ use super::{
     pools::{Kind, Pool, admin_socket, manager_path, pools},
     survey::Survey,
 };
-use crate::step::endpoint;
+use crate::{nginx::Configuration, step::endpoint};
 
 /// Proxies whose configuration is not read.
 const UNREAD: [&str; 6] = ["caddy", "traefik", "envoy", "varnishd", "keepalived", "pound"];
@@ -225,12 +225,26 @@ impl Site<'_> {
         }
         draft.observed("servers", table(known), &source);
         draft.chosen("executors", list([host]), "the balancer's host");
-        if pool.kind != Kind::Apache {
-            draft.suggest(
-                "hold",
-                literal("30s"),
-                "requests wait during an upgrade instead of failing; read docs/how-to/hold.md",
-            );
+        match cannot_hold(pool) {
+            None => draft.chosen("hold", literal("auto"), "requests wait during an upgrade instead of failing"),
+            Some(why) => draft.notes.push(format!(
+                "requests will fail during an upgrade, because {} cannot hold them: {why} (docs/how-to/hold.md)",
+                pool.title()
+            )),
         }
+    }
+}
+
+/// Why `setup` could not prepare a pool for `hold = "auto"`.
+fn cannot_hold(pool: &Pool<'_>) -> Option<String> {
+    match pool.kind {
+        Kind::Haproxy => {
+            let files: Vec<String> = pool.host.all("haproxy").map(|(_, text)| text.to_owned()).collect();
+            crate::haproxy::edit::add(&files, &pool.name, "").err()
+        }
+        Kind::Nginx => (!Configuration::read(pool.host.text("nginx")).passes_http_to(&pool.name))
+            .then(|| "no location passes requests to it".to_owned()),
+        Kind::PlainNginx => None,
+        Kind::Apache | Kind::PlainApache => Some("only HAProxy and nginx can".to_owned()),
     }
 }

@@ -290,10 +290,10 @@ fn policy(draft: &mut Draft) {
         literal("rollback"),
         "a failed upgrade is rolled back, unless a write could be lost",
     );
-    draft.suggest(
+    draft.chosen(
         "longest_outage",
-        literal("10min"),
-        "a longer outage counts as a failure, such as a migration that hangs",
+        literal("auto"),
+        "an outage far beyond what the trial measured counts as a failure",
     );
     draft.chosen(
         "prefer_rolling",

@@ -146,6 +146,11 @@ impl<'d> Item<'d> {
             .ok()
     }
 
+    /// Whether it is the word `auto`, where that may stand for a duration.
+    pub fn is_auto(&self) -> bool {
+        self.value.get_ref().as_str() == Some("auto")
+    }
+
     /// One of some words.
     pub fn word<T: Copy>(&self, words: &[(&str, T)]) -> Option<T> {
         let text = self.text()?;

@@ -1,16 +1,15 @@
 //! nginx's configuration as text: finding upstreams in the output of `nginx -T`, and editing their server lines.
 
 pub mod edit;
+mod hold;
 mod plain;
 mod syntax;
 #[cfg(test)]
 mod tests;
 
+pub use hold::hold_line;
 pub use plain::{Conversion, Replacement};
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    ops::Range,
-};
+use std::{collections::BTreeSet, ops::Range};
 pub use syntax::{Directive, parse};
 
 /// An `upstream` block.
@@ -159,31 +158,6 @@ impl Configuration {
             }
         }
         all
-    }
-
-    /// The read time-outs in force where requests are passed to an upstream: the directive's name, and seconds.
-    pub fn read_timeouts(&self, upstream: &str) -> BTreeSet<(String, u64)> {
-        let mut found = BTreeSet::new();
-        let http = self.directives().into_iter().filter(|(_, directive)| directive.word(0) == "http");
-        let mut open: Vec<_> = http.map(|(file, block)| (file, block, BTreeMap::new())).collect();
-        while let Some((file, block, mut inherited)) = open.pop() {
-            let content = self.content(file, block);
-            let own = content.iter().filter(|(_, directive)| directive.word(0).ends_with("_read_timeout"));
-            inherited.extend(own.map(|(_, directive)| (directive.word(0), directive.word(1))));
-            for (file, directive) in content {
-                if passes_to(directive) == Some(upstream) {
-                    let name = directive.word(0).replace("_pass", "_read_timeout");
-                    let value = inherited.get(name.as_str()).copied().unwrap_or("60");
-                    let (digits, unit) = value
-                        .strip_suffix('m')
-                        .map_or((value.trim_end_matches('s'), 1), |digits| (digits, 60));
-                    found.extend(digits.parse::<u32>().ok().map(|count| (name, u64::from(count) * unit)));
-                } else if !directive.block.is_empty() {
-                    open.push((file, directive, inherited.clone()));
-                }
-            }
-        }
-        found
     }
 
     /// The files of the `access_log` directives in force where requests are passed to an upstream.

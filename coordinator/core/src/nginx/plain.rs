@@ -27,7 +27,7 @@ pub struct Conversion {
     pub replacements: Vec<Replacement>,
 }
 
-type Placed<'c> = (&'c File, &'c Directive);
+pub(super) type Placed<'c> = (&'c File, &'c Directive);
 
 /// A block, and the directives in force in it.
 #[derive(Clone)]
@@ -39,7 +39,7 @@ struct Scope<'c> {
     redirects: Vec<Placed<'c>>,
 }
 
-fn source<'c>((file, directive): Placed<'c>) -> &'c str {
+pub(super) fn source<'c>((file, directive): Placed<'c>) -> &'c str {
     &file.text[directive.span.clone()]
 }
 

@@ -33,6 +33,7 @@ impl Message {
         let what = match notice.kind {
             NoticeKind::Halt if notice.code == crate::rollout::Word::MemberFailed.as_str() => "MEMBER FAILED",
             NoticeKind::Halt if notice.code == crate::rollout::Word::ErrorsRose.as_str() => "MORE ERRORS",
+            NoticeKind::Halt if crate::rollout::Word::is_long_outage(&notice.code) => "USERS ARE OUT",
             NoticeKind::Halt => "HALTED",
             NoticeKind::Hold => "on hold",
             NoticeKind::Gate => "action needed",

@@ -63,6 +63,8 @@ pub(super) fn review(state: &State, plan: &Plan, now: LogTime, clock: Clock<'_>)
         .put(fact("Members", members.join(", ")))
         .put(fact("Approvals", format!("{} of {}", given.len(), plan.policy.approvals)));
     let facts = report.hold.iter().fold(facts, |facts, hold| facts.put(fact("Hold", hold.to_string())));
+    let facts =
+        report.client_wait.iter().fold(facts, |facts, wait| facts.put(fact("Clients", wait.to_string())));
     let rollback = match report.point_of_no_return {
         _ if report.clean_up => {
             "This cannot be undone, and the last upgrade can no longer be rolled back.".to_owned()

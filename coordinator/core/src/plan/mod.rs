@@ -5,6 +5,7 @@
 
 mod adopt;
 mod ahead;
+pub(crate) mod auto;
 mod build;
 mod certificates;
 mod commands;
@@ -51,7 +52,7 @@ pub use observed::{Observed, ObservedDatabase, ObservedMember, PlanInput, Proven
 pub use planner::plan;
 pub use probes::ready_of;
 pub(crate) use report::utc;
-pub use report::{Glyphs, PlanReport};
+pub use report::{ClientWait, Glyphs, PlanReport};
 pub(crate) use report::{longest, outage, until_served};
 pub use timings::{Measured, Rehearsed, Slot, TargetRole, Timings, read_timings};
 
@@ -194,8 +195,10 @@ impl Plan {
         let limit = match self.policy.longest_outage {
             Some(limit) if limit < outage => format!(" That EXCEEDS the longest outage of {limit}."),
             Some(limit) => format!(" More than {limit} counts as a failure."),
-            None => String::new(),
+            None if self.policy.on_failure.is_halt() => String::new(),
+            None => " The outage has no limit.".to_owned(),
         };
+        let wait = ClientWait::of(self).map(|wait| format!("\n{wait}")).unwrap_or_default();
         let unplanned = |step: &Step| match &step.action {
             Action::Drain(server) if self.targets.balancers.get(&server.balancer)?.hold.is_none() => {
                 (step.estimate < server.wait).then_some(server.wait)
@@ -206,7 +209,7 @@ impl Plan {
         let drain = drain
             .map(|wait| format!("\nRequests that are slow to end can add up to {wait}."))
             .unwrap_or_default();
-        format!("Expected pause: {}.{limit}{drain}", Millis::from_secs(outage.0.div_ceil(1000)))
+        format!("Expected pause: {}.{limit}{wait}{drain}", Millis::from_secs(outage.0.div_ceil(1000)))
     }
 
     fn on_failure_text(&self) -> &'static str {

@@ -4,6 +4,7 @@
 
 use super::{
     Action, BoundDatabase, BoundFacts, BoundMember, Hop, Plan, PlanPolicy, Step, Strategy, Targets, adopt,
+    auto,
     expand::{Expansion, Ways},
     hash,
     limits::STEPS_MAX,
@@ -81,13 +82,20 @@ pub fn plan(input: &PlanInput<'_>) -> Result<(Plan, PlanReport), Report> {
         }
     };
     // A rehearsal is of every step, and of the same data.
-    let tried =
+    let mut tried =
         if input.timings.is_none() { trial::put_on(&mut plan, &input.observed.trials) } else { Vec::new() };
     trial::expect(
         &mut plan,
         &input.observed.trials,
         input.profile.schema.as_ref().is_some_and(|schema| schema.from_trial),
     );
+    let timed =
+        input.timings.map(|_| auto::Timed::Rehearsal).or_else(|| trial::timed(&plan, &input.observed.trials));
+    auto::derive(&mut plan, input.cluster, timed);
+    let wants_limit = input.cluster.policy.auto_outage && !plan.policy.on_failure.is_halt();
+    if wants_limit && plan.strategy == Strategy::Offline && timed.is_none() {
+        tried.push("none has passed, so longest_outage = \"auto\" sets no limit".to_owned());
+    }
     plan.hash = hash(&plan);
     may.warnings.extend(LockoutGaps::of(&plan).warnings());
     let mut report = PlanReport::new(&plan, Some(&input.cluster.voter_names()), may.warnings);

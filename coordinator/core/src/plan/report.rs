@@ -21,7 +21,7 @@ use crate::{
 use serde::Serialize;
 
 pub(crate) use forecast::{longest, outage, until_served};
-pub use hold::HoldForecast;
+pub use hold::{ClientWait, HoldForecast};
 pub use text::Glyphs;
 pub(crate) use text::utc;
 
@@ -71,6 +71,9 @@ pub struct PlanReport {
     /// What that means for users of balancers that hold requests.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub hold: Vec<HoldForecast>,
+    /// The same over all of them.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub client_wait: Option<ClientWait>,
     /// The first step that cannot be undone.
     pub point_of_no_return: Option<StepId>,
     /// The backup sets that lead back after it.
@@ -183,6 +186,7 @@ impl PlanReport {
             restore: lines::back(plan, &plan.restore),
             forecast,
             hold: hold::forecasts(plan),
+            client_wait: ClientWait::of(plan),
             point_of_no_return: plan.steps.iter().find(|s| s.irreversible).map(|s| s.id),
             sets: words::sets(plan),
             serial: words::serial(plan),

@@ -35,7 +35,7 @@ pub enum Refusal {
 
 /// Refuses a plan that differs from the one that `state` and `profile` lead to.
 ///
-/// Of `now` only two things are read: the trials, for the forecast of a plan with a maintenance window, and the identities of the
+/// Of `now` only two things are read: the trials, for a forecast that decides something, and the identities of the
 /// databases, for an amendment.
 pub fn authorise(state: &State, profile: &Profile, plan: &Plan, now: &Observed) -> Result<(), Refusal> {
     let stale = |text: &str| Err(Refusal::Outdated(Rejection::StalePlan(text.to_owned())));
@@ -129,10 +129,15 @@ fn expected(
     }
     if plan.bound.rehearsed.is_some() && amended.is_none() {
         take_timings(&mut expected, plan);
-    } else if expected.policy.window.is_none() {
-        // Without a window a forecast decides nothing, and each trial changes it.
+        plan::auto::derive(&mut expected, &config.spec, Some(plan::auto::Timed::Rehearsal));
+    } else if expected.policy.window.is_none()
+        && !(config.spec.derives_limits() && expected.strategy == plan::Strategy::Offline)
+    {
+        // Without a window or derived limits a forecast decides nothing, and each trial changes it.
         expected.steps.iter_mut().zip(&plan.steps).for_each(|(ours, theirs)| ours.estimate = theirs.estimate);
-    } else if expected.steps != plan.steps {
+    } else if (&expected.steps, &expected.policy, &expected.targets)
+        != (&plan.steps, &plan.policy, &plan.targets)
+    {
         expected = derive(at_planning())?;
     }
     expected.bound.accounts.clone_from(&plan.bound.accounts);

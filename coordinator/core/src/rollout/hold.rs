@@ -3,7 +3,7 @@
 use super::{Rollout, StepPhase, state::Owed};
 use crate::{
     ids::{BalancerName, MemberName, StepId, Token},
-    plan::{Action, OwedKey, Step, Target},
+    plan::{Action, ActionKind, OwedKey, Step, Target},
     spec::BalancerSpec,
     step::SharedTarget,
     time::Millis,
@@ -30,6 +30,8 @@ pub struct OpenHold {
     pub round: Token,
     /// The balancer's settings before.
     pub captured: String,
+    /// Whether that step is done, and none has begun to switch it off since.
+    pub in_force: bool,
     /// Whether the rollout is halted until an operator acts.
     pub halted: bool,
     /// Whether the budget counts for each request by itself, so that the hold lasts through a rollback.
@@ -72,20 +74,26 @@ impl Rollout {
         let hold = |(target, agents): &(SharedTarget, Vec<MemberName>)| {
             let SharedTarget::Balancer(balancer) = target else { return None };
             let (id, owed) = self.hold_at(balancer).filter(|_| agents.contains(me))?;
-            let switched_on = |step: &Step| match (&step.action, self.phase(step.id)?) {
-                (
-                    Action::MaintenanceOn(on),
-                    StepPhase::Assigned { token, .. }
-                    | StepPhase::Done { token, .. }
-                    | StepPhase::Failed { token, .. },
-                ) if on.balancer == *balancer => Some(*token),
-                _ => None,
+            let last = |kind: ActionKind| {
+                let target = Target::Maintenance(balancer.clone());
+                let steps =
+                    self.plan.every_step().filter(|step| step.action.kind() == kind && step.target == target);
+                let attempts = steps.filter_map(|step| match self.phase(step.id)? {
+                    StepPhase::Done { token, .. } => Some((*token, true)),
+                    StepPhase::Assigned { token, .. } | StepPhase::Failed { token, .. } => {
+                        Some((*token, false))
+                    }
+                    StepPhase::Pending | StepPhase::NotNeeded => None,
+                });
+                attempts.max()
             };
+            let (round, is_on) = last(ActionKind::MaintenanceOn).unwrap_or_default();
             Some(OpenHold {
                 balancer: balancer.clone(),
                 spec: self.plan.targets.balancers.get(balancer)?.clone(),
                 id,
-                round: self.plan.every_step().filter_map(switched_on).max().unwrap_or_default(),
+                round,
+                in_force: is_on && last(ActionKind::MaintenanceOff).is_none_or(|(off, _)| off < round),
                 captured: owed.captured.clone(),
                 halted: super::automatic::needs_operator(self),
                 per_request: !self.plan.policy.on_failure.is_halt(),
@@ -104,6 +112,7 @@ impl Rollout {
             held: a.held.saturating_add(b.held),
             longest_wait_ms: a.longest_wait_ms.max(b.longest_wait_ms),
             failed: a.failed.saturating_add(b.failed),
+            reloads: a.reloads.saturating_add(b.reloads),
         })
     }
 }
@@ -117,11 +126,19 @@ pub struct HoldFigures {
     pub longest_wait_ms: u64,
     /// Requests that got an error or the maintenance page, or whose client gave up.
     pub failed: u64,
+    /// How often HAProxy was reloaded or restarted meanwhile. Requests that waited at that moment count as failed.
+    #[serde(default)]
+    pub reloads: u64,
 }
 
 impl fmt::Display for HoldFigures {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let longest = Millis::from_secs(self.longest_wait_ms.div_ceil(1000));
-        write!(f, "{} held for at most {longest}, {} failed", self.held, self.failed)
+        write!(f, "{} held for at most {longest}, {} failed", self.held, self.failed)?;
+        match self.reloads {
+            0 => Ok(()),
+            1 => f.write_str("; HAProxy was reloaded during the hold"),
+            count => write!(f, "; HAProxy was reloaded {count} times during the hold"),
+        }
     }
 }

@@ -30,6 +30,7 @@ pub mod notices;
 pub mod notify_test;
 pub mod old_processes;
 pub mod other_writes;
+mod outage;
 mod outlook;
 pub mod people;
 #[cfg(feature = "plant")]

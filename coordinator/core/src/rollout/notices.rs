@@ -184,6 +184,12 @@ fn notices(state: &State, facts: &Facts, now: LogTime) -> Vec<Notice> {
     let Some(rollout) = &state.rollout else { return all };
     all.extend(owed_long(rollout, now));
     let waits = why(state, facts);
+    let outage = waits.iter().find(|why| Word::is_long_outage(&why.code));
+    all.extend(
+        outage.map(|why| {
+            notice(rollout, NoticeKind::Halt, &format!("{}-{}", why.code, plain(&why.subject)), why)
+        }),
+    );
     if let Some(Stop::Halted { since, .. }) = &rollout.stop {
         let whole = format!("rollout {}", rollout.id);
         let halt = waits.iter().find(|why| why.subject == whole);

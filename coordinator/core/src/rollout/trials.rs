@@ -37,7 +37,7 @@ pub fn untold_trials(state: &State, me: &MemberName, ended: &TrialHistory) -> Ve
             trial.report.written = None;
         }
         if state.floor() < crate::plan::trial::LOST_ROWS_FEATURE {
-            trial.report.lost_rows = None;
+            (trial.report.lost_rows, trial.report.switch_took) = (None, None);
         }
         let told = &mut trial.end.as_mut()?.told;
         told.truncate(told.floor_char_boundary(TEXT_MAX));

@@ -124,6 +124,7 @@ pub fn why(state: &State, facts: &Facts) -> Vec<Why> {
     for why in all.iter_mut().filter(|why| why.owner == Owner::Person && !why.actions.iter().any(goes_back)) {
         why.actions.extend(back.clone());
     }
+    super::outage::add_overdue(rollout, facts, &mut all);
     all.extend(undelivered(state, rollout.started));
     all.sort_by_key(|w| match w.owner {
         Owner::Person => 0,

@@ -22,6 +22,11 @@ macro_rules! words {
 }
 
 impl Word {
+    /// Whether a code tells of an outage that lasts much longer than planned.
+    pub fn is_long_outage(code: &str) -> bool {
+        [Word::OutageOverdue, Word::HoldSpent].iter().any(|word| word.as_str() == code)
+    }
+
     /// Whether a code tells of an agent that the leader misses.
     pub fn is_missed(code: &str) -> bool {
         [Word::MemberLost, Word::NoAnswer].iter().any(|word| word.as_str() == code)
@@ -111,6 +116,10 @@ words! {
     MayRun = "may-run";
     /// Users have been out for longer than the policy allows.
     OutageTooLong = "outage-too-long";
+    /// Users have been out for much longer than forecast.
+    OutageOverdue = "outage-overdue";
+    /// Users have been out for longer than their requests are held.
+    HoldSpent = "hold-spent";
     /// Users get clearly more server errors than before the upgrade.
     ErrorsRose = "errors-rose";
     /// The policy answers a failure with a rollback.

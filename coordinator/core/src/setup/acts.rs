@@ -2,7 +2,7 @@
 //! left; so a run that broke off goes on where it stopped, and a second one finds nothing.
 
 use super::{
-    Database, DatabaseSeen, Host, Hosts, Upstream,
+    Database, DatabaseSeen, Holder, Host, Hosts, Upstream,
     agent_file::{Verdict, agent_file, judge},
 };
 use crate::{
@@ -54,6 +54,8 @@ pub struct HostSeen {
     pub upstreams: BTreeSet<String>,
     /// The upstreams that its nginx lacks: the files whose `proxy_pass` can become each, or why none can.
     pub absent_upstreams: BTreeMap<String, Result<Vec<String>, String>>,
+    /// The backends and upstreams that can hold requests.
+    pub holders: BTreeSet<Holder>,
     /// What the database server on it has, or why it could not be asked.
     pub database: Option<Result<DatabaseSeen, String>>,
 }
@@ -128,6 +130,8 @@ pub enum Deed {
     Upstream(Upstream),
     /// Create this upstream from the `proxy_pass` directives in these files.
     NewUpstream(Upstream, Vec<String>),
+    /// Add the lines that hold requests.
+    Hold(Holder),
     /// Add these lines to `pg_hba.conf`.
     Rules(Database, Vec<String>),
     /// Create the database login.
@@ -163,6 +167,10 @@ impl fmt::Display for Deed {
             Deed::NewUpstream(Upstream { name, only_server, .. }, files) => {
                 let (address, files) = (only_server.as_deref().unwrap_or_default(), files.join(", "));
                 write!(f, "turn proxy_pass http://{address} in {files} into the nginx upstream {name}")
+            }
+            Deed::Hold(holder) => {
+                let reload = if matches!(holder, Holder::Haproxy(..)) { ", and reload HAProxy" } else { "" };
+                write!(f, "add the lines that hold requests to {holder}{reload}")
             }
             Deed::Rules(..) => f.write_str("add access rules to pg_hba.conf"),
             Deed::Login(_) => f.write_str("create the database login lockkeeper"),
@@ -222,7 +230,16 @@ pub fn next(wanted: &Wanted, seen: &Seen) -> Vec<Act> {
     // Whoever was taken out of the file stays out. The first admin is never in it.
     let belongs = |name: &&ActorName| wanted.hosts.people.contains_key(*name) || name.as_str() == "admin";
     let expired = seen.group.expired.iter().filter(belongs).cloned().map(Deed::Renew);
-    new.chain(expired).map(|deed| home.act(deed)).collect()
+    let people: Vec<Act> = new.chain(expired).map(|deed| home.act(deed)).collect();
+    if !people.is_empty() {
+        return people;
+    }
+    // Last, so that a balancer that refuses the lines leaves a cluster whose file can be changed.
+    let holds = |host: &Host| -> Vec<Act> {
+        let lacking = host.holders.iter().filter(|holder| !seen.of(host).holders.contains(*holder));
+        lacking.map(|holder| host.act(Deed::Hold(holder.clone()))).collect()
+    };
+    hosts.iter().flat_map(holds).collect()
 }
 
 /// What a host lacks before it needs anybody else.
@@ -402,6 +419,7 @@ impl Seen {
                     host.absent_upstreams.remove(&upstream.name);
                     host.upstreams.insert(upstream.name.clone());
                 }
+                Deed::Hold(holder) => drop(host.holders.insert(holder.clone())),
                 Deed::Rules(_, lines) => {
                     host.database
                         .iter_mut()
@@ -447,6 +465,7 @@ impl Seen {
                     .any(|unit| *unit == Application::Guarded)
                     .then(|| "boot guard".to_owned()),
                 seen.database.iter().flatten().any(|there| there.login).then(|| "database login".to_owned()),
+                (!seen.holders.is_empty()).then(|| "can hold requests".to_owned()),
                 seen.enrolled.then(|| "joined".to_owned()),
                 seen.running.then(|| "agent runs".to_owned()),
             ];

@@ -1,6 +1,6 @@
 //! What `hosts.toml` says, checked.
 
-use super::Database;
+use super::{Database, Holder};
 use crate::{
     cluster::SecretRef,
     identity::Role,
@@ -46,6 +46,8 @@ pub struct Host {
     pub units: Vec<String>,
     /// The upstreams of its nginx that Lockkeeper manages.
     pub upstreams: Vec<Upstream>,
+    /// Its backends and upstreams with `hold = "auto"`.
+    pub holders: Vec<Holder>,
     /// The secrets that it has no use for.
     pub withheld: Vec<String>,
 }
@@ -92,6 +94,8 @@ impl Hosts {
                     _ => None,
                 })
                 .collect();
+            host.holders =
+                spec.balancers.values().filter_map(|balancer| Holder::on(&host.name, balancer)).collect();
             // Members read every database before a start. Who needs a secret that no database names is unknown, so all get it.
             let is_unused = |name: &&String| {
                 let path = format!("/etc/lockkeeper/secrets/{name}\"");

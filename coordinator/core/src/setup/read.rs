@@ -88,7 +88,15 @@ fn agents(
     let usual = |name, address: String| {
         let ssh = split_address(&address)?.0.trim_matches(['[', ']']).to_owned();
         let units = Vec::from_iter(shared_unit.map(str::to_owned));
-        Some(Host { name, address, ssh, units, upstreams: Vec::new(), withheld: Vec::new() })
+        Some(Host {
+            name,
+            address,
+            ssh,
+            units,
+            upstreams: Vec::new(),
+            holders: Vec::new(),
+            withheld: Vec::new(),
+        })
     };
     let one = |(name, name_at, item): (String, Range<usize>, Item<'_>)| {
         let name = MemberName::new(name.as_str())

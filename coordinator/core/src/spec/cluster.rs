@@ -52,6 +52,11 @@ pub struct ClusterSpec {
 }
 
 impl ClusterSpec {
+    /// Whether a plan's forecast sets its longest outage or a hold's budget.
+    pub fn derives_limits(&self) -> bool {
+        self.policy.auto_outage || self.balancers.values().any(|spec| spec.hold.is_some_and(|hold| hold.auto))
+    }
+
     /// Whether two files are about the same members, witnesses, databases and servers, whatever they say of them.
     pub fn has_the_same_parts(&self, other: &ClusterSpec) -> bool {
         let servers = |spec: &ClusterSpec| -> BTreeMap<BalancerName, BTreeMap<MemberName, String>> {
@@ -147,6 +152,9 @@ pub struct Policy {
     /// An outage that lasts longer counts as a failure.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub longest_outage: Option<Millis>,
+    /// Whether each plan derives that limit from its trial.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub auto_outage: bool,
     /// Whether `upgrade` goes member by member if the trial's migration changes nothing.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub prefer_rolling: bool,
@@ -195,15 +203,36 @@ pub struct Hold {
     pub budget: Millis,
     /// How many of them a member gets at a time when they are released.
     pub pace: u32,
+    /// Whether each plan derives the budget from its forecast. In the cluster file it is then [`Self::AUTO_MAX`].
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub auto: bool,
 }
 
 impl Hold {
     /// The server in HAProxy's backend at which they wait.
     pub const SERVER: &str = "hold";
 
-    /// How long open requests may keep the held ones waiting: `wait`, but no more than a third of the budget.
+    /// The longest derived budget, which `setup` prepares balancers for. Browsers give up after about as long.
+    pub const AUTO_MAX: Millis = Millis::from_secs(300);
+
+    /// The longest paced release; below the deadline of its step.
+    pub const PACE_MAX: Millis = Millis::from_secs(30);
+
+    /// How long open requests may keep the held ones waiting: `wait`, but no more than a third of the budget. A derived budget
+    /// is mostly a reserve for failures, which no ordinary drain may use up.
     pub fn drain_limit(self, wait: Millis) -> Millis {
-        wait.min(Millis::from_secs(self.budget.0.div_ceil(3_000)))
+        let third = self.budget.0.div_ceil(3_000);
+        wait.min(Millis::from_secs(if self.auto { third.min(10) } else { third }))
+    }
+
+    /// How long the release of the held requests is paced at most.
+    pub fn pace_limit(self) -> Millis {
+        self.budget.min(Self::PACE_MAX)
+    }
+
+    /// For how many seconds the balancer's own configuration must let a request wait.
+    pub const fn configured_seconds(self) -> u64 {
+        (if self.auto { Self::AUTO_MAX } else { self.budget }).0.div_ceil(1000)
     }
 }
 

@@ -71,7 +71,7 @@ fn proposal(program: &str, listing: &str, column: &str) -> Proposal {
             &[[
                 "haproxy",
                 "",
-                "global\n stats socket /run/h level admin\nbackend other\n server x web1:81\nbackend app\n server a web1:5000\n server b 10.0.0.2:5000",
+                "global\n stats socket /run/h level admin\nbackend other\n server x web1:81\nbackend app\n mode http\n server a web1:5000\n server b 10.0.0.2:5000",
             ]],
         ),
     ];
@@ -136,12 +136,7 @@ fn the_hosts_file_takes_hosts_and_units_from_the_cluster_file_and_spares_the_bal
         assert_eq!(spec.profile.as_str(), profile);
         let health = Parameter::Text("http://{member.host}:5000/health".into());
         assert_eq!(spec.parameters.get("ready.http"), (profile == "linux").then_some(&health));
-        assert!(
-            cluster(&proposal.cluster_file().replace("# hold", "hold"))
-                .balancers
-                .values()
-                .all(|balancer| balancer.hold.is_some())
-        );
+        assert!(spec.policy.auto_outage);
         assert_eq!(
             spec.balancers.values().flat_map(|balancer| balancer.servers.values()).collect::<Vec<_>>(),
             ["a", "b"]
@@ -155,6 +150,7 @@ fn the_hosts_file_takes_hosts_and_units_from_the_cluster_file_and_spares_the_bal
             .map(|host| (host.ssh.as_str(), host.units.len(), host.withheld.len()))
             .collect();
         assert_eq!(found, [("web1.example", 1, 0), ("Web2", 1, 0), ("db", 0, 0), ("lb", 0, 1)]);
+        assert_eq!(hosts.hosts.iter().map(|host| host.holders.len()).collect::<Vec<_>>(), [0, 0, 0, 1]);
     }
 }
 
@@ -224,4 +220,28 @@ fn access_rules_quote_the_name_and_take_no_text_from_the_server() {
         assert_eq!(rules(name), Some(vec![format!("host {field} all 10.0.0.1/32 scram-sha-256")]));
     }
     assert_eq!((rules("a%0Ab"), rules("%2F.")), (None, None));
+}
+
+#[test]
+fn requests_are_held_only_where_setup_can_prepare_the_balancer() {
+    let unit = "Id=shop.service\nLoadState=loaded\nActiveState=active";
+    let nginx = |block: &str| format!("# configuration file /n.conf:\n{block} }}\n");
+    let upstream = "upstream app { server web:5000; }";
+    for (kind, text, holds) in [
+        ("haproxy", "defaults\n mode http\nlisten app\n server a web:5000".to_owned(), true),
+        ("haproxy", "listen app\n server a web:5000".to_owned(), false),
+        ("haproxy", "listen app\n mode http\n retry-on 503\n server a web:5000".to_owned(), false),
+        (
+            "nginx",
+            nginx(&format!("http {{ {upstream} server {{ location / {{ proxy_pass http://app; }} }}")),
+            true,
+        ),
+        ("nginx", nginx(&format!("stream {{ {upstream} server {{ proxy_pass app; }}")), false),
+    ] {
+        let member = [["units", "", unit], ["sockets", "", "listen *:5000 - shop.service shop"]];
+        let hosts = [host("web", 1, &member), host("lb", 2, &[[kind, "", &text]])];
+        let proposal = Site::new(&hosts, &given("shop", &[])).unwrap().proposal();
+        let has = |key: &str| proposal.values().any(|value| value.key == key && !value.missing);
+        assert_eq!((has("balancers.front.kind"), has("balancers.front.hold")), (true, holds), "{text}");
+    }
 }

@@ -105,6 +105,7 @@ fn a_new_host_joins_and_a_lost_one_joins_again() {
         ssh: "n4".into(),
         units: vec![],
         upstreams: vec![],
+        holders: vec![],
         withheld: vec![],
     };
     wanted.hosts.hosts.push(n4);

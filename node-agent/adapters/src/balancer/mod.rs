@@ -5,6 +5,7 @@
 pub mod admit;
 pub mod apache;
 pub mod drain;
+mod files;
 pub mod haproxy;
 pub mod health;
 pub mod hold;

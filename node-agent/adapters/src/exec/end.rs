@@ -59,7 +59,7 @@ fn send(seen: &Process, _signal: Signal) {
 }
 
 #[cfg(unix)]
-fn send(seen: &Process, signal: Signal) {
+pub(crate) fn send(seen: &Process, signal: Signal) {
     let Some(pid) = i32::try_from(seen.pid).ok().and_then(Pid::from_raw) else { return };
     // The handle pins the process; the second look makes sure that it is the one that was meant, not a
     // stranger that got its id. It may have gone meanwhile: the caller reads back whether it did.

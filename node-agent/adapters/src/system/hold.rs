@@ -75,18 +75,21 @@ async fn before(work: &Work, haproxy: &Haproxy, spec: &BalancerSpec) -> Result<S
     Ok(saved)
 }
 
+pub(super) async fn switch_on(haproxy: &Haproxy, spec: &BalancerSpec) -> Result<(), Failure> {
+    admit::admit_at_once(haproxy, Hold::SERVER).await?;
+    if let Some(server) = &spec.maintenance {
+        haproxy.admit(server, Admin::Ready).await?;
+    }
+    Ok(())
+}
+
 impl SystemHost {
     pub(super) async fn hold_on(&self, work: &Work, spec: &BalancerSpec) -> Result<String, Failure> {
         match Holder::of(spec)? {
             (Holder::Nginx(nginx), hold) => {
                 nginx.open_gate(&self.settings.program, id(work), work.token, hold).await?
             }
-            (Holder::Haproxy(haproxy), _) => {
-                admit::admit_at_once(&haproxy, Hold::SERVER).await?;
-                if let Some(server) = &spec.maintenance {
-                    haproxy.admit(server, Admin::Ready).await?;
-                }
-            }
+            (Holder::Haproxy(haproxy), _) => switch_on(&haproxy, spec).await?,
         }
         Ok(String::new())
     }

@@ -5,7 +5,11 @@ use crate::{
     support::{carry_out, targets, wait_for},
     web::Page,
 };
-use lockkeeper_adapters::{by_hand, system::HoldWatch};
+use lockkeeper_adapters::{
+    balancer::{Admin, Haproxy, Nginx},
+    by_hand,
+    system::HoldWatch,
+};
 use lockkeeper_agent::host::{Host as _, Precheck, Work};
 use lockkeeper_core::{
     plan::{
@@ -36,6 +40,7 @@ struct Site {
     proxy: Proxy,
     kind: BalancerKind,
     budget: u64,
+    auto: bool,
 }
 
 fn on(at: BalancerServer) -> Action {
@@ -48,27 +53,33 @@ fn off(at: BalancerServer) -> Action {
 
 impl Site {
     async fn haproxy(text: &str, budget: u64, retries: u64) -> Self {
-        let proxy =
-            Proxy::start(lockkeeper_kit::haproxy::ALONE, &text.replace("RETRIES", &retries.to_string()))
-                .await;
+        let proxy = Proxy::start(
+            lockkeeper_kit::haproxy::WITH_MASTER,
+            &text.replace("RETRIES", &retries.to_string()),
+        )
+        .await;
         let kind = BalancerKind::Haproxy {
             socket: format!("unix:{}", proxy.path("sock").display()),
             backend: "app".into(),
         };
-        Self { proxy, kind, budget }
+        Self { proxy, kind, budget, auto: false }
     }
 
     async fn nginx(budget: u64) -> Self {
         let (proxy, nginx, kind) = crate::nginx::start().await;
         nginx.enable(false).await.unwrap();
-        Self { proxy, kind, budget }
+        Self { proxy, kind, budget, auto: false }
+    }
+
+    fn runtime(&self) -> Haproxy {
+        Haproxy::new(&format!("unix:{}", self.proxy.path("sock").display()), "app").unwrap()
     }
 
     fn step(&self, nth: usize, action: fn(BalancerServer) -> Action) -> Work {
         let work = self.proxy.step(&self.kind, nth, 600_000, action);
         let mut balancers = work.targets.balancers.clone();
         for spec in balancers.values_mut() {
-            spec.hold = Some(Hold { budget: Millis::from_secs(self.budget), pace: 2 });
+            spec.hold = Some(Hold { budget: Millis::from_secs(self.budget), pace: 2, auto: self.auto });
             spec.maintenance = matches!(self.kind, BalancerKind::Haproxy { .. }).then(|| "sorry".into());
         }
         Work { targets: Arc::new(targets(balancers)), inputs: [(OPEN.into(), "1".into())].into(), ..work }
@@ -90,6 +101,7 @@ impl Site {
             id: "1".into(),
             round: work.token,
             captured,
+            in_force: true,
             halted: false,
             per_request: false,
             goes_on: true,
@@ -319,4 +331,103 @@ async fn no_request_is_left_in_the_queue_when_pacing_ends_before_it_is_empty() {
         web.set(Page::ok("warm"));
         assert!(hold_bounded(requests, 15, "warm").await);
     }
+}
+
+#[tokio::test]
+async fn a_hold_is_set_again_after_a_reload_and_the_figures_say_so() {
+    let site = Site::haproxy(HAPROXY, 30, 35).await;
+    let (open, mut watch) = site.begin().await;
+    let _stranded = site.so_many_requests(3).await;
+    watch.look(&open).await.unwrap();
+    site.proxy.reload(&site.runtime()).await;
+
+    watch.look(&OpenHold { in_force: false, ..open.clone() }).await.unwrap();
+    assert_eq!(site.runtime().read("hold").await.unwrap().admin, Admin::Maint);
+    watch.look(&open).await.unwrap();
+    tokio::join!(site.run(0, Action::Drain), site.run(1, Action::Drain));
+    let requests = site.requests().await;
+    site.run(0, Action::Admit).await;
+    let figures = site.end(&open).await;
+    assert!(hold_bounded(requests, 5, "n1").await);
+    assert_eq!((figures.held, figures.failed, figures.reloads), (13, 3, 1));
+}
+
+/// Nothing of a hold, and time-outs that are shorter than one.
+const PLAIN: &str = "global\n zero-warning\n maxconn 200\n stats socket DIR/sock level admin
+defaults\n mode http\n timeout connect 2s\n timeout client 1s\n timeout server 90s
+listen page\n bind DIR/page\n http-request return status 418
+listen app\n bind FRONT\n retries 1\n timeout queue 1s\n server N1 N1\n server N2 N2\n server sorry DIR/page backup disabled\n";
+
+#[tokio::test]
+async fn haproxy_holds_with_the_added_lines_and_loses_them_without_a_trace() {
+    let site = Site { auto: true, ..Site::haproxy(PLAIN, 100, 0).await };
+    let (haproxy, before, second) =
+        (site.runtime(), site.proxy.text("main.conf"), site.proxy.webs[1].address.to_string());
+    assert_eq!(site.proxy.check(&site.step(0, on)).await, Err("LK5515".into()));
+    haproxy.set(&second, Admin::Maint).await.unwrap();
+    assert_eq!(
+        (haproxy.enable_hold(true).await.unwrap().len(), site.proxy.text("main.conf")),
+        (1, before.clone())
+    );
+
+    assert_eq!(haproxy.enable_hold(false).await.unwrap(), [site.proxy.path("main.conf")]);
+    assert_eq!(site.proxy.check(&site.step(0, on)).await, Ok(0));
+    assert_eq!(site.proxy.answering().await, ["n1"], "the reload must let no server in");
+    let pid = haproxy.info("Pid").await.unwrap();
+    assert!(haproxy.enable_hold(false).await.unwrap().is_empty());
+    assert_eq!(haproxy.info("Pid").await.unwrap(), pid);
+
+    let (open, _) = site.begin().await;
+    let requests = site.requests().await;
+    assert_eq!(haproxy.disable_hold(false).await.unwrap_err().code, "LK5515");
+    sleep(Duration::from_secs(2)).await;
+    site.run(0, Action::Admit).await;
+    site.end(&open).await;
+    assert!(hold_bounded(requests, 5, "n1").await);
+
+    haproxy.disable_hold(false).await.unwrap();
+    assert_eq!(site.proxy.text("main.conf"), before);
+    assert!(haproxy.read("hold").await.is_err() && haproxy.disable_hold(false).await.unwrap().is_empty());
+}
+
+#[tokio::test]
+async fn files_that_haproxy_refuses_are_not_written_and_unloaded_ones_are_loaded() {
+    let site = Site::haproxy(PLAIN, 100, 0).await;
+    let (haproxy, file, before) =
+        (site.runtime(), site.proxy.path("main.conf"), site.proxy.text("main.conf"));
+    let (broken, count) =
+        (format!("{before} nonsense\n"), || site.proxy.root.path().read_dir().unwrap().count());
+    std::fs::write(&file, &broken).unwrap();
+    let (files, pid) = (count(), haproxy.info("Pid").await.unwrap());
+    assert_eq!(haproxy.enable_hold(false).await.unwrap_err().code, "LK5515");
+    assert_eq!(
+        (site.proxy.text("main.conf"), count(), haproxy.info("Pid").await.unwrap()),
+        (broken, files, pid)
+    );
+
+    std::fs::write(&file, lockkeeper_core::haproxy::edit::add(&[before], "app", "").unwrap().concat())
+        .unwrap();
+    haproxy.enable_hold(false).await.unwrap();
+    haproxy.read("hold").await.unwrap();
+}
+
+#[tokio::test]
+async fn nginx_holds_beyond_its_read_timeout_once_that_is_raised() {
+    let site = Site { auto: true, ..Site::nginx(100).await };
+    let nginx = Nginx::new("app", &site.proxy.command).unwrap();
+    let before =
+        site.proxy.text("main.conf").replace("access_log off;", "access_log off; proxy_read_timeout 1s;");
+    std::fs::write(site.proxy.path("main.conf"), &before).unwrap();
+    assert_eq!(site.proxy.check(&site.step(0, on)).await, Ok(1));
+    assert_eq!(nginx.enable_hold(false).await.unwrap().len(), 1);
+    assert!(nginx.enable_hold(false).await.unwrap().is_empty());
+    assert_eq!(site.proxy.check(&site.step(0, on)).await, Ok(0));
+
+    let (open, _) = site.begin().await;
+    let requests = site.requests().await;
+    site.run(0, Action::Admit).await;
+    site.end(&open).await;
+    assert!(hold_bounded(requests, 5, "n1").await);
+    nginx.disable_hold(false).await.unwrap();
+    assert_eq!(site.proxy.text("main.conf"), before);
 }

@@ -67,6 +67,18 @@ impl Proxy {
         proxy
     }
 
+    /// Has HAProxy's master reload, and waits for the new worker.
+    pub async fn reload(&self, haproxy: &lockkeeper_adapters::balancer::Haproxy) {
+        let before = haproxy.info("Pid").await.unwrap();
+        send(self.child.id(), rustix::process::Signal::USR2);
+        let replaced = async {
+            while !haproxy.info("Pid").await.is_ok_and(|now| now != before) {
+                tokio::time::sleep(Duration::from_millis(20)).await;
+            }
+        };
+        tokio::time::timeout(Duration::from_secs(30), replaced).await.unwrap();
+    }
+
     pub fn path(&self, name: &str) -> PathBuf {
         self.root.path().join(name)
     }

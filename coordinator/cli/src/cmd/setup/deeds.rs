@@ -10,7 +10,7 @@ use crate::error::CliError;
 use lockkeeper_core::preflight::doctor::DoctorView;
 use lockkeeper_core::{
     ids::MemberName,
-    setup::{Act, Deed, Host},
+    setup::{Act, Deed, Host, removal::Entry},
 };
 use std::{collections::BTreeMap, fs};
 
@@ -56,6 +56,10 @@ pub async fn on_host(
                     [&upstream.name, "--server", upstream.only_server.as_deref().unwrap_or_default()];
                 calls
                     .add(&format!("enable_upstream {} -- {}", words(arguments), look::nginx(upstream)), deed);
+            }
+            Deed::Hold(holder) => {
+                calls.add(&format!("lockkeeper hold enable {}", words(holder.arguments())), deed);
+                calls.add(&format!("record {}", words([Entry::Hold(holder.clone()).line()])), deed);
             }
             Deed::Rules(database, lines) => {
                 calls.add(&format!("add_rules {} {}", database.port, words(lines)), deed);

@@ -34,6 +34,10 @@ pub async fn host(host: &Host, database: Option<&Database>) -> Result<Found, Set
     for upstream in &host.upstreams {
         calls.add(&format!("upstream {} {}", words([&upstream.name]), nginx(upstream)), "inspect nginx");
     }
+    for (nth, holder) in host.holders.iter().enumerate() {
+        let check = format!("lockkeeper hold enable --check {}", words(holder.arguments()));
+        calls.add(&format!("! {check} || say holder {nth}"), format!("inspect {holder}"));
+    }
     if let Some(Database { dialect, port, rules, .. }) =
         database.filter(|database| database.host == host.name)
     {
@@ -88,6 +92,10 @@ fn found(host: &Host, answer: &Answer) -> Found {
             .upstreams
             .iter()
             .filter_map(|upstream| Some((upstream.name.clone(), absent(upstream, answer)?)))
+            .collect(),
+        holders: answer
+            .all("holder")
+            .filter_map(|nth| host.holders.get(nth.parse::<usize>().ok()?).cloned())
             .collect(),
         database: database(answer),
         units: answer

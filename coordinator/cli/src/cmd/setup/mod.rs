@@ -28,7 +28,8 @@ use told::Told;
 /// secrets and the boot guard. The first member creates the cluster and the others join. Then the cluster
 /// file is applied, operators get certificates, and everything is checked. It is idempotent: run it again to
 /// continue after an interruption or to add a host. If hosts.toml has a `[database]` table, it shows the login and
-/// the access rules that the server lacks, and asks before it creates them.
+/// the access rules that the server lacks, and asks before it creates them. It does the same with the
+/// lines that HAProxy or nginx needs for `hold = "auto"`.
 ///
 /// With --remove it undoes all this while the site keeps serving, and removes what upgrades left. It shows the
 /// list and asks first. Backups, kept databases and the site's files stay, and are listed.
@@ -179,7 +180,7 @@ async fn foresee(local: &Local, told: &mut Told<'_>) -> Result<Exit, CliError> {
     told.standing(&world.seen);
     let rounds = all_rounds(local, &mut world.seen);
     refuse_taken_names(local, &rounds)?;
-    told.database(local, rounds.first().map_or(&[], Vec::as_slice))?;
+    told.to_confirm(local, &rounds)?;
     for acts in &rounds {
         told.acts(acts, "would ");
     }
@@ -190,13 +191,13 @@ async fn foresee(local: &Local, told: &mut Told<'_>) -> Result<Exit, CliError> {
 async fn set_up(local: &Local, told: &mut Told<'_>, yes: bool) -> Result<Exit, CliError> {
     let mut world = look(local).await?;
     told.standing(&world.seen);
-    refuse_taken_names(local, &all_rounds(local, &mut world.seen.clone()))?;
-    // The database is prepared in the first round.
-    if told.database(local, &next(&local.wanted, &world.seen))? {
+    let rounds = all_rounds(local, &mut world.seen.clone());
+    refuse_taken_names(local, &rounds)?;
+    if told.to_confirm(local, &rounds)? {
         if !yes && out::require_terminal().is_err() {
             out::say("to accept these changes, add --yes; or make them yourself, and run this command again");
         }
-        consent::ask("Make these changes on the database server, and set up the hosts?", yes).await?;
+        consent::ask("Make these changes, and set up the hosts?", yes).await?;
     }
     let mut changed = false;
     loop {

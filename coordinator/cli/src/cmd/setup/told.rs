@@ -70,17 +70,23 @@ impl<'w> Told<'w> {
         }
     }
 
-    /// Shows what these acts change on the database server. Returns whether they change anything there.
-    pub fn database(&mut self, local: &Local, acts: &[Act]) -> Result<bool, CliError> {
+    /// Shows what these acts change on the database server and in balancers. Returns whether they change anything there.
+    pub fn to_confirm(&mut self, local: &Local, rounds: &[Vec<Act>]) -> Result<bool, CliError> {
         let mut text = String::new();
-        for Act { on, deed } in acts {
+        for Act { on, deed } in rounds.iter().flatten() {
             let (title, lines) = match deed {
-                Deed::Rules(_, lines) => ("lines for pg_hba.conf", lines.clone()),
-                Deed::Login(_) => ("statements for the database server", without_hashes(local.login()?)),
+                Deed::Rules(_, lines) => ("lines for pg_hba.conf".to_owned(), lines.clone()),
+                Deed::Login(_) => {
+                    ("statements for the database server".to_owned(), without_hashes(local.login()?))
+                }
+                Deed::Hold(holder) => (format!("{deed}; it gets those that it lacks"), holder.lines()),
                 _ => continue,
             };
             text += &format!("{on:8} {title}:\n");
             text.extend(lines.iter().map(|line| format!("           {line}\n")));
+            if matches!(deed, Deed::Hold(_)) {
+                continue;
+            }
             let changes = self.all.database.get_or_insert_default();
             changes.host = on.to_string();
             *(if matches!(deed, Deed::Login(_)) { &mut changes.statements } else { &mut changes.rules }) =

@@ -56,6 +56,7 @@ pub(super) struct Ending {
     failure: Option<FailureView>,
     outage_ms: Option<u64>,
     hold: Option<HoldFigures>,
+    client_wait: Option<lockkeeper_core::plan::ClientWait>,
     #[serde(skip)]
     pub(super) exit: Exit,
     /// Empty if all has been said.
@@ -74,7 +75,7 @@ impl Ending {
         };
         let (to, users, text) = (to.to_string(), Users::Unknown, String::new());
         let (reason, rollout, failure, outage_ms, hold) = (None, None, None, None, None);
-        Self { result, reason, to, rollout, users, failure, outage_ms, hold, exit, text }
+        Self { result, reason, to, rollout, users, failure, outage_ms, hold, client_wait: None, exit, text }
     }
 
     /// The command has refused to start a rollout.
@@ -120,7 +121,17 @@ impl Ending {
             }
         };
         let (outage_ms, hold) = (picture::outage_ms(rollout, view.stamp.as_of), rollout.hold);
-        Self { result, users, failure, outage_ms, hold, exit, text, ..unseen }
+        Self {
+            result,
+            users,
+            failure,
+            outage_ms,
+            hold,
+            client_wait: rollout.client_wait,
+            exit,
+            text,
+            ..unseen
+        }
     }
 }
 

@@ -337,20 +337,21 @@ fn drain(item: &Item<'_>) -> Option<Millis> {
 fn hold(table: &Section<'_>, name_is_taken: bool) -> Option<Hold> {
     let pace = table.get("hold_pace");
     let item = if pace.is_some() {
-        table.need("hold", "write hold = \"30s\", or delete hold_pace")
+        table.need("hold", "write hold = \"auto\", or delete hold_pace")
     } else {
         table.get("hold")
     }?;
-    let budget = item.duration()?;
+    let auto = item.is_auto();
+    let budget = if auto { Hold::AUTO_MAX } else { item.duration()? };
     if !(Millis::from_secs(1)..=Millis::from_secs(600)).contains(&budget) {
         item.fault(
             Fault::new(FaultCode::OutOfRange, format!("{:?} is out of range", item.path()))
-                .allowed("1s to 10min"),
+                .allowed("1s to 10min, or auto"),
         );
     }
     if name_is_taken {
         let text = "with hold, no other server may be called \"hold\" and no member \"maintenance\"";
         item.fault(Fault::new(FaultCode::SharedServer, text).help("rename it"));
     }
-    Some(Hold { budget, pace: pace.and_then(|item| item.number(1..=10_000)).unwrap_or(4) })
+    Some(Hold { budget, pace: pace.and_then(|item| item.number(1..=10_000)).unwrap_or(4), auto })
 }

@@ -34,6 +34,7 @@ pub(super) fn read(top: &Section<'_>) -> ReadPolicy {
             end_old_processes: None,
             on_failure: OnFailure::Halt,
             longest_outage: None,
+            auto_outage: false,
             prefer_rolling: false,
             settle_in_service: false,
             keep_upgrades: None,
@@ -92,7 +93,10 @@ pub(super) fn read(top: &Section<'_>) -> ReadPolicy {
     let words = [("halt", OnFailure::Halt), ("rollback", OnFailure::Rollback)];
     let on_failure = table.get("on_failure").map(|item| item.renamed_word(&words));
     policy.on_failure = on_failure.flatten().unwrap_or_default();
-    if let Some(item) = table.get("longest_outage") {
+    let longest_outage = table.get("longest_outage");
+    if longest_outage.as_ref().is_some_and(|item| item.is_auto()) {
+        policy.auto_outage = !policy.on_failure.is_halt();
+    } else if let Some(item) = longest_outage {
         policy.longest_outage = item.duration();
         let fault = |text| crate::fault::Fault::new(crate::fault::FaultCode::OutOfRange, text);
         if policy.longest_outage.is_some_and(|limit| limit < Millis::from_secs(1)) {

@@ -6,7 +6,7 @@ use crate::{
     spec::BalancerKind,
     time::Millis,
 };
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use std::fmt;
 
 /// One balancer's budget beside the forecast.
@@ -61,5 +61,37 @@ impl fmt::Display for HoldForecast {
         } else {
             write!(f, "{balancer}: about {wait} exceeds the budget; users wait {budget}, then get {then}")
         }
+    }
+}
+
+/// How long a client waits for an answer where requests are held.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ClientWait {
+    /// The slowest request, if the upgrade goes as forecast.
+    pub typical_ms: u64,
+    /// The whole budget, and the release of the held requests.
+    pub worst_ms: u64,
+}
+
+impl ClientWait {
+    /// None if the plan holds no requests.
+    pub fn of(plan: &Plan) -> Option<Self> {
+        let hold = |action: &Action| {
+            let Action::MaintenanceOn(on) = action else { return None };
+            plan.targets.balancers.get(&on.balancer)?.hold
+        };
+        let hold = plan.steps.iter().filter_map(|step| hold(&step.action)).max_by_key(|hold| hold.budget)?;
+        Some(Self {
+            typical_ms: super::outage(plan).min(hold.budget).0,
+            worst_ms: hold.budget.0 + hold.pace_limit().0,
+        })
+    }
+}
+
+impl fmt::Display for ClientWait {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let [typical, worst] =
+            [self.typical_ms, self.worst_ms].map(|ms| Millis::from_secs(ms.div_ceil(1000)));
+        write!(f, "Clients wait about {typical}, and should be willing to wait {worst} in the worst case.")
     }
 }

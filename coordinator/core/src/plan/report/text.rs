@@ -115,6 +115,7 @@ pub(super) fn text(report: &PlanReport, glyphs: Glyphs) -> String {
         }
     };
     field("hold", &report.hold.iter().map(ToString::to_string).collect::<Vec<_>>());
+    field("clients", &Vec::from_iter(report.client_wait.map(|wait| wait.to_string())));
     field("order", &report.serial);
     field("serving", &report.floor);
     field("lockout", &report.door);

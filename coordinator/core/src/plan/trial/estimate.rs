@@ -2,9 +2,9 @@
 //!
 //! Without a trial every estimate is generous, since nothing is known. Their sum would be most of a short outage.
 
-use super::Trial;
+use super::{Trial, TrialHistory, counting};
 use crate::{
-    plan::{ActionKind, Plan},
+    plan::{Action, ActionKind, Plan, auto::Timed},
     time::Millis,
 };
 
@@ -34,9 +34,24 @@ pub(super) fn put_on(plan: &mut Plan, trial: &Trial) {
             && let Some(check) = steps.next_if(|next| next.action.kind() == ActionKind::Prove)
         {
             (step.estimate, check.estimate) = (Millis(100), took);
+        } else if let (Action::SwitchRelease(switch), Some(took)) = (&step.action, trial.report.switch_took)
+            && switch.release.is_some()
+        {
+            step.estimate = took;
         } else if step.estimate == kind.properties().limits.1 || (kind == ActionKind::Drain && expects_drains)
         {
             step.estimate = usual(kind, stays).unwrap_or(step.estimate);
         }
     }
+}
+
+/// None unless the migration of every database has passed.
+pub(in crate::plan) fn timed(plan: &Plan, trials: &TrialHistory) -> Option<Timed> {
+    let trials = counting(plan, trials, plan.observed);
+    let all = || trials.iter().map(|(_, trial)| trial);
+    let passed = !trials.is_empty() && all().all(|trial| trial.passed() && !trial.report.backup_only);
+    passed.then(|| Timed::Trial {
+        took: Millis(all().map(|trial| trial.whole().0).sum()),
+        start: all().any(|trial| trial.report.start_took.is_some()),
+    })
 }

@@ -59,6 +59,7 @@ impl TrialHistory {
             let known = self.0.get_mut(database).into_iter().flatten().find(|known| known.is_same(trial));
             if let Some(known) = known.filter(|known| known.report.lost_rows.is_none()) {
                 known.report.lost_rows.clone_from(&trial.report.lost_rows);
+                known.report.switch_took = known.report.switch_took.or(trial.report.switch_took);
             }
         }
         self

@@ -13,6 +13,7 @@ mod setup;
 mod space;
 mod tried;
 
+pub(super) use estimate::timed;
 pub(super) use expect::expect;
 pub use history::{TRIALS_KEPT, TrialHistory};
 pub use lost_rows::{LOST_ROWS_FEATURE, LostRows, TableLoss, table_losses};

@@ -28,6 +28,9 @@ pub struct TrialReport {
     /// From that start until the health check had passed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub start_took: Option<crate::time::Millis>,
+    /// What installing the release took, where that is more than changing a link.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub switch_took: Option<crate::time::Millis>,
     /// What the sandbox or the copy refused.
     pub refused: Vec<String>,
     /// What differs from the rollout, or was not tried.

@@ -98,6 +98,7 @@ fn config(plan: &Plan, at: LogTime) -> Config {
         end_old_processes: None,
         on_failure: crate::spec::OnFailure::Halt,
         longest_outage: None,
+        auto_outage: false,
         prefer_rolling: false,
         settle_in_service: false,
         keep_upgrades: None,

@@ -24,7 +24,7 @@ use std::{
 pub struct Traces {
     /// Its record.
     pub record: BTreeSet<Entry>,
-    /// What is there now, whoever put it there. Logins and access rules are known only from the record.
+    /// What is there now, whoever put it there. Logins, access rules and the lines of holds are known only from the record.
     pub present: BTreeSet<Entry>,
     /// The text of `agent.toml`.
     pub settings: Option<String>,
@@ -221,7 +221,9 @@ impl Site {
             each(&|traces| remove(traces, |entry| matches!(entry, Entry::Guard(_)))),
             each(&|traces| {
                 let stop = traces.agent_enabled.then_some(Undo::StopAgent);
-                stop.into_iter().chain(remove(traces, |entry| matches!(entry, Entry::Upstream(_)))).collect()
+                let holds = traces.record.iter().filter(|entry| matches!(entry, Entry::Hold(_)));
+                let upstreams = remove(traces, |entry| matches!(entry, Entry::Upstream(_)));
+                stop.into_iter().chain(holds.cloned().map(Undo::Remove)).chain(upstreams).collect()
             }),
             clean.collect(),
             each(&|traces| note(traces, notes.iter().cloned().collect(), Entry::DatabaseDone)),

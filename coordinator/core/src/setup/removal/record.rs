@@ -1,6 +1,6 @@
 //! The lines of `/etc/lockkeeper/setup-changes`: what setup changed on a host, and how far a removal has come.
 
-use crate::setup::Dialect;
+use crate::setup::{Dialect, Holder};
 
 /// One line of the record. A host names what it has now in the same words.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -23,6 +23,8 @@ pub enum Entry {
     Guard(String),
     /// An upstream of nginx that includes Lockkeeper's file.
     Upstream(String),
+    /// The lines that hold requests.
+    Hold(Holder),
     /// A line in `pg_hba.conf` of the server with this port.
     Rule(u16, String),
     /// The login `lockkeeper` on the server with this port.
@@ -52,6 +54,7 @@ impl Entry {
             "group" => Self::Group,
             "guard" => Self::Guard(text()?),
             "upstream" => Self::Upstream(text()?),
+            "hold" => Self::Hold(serde_json::from_slice(rest.as_bytes()).ok()?),
             "rule" => {
                 let (port, rule) = rest.split_once(' ')?;
                 Self::Rule(port.parse().ok()?, rule.to_owned())
@@ -82,6 +85,7 @@ impl Entry {
             Self::Group => "group".to_owned(),
             Self::Guard(unit) => format!("guard {unit}"),
             Self::Upstream(name) => format!("upstream {name}"),
+            Self::Hold(holder) => format!("hold {}", serde_json::json!(holder)),
             Self::Rule(port, rule) => format!("rule {port} {rule}"),
             Self::Login(dialect, port) => format!("login {} {port}", dialect.as_str()),
             Self::RemovalBegun => "removal-begun".to_owned(),
@@ -102,6 +106,7 @@ impl Entry {
             Self::Group => "the system group lockkeeper".to_owned(),
             Self::Guard(unit) => format!("the boot guard of {unit}"),
             Self::Upstream(name) => format!("Lockkeeper's file in the nginx upstream {name}"),
+            Self::Hold(holder) => format!("the lines that hold requests in {holder}"),
             Self::Rule(_, rule) => format!("the line `{rule}` of pg_hba.conf"),
             Self::Login(..) => "the database login lockkeeper".to_owned(),
             Self::Kept(text) => text.clone(),

@@ -81,6 +81,9 @@ fn apply(site: &mut Site, (on, undo): &(MemberName, Undo)) {
         Undo::Remove(entry @ (Entry::Login(..) | Entry::Rule(..))) => {
             assert!(!needs_login && traces.record.remove(entry));
         }
+        Undo::Remove(entry @ Entry::Hold(_)) => {
+            assert!(traces.present.contains(&Entry::Program) && traces.record.remove(entry));
+        }
         Undo::Remove(entry) => {
             assert!(traces.present.remove(entry));
             traces.settings.take_if(|_| *entry == Entry::Settings);
@@ -236,4 +239,14 @@ fn each_kind_of_release_has_its_place() {
             Places { backups: ["/var/lib/lockkeeper/backups".into()].into(), ..Places::default() }
         );
     }
+}
+
+#[test]
+fn the_lines_of_a_hold_go_before_the_upstream_and_the_program() {
+    let holds = [r#"hold {"haproxy":["app","unix:/run/h.sock"]}"#, r#"hold {"nginx":["app",[]]}"#];
+    let mut site = site(&INSTALLED, &[&INSTALLED[..], &holds, &["complete"]].concat());
+    let done = remove(&mut site, false, false);
+    assert!(removed(&done).is_superset(&entries(&holds)));
+    let place = |line| done.iter().position(|undo| *undo == Undo::Remove(Entry::parse(line).unwrap()));
+    assert!(place(holds[1]) < place("upstream app"));
 }

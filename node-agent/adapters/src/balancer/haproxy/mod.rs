@@ -5,6 +5,8 @@
 
 mod admit;
 pub mod answer;
+mod lines;
+mod master;
 mod steps;
 
 use super::{Admin, Reading, first_line};
@@ -229,8 +231,8 @@ impl Haproxy {
         Ok(answer::info(&self.ask("show info").await?, key).to_owned())
     }
 
-    /// The text of its configuration files, if it runs on this host and they can be read.
-    pub async fn configuration(&self) -> Option<String> {
+    /// Its configuration files with their texts, if it runs on this host and they can be read.
+    pub async fn files(&self) -> Option<Vec<(PathBuf, String)>> {
         if let Socket::Tcp(address) = &self.socket {
             let stream = super::sockets::connect(address).await?;
             let (here, there) = (stream.local_addr().ok()?.ip(), stream.peer_addr().ok()?.ip());
@@ -240,8 +242,9 @@ impl Haproxy {
         let pid = self.info("Pid").await.ok()?.parse().ok()?;
         crate::exec::proc::argv(pid).first().filter(|program| program.contains("haproxy"))?;
         let files = self.ask("show env HAPROXY_CFGFILES").await.ok()?;
-        let read =
-            |file: &str| Some(std::fs::read_to_string(file.starts_with('/').then_some(file)?).ok()? + "\n");
+        let read = |file: &str| {
+            Some((file.into(), std::fs::read_to_string(file.starts_with('/').then_some(file)?).ok()?))
+        };
         files.trim().strip_prefix("HAPROXY_CFGFILES=")?.split(';').map(read).collect()
     }
 

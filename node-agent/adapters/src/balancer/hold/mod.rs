@@ -27,8 +27,8 @@ const STALLED: Duration = Duration::from_secs(2);
 /// How often the limits are adjusted while no new long-lived connection is seen.
 const ADJUST_EVERY: Duration = Duration::from_millis(500);
 
-/// The longest paced release; below the deadline of its step.
-pub const PACE_MAX: Duration = Duration::from_secs(30);
+/// The longest paced release of any hold.
+pub const PACE_MAX: Duration = Duration::from_millis(Hold::PACE_MAX.0);
 
 /// A `maxconn` that no server reaches, and how long the queues may take to empty under it.
 pub(crate) const HIGH_LIMIT: u64 = 1_000_000;
@@ -117,6 +117,21 @@ impl Totals {
         let held = stat.count(Hold::SERVER, "stot").saturating_sub(stat.count(Hold::SERVER, "wretr"));
         Self { held, failed: errors(Stat::BACKEND) + pages }
     }
+
+    /// Both together.
+    #[must_use]
+    pub const fn plus(self, other: Self) -> Self {
+        Self { held: self.held + other.held, failed: self.failed + other.failed }
+    }
+
+    /// What has been added since `before`.
+    #[must_use]
+    pub const fn minus(self, before: Self) -> Self {
+        Self {
+            held: self.held.saturating_sub(before.held),
+            failed: self.failed.saturating_sub(before.failed),
+        }
+    }
 }
 
 /// Never above the site's own limit.
@@ -146,7 +161,7 @@ pub async fn release(haproxy: &Haproxy, saved: &Saved, hold: Hold) -> Result<(),
         let paced: Vec<_> =
             saved.limits.iter().filter(|(server, own)| stat.count(server, "slim") != *own).collect();
         if all_placed && (queued == 0 || paced.is_empty())
-            || begin.elapsed() >= PACE_MAX.min(hold.budget.into())
+            || begin.elapsed() >= Duration::from(hold.pace_limit())
         {
             return revert_limits(haproxy, &paced).await;
         }

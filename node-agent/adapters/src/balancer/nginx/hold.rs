@@ -104,12 +104,17 @@ impl Nginx {
 
     /// Time-outs of locations that use this upstream, if they would end a wait before the budget does.
     pub async fn hold_warnings(&self, hold: Hold) -> Result<Vec<String>, Failure> {
-        let (configuration, budget) = (self.instance().await?.tested().await?, hold.budget.0.div_ceil(1000));
+        let (configuration, budget) = (self.instance().await?.tested().await?, hold.configured_seconds());
         let short =
             configuration.read_timeouts(&self.upstream).into_iter().filter(|(_, seconds)| *seconds <= budget);
         Ok(short
             .map(|(name, seconds)| {
-                format!("held requests fail after {seconds} s; write `{name} {}s;`", 2 * budget)
+                let remedy = if hold.auto {
+                    format!("lockkeeper setup adds `{}`", lockkeeper_core::nginx::hold_line(&name))
+                } else {
+                    format!("write `{name} {}s;`", 2 * budget)
+                };
+                format!("held requests fail after {seconds} s, whatever the plan says; {remedy}")
             })
             .collect())
     }

@@ -2,7 +2,6 @@
 //! no worker has a connection to it.
 
 mod change;
-mod files;
 pub(crate) mod gate;
 mod hold;
 mod instance;
@@ -10,7 +9,7 @@ mod setup;
 mod steps;
 
 use super::{
-    Admin, Reading,
+    Admin, Reading, files,
     sockets::{self, Socket},
 };
 use crate::{

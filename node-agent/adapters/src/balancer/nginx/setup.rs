@@ -188,6 +188,23 @@ impl Nginx {
         .await
     }
 
+    /// Raises the read time-outs that would end `hold = "auto"` early. They take effect with the reload of the first drain.
+    pub async fn enable_hold(&self, dry: bool) -> Result<Vec<PathBuf>, Failure> {
+        self.rewrite(dry, |_, configuration| {
+            self.find(configuration)?;
+            edits_of(configuration, configuration.with_hold(&self.upstream))
+        })
+        .await
+    }
+
+    /// The reverse of [`Self::enable_hold`].
+    pub async fn disable_hold(&self, dry: bool) -> Result<Vec<PathBuf>, Failure> {
+        self.rewrite(dry, |_, configuration| {
+            edits_of(configuration, configuration.without_hold(&self.upstream))
+        })
+        .await
+    }
+
     /// Applies edits in their order and tests the result. On failure all are undone.
     async fn rewrite(
         &self,

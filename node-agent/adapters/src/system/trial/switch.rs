@@ -5,7 +5,7 @@ use super::{
     run::{Outcome, Run},
 };
 use crate::{
-    HostCode,
+    HostCode, clock,
     exec::{Job, apart::Apart},
     release::{self, Task},
     system::{RoundTrip, site_files::on_files},
@@ -13,6 +13,7 @@ use crate::{
 use lockkeeper_core::{
     plan::trial::TrialOrder,
     step::action::{OnAgentLoss, SwitchRelease},
+    time::Millis,
 };
 use lockkeeper_database::backup::durable::remove_dir_if_there;
 use std::path::Path;
@@ -102,15 +103,18 @@ impl Run<'_> {
         };
         let job = Task::RoundTrip(Box::new(trip)).job(&self.tries.program);
         let dir = self.directory("switch", title)?;
+        let began = clock::boot();
         let result = self.run(sandbox, &dir, &Job { on_agent_loss: OnAgentLoss::Kill, ..job }).await?;
+        let each_way = Millis(clock::boot().since(began).0 / 2);
         on_files(move || remove_dir_if_there(&layers)).await.map_err(open)?;
         self.report(|report| report.notes.extend(release::notes_in(&result.stdout)));
 
         let result = result.without_output().judge(title, &[]);
-        if result.is_err() && installs.is_some_and(|release| release::is_partly_staged(&release)) {
+        if result.is_err() && installs.as_ref().is_some_and(|release| release::is_partly_staged(release)) {
             return Ok("could not be tested: it failed without what the install command writes outside the installation".to_owned());
         }
         self.judged(&dir, result.map_err(|failure| HostCode::NotInstalled.failure(failure.text)))?;
+        self.report(|report| report.switch_took = installs.map(|_| each_way));
         Ok(format!("passed; not tried: {put_back}stopping the old release and starting it again"))
     }
 }

@@ -206,6 +206,13 @@ fn call(cluster: &Cluster, found: &Found, host: &Host, undo: &Undo) -> String {
                 let nginx = found.nginx.get(&(host.name.to_string(), name.clone()));
                 format!("remove_upstream {} {}", words([name]), nginx.map_or("nginx", String::as_str))
             }
+            Entry::Hold(holder) => {
+                format!(
+                    "lockkeeper hold disable {}; forget {}",
+                    words(holder.arguments()),
+                    words([entry.line()])
+                )
+            }
             Entry::Login(dialect, port) => format!("remove_login {} {port}", dialect.as_str()),
             Entry::Rule(port, line) => format!("remove_rule {port} {}", words([line])),
             Entry::Package(kind) => format!("remove_package {}", words([kind])),

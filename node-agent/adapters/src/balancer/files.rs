@@ -1,4 +1,4 @@
-//! Writing files that nginx may read at any moment.
+//! Writing files that a balancer may read at any moment.
 
 use crate::HostCode;
 use lockkeeper_agent::host::Failure;
@@ -6,7 +6,7 @@ use lockkeeper_platform::fs::{self as platform, MetadataExt as _, OpenOptionsExt
 use std::{
     fs::{self, File, TryLockError},
     io::{self, Write as _},
-    path::Path,
+    path::{Path, PathBuf},
     time::Duration,
 };
 
@@ -14,25 +14,31 @@ pub(super) fn failed(path: &Path) -> impl Fn(io::Error) -> Failure {
     move |error| HostCode::Files.failure(format!("{}: {error}", path.display()))
 }
 
+/// Writes a new file beside `path`, with its owner and permissions.
+pub(super) fn draft(path: &Path, text: &str) -> Result<PathBuf, Failure> {
+    // No wildcard of an `include` matches a leading dot.
+    let draft = path.with_file_name(format!(".lockkeeper.{}", uuid::Uuid::now_v7()));
+    let write = || {
+        let mut file = File::options().write(true).create_new(true).mode(0o600).open(&draft)?;
+        file.write_all(text.as_bytes())?;
+        let old = fs::metadata(path).ok();
+        platform::set_mode(&draft, old.as_ref().map_or(0o644, |old| old.mode() & 0o777))?;
+        if let Some(old) = old {
+            platform::lchown(&draft, Some(old.uid()), Some(old.gid()))?;
+            platform::copy_rights(path, &draft)?;
+        }
+        platform::sync_all(&file)
+    };
+    write().inspect_err(|_| drop(fs::remove_file(&draft))).map_err(failed(path))?;
+    Ok(draft)
+}
+
 /// Replaces a file atomically. Links to it, its owner and its permissions stay.
 pub(super) fn replace(path: &Path, text: &str) -> Result<(), Failure> {
     let path = &fs::canonicalize(path).unwrap_or_else(|_| path.to_owned());
-    // No wildcard of an `include` matches a leading dot.
-    let temporary = path.with_file_name(format!(".lockkeeper.{}", uuid::Uuid::now_v7()));
-    let write = || {
-        let mut file = File::options().write(true).create_new(true).mode(0o600).open(&temporary)?;
-        file.write_all(text.as_bytes())?;
-        let old = fs::metadata(path).ok();
-        platform::set_mode(&temporary, old.as_ref().map_or(0o644, |old| old.mode() & 0o777))?;
-        if let Some(old) = old {
-            platform::lchown(&temporary, Some(old.uid()), Some(old.gid()))?;
-            platform::copy_rights(path, &temporary)?;
-        }
-        platform::sync_all(&file)?;
-        platform::rename(&temporary, path)?;
-        path.parent().map_or(Ok(()), platform::sync_directory)
-    };
-    write().inspect_err(|_| drop(fs::remove_file(&temporary))).map_err(failed(path))
+    let draft = draft(path, text)?;
+    platform::rename(&draft, path).inspect_err(|_| drop(fs::remove_file(&draft))).map_err(failed(path))?;
+    path.parent().map_or(Ok(()), platform::sync_directory).map_err(failed(path))
 }
 
 pub(super) fn remove(path: &Path) -> Result<(), Failure> {
