@@ -37,6 +37,7 @@ impl Message {
                 "more requests refused"
             }
             NoticeKind::Halt if notice.code == crate::rollout::Word::Excluded.as_str() => "MEMBER EXCLUDED",
+            NoticeKind::Halt if crate::rollout::Word::is_long_outage(&notice.code) => "USERS ARE OUT",
             NoticeKind::Halt => "HALTED",
             NoticeKind::Hold => "on hold",
             NoticeKind::Gate => "action needed",

@@ -63,6 +63,7 @@ pub(super) struct Ending {
     /// The members that it went on without, each with how to bring it back.
     without: BTreeMap<String, String>,
     closing: Option<String>,
+    client_wait: Option<lockkeeper_core::plan::ClientWait>,
     #[serde(skip)]
     pub(super) exit: Exit,
     /// Empty if all has been said.
@@ -90,6 +91,7 @@ impl Ending {
             failure,
             outage_ms,
             hold,
+            client_wait: None,
             without: BTreeMap::new(),
             closing: None,
             exit,
@@ -148,7 +150,19 @@ impl Ending {
             .map(|(member, how)| format!("To bring {member} back, {how}\n"));
         let text =
             closing.as_deref().map_or(text, |closing| remedies.chain([visible::line(closing)]).collect());
-        Self { result, users, failure, outage_ms, hold, without, closing, exit, text, ..unseen }
+        Self {
+            result,
+            users,
+            failure,
+            outage_ms,
+            hold,
+            client_wait: rollout.client_wait,
+            without,
+            closing,
+            exit,
+            text,
+            ..unseen
+        }
     }
 }
 

@@ -14,6 +14,7 @@ mod setup;
 mod space;
 mod tried;
 
+pub(super) use estimate::timed;
 pub(super) use exempt::exempt_tables;
 pub use exempt::{EXEMPT_BYTES_MAX, written_tables};
 pub(super) use expect::expect;

@@ -37,6 +37,9 @@ pub struct TrialReport {
     /// Those of the migration's files that are on no shared file system, and outside the release.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub local_files: Vec<String>,
+    /// What installing the release took, where that is more than changing a link.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub switch_took: Option<crate::time::Millis>,
     /// What the sandbox or the copy refused.
     pub refused: Vec<String>,
     /// What differs from the rollout, or was not tried.
@@ -220,7 +223,7 @@ impl TrialReport {
 
     /// Removes what agents below feature 10 cannot store.
     pub fn forget_newer(&mut self) {
-        (self.start_writes, self.started_units, self.local_files) = Default::default();
+        (self.start_writes, self.started_units, self.local_files, self.switch_took) = Default::default();
         self.pages.iter_mut().for_each(|page| (page.old_detail, page.new_detail) = (None, None));
     }
 
