@@ -7,23 +7,11 @@ use lockkeeper_agent::host::Failure;
 
 /// Prepare this host's HAProxy or nginx for `hold = "auto"`, as setup does.
 #[derive(Debug, clap::Args)]
+#[command(after_long_help = HELP)]
 pub struct Args {
-    #[command(subcommand)]
-    command: Command,
-}
-
-#[derive(Debug, clap::Subcommand)]
-enum Command {
-    /// Add the lines that the balancer lacks to hold requests for 5 minutes.
-    #[command(after_long_help = help("enable"))]
-    Enable(Target),
-    /// Remove exactly those lines.
-    #[command(after_long_help = help("disable"))]
-    Disable(Target),
-}
-
-#[derive(Debug, clap::Args)]
-struct Target {
+    /// enable adds the lines that the balancer lacks to hold requests for 5 minutes; disable removes exactly those.
+    #[arg(value_parser = ["enable", "disable"])]
+    action: String,
     /// HAProxy's backend, or nginx's upstream.
     name: String,
     /// It is the HAProxy with this runtime socket: unix:/PATH or tcp://HOST:PORT.
@@ -40,28 +28,27 @@ struct Target {
     command: Vec<String>,
 }
 
-fn help(verb: &str) -> String {
-    format!(
-        "Changes: the balancer's files, if it accepts them. HAProxy is reloaded; nginx is not. Needs root.\n\
-         Ctrl-C: ignored, so that no untested file is left.\n\
-         Exit codes: 0 done, also if it was before; 1 error; 2 --check found something to change.\n\
-         Example:\n  lockkeeper hold {verb} app --haproxy unix:/run/haproxy/admin.sock\n  lockkeeper hold {verb} app --nginx"
-    )
-}
+const HELP: &str = "\
+Changes: the balancer's files, if it accepts them. HAProxy is reloaded; nginx is not. Needs root.
+Ctrl-C: ignored, so that no untested file is left.
+Exit codes: 0 done, also if it was before; 1 error; 2 --check found something to change.
+Example:
+  lockkeeper hold enable app --haproxy unix:/run/haproxy/admin.sock
+  lockkeeper hold disable app --nginx";
 
 pub async fn run(args: Args) -> Result<Exit, CliError> {
-    on_files(carry_out(args.command)).await
+    on_files(carry_out(args)).await
 }
 
-async fn carry_out(command: Command) -> Result<(String, Exit), Failure> {
-    let enables = matches!(command, Command::Enable(_));
-    let (Command::Enable(target) | Command::Disable(target)) = command;
-    let Target { name, haproxy, check, command, .. } = target;
+async fn carry_out(
+    Args { action, name, haproxy, check, command, .. }: Args,
+) -> Result<(String, Exit), Failure> {
+    let enables = action == "enable";
     let files = match (haproxy, enables) {
         (Some(socket), true) => Haproxy::new(&socket, &name)?.enable_hold(check).await?,
         (Some(socket), false) => Haproxy::new(&socket, &name)?.disable_hold(check).await?,
         (None, true) => Nginx::new(&name, &command)?.enable_hold(check).await?,
         (None, false) => Nginx::new(&name, &command)?.disable_hold(check).await?,
     };
-    Ok(outcome(&format!("holding for {name}"), if enables { "enabled" } else { "disabled" }, check, &files))
+    Ok(outcome(&format!("holding for {name}"), &format!("{action}d"), check, &files))
 }

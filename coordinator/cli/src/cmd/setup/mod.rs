@@ -180,7 +180,7 @@ async fn foresee(local: &Local, told: &mut Told<'_>) -> Result<Exit, CliError> {
     told.standing(&world.seen);
     let rounds = all_rounds(local, &mut world.seen);
     refuse_taken_names(local, &rounds)?;
-    told.to_confirm(local, &rounds)?;
+    told.needs_consent(local, &rounds)?;
     for acts in &rounds {
         told.acts(acts, "would ");
     }
@@ -193,7 +193,7 @@ async fn set_up(local: &Local, told: &mut Told<'_>, yes: bool) -> Result<Exit, C
     told.standing(&world.seen);
     let rounds = all_rounds(local, &mut world.seen.clone());
     refuse_taken_names(local, &rounds)?;
-    if told.to_confirm(local, &rounds)? {
+    if told.needs_consent(local, &rounds)? {
         if !yes && out::require_terminal().is_err() {
             out::say("to accept these changes, add --yes; or make them yourself, and run this command again");
         }
