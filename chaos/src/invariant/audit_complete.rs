@@ -93,6 +93,9 @@ impl AuditComplete {
                 let member = about.split(',').next().unwrap_or_default();
                 self.left_out.insert(member.to_owned());
             }
+            "auto-continue" => {
+                self.left_out.extend(about.split_once(", without ").map(|(_, member)| member.to_owned()))
+            }
             "assign" => {
                 if let Some((step, rest)) = about.trim_start_matches("step ").split_once(" to ")
                     && let Some((member, rollout)) = rest.split_once(", rollout ")

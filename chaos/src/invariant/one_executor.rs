@@ -4,10 +4,11 @@
 //! Source: the log of effects where they land, over all hosts, against the history's lines that name executors. The
 //! holder of a grant works in the database too; that is `one_upgrader`'s. Not stronger: a statement that was under way
 //! to the database when its sender was lost is judged by the token it finds there, which `token_monotone` watches.
+//! After an automatic rollback has begun, a late backup or its verification changes nothing that anybody uses.
 
 use super::{
     Case, Invariant, Name,
-    history::{self, Told},
+    history::{self, Decision, Told},
 };
 use crate::world::{EffectId, Fact};
 use lockkeeper_core::{ids::MemberName, plan::ActionKind};
@@ -26,6 +27,7 @@ pub struct OneExecutor {
     /// By shared target who works it.
     named: BTreeMap<String, String>,
     late: BTreeSet<EffectId>,
+    goes_back: bool,
 }
 
 /// The target, if it is shared and the step is not the holder's own.
@@ -43,14 +45,18 @@ impl Invariant for OneExecutor {
 
     fn look(&mut self, case: &Case<'_>) -> Result<(), Box<dyn std::error::Error>> {
         for line in history::lines(case) {
-            if let Told::Executor { member, of } = line.told {
-                self.named.insert(of.to_owned(), member.to_owned());
+            match line.told {
+                Told::Executor { member, of } => drop(self.named.insert(of.to_owned(), member.to_owned())),
+                Told::Started => self.goes_back = false,
+                Told::Decided(Decision::Automatic) => self.goes_back = true,
+                _ => {}
             }
         }
         for line in case.lines {
             let (Some(by), Some(member)) = (&line.by, &line.site) else { continue };
             match line.fact {
                 Fact::Late { .. } => drop(self.late.insert(by.clone())),
+                _ if self.goes_back && matches!(by.kind, ActionKind::Backup | ActionKind::ProveBackup) => {}
                 Fact::Effect { changed: true } if !self.late.contains(by) && !history::is_repair(by) => {
                     let Some(target) = worked(by) else { continue };
                     let executor = self.named.get(&target).map_or("nobody", String::as_str);

@@ -2,7 +2,8 @@
 //!
 //! Source: the processes' starts and ends, and the probes' record. A start that failed or was lost is over. Not
 //! stronger: starts of a machine by itself (its power came back) are not Lockkeeper's. In a rollback a start has also
-//! failed once the history says that its health check has: the other members must not wait for it for ever.
+//! failed once the history says that its health check has: the other members must not wait for it for ever. Nor
+//! must they wait for a member that is excluded.
 
 use super::{
     Case, Invariant, Name,
@@ -39,9 +40,12 @@ impl Invariant for SerialStart {
                 _ => {}
             }
         }
-        for observation in case.seen.iter().filter(|_| self.goes_back) {
+        for observation in case.seen {
             if let Seen::Event { text, .. } = &observation.seen {
-                self.inside.take_if(|member| text.starts_with(&format!("prove {member} failed")));
+                self.inside.take_if(|member| {
+                    (self.goes_back && text.starts_with(&format!("prove {member} failed")))
+                        || text.starts_with(&format!("{member} is excluded by "))
+                });
             }
         }
         for line in case.lines {

@@ -8,16 +8,17 @@ use super::{
     apply::{may_exclude_lost, stopped_by_rollout},
     automatic::{self, BY_POLICY, Recourse, Stage},
     command::{CommandKind, HaltCause},
-    excluded::{about, worked},
+    excluded::about,
     outlook::{Outlook, outlook},
     rollback::Method,
-    state::{Rollout, StepPhase},
+    state::{Rollout, StepPhase, StepRecord},
     word::Word,
 };
 use crate::{
     ids::MemberName,
     plan::{ActionKind, Direction, Step, Strategy, Who},
     spec::OnFailure,
+    time::LogTime,
 };
 
 /// The output of a stop whose host would start the application at boot without asking the boot guard.
@@ -78,14 +79,45 @@ fn was_taken_over(rollout: &Rollout, member: &MemberName) -> bool {
     })
 }
 
+/// What the step of an agent that is only frozen would do, if it took effect after the rollout has gone on.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Late {
+    /// It concerns its own host, changes nothing, or is refused by the database.
+    Harmless,
+    /// It could replace the backup that another agent has taken meanwhile.
+    SpoilsBackup,
+    /// Nothing fences it.
+    Harms,
+}
+
+fn late(rollout: &Rollout, member: &MemberName) -> Late {
+    use ActionKind::{
+        AdmitHolder, Backup, CloseGrant, CopyFiles, JudgeSchema, MintCredential, OpenDoor, Prove,
+        ProveBackup, ProveNoWriters, ShutDoor, UpgradeDatabase,
+    };
+    let has = |step: &&Step| matches!(rollout.phase(step.id), Some(StepPhase::Assigned { member: had, .. }) if had == member);
+    let effect = |step: &Step| match step.action.kind() {
+        _ if step.target.shared().is_none() => Late::Harmless,
+        ProveNoWriters | Prove | JudgeSchema | MintCredential => Late::Harmless,
+        ShutDoor | AdmitHolder | UpgradeDatabase | CloseGrant | OpenDoor => Late::Harmless,
+        Backup | ProveBackup | CopyFiles if rollout.no_return().is_none() => Late::SpoilsBackup,
+        _ => Late::Harms,
+    };
+    rollout.plan.every_step().filter(has).map(effect).max().unwrap_or(Late::Harmless)
+}
+
+/// An outcome in the log is a sign of life too. After a restart it may come before any other.
+fn is_silent(rollout: &Rollout, facts: &Facts, member: &MemberName) -> bool {
+    let is_recent =
+        |at: &LogTime| facts.wall.is_some_and(|now| now.0.abs_diff(at.0) < rollout.plan.policy.lost_after.0);
+    let has_reported = |record: &StepRecord| matches!(&record.phase, StepPhase::Done { member: by, ended, .. } if by == member && is_recent(ended));
+    !facts.is_alive(member, rollout) && !rollout.steps.values().any(has_reported)
+}
+
 /// The way in which the rollout would end without a member, if there is a safe one.
 pub(super) fn course(rollout: &Rollout, member: &MemberName) -> Option<Direction> {
     let is_policy = rollout.plan.policy.on_failure == OnFailure::Rollback;
-    // Nothing fences a balancer against a command that its frozen executor sends later.
-    let works_balancer = |step: &Step| {
-        worked(step).is_some()
-            && matches!(rollout.phase(step.id), Some(StepPhase::Assigned { member: had, .. }) if had == member)
-    };
+    let late = late(rollout, member);
     // Until then all members serve, and can wait for the agent.
     let has_begun = |step: &Step| super::aside::takes_out(step) && rollout.is_tried(step.id);
     let may = rollout.automatic.recovers
@@ -95,7 +127,7 @@ pub(super) fn course(rollout: &Rollout, member: &MemberName) -> Option<Direction
             .halted()
             .map_or(rollout.goes_on(), |cause| automatic::left_to_operators(rollout, cause).is_ok())
         && rollout.plan.steps.iter().any(has_begun)
-        && !rollout.plan.every_step().any(works_balancer)
+        && late != Late::Harms
         && may_exclude_lost(rollout, member).is_ok();
     if !may {
         return None;
@@ -109,7 +141,11 @@ pub(super) fn course(rollout: &Rollout, member: &MemberName) -> Option<Direction
         }
         Some(_) => false,
     };
-    if continues && is_harmless(rollout, member, way) && allow(rollout, way) {
+    if continues
+        && (late == Late::Harmless || way != Direction::Forward)
+        && is_harmless(rollout, member, way)
+        && allow(rollout, way)
+    {
         return Some(way);
     }
     let back = rollout.way_back();
@@ -132,7 +168,7 @@ pub(super) fn course(rollout: &Rollout, member: &MemberName) -> Option<Direction
 
 /// What the leader proposes about silent agents. A rollout that goes on waits until it needs one of them.
 pub(super) fn next(rollout: &Rollout, facts: &Facts) -> Option<Command> {
-    let members = rollout.plan.bound.members.keys().filter(|member| !facts.is_alive(member, rollout));
+    let members = rollout.plan.bound.members.keys().filter(|member| is_silent(rollout, facts, member));
     let mut silent = members.filter_map(|member| Some((member, course(rollout, member)?)));
     let exclude = |member: &MemberName| Command::AutoContinue {
         rollout: rollout.id,

@@ -6,6 +6,7 @@ use crate::{
     ids::MemberName,
     plan::ActionKind,
     rollout::{
+        absent,
         apply::failed_steps,
         automatic::{self, Stage},
         command::{Command, HaltCause},
@@ -40,7 +41,12 @@ fn with_policy(rollout: &Rollout, facts: &Facts, cause: &HaltCause) -> Wait {
         Wait::for_rollout(Word::AutomaticRollback, format!("{}; {how}", describe(rollout, cause)))
     };
     let (stage, missing) = (automatic::stage(rollout), automatic::missing(rollout, facts));
-    if matches!(automatic::choose(rollout, facts), Some(Command::AutoContinue { .. })) {
+    // Only the leader judges silences, so a follower's facts do not lead to its choice.
+    let is_left_behind =
+        |member: &MemberName| !is_back(rollout, facts, member) && absent::course(rollout, member).is_some();
+    if rollout.plan.bound.members.keys().any(is_left_behind)
+        || matches!(automatic::choose(rollout, facts), Some(Command::AutoContinue { .. }))
+    {
         return by_itself("continuing automatically");
     }
     let wait = halted(rollout, facts, cause);
