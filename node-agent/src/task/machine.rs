@@ -35,7 +35,7 @@ pub struct Known {
     pub told: Option<Blocked>,
     /// Why the last proof did not hold yet.
     pub unproven: Option<String>,
-    /// Its time is up because a person has cancelled it.
+    /// Its time is up because a person or the policy has cancelled it.
     pub cancelled: bool,
 }
 
@@ -339,7 +339,7 @@ fn passed(known: &Known) -> String {
 
 const fn cause(known: &Known) -> (AgentCode, &'static str) {
     if known.cancelled {
-        (AgentCode::Cancelled, "an operator cancelled it")
+        (AgentCode::Cancelled, "it was cancelled")
     } else {
         (AgentCode::DeadlinePassed, "the hard deadline passed")
     }

@@ -23,6 +23,7 @@ use lockkeeper_core::{
         absent::unguarded_key,
         advice::Choice,
         automatic::{RECOVERY_FEATURE, Recourse},
+        closing::closing,
         exempt::EXEMPT_TABLES,
         responses::{before_key, cursor_key, good_key, queries},
         state::StepPhase,
@@ -33,7 +34,11 @@ use lockkeeper_core::{
 };
 
 fn night_with(policy: &str, start_writes: &[&str]) -> Night {
-    let text = SAMPLE
+    night_of(SAMPLE, policy, start_writes)
+}
+
+fn night_of(cluster: &str, policy: &str, start_writes: &[&str]) -> Night {
+    let text = cluster
         .replace("[policy]", &format!("[policy]\n{policy}"))
         .replace("[balancers.front]", "[balancers.front]\nhold = \"30s\"");
     let mut group = Group::new(&format!(
@@ -399,6 +404,15 @@ fn requests_are_held_until_a_member_that_is_alive_is_admitted() {
 }
 
 #[test]
+fn a_backup_that_a_silent_agent_may_still_write_is_not_relied_on() {
+    let cluster = SAMPLE.replace(r#"["db1", "n3"]"#, r#"["n3", "db1"]"#);
+    let mut night = night_of(&cluster, "on_failure = \"rollback\"", &[]);
+    assert_eq!(night.until(ActionKind::Backup).attempt.member, member("n3"));
+    dies(&mut night, &member("n3"));
+    assert_eq!(settles(&mut night), "aborted");
+}
+
+#[test]
 fn a_member_that_was_not_stopped_is_left_behind_only_with_the_old_release() {
     let mut night = night();
     let stop = night.until(StopService);
@@ -444,4 +458,21 @@ fn an_outage_that_is_too_long_goes_on_if_it_cannot_go_back() {
     night.group.clock += 21_000;
     assert_eq!(settles(&mut night), "completed");
     assert_eq!(night.group.state.history[0].incidents.halts.len(), 1);
+}
+
+#[test]
+fn notice_and_status_close_with_the_same_words_which_name_the_step_that_took_too_long() {
+    let mut night = night_with("on_failure = \"rollback\"\nlongest_outage = \"20s\"", &[]);
+    let migration = night.until(UpgradeDatabase);
+    night.group.clock += 21_000;
+    while !night.group.lead().is_empty() {}
+    assert!(night.rollout().is_cancelled(migration.step.id));
+    let cancelled =
+        OutcomeResult::Failed { code: "LK6113".into(), text: "what it last saw".into(), verdict: None };
+    night.group.outcome(&migration.attempt, cancelled);
+    assert_eq!(settles(&mut night), "restored");
+    let (facts, now) = (night.group.facts(), LogTime(night.group.clock));
+    let told = errands(&night.group.state, &facts, now).pop().unwrap().notice.closing.unwrap();
+    assert!(told.contains("what it last saw"), "{told}");
+    assert_eq!(closing(&night.group.state.history[0], Users::Served, None), Some(told));
 }
