@@ -104,14 +104,23 @@ impl Site<'_> {
         })
     }
 
-    /// The pools that lead to the application. A member's own proxy is none, since it has nowhere else to send users.
+    /// The pools that lead to the application. A member's own proxy has nowhere else to send users, so it counts only on a site of
+    /// one member with no other proxy. There it can still hold requests and count errors.
     pub(super) fn pools(&self) -> Vec<Pool<'_>> {
         let leads_away = |pool: &Pool<'_>| {
             pool.servers.iter().any(|(_, address)| {
                 self.behind(pool.host, address).is_some_and(|(member, _)| member.ssh != pool.host.ssh)
             })
         };
-        self.hosts.iter().flat_map(pools).filter(leads_away).collect()
+        let (away, own): (Vec<_>, Vec<_>) = self.hosts.iter().flat_map(pools).partition(leads_away);
+        if !away.is_empty() || self.members().count() > 1 {
+            return away;
+        }
+        let first = self.first();
+        let leads_here = |pool: &Pool<'_>| {
+            pool.servers.iter().any(|(_, address)| self.directly(pool.host, address, first).is_some())
+        };
+        own.into_iter().filter(|pool| pool.kind != Kind::PlainApache && leads_here(pool)).collect()
     }
 
     pub(super) fn balancers(&self, draft: &mut Draft) {

@@ -246,7 +246,15 @@ impl Health<'_> {
             draft.observed("contains", literal(&self.check.contains), "the balancer expects it");
         }
         if let Some((status @ 201..400, _)) = self.answer(&path) {
-            draft.observed("status", literal(status), "its answer");
+            if basis == Basis::Guessed {
+                draft.suggest(
+                    "status",
+                    literal(status),
+                    "the answer of the URL above; needed if you keep that",
+                );
+            } else {
+                draft.observed("status", literal(status), "its answer");
+            }
         }
         let tells = |path: &String| {
             let words = self.body(path).filter(|body| body.len() < 2000).unwrap_or_default();

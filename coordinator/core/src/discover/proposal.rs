@@ -34,6 +34,8 @@ pub const DATABASE_KEYS: [&str; 3] =
 
 const SCRIPTED: &str = "parameters.release.migration";
 
+const READY_STATUS: &str = "parameters.ready.status";
+
 const ANSWERED: &str = "your answer";
 
 /// One answer serves all values that lack the same text.
@@ -241,6 +243,14 @@ impl Proposal {
             return Err(format!("{key} cannot stand beside {}; answer that key instead", other.key));
         }
         draft.table("");
+        // The status that was seen holds for the proposed URL alone.
+        if let Some(status) = draft.get(READY_STATUS).filter(|_| key == "parameters.ready.http").cloned() {
+            if old.is_some_and(|old| old.value == value) {
+                draft.observed(READY_STATUS, status.value, "its answer");
+            } else if status.source != ANSWERED {
+                draft.remove(|other| other == READY_STATUS);
+            }
+        }
         draft.chosen(key, value, source);
         Ok(())
     }

@@ -255,6 +255,33 @@ fn pages_and_the_health_check_are_found_below_the_proxys_location() {
 }
 
 #[test]
+fn the_status_of_a_guessed_url_goes_with_the_guess() {
+    let member =
+        shop(&[["sockets", "", "listen *:80 - shop.service shop"], ["http", "http://10.0.0.1:80/", "\n302"]]);
+    for (typed, wanted) in [(None, None), (Some(""), Some("302")), (Some("http://{member.host}/up"), None)] {
+        let mut proposal = found(std::slice::from_ref(&member), &given("shop", &[]));
+        if let Some(typed) = typed {
+            proposal.answer(HTTP, typed).unwrap();
+        }
+        let status = proposal.values().find(|value| value.key == "parameters.ready.status");
+        assert_eq!(status.map(|status| status.value.as_str()), wanted, "{typed:?}");
+    }
+}
+
+#[test]
+fn the_only_members_own_proxy_is_its_balancer() {
+    let nginx =
+        "# configuration file /n:\nhttp { server { location / { proxy_pass http://127.0.0.1:8000; } } }";
+    let items = [["sockets", "", "listen 127.0.0.1:8000 - shop.service shop"], ["nginx", "", nginx]];
+    let proposal = found(&[shop(&items)], &given("shop", &[]));
+    assert_eq!(told(&proposal, "balancers.front.kind"), (Basis::Observed, "\"nginx\""));
+    assert_eq!(told(&proposal, "balancers.front.hold").1, "\"auto\"");
+    let second = host("web2", 2, &[["units", "", &service("shop", "/usr/bin/shop", "")], items[0], items[1]]);
+    let proposal = found(&[shop(&items), second], &given("shop", &[]));
+    assert!(proposal.values().all(|value| !value.key.starts_with("balancers.")));
+}
+
+#[test]
 fn every_way_to_the_application_is_a_balancer() {
     let worker = [service("shop-stream", "/usr/bin/shop stream", "")].join("");
     let nginx = "# configuration file /etc/nginx/nginx.conf:\nhttp { upstream blog { server web:81; } upstream stream { server 10.0.0.2:4000; }\n\
