@@ -31,8 +31,11 @@ pub(super) fn watch(dir: &Path, apart: &Apart) -> io::Result<()> {
         let Ok(raw) = socket_with(family, SocketType::RAW, SocketFlags::CLOEXEC, Some(ipproto::UDP)) else {
             continue;
         };
-        note(notes.try_clone()?, raw.into(), |packet, from| {
-            Some(format!("the address of {}", asked_name(behind_header(packet, from)?)?))
+        // Many servers look up their own host when they start, and work without an answer.
+        let host = rustix::system::uname().nodename().to_string_lossy().into_owned();
+        note(notes.try_clone()?, raw.into(), move |packet, from| {
+            let name = asked_name(behind_header(packet, from)?).filter(|name| !is_host(name, &host))?;
+            Some(format!("the address of {name}"))
         });
     }
     Ok(())
@@ -86,4 +89,15 @@ fn asked_name(udp: &[u8]) -> Option<String> {
         rest = behind;
     }
     (labels.last()? != "arpa").then(|| labels.join("."))
+}
+
+/// The resolver may add a search domain.
+fn is_host(name: &str, host: &str) -> bool {
+    name.strip_prefix(host).is_some_and(|rest| rest.is_empty() || rest.starts_with('.'))
+}
+
+#[test]
+fn only_the_hosts_own_name_is_no_refusal() {
+    let verdicts = ["web1", "web1.example.test", "web10", "cache"].map(|name| is_host(name, "web1"));
+    assert_eq!(verdicts, [true, true, false, false]);
 }
