@@ -2,18 +2,21 @@
 
 import json
 import shlex
-import time
+from collections.abc import Callable
+from functools import partial
 from pathlib import PurePath
 from typing import Any
 
-from existing.site import ROLLBACK, Users, toml
+from existing.site import ROLLBACK, toml
 from testkit import eventually
 
-from . import truth
+from . import traffic, truth
+from .faults import MIGRATION_FAILS, PAGE_FAILS, Cause, Fault
 from .product import Product
+from .traffic import Request, Traffic
 
-COLUMNS = ["product", "versions", "commands", "answers", "lines edited", "scripts", "failed requests: upgrade", "rollback", "broken upgrade"]
-COLUMNS += ["upgrade again", "lost writes", "lost files"]
+COLUMNS = ["product", "versions", "commands", "answers", "scripts", "failed requests: failed migration", "release exits", "pages fail"]
+COLUMNS += ["upgrade", "rollback", "upgrade again", "longest wait", "lost writes", "lost files"]
 
 
 def is_script(value: Any) -> bool:
@@ -22,60 +25,79 @@ def is_script(value: Any) -> bool:
     return any(PurePath(word).name in {"sh", "bash"} or "\n" in word for word in words)
 
 
-def keep_writing(users: Users) -> None:
-    """Returns once the site has acknowledged some more writes."""
-    wanted = len(users.acknowledged) + 5
-
-    def enough() -> None:
-        assert len(users.acknowledged) >= wanted, f"writes fail: {users.failed[-10:]}"
-
-    eventually(enough)
-
-
 class Course:
     def __init__(self, product: Product) -> None:
         self.product, self.site = product, product.site
         self.answers: dict[str, Any] = {}
-        self.edits: dict[str, Any] = {}
-        self.acknowledged: set[str] = set()
-        # Writes that the rollback has said it would lose: their rows, and their files.
+        self.acknowledged: dict[str, Request] = {}
+        # What the last rollback has said it would lose, "writes" or "files", and from when to when.
+        self.announcement: tuple[set[str], float, float] = (set(), 0, 0)
         self.announced: dict[str, set[str]] = {"writes": set(), "files": set()}
         self.lost: dict[str, set[str]] = {}
-        self.failed: list[str] = []
+        # The seconds that clients must be willing to wait, by the last plan. None if it holds no requests.
+        self.patience: float | None = None
+        self.longest_wait = 0.0
 
     def run(self, discover_only: bool) -> None:
         product = self.product
         product.install()
         self.serves(product.OLD)
-        with product.users() as users:
-            keep_writing(users)
-        self.count(users)
+        self.users = product.users()
+        with self.steady_traffic() as sent:
+            sent.wait_for_writes()
+        self.acknowledged |= {request.name: request for request in sent.acknowledged()}
+        self.count()
         print(f"{product.name} {product.OLD} is installed, and stores writes")
         self.discover()
-        print(f"answers: {self.answers}, lines edited: {self.edits}")
+        print(f"answers: {self.answers}")
         if discover_only:
             return
         # However often discover ran, a terminal asks all its questions in one run.
         self.site.typed = 1
         for command in [*product.preparation(), "lockkeeper setup hosts.toml --yes"]:
             self.site.type(command)
-        commands = self.site.typed + 1
+        self.commands = self.site.typed + 1
         self.old_schema = self.site.sql(product.SCHEMA)
-        with product.users() as users:
-            keep_writing(users)
-            for phase in [self.upgrade, self.rollback, self.broken, self.upgrade]:
-                version = product.NEW if phase == self.upgrade else product.OLD
-                failed, stored = len(users.failed), len(users.acknowledged)
-                phase(users)
-                self.serves(version)
-                assert (self.site.sql(product.SCHEMA) == self.old_schema) == (version == product.OLD), "the schema is the other version's"
-                keep_writing(users)
-                failed, stored = len(users.failed) - failed, len(users.acknowledged) - stored
-                self.failed.append(f"{failed} of {failed + stored}")
-                print(f"{phase.__name__}: {self.failed[-1]} requests failed", *dict.fromkeys(users.failed[len(users.failed) - failed :]), sep="; ")
-                self.count(users)
-                product.verify(version)
-        self.print_row(commands)
+        self.roll_out()
+
+    def roll_out(self) -> None:
+        product = self.product
+        failed = [self.phase("failed migration", self.failed_migration, product.OLD)]
+        for name, fault in {"release exits": Fault.EXITS, "pages fail": Fault.PAGES}.items():
+            version = fault.version(product.NEW)
+            is_built = product.build_faulty(fault, version)
+            failed.append(self.phase(name, partial(self.faulty_release, fault, version), product.OLD) if is_built else "not built")
+        failed += [self.phase("upgrade", self.upgrade, product.NEW), self.phase("rollback", self.rollback, product.OLD)]
+        failed.append(self.phase("upgrade again", self.upgrade, product.NEW) if product.UPGRADE_AGAIN else "not run")
+        self.print_row(failed)
+
+    def steady_traffic(self) -> Traffic:
+        kinds = [traffic.write(self.users), *([traffic.page(self.product.PAGE)] if self.product.PAGE else [])]
+        return Traffic(self.product.balancer.address, traffic.steady(self.users.PAUSE, kinds))
+
+    def phase(self, name: str, commands: Callable[[], None], version: str) -> str:
+        """Types the commands under traffic. They must end on `version`. Returns the table's cell."""
+        with self.steady_traffic() as sent:
+            sent.wait_for_writes()
+            commands()
+            self.serves(version)
+            sent.wait_for_writes()
+        assert (self.site.sql(self.product.SCHEMA) == self.old_schema) == (version == self.product.OLD), "the schema is the other version's"
+        print(f"{name}: ", end="")
+        cell = self.judge(sent)
+        self.product.verify(version)
+        return cell
+
+    def judge(self, sent: Traffic) -> str:
+        """Asserts what the clients have seen, and that their writes are kept."""
+        failures = sent.failures(self.patience or traffic.TIMEOUT)
+        cell, self.longest_wait = f"{len(failures)} of {len(sent.requests)}", max(self.longest_wait, sent.longest_wait())
+        planned = f"the plan allows {self.patience:.0f} s" if self.patience else "the plan holds no requests"
+        print(f"{cell} requests failed; the longest waited {sent.longest_wait():.1f} s, and {planned}", *failures[:10], sep="\n  ")
+        self.acknowledged |= {request.name: request for request in sent.acknowledged()}
+        self.count()
+        assert not self.product.NO_FAILED_REQUEST or (self.patience and not failures), f"{cell} requests failed, and {planned}"
+        return cell
 
     def serves(self, version: str) -> None:
         running = [eventually(lambda member=member: self.product.running(member), 600) for member in self.product.members]
@@ -98,16 +120,12 @@ class Course:
         assert not faults, "\n".join(["", *faults])
         assert bool(found["products"]) == product.RECOGNISED, found["products"]
 
-        self.edits = product.edits()
-        if product.HOLD:
-            self.edits |= {key.removesuffix("kind") + "hold": "30s" for key in right if key.startswith("balancers.") and key.endswith(".kind")}
         # An answer may lead to further questions.
         while True:
             for value in (value for value in found["values"] if value["missing"]):
                 assert value["key"] not in self.answers, f"asked again: {value}"
                 self.answers[value["key"]] = self.answer(value, right | product.answers())
-            typed = self.edits | self.answers
-            found = self.ask(".", " ".join(f"--answer {shlex.quote(f'{key}={toml(value)}')}" for key, value in typed.items()))
+            found = self.ask(".", " ".join(f"--answer {shlex.quote(f'{key}={toml(value)}')}" for key, value in self.answers.items()))
             if not any(value["missing"] for value in found["values"]):
                 return
 
@@ -120,44 +138,73 @@ class Course:
         assert isinstance(right, truth.OneOf) or not callable(right), f"the product has no answer to {question}"
         return right.values[0] if isinstance(right, truth.OneOf) else right
 
-    def upgrade(self, _: Users) -> None:
-        ending = json.loads(self.site.type(f"lockkeeper upgrade --to {self.product.NEW} --yes --json"))
-        assert (ending["result"], ending["users"]) == ("completed", "served"), ending
+    def upgrade_to(self, version: str, status: int, result: str) -> tuple[dict[str, Any], dict[str, Any]]:
+        """What `upgrade` has printed, and its rollout in the history."""
+        ending = json.loads(self.site.type(f"lockkeeper upgrade --to {version} --yes --json", status))
+        print(ending["closing"])
+        assert (ending["result"], ending["users"], ending["without"]) == (result, "served", {}), ending
+        self.patience = ending["client_wait"] and ending["client_wait"]["worst_ms"] / 1000
+        rollouts = json.loads(self.site.type("lockkeeper history --json"))["rollouts"]
+        rollout = next(rollout for rollout in rollouts if rollout["id"] == ending["rollout"])
+        trial = rollout["trials"]["main"]
+        assert trial["end"]["verdict"] == "succeeded" and trial["way"]["to"] == version, trial
+        return ending, rollout
 
-    def rollback(self, users: Users) -> None:
+    def upgrade(self) -> None:
+        _, rollout = self.upgrade_to(self.product.NEW, 0, "completed")
+        assert not rollout["halts"], rollout["halts"]
+
+    def rollback(self) -> None:
         preview = json.loads(self.site.type("lockkeeper rollback --dry-run --json"))
         self.site.type(ROLLBACK)
-        backup, restored = min(backup["taken"] for backup in preview["backups"].values()) / 1000, time.time()
-        since = {name for name, (sent, answered) in users.times.copy().items() if answered > backup and sent < restored}
-        if preview["loses_data"] and not preview["only_files"]:
-            self.announced["writes"] = since
-        if any(files.get("set_aside") for files in preview["files"].values()):
-            self.announced["files"] = since
+        loses = {"writes": preview["loses_data"] and not preview["only_files"]}
+        loses["files"] = any(files.get("set_aside") for files in preview["files"].values())
+        backup = min(backup["taken"] for backup in preview["backups"].values()) / 1000
+        rollout = json.loads(self.site.type("lockkeeper status --json"))["rollout"]
+        assert rollout["state"] == "restored", rollout
+        # A write that was held during the rollback is answered by the old release, and must be kept.
+        stopped = max(step["ended"] for step in rollout["steps"] if step["action"] == "stop-service" and step["ended"]) / 1000
+        self.announcement = ({kind for kind in loses if loses[kind]}, backup, stopped)
 
-    def broken(self, _: Users) -> None:
+    def rolled_back(self, version: str, cause: Cause) -> dict[str, Any]:
+        """Returns the report of the trial."""
+        ending, rollout = self.upgrade_to(version, 4, "rolled-back")
+        first = min(rollout["failed_attempts"], key=lambda attempt: attempt["ended"])
+        action = next(step["action"] for step in rollout["steps"] if step["id"] == first["step"])
+        assert ending["failure"]["code"] == cause.failure and first["code"] in cause.steps.get(action, ()), (ending, action, first)
+        report: dict[str, Any] = rollout["trials"]["main"]["report"]
+        return report
+
+    def failed_migration(self) -> None:
+        # The site changes after the trial, which `upgrade` does not repeat.
+        self.site.type(f"lockkeeper trial --to {self.product.NEW}")
         self.product.obstruct()
-        # A trial would find the obstacle beforehand.
-        ending = json.loads(self.site.type(f"lockkeeper upgrade --to {self.product.NEW} --yes --json --no-trial", 4))
-        assert (ending["result"], ending["users"], ending["failure"]["code"]) == ("rolled-back", "served", "step-failed"), ending
+        self.rolled_back(self.product.NEW, MIGRATION_FAILS)
         self.product.clear()
 
-    def count(self, users: Users) -> None:
-        # The client goes on, so its list is read first.
-        self.acknowledged |= users.acknowledged.copy()
+    def faulty_release(self, fault: Fault, version: str) -> None:
+        trial = self.rolled_back(version, self.product.ON_EXIT if fault == Fault.EXITS else PAGE_FAILS)
+        assert trial["start"] == "healthy" and (fault != Fault.EXITS or trial["start_writes"]), trial
+        assert any(member.run(f"journalctl --quiet --grep '{fault.mark}' || true") for member in self.product.members), "the fault has not struck"
+
+    def count(self) -> None:
+        kinds, backup, stopped = self.announcement
+        for kind in kinds:
+            self.announced[kind] |= {name for name, request in self.acknowledged.items() if backup < request.answered < stopped}
         for kind, kept in {"writes": self.product.rows(), "files": self.product.files()}.items():
             if kept is not None:
-                self.lost[kind] = self.acknowledged - set(kept)
+                self.lost[kind] = set(self.acknowledged) - set(kept)
                 silently = self.lost[kind] - self.announced[kind]
-                assert not silently, f"{len(silently)} of {len(self.acknowledged)} acknowledged {kind} are lost, such as {min(silently)}"
+                assert not silently, f"{len(silently)} of {len(self.acknowledged)} {kind} are lost, such as {self.acknowledged[min(silently)]}"
 
-    def print_row(self, commands: int) -> None:
+    def print_row(self, failed: list[str]) -> None:
         def loss(kind: str) -> str:
             if kind not in self.lost:
                 return "has none"
             announced = len(self.lost[kind] & self.announced[kind])
             return f"{len(self.lost[kind]) - announced} of {len(self.acknowledged)}" + f", and {announced} announced by rollback" * bool(announced)
 
-        product, typed = self.product, [*self.answers.values(), *self.edits.values()]
-        row = [product.name, f"{product.OLD} to {product.NEW}", commands, len(self.answers), len(self.edits), sum(map(is_script, typed))]
-        for cells in [COLUMNS, [*row, *self.failed, loss("writes"), loss("files")]]:
+        product = self.product
+        row = [product.name, f"{product.OLD} to {product.NEW}", self.commands, len(self.answers), sum(map(is_script, self.answers.values()))]
+        for cells in [COLUMNS, [*row, *failed, f"{self.longest_wait:.0f} s", loss("writes"), loss("files")]]:
             print("|", " | ".join(map(str, cells)), "|")

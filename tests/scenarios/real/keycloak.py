@@ -2,7 +2,6 @@
 
 import http.client
 import json
-import time
 from pathlib import Path
 from typing import Any
 
@@ -10,7 +9,8 @@ from existing.hosts import Host, shell
 from existing.site import PASSWORD, Users
 from testkit import eventually
 
-from . import downloads, truth
+from . import downloads, faults, truth
+from .faults import Fault
 from .product import Product
 
 ROOT, TOKENS = "/opt/keycloak", "/realms/master/protocol/openid-connect/token"
@@ -30,18 +30,18 @@ WantedBy=multi-user.target
 """
 
 
+def token(member: Host) -> str:
+    return str(json.loads(member.run(f"curl -sf --data '{LOGIN}' 127.0.0.1:8080{TOKENS}"))["access_token"])
+
+
 class Registrar(Users):
     PAUSE, STORED = 0.5, "201"
-    token, expires = "", 0.0
+
+    def __init__(self, balancer: Host, token: str) -> None:
+        super().__init__(balancer)
+        self.token = token
 
     def send(self, connection: http.client.HTTPConnection, name: str) -> str:
-        if time.monotonic() > self.expires:
-            connection.request("POST", TOKENS, LOGIN, {"Content-Type": "application/x-www-form-urlencoded"})
-            answer = connection.getresponse()
-            if answer.status != http.client.OK:
-                return str(answer.status)
-            granted = json.load(answer)
-            self.token, self.expires = granted["access_token"], time.monotonic() + granted["expires_in"] / 2
         headers = {"Authorization": f"Bearer {self.token}", "Content-Type": "application/json"}
         connection.request("POST", "/admin/realms/master/users", json.dumps({"username": name}), headers)
         return str(connection.getresponse().status)
@@ -50,6 +50,7 @@ class Registrar(Users):
 class Keycloak(Product):
     OLD, NEW, UNIT = "26.4.0", "26.7.3", "keycloak"
     SCHEMA = "select version from migration_model order by update_time desc limit 1"
+    PAGE, NO_FAILED_REQUEST = "/realms/master/account/", True
     # Liquibase applies the first three changes, and cannot record the fourth.
     OBSTACLE = (
         """set role keycloak;
@@ -68,7 +69,8 @@ class Keycloak(Product):
 
     def install(self) -> None:
         *self.members, self.balancer = self.site.boot("w1", "w2", "db")
-        self.site.postgres(self.balancer, "keycloak")
+        self.url = self.site.postgres(self.balancer, "keycloak")
+        shell(f"cp -l {self.cached}/keycloak-*.tar.gz {self.site.shared}")
         address = self.balancer.address
         settings = {"db-url": f"jdbc:postgresql://{address}/keycloak", "db-username": "keycloak", "db-password": PASSWORD}
         settings |= {"hostname": f"http://{address}", "http-enabled": "true", "proxy-headers": "xforwarded"}
@@ -83,14 +85,17 @@ class Keycloak(Product):
         self.site.haproxy(self.balancer, self.members, 8080, "option forwardfor", "option httpchk GET /health/ready", "default-server port 9000")
 
     def users(self) -> Users:
-        return Registrar(self.balancer)
+        # The default token expires after a minute, also while its request is held.
+        first = self.members[0]
+        admin = f"curl -sf --oauth2-bearer {token(first)} 127.0.0.1:8080/admin/realms/master"
+        first.run(f"{admin} --request PUT --json @-", json.dumps({"accessTokenLifespan": 36000}))
+        return Registrar(self.balancer, token(first))
 
     def rows(self) -> list[str]:
         return self.site.sql("select username from user_entity")
 
     def running(self, member: Host) -> str:
-        token = json.loads(member.run(f"curl -sf --data '{LOGIN}' 127.0.0.1:8080{TOKENS}"))["access_token"]
-        return str(json.loads(member.run(f"curl -sf --oauth2-bearer {token} 127.0.0.1:8080/admin/serverinfo"))["systemInfo"]["version"])
+        return str(json.loads(member.run(f"curl -sf --oauth2-bearer {token(member)} 127.0.0.1:8080/admin/serverinfo"))["systemInfo"]["version"])
 
     def truth(self) -> dict[str, Any]:
         return {
@@ -105,7 +110,30 @@ class Keycloak(Product):
         }
 
     def answers(self) -> dict[str, Any]:
-        return {"parameters.release.install": f"{self.downloads}/keycloak-{{version}}.tar.gz"}
+        return {"parameters.release.install": "/mnt/shared/keycloak-{version}.tar.gz"}
+
+    def build_faulty(self, fault: Fault, version: str) -> bool:
+        script = faults.launcher(
+            fault,
+            version,
+            unit=self.UNIT,
+            program=[f"{ROOT}/bin/kc-sound.sh"],
+            start=["start", "--optimized"],
+            migrating="KC_DB_USERNAME",
+            url=self.url,
+            row="insert into event_entity (id, type) values (gen_random_uuid(), 'started')",
+            port=8080,
+            health="/realms/master",
+            inner_environment={"KC_HTTP_PORT": str(faults.INNER_PORT)},
+        )
+        tree = f"keycloak-{version}"
+        shell(
+            f"""mkdir {tree}; tar -xzf keycloak-{self.NEW}.tar.gz -C {tree} --strip-components=1; sed -i s/{self.NEW}/{version}/ {tree}/version.txt
+            mv {tree}/bin/kc.sh {tree}/bin/kc-sound.sh; install /dev/stdin {tree}/bin/kc.sh; tar -c {tree} | gzip -1 >{tree}.tar.gz; rm -r {tree}""",
+            cwd=self.site.shared,
+            input=script,
+        )
+        return True
 
     def verify(self, version: str) -> None:
         # A library of the other release must not be left behind.

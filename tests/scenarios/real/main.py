@@ -1,4 +1,4 @@
-"""Installs real products as their vendors document, and uses Lockkeeper on them as a new user would."""
+"""Installs real products as their vendors document, and upgrades them with the settings that discover proposes."""
 
 import argparse
 import fcntl
@@ -10,12 +10,14 @@ from pathlib import Path
 
 from existing.hosts import shell
 from existing.main import play
+from existing.site import Site
 from testkit import kit
 
 from .course import Course
 from .product import Product
+from .uneven import Uneven
 
-RUNNER = {"__init__", "course", "downloads", "main", "product", "truth"}
+RUNNER = {"__init__", "course", "downloads", "faults", "launcher", "main", "product", "traffic", "truth", "uneven"}
 PRODUCTS = sorted({module.stem for module in Path(__file__).parent.glob("*.py")} - RUNNER)
 
 
@@ -44,17 +46,27 @@ def main() -> bool:
     parser.add_argument("products", nargs="*", metavar="PRODUCT", default=PRODUCTS, help=f"{', '.join(PRODUCTS)} (default: all)")
     parser.add_argument("--keep", action="store_true", help="keep the hosts until this is ended")
     parser.add_argument("--discover-only", action="store_true", help="stop before setup")
+    parser.add_argument("--uneven", type=int, metavar="UPGRADES", help="instead, upgrade Miniflux so often under uneven traffic with 2 %% errors")
+    parser.add_argument("--seed", type=int, default=1, help="of that traffic (default: 1)")
     parser.add_argument("--inside", action="store_true", help=argparse.SUPPRESS)
     options, cache = parser.parse_args(), Path(shell("tests/runner/cache-directory"), "existing")
     if unknown := set(options.products) - set(PRODUCTS):
         parser.error(f"no such product: {', '.join(unknown)}")
+    if options.uneven:
+        options.products = ["miniflux"]
     if options.inside:
         name = options.products[0]
-        return play(name, lambda site: Course(load(name)(site, name)).run(options.discover_only), cache, options.keep)
+
+        def case(site: Site) -> None:
+            course = Uneven(site, options.seed, options.uneven) if options.uneven else Course(load(name)(site, name))
+            course.run(options.discover_only)
+
+        return play(name, case, cache, options.keep)
     subprocess.run(["tests/scenarios/existing/prepare", cache, "base"], check=True)
     for name in options.products:
         download(name, cache)
     flags = ["--keep"] * options.keep + ["--discover-only"] * options.discover_only
+    flags += [f"--uneven={options.uneven}", f"--seed={options.seed}"] if options.uneven else []
     alone = [kit(), "isolated", sys.executable, "-Bum", "real.main", "--inside", *flags]
     return not [name for name in options.products if subprocess.call([*alone, name])]
 

@@ -3,6 +3,7 @@
 import base64
 import http.client
 import json
+import threading
 from http.cookies import SimpleCookie
 from pathlib import Path
 from typing import Any
@@ -35,6 +36,7 @@ class Editor(Users):
     def __init__(self, balancer: Host) -> None:
         super().__init__(balancer)
         self.cookies: SimpleCookie = SimpleCookie()
+        self.session = threading.Lock()
 
     def call(self, connection: http.client.HTTPConnection, file: bytes = b"", **fields: str) -> Any:
         parts = {f'name="{name}"': value.encode() for name, value in {"format": "json", **fields}.items()}
@@ -56,9 +58,11 @@ class Editor(Users):
         return str(self.call(connection, action="query", meta="tokens", type=kind)["tokens"][f"{kind}token"])
 
     def send(self, connection: http.client.HTTPConnection, name: str) -> str:
-        if (token := self.token(connection, "csrf")) == "+\\":
-            self.call(connection, action="login", lgname=ADMIN, lgpassword=ADMIN_PASSWORD, lgtoken=self.token(connection, "login"))
-            token = self.token(connection, "csrf")
+        # Two logins at once would replace each other's session.
+        with self.session:
+            if (token := self.token(connection, "csrf")) == "+\\":
+                self.call(connection, action="login", lgname=ADMIN, lgpassword=ADMIN_PASSWORD, lgtoken=self.token(connection, "login"))
+                token = self.token(connection, "csrf")
         upload = self.call(connection, GIF + name.encode(), action="upload", filename=f"{name}.gif", ignorewarnings="1", token=token)
         return self.STORED if upload["result"] == "Success" else str(upload)
 

@@ -7,14 +7,15 @@ from typing import Any
 
 from existing import miniflux
 from existing.hosts import Host, shell
-from existing.site import Users
+from existing.site import PASSWORD, Users
 
-from . import truth
+from . import faults, truth
+from .faults import Fault
 from .product import Product
 
 
 class Subscriber(Users):
-    STORED = "201"
+    PAUSE, STORED = 0.4, "201"
 
     def send(self, connection: http.client.HTTPConnection, name: str) -> str:
         connection.request("POST", "/v1/categories", json.dumps({"title": name}), {"X-Auth-Token": miniflux.TOKEN})
@@ -23,7 +24,10 @@ class Subscriber(Users):
 
 class Miniflux(Product):
     OLD, NEW, UNIT = miniflux.OLD, miniflux.NEW, "miniflux"
-    SCHEMA, OBSTACLE, HOLD = "select version from schema_version", miniflux.CONFLICT, True
+    SCHEMA, OBSTACLE = "select version from schema_version", miniflux.CONFLICT
+    PAGE, NO_FAILED_REQUEST, BALANCER = "/", True, "nginx"
+    # This run is in CI, and must be short. uneven.py upgrades after rollbacks.
+    UPGRADE_AGAIN = False
 
     @classmethod
     def download(cls, directory: Path) -> None:
@@ -31,7 +35,7 @@ class Miniflux(Product):
         shell(["tests/scenarios/existing/prepare", str(directory.parents[1]), "miniflux"])
 
     def install(self) -> None:
-        self.members, self.balancer = miniflux.install(self.site, "nginx")
+        self.members, self.balancer = miniflux.install(self.site, self.BALANCER)
 
     def users(self) -> Users:
         return Subscriber(self.balancer)
@@ -45,7 +49,7 @@ class Miniflux(Product):
     def truth(self) -> dict[str, Any]:
         return {
             **truth.of_database(self.site, self.members),
-            **truth.of_nginx(self.balancer, self.members),
+            **(truth.of_nginx if self.BALANCER == "nginx" else truth.of_haproxy)(self.balancer, self.members),
             "parameters.service.units": ["miniflux.service"],
             "parameters.release.kind": "in-place",
             "parameters.release.path": "/usr/bin/miniflux",
@@ -54,6 +58,22 @@ class Miniflux(Product):
 
     def answers(self) -> dict[str, Any]:
         return {"parameters.release.install": "/mnt/shared/miniflux-{version}"}
+
+    def build_faulty(self, fault: Fault, version: str) -> bool:
+        script = faults.launcher(
+            fault,
+            version,
+            unit=self.UNIT,
+            program=[f"/mnt/shared/miniflux-{self.NEW}"],
+            start=[],
+            url=f"postgresql://miniflux:{PASSWORD}@{self.site.server.address}/miniflux",
+            row="insert into acme_cache (key, data, updated_at) values (gen_random_uuid(), '', now())",
+            port=5000,
+            health="/healthcheck",
+            inner_environment={"LISTEN_ADDR": f"127.0.0.1:{faults.INNER_PORT}"},
+        )
+        self.members[0].write(f"/mnt/shared/miniflux-{version}", script, "755")
+        return True
 
 
 PRODUCT = Miniflux

@@ -19,7 +19,7 @@ SETTINGS = "MLFLOW_DISABLE_TELEMETRY=true\nMLFLOW_WORKERS=1\nMLFLOW_SERVER_ENABL
 
 class MLflow(Product):
     OLD, NEW, UNIT = "2.22.4", "3.14.0", "mlflow"
-    SCHEMA, HOLD = "select * from alembic_version", True
+    SCHEMA = "select * from alembic_version"
     # A table that MLflow 3 adds.
     OBSTACLE = ("set role mlflow; create table logged_models ()", "drop table logged_models")
 

@@ -7,6 +7,8 @@ from typing import Any
 from existing.hosts import Host
 from existing.site import Site, Users
 
+from .faults import UNIT_EXITS, Fault
+
 
 class Product(ABC):
     # As `lockkeeper upgrade --to` takes them. UNIT is what `discover --unit` gets.
@@ -17,8 +19,14 @@ class Product(ABC):
     SCHEMA: str
     # SQL that makes the migration fail and leaves the old release working, and SQL that undoes it. Both run as the superuser.
     OBSTACLE: tuple[str, str]
-    # Whether the balancer can hold requests as it is. Switching that on counts as a line edited.
-    HOLD = False
+    # A page that needs no login. It is requested together with each write.
+    PAGE = ""
+    # Whether the plan must hold requests, and none may fail. Otherwise failed requests are only counted.
+    NO_FAILED_REQUEST = False
+    # How it shows that a release has exited.
+    ON_EXIT = UNIT_EXITS
+    # Whether another upgrade follows the rollback.
+    UPGRADE_AGAIN = True
     # Whether Lockkeeper has a product file for it. Without one, discover must ask for all that it cannot observe.
     RECOGNISED = True
 
@@ -42,7 +50,7 @@ class Product(ABC):
 
     @abstractmethod
     def users(self) -> Users:
-        """A client that writes through the balancer."""
+        """Its `send` writes through the balancer. That is called every PAUSE seconds, while earlier calls may still be waiting."""
 
     @abstractmethod
     def rows(self) -> list[str]:
@@ -64,10 +72,6 @@ class Product(ABC):
         """By key, for questions that `truth` does not answer. Only those that discover asks are typed and counted."""
         return {}
 
-    def edits(self) -> dict[str, Any]:
-        """By key, what must be set although discover does not ask. Each counts as a line edited."""
-        return {}
-
     def preparation(self) -> list[str]:
         """Commands that do what discover's notes ask for. They are typed before setup, and counted."""
         return []
@@ -77,6 +81,10 @@ class Product(ABC):
 
     def clear(self) -> None:
         self.site.sql(self.OBSTACLE[1])
+
+    def build_faulty(self, fault: Fault, version: str) -> bool:
+        """Puts NEW with this fault where the hosts find the release `version`. False if the product has no way to."""
+        return False
 
     def verify(self, version: str) -> None:  # noqa: B027
         """Further assertions after each phase, which should have ended on `version`."""

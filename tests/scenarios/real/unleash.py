@@ -54,7 +54,7 @@ class Developer(Users):
 
 class Unleash(Product):
     OLD, NEW, UNIT = "6.4.1", "6.10.1", "unleash"
-    SCHEMA, HOLD = "select count(*) from migrations", True
+    SCHEMA = "select count(*) from migrations"
     # The first three migrations commit, and the fourth fails.
     OBSTACLE = (
         """set role unleash;

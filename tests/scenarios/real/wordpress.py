@@ -9,6 +9,7 @@ from existing.hosts import Host, shell
 from existing.site import PASSWORD, Users
 
 from . import downloads, truth
+from .faults import NEVER_HEALTHY, Fault
 from .product import Product
 
 ROOT, AUTHOR = "/var/www/wordpress", ("author", "of-the-author")
@@ -28,6 +29,18 @@ NGINX = f"""server {{
 INSTALL = """<?php define('WP_INSTALLING', true); define('WP_SITEURL', 'http://%s');
 require 'wp-load.php'; require 'wp-admin/includes/upgrade.php';
 wp_install('Test', '%s', 'author@example.test', false, '', '%s');"""
+# These end wp-settings.php, which every request runs: PHP has no other start.
+FAULTS = {
+    Fault.EXITS: "if (PHP_SAPI != 'cli') update_option('last_start', microtime(), false);\n$strikes = true;\n",
+    Fault.PAGES: "$strikes = $_SERVER['SCRIPT_NAME'] != '/wp-login.php';\n",
+}
+# A trial runs the unit's command, but not in the unit.
+STRIKE = """if ($strikes && str_contains(file_get_contents('/proc/self/cgroup'), '/php8.2-fpm.service')) {
+    syslog(LOG_ERR, '%s');
+    http_response_code(500);
+    exit(1);
+}
+"""
 
 
 class Author(Users):
@@ -48,12 +61,13 @@ class WordPress(Product):
     # Debian's pool keeps only the newest patch release, so `download` notes which those are.
     OLD, NEW, UNIT, RECOGNISED = "6.1", "6.8", "php8.2-fpm", False
     SCHEMA = "select option_value from wp_options where option_name = 'db_version'"
-    # WordPress ignores the errors of its migration's statements. With this it cannot record the new version.
+    PAGE, NO_FAILED_REQUEST = "/", True
+    # Only the script exits, and php-fpm stays.
+    ON_EXIT = NEVER_HEALTHY
+    # WordPress ignores the errors of its migration's statements. But on a public site its last step crashes if this option is a list.
     OBSTACLE = (
-        """delimiter //
-        create trigger obstacle before update on wp_options for each row
-        if new.option_name = 'db_version' then signal sqlstate '45000'; end if //""",
-        "drop trigger obstacle",
+        "update wp_options set option_value = if(option_name = 'ping_sites', 'a:0:{}', '1') where option_name in ('ping_sites', 'blog_public')",
+        "update wp_options set option_value = if(option_name = 'ping_sites', '', '0') where option_name in ('ping_sites', 'blog_public')",
     )
 
     @classmethod
@@ -74,7 +88,7 @@ class WordPress(Product):
     def patch_release(self, series: str) -> str:
         version = shell(f"tar -xzOf {self.cached}/wordpress-{series}.tar.gz wordpress/wp-includes/version.php").split("$wp_version = '")[1]
         version = version.split("'")[0]
-        shell(f"cd {self.cached}; ln -f wordpress-{series}.tar.gz wordpress-{version}.tar.gz")
+        shell(f"ln {self.cached}/wordpress-{series}.tar.gz {self.site.shared}/wordpress-{version}.tar.gz")
         return version
 
     def install(self) -> None:
@@ -86,7 +100,7 @@ class WordPress(Product):
         for member in self.members:
             downloads.install_debs(member, f"{self.downloads}/php")
             member.write("/etc/nginx/sites-available/default", NGINX)
-            member.run(f"""tar -xzf {self.downloads}/wordpress-{self.OLD}.tar.gz -C /var/www
+            member.run(f"""tar -xzf /mnt/shared/wordpress-{self.OLD}.tar.gz -C /var/www
                 sed '{edits}' {ROOT}/wp-config-sample.php >{CONFIG}; chmod 640 {CONFIG}
                 mkdir -p {UPLOADS} /mnt/shared/uploads; mount --bind /mnt/shared/uploads {UPLOADS}; chown -R www-data: {ROOT}
                 systemctl enable --now php8.2-fpm nginx""")
@@ -118,17 +132,22 @@ class WordPress(Product):
             "parameters.ready.http": truth.OneOf("http://{member.host}:80/wp-login.php", "http://{member.host}/wp-login.php"),
         }
 
-    def edits(self) -> dict[str, Any]:
-        # These releases have the same tables, so only its own record tells their schemas apart.
-        return {"parameters.schema.query": self.SCHEMA}
-
     def answers(self) -> dict[str, Any]:
         return {
-            "parameters.release.install": ["tar", "-xzf", f"{self.downloads}/wordpress-{{version}}.tar.gz", "-C", ROOT, "--strip-components=1"],
+            "parameters.release.install": ["tar", "-xzf", "/mnt/shared/wordpress-{version}.tar.gz", "-C", ROOT, "--strip-components=1"],
             "parameters.version.command": ["grep", "^.wp_version", f"{ROOT}/wp-includes/version.php"],
             # The page that the vendor has you open.
             "parameters.upgrade.command": ["php", "-r", f"$_GET['step'] = 'upgrade_db'; require '{ROOT}/wp-admin/upgrade.php';"],
         }
+
+    def build_faulty(self, fault: Fault, version: str) -> bool:
+        shell(
+            f"""tar -xzf wordpress-{self.NEW}.tar.gz; sed -i "s/'{self.NEW}'/'{version}'/" wordpress/wp-includes/version.php
+            cat >>wordpress/wp-settings.php; tar -c wordpress | gzip -1 >wordpress-{version}.tar.gz; rm -r wordpress""",
+            cwd=self.site.shared,
+            input=FAULTS[fault] + STRIKE % fault.mark,
+        )
+        return True
 
 
 PRODUCT = WordPress
