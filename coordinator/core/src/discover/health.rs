@@ -247,11 +247,7 @@ impl Health<'_> {
         }
         if let Some((status @ 201..400, _)) = self.answer(&path) {
             if basis == Basis::Guessed {
-                draft.suggest(
-                    "status",
-                    literal(status),
-                    "the answer of the URL above; needed if you keep that",
-                );
+                draft.guess("status", literal(status), "the answer of the URL above; keep both or neither");
             } else {
                 draft.observed("status", literal(status), "its answer");
             }

@@ -34,6 +34,7 @@ pub const DATABASE_KEYS: [&str; 3] =
 
 const SCRIPTED: &str = "parameters.release.migration";
 
+const READY_URL: &str = "parameters.ready.http";
 const READY_STATUS: &str = "parameters.ready.status";
 
 const ANSWERED: &str = "your answer";
@@ -192,7 +193,7 @@ impl Proposal {
         }
         if key == "parameters.ready.tcp" && typed.trim_start_matches([' ', '"']).starts_with("http") {
             self.cluster.remove(|other| other == key);
-            return self.answer("parameters.ready.http", typed);
+            return self.answer(READY_URL, typed);
         }
         if key == "trial.disk_space" && !["", "-"].contains(&typed.trim()) {
             crate::plan::trial::parse_space(typed.trim().trim_matches(['"', '\'']))
@@ -216,7 +217,7 @@ impl Proposal {
             && (old.is_none() || !example.starts_with(['"', '[']) || typed.starts_with(['"', '\'', '[']));
         let (value, source) = match (typed, &old) {
             ("-", Some(_)) => {
-                draft.remove(|other| other == key);
+                draft.remove(|other| other == key || (key, other) == (READY_URL, READY_STATUS));
                 return Ok(());
             }
             ("", Some(old)) if old.basis != Basis::Missing => {
@@ -244,7 +245,7 @@ impl Proposal {
         }
         draft.table("");
         // The status that was seen holds for the proposed URL alone.
-        if let Some(status) = draft.get(READY_STATUS).filter(|_| key == "parameters.ready.http").cloned() {
+        if let Some(status) = draft.get(READY_STATUS).filter(|_| key == READY_URL).cloned() {
             if old.is_some_and(|old| old.value == value) {
                 draft.observed(READY_STATUS, status.value, "its answer");
             } else if status.source != ANSWERED {

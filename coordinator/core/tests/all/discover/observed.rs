@@ -258,13 +258,19 @@ fn pages_and_the_health_check_are_found_below_the_proxys_location() {
 fn the_status_of_a_guessed_url_goes_with_the_guess() {
     let member =
         shop(&[["sockets", "", "listen *:80 - shop.service shop"], ["http", "http://10.0.0.1:80/", "\n302"]]);
-    for (typed, wanted) in [(None, None), (Some(""), Some("302")), (Some("http://{member.host}/up"), None)] {
+    for (typed, wanted) in [
+        // Whoever confirms the guesses in the file confirms both lines.
+        (None, Some(("302", Basis::Guessed))),
+        (Some(""), Some(("302", Basis::Observed))),
+        (Some("http://{member.host}/up"), None),
+        (Some("-"), None),
+    ] {
         let mut proposal = found(std::slice::from_ref(&member), &given("shop", &[]));
         if let Some(typed) = typed {
             proposal.answer(HTTP, typed).unwrap();
         }
         let status = proposal.values().find(|value| value.key == "parameters.ready.status");
-        assert_eq!(status.map(|status| status.value.as_str()), wanted, "{typed:?}");
+        assert_eq!(status.map(|status| (status.value.as_str(), status.basis)), wanted, "{typed:?}");
     }
 }
 
