@@ -1,6 +1,6 @@
 //! The faults of a replicated database, drawn from a random stream of their own.
 
-use super::{Fault, Kind, Trigger, schedule::pick};
+use super::{Fault, Kind, Trigger, random::pick};
 use crate::people::Order;
 use lockkeeper_core::plan::ActionKind;
 use rand::{Rng as _, SeedableRng as _, rngs::StdRng};

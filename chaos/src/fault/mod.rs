@@ -4,6 +4,7 @@ mod failover;
 pub mod kind;
 pub mod lost;
 pub mod nemesis;
+mod random;
 pub mod scene;
 pub mod schedule;
 

@@ -15,6 +15,7 @@ pub mod picture;
 pub mod rollback;
 pub mod service;
 mod step;
+mod temporary;
 mod trust;
 
 pub use audience::Audience;
@@ -25,20 +26,18 @@ pub use history::{
     ApprovalView, EventView, HistoryRollout, HistoryView, LeftOutView, RestoreView, events, history,
 };
 pub use locks::{ForeignLockView, LockView, LocksView, locks};
+pub use temporary::{GrantView, OwedView};
 pub use trust::{AuthorityView, OperatorView, RollOverView, TrustView, trust};
 
 use crate::{
     ids::{LogIndex, MemberName},
     plan::{OwedKey, Phase},
-    rollout::{
-        Exclusion, Facts, Opening, Rollout, State, Why,
-        state::{GrantState, Owed, OwedState},
-        why,
-    },
+    rollout::{Exclusion, Facts, Opening, Rollout, State, Why, state::Owed, why},
 };
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use step::step_view;
+use temporary::{grant, owed};
 
 /// Whose knowledge a view shows, and how old it is.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -277,37 +276,6 @@ pub struct CurrentView {
     pub token: String,
 }
 
-/// A grant.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct GrantView {
-    /// Holder.
-    pub member: String,
-    /// Token.
-    pub token: String,
-    /// `open`, `closing`, `closed`.
-    pub state: String,
-    /// What an attempt that failed or was lost did to the database, once that is determined.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub verdict: Option<crate::rollout::command::Verdict>,
-    /// Since when.
-    pub since: u64,
-}
-
-/// A changed setting.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct OwedView {
-    /// Which.
-    pub key: String,
-    /// The captured original value.
-    pub captured: String,
-    /// `owed`, `restored`, `accepted`.
-    pub state: String,
-    /// Since when.
-    pub since: u64,
-    /// The step that changed it.
-    pub step: u32,
-}
-
 /// A step with its record.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StepView {
@@ -481,36 +449,5 @@ fn current(step: &StepView) -> CurrentView {
         member: step.member.clone().unwrap_or_default(),
         since: step.began.unwrap_or_default(),
         token: step.token.clone().unwrap_or_default(),
-    }
-}
-
-fn grant(grant: &crate::rollout::state::Grant) -> GrantView {
-    let state = match grant.state {
-        GrantState::Open => "open",
-        GrantState::Closing => "closing",
-        GrantState::Closed => "closed",
-    };
-    GrantView {
-        member: grant.member.to_string(),
-        token: grant.token.to_string(),
-        state: state.to_owned(),
-        since: grant.since.0,
-        verdict: grant.verdict,
-    }
-}
-
-fn owed(key: &str, owed: &Owed) -> OwedView {
-    let state = match &owed.state {
-        OwedState::Intent | OwedState::Owed => "owed",
-        OwedState::Restored { .. } => "restored",
-        OwedState::Kept { .. } => "kept",
-        OwedState::Accepted { .. } => "accepted",
-    };
-    OwedView {
-        key: key.to_owned(),
-        captured: owed.captured.clone(),
-        state: state.to_owned(),
-        since: owed.since.0,
-        step: owed.step.0,
     }
 }

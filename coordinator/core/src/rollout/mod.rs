@@ -20,6 +20,7 @@ pub mod command;
 pub mod evidence;
 pub mod excluded;
 pub mod exempt;
+mod feature;
 pub mod files;
 mod halt;
 pub mod health;

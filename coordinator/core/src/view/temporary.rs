@@ -1,0 +1,66 @@
+//! What a rollout holds for a time: the grant to migrate, and changed settings.
+
+use crate::rollout::state::{Grant, GrantState, Owed, OwedState};
+use serde::{Deserialize, Serialize};
+
+/// A grant.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct GrantView {
+    /// Holder.
+    pub member: String,
+    /// Token.
+    pub token: String,
+    /// `open`, `closing`, `closed`.
+    pub state: String,
+    /// What an attempt that failed or was lost did to the database, once that is determined.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub verdict: Option<crate::rollout::command::Verdict>,
+    /// Since when.
+    pub since: u64,
+}
+
+/// A changed setting.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct OwedView {
+    /// Which.
+    pub key: String,
+    /// The captured original value.
+    pub captured: String,
+    /// `owed`, `restored`, `accepted`.
+    pub state: String,
+    /// Since when.
+    pub since: u64,
+    /// The step that changed it.
+    pub step: u32,
+}
+
+pub(super) fn grant(grant: &Grant) -> GrantView {
+    let state = match grant.state {
+        GrantState::Open => "open",
+        GrantState::Closing => "closing",
+        GrantState::Closed => "closed",
+    };
+    GrantView {
+        member: grant.member.to_string(),
+        token: grant.token.to_string(),
+        state: state.to_owned(),
+        since: grant.since.0,
+        verdict: grant.verdict,
+    }
+}
+
+pub(super) fn owed(key: &str, owed: &Owed) -> OwedView {
+    let state = match &owed.state {
+        OwedState::Intent | OwedState::Owed => "owed",
+        OwedState::Restored { .. } => "restored",
+        OwedState::Kept { .. } => "kept",
+        OwedState::Accepted { .. } => "accepted",
+    };
+    OwedView {
+        key: key.to_owned(),
+        captured: owed.captured.clone(),
+        state: state.to_owned(),
+        since: owed.since.0,
+        step: owed.step.0,
+    }
+}
