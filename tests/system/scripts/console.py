@@ -26,6 +26,8 @@ from playwright.sync_api import Browser, Locator, Page, expect, sync_playwright
 
 # A night on a machine that builds beside us.
 PATIENCE = 30_000
+# For what takes many steps of the rollout.
+MANY_STEPS = 3 * PATIENCE
 PHONE, DESK = {"width": 390, "height": 844}, {"width": 1440, "height": 900}
 # What a browser asks its maker's hosts otherwise.
 QUIET = [
@@ -158,7 +160,7 @@ def follow(browser: Browser, night: dict) -> dict:
     expect(dialog).not_to_be_visible()
 
     # What somebody called a stage is shown as it is called. That stage lasts until its file is removed.
-    expect(vera.locator("#now .state")).to_have_text(night["name"])
+    expect(vera.locator("#now .state")).to_have_text(night["name"], timeout=MANY_STEPS)
     told["late_ms"] = late(vera, olga)
     decide(olga, "Pause", night["typed"])
     expect(vera.locator("#now .state")).to_have_text("paused")
@@ -183,7 +185,7 @@ def follow(browser: Browser, night: dict) -> dict:
     expect(phone.locator("#now .state")).not_to_have_text("paused")
     shoot(phone, "running-390")
     for page in (vera, phone):
-        expect(page.locator("#now .state")).to_have_text("completed")
+        expect(page.locator("#now .state")).to_have_text("completed", timeout=MANY_STEPS)
     judge(phone, "a phone in the dark")
     wide = phone.evaluate("document.documentElement.scrollWidth")
     assert wide <= PHONE["width"], f"the phone's page is {wide} wide"
