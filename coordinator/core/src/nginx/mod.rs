@@ -185,6 +185,18 @@ impl Configuration {
         found
     }
 
+    /// The ports that the servers of `http` name.
+    pub fn http_ports(&self) -> BTreeSet<u16> {
+        let mut found = self.directives();
+        found.retain(|(_, directive)| directive.word(0) == "http");
+        for name in ["server", "listen"] {
+            found = found.into_iter().flat_map(|(file, block)| self.content(file, block)).collect();
+            found.retain(|(_, directive)| directive.word(0) == name);
+        }
+        let port = |listen: &Directive| listen.word(1).rsplit(':').next()?.parse().ok();
+        found.into_iter().map(|(_, listen)| port(listen).unwrap_or(80)).collect()
+    }
+
     /// The prefix of each `location` that passes requests on, with where it passes them. A path in the target replaces the prefix.
     pub fn locations(&self) -> Vec<(String, &str)> {
         let blocks = self.directives().into_iter().filter(|(_, directive)| directive.word(0) == "location");

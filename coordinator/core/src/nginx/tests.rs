@@ -54,3 +54,15 @@ fn servers_are_cut_out_and_pasted_back() {
         3
     );
 }
+
+#[test]
+fn only_the_ports_of_http_servers_are_listed() {
+    let dump = "# configuration file /etc/nginx/nginx.conf:
+stream { server { listen 5432; } }
+http { upstream app { server a:1; } server { listen [::]:443 ssl; listen 10.0.0.1; } include site; }
+
+# configuration file /etc/nginx/site:
+server { listen 8080 default_server; }
+";
+    assert_eq!(Configuration::read(dump).http_ports(), [80, 443, 8080].into());
+}

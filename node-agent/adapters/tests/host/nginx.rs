@@ -209,3 +209,32 @@ async fn a_file_that_was_written_but_not_loaded_is_not_believed() {
     carry_out(&proxy.host, &proxy.step(&kind, 0, 0, Action::Admit)).await.unwrap();
     assert_eq!(proxy.answering().await, ["n1", "n2"]);
 }
+
+#[tokio::test]
+async fn a_response_that_pauses_after_a_full_buffer_outlasts_a_reload() {
+    let application = tokio::net::TcpListener::bind(free_address()).await.unwrap();
+    let location = format!(
+        "location /paused {{ proxy_pass http://{}; }} location / ",
+        application.local_addr().unwrap()
+    );
+    let proxy =
+        Proxy::start(&["/usr/sbin/nginx", "-c"], &CONFIGURATION.replace("location / ", &location)).await;
+    let nginx = Nginx::new("app", &proxy.command).unwrap();
+    nginx.enable(false).await.unwrap();
+    let mut client = tokio::net::TcpStream::connect(proxy.front).await.unwrap();
+    client.write_all(b"GET /paused HTTP/1.0\r\n\r\n").await.unwrap();
+    let (mut served, _) = application.accept().await.unwrap();
+    assert!(served.read(&mut [0; 4096]).await.unwrap() > 0);
+
+    nginx.set(&proxy.webs[0].address.to_string(), Admin::Maint).await.unwrap();
+    assert_eq!(nginx.undecided().await.unwrap(), 0);
+    served.write_all(format!("{:x<4096}", "HTTP/1.0 200 OK\r\n\r\n").as_bytes()).await.unwrap();
+    tokio::time::sleep(std::time::Duration::from_millis(500)).await;
+    served.write_all(b"end").await.unwrap();
+    drop(served);
+    let mut answer = String::new();
+    client.read_to_string(&mut answer).await.unwrap();
+    assert!(answer.ends_with("xend"), "{}", proxy.text("log"));
+    let exits = || proxy.text("log").matches("exited with code 0").count();
+    crate::support::wait_for("the old workers to exit", || exits() == 2 * reloads(&proxy)).await;
+}

@@ -66,9 +66,12 @@ impl Nginx {
         let after = edit::with_gate(&after, self.gate(instance).map(|gate| gate.port));
         let servers: Vec<&str> = wanted.iter().map(|(server, _)| server.as_str()).collect();
         // Configuration management may have taken the include away.
-        let test = async || self.verify(instance, &instance.tested().await?, &servers);
+        let test = async || {
+            let configuration = instance.tested().await?;
+            self.verify(instance, &configuration, &servers).map(|()| configuration)
+        };
         if after == before && after == loaded {
-            return test().await;
+            return test().await.map(drop);
         }
         let (file, record) = (self.file(instance), self.loaded_file(instance));
         // Until the reload is verified, the workers may have either state of these servers.
@@ -80,10 +83,7 @@ impl Nginx {
             &edit::cut(&loaded, &changed.map(|line| line.span).collect::<Vec<_>>(), "").0,
         )?;
         files::replace(&file, &after)?;
-        let outcome = async {
-            test().await?;
-            instance.reload().await
-        };
+        let outcome = async { instance.reload(&test().await?).await };
         let Err(failure) = outcome.await else { return files::replace(&record, &after) };
         files::replace(&file, &before)?;
         if failure.code == HostCode::NginxReload.as_str() {

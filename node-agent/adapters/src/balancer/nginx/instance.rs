@@ -1,5 +1,6 @@
 //! One nginx on this host: where its files are, its configuration test, its workers and its reload.
 
+use super::linger;
 use crate::{
     HostCode,
     exec::{End, Job, direct, proc},
@@ -29,6 +30,8 @@ pub(super) struct Instance {
     /// Lockkeeper's own, beside the main configuration file.
     pub directory: PathBuf,
     pid_file: PathBuf,
+    /// Whether its workers can exit in the middle of a response; see [`linger`].
+    exits_early: bool,
 }
 
 pub(super) struct Worker {
@@ -53,7 +56,8 @@ impl Instance {
         let top = parse(&format!("{}\n{}", given("-g").unwrap_or_default(), String::from_utf8_lossy(&text)));
         let pid = top.iter().find(|directive| directive.word(0) == "pid").map(|directive| directive.word(1));
         let pid_file = prefix.join(pid.or(built("--pid-path=")).unwrap_or("logs/nginx.pid"));
-        Ok(Self { directory: main.with_file_name("lockkeeper"), pid_file, command })
+        let exits_early = linger::is_needed(&build.stderr);
+        Ok(Self { directory: main.with_file_name("lockkeeper"), pid_file, command, exits_early })
     }
 
     async fn call(&self, arguments: &[&str], code: HostCode) -> Result<String, Failure> {
@@ -107,7 +111,7 @@ impl Instance {
     }
 
     /// Returns once only new workers accept connections. nginx reports a failed reload to its log alone.
-    pub async fn reload(&self) -> Result<(), Failure> {
+    pub async fn reload(&self, configuration: &Configuration) -> Result<(), Failure> {
         let active = || -> Result<BTreeSet<u32>, Failure> {
             Ok(self
                 .workers()?
@@ -117,11 +121,15 @@ impl Instance {
                 .collect())
         };
         let before = active()?;
+        let mut helped = self.workers()?;
+        helped.retain(|worker| self.exits_early && !worker.retired);
+        let lingering = linger::Connections::open(helped, &configuration.http_ports()).await;
         self.signal_reload().await?;
         let begin = Instant::now();
         while begin.elapsed() < RELOAD_LIMIT {
             sleep(Duration::from_millis(50)).await;
             if active().is_ok_and(|now| !now.is_empty() && now.is_disjoint(&before)) {
+                tokio::spawn(lingering.close_when_idle());
                 return Ok(());
             }
         }

@@ -5,6 +5,7 @@ mod change;
 pub(crate) mod gate;
 mod hold;
 mod instance;
+mod linger;
 mod setup;
 mod steps;
 
@@ -137,7 +138,7 @@ impl Nginx {
             let own = worker.sockets()?;
             let (clients, upstream): (Vec<&Socket>, Vec<&Socket>) = table
                 .iter()
-                .filter(|s| s.open && own.contains(&s.inode))
+                .filter(|s| s.open && own.contains(&s.inode) && !linger::is_ours(s))
                 .partition(|s| ports.contains(&s.local.port()));
             undecided += clients.len().saturating_sub(upstream.len());
         }
