@@ -165,7 +165,8 @@ pub async fn include(scene: &Scene, args: IncludeArgs) -> Result<Exit, CliError>
     Ok(match reply::applied(scene, answer, Exit::Error) {
         Ok(_) => {
             out::say(&format!(
-                "{} is included; bring it to the version of the others with: lockkeeper plan --to VERSION --adopt",
+                "{} is included; bring it to the version of the others with: lockkeeper plan --to VERSION --adopt\n\
+                 After that, an upgrade that ran without it cannot be rolled back. To keep that choice, exclude it again.",
                 args.member
             ));
             Exit::Done

@@ -228,7 +228,8 @@ impl Proposal {
             _ if is_toml && (!example.starts_with('[') || typed.starts_with('[')) => {
                 (typed.to_owned(), ANSWERED.to_owned())
             }
-            _ if typed.starts_with(['[', '{']) && !typed.starts_with("{release")
+            _ if typed.starts_with(['[', '{'])
+                && !["{release", "[ -", "[[ "].iter().any(|command| typed.starts_with(command))
                 || !example.starts_with(['"', '[']) =>
             {
                 return Err(format!("the value of {key} is not valid TOML; an example is {example}"));

@@ -328,6 +328,10 @@ fn loss(plan: &Plan, voters: Option<&[MemberName]>) -> Vec<String> {
     if plan.strategy == Strategy::Offline && !plan.targets.databases.is_empty() && plan.adopt.is_none() {
         all.push(
             match plan.policy.on_upgrader_loss {
+                OnUpgraderLoss::Halt if !plan.policy.on_failure.is_halt() => {
+                    "migrating node unreachable: lock it out and go on or back without it; halt if that is not safe"
+                        .to_owned()
+                }
                 OnUpgraderLoss::Halt => {
                     "migrating node unreachable: halt until an operator runs lockkeeper takeover".to_owned()
                 }
@@ -358,6 +362,10 @@ fn loss(plan: &Plan, voters: Option<&[MemberName]>) -> Vec<String> {
     let reboot = plan.steps.iter().find(|step| step.action.reboots());
     all.extend(reboot.map(|step| format!("a rebooting host is waited for up to {}", step.deadline.hard)));
     all.push(match plan.strategy {
+        Strategy::Offline if !plan.policy.on_failure.is_halt() => format!(
+            "a member unreachable for {}: exclude it if it can do no harm when it returns, else halt",
+            plan.policy.lost_after
+        ),
         Strategy::Offline => format!("a member unreachable for {}: halt", plan.policy.lost_after),
         Strategy::Rolling => {
             format!(

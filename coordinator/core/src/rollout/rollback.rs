@@ -115,7 +115,9 @@ fn last_upgrade(state: &State, further: bool) -> Result<&Rollout, String> {
             return Err(format!("the clean-up {id} has accepted the last upgrade"));
         }
         if plan.adopt.is_some() {
-            return Err(format!("rollout {id} adopted an upgrade that was made by hand, and has no backup"));
+            return Err(format!(
+                "rollout {id} adopted a database that was already migrated, and has no backup"
+            ));
         }
         let stands = match rollout.rollback_method() {
             Method::SwitchBack => !rollout.switched().is_empty(),

@@ -112,7 +112,7 @@ where
             && !self.still_stands(&found, &standing).await?
         {
             return Err(DatabaseCode::WrittenSinceBackup.refuse(format!(
-                "while the {} was taken the {} went from {before} to {after}",
+                "somebody wrote while the {} was taken, perhaps a job that the lockout admits; the {} went from {before} to {after}",
                 E::COPY,
                 E::MOVES
             )));

@@ -19,6 +19,7 @@ fn answered(key: &str, typed: &str) -> Result<Vec<String>, String> {
 #[test]
 fn a_line_that_needs_a_shell_gets_one() {
     for line in [
+        "[ -x a ] && a",
         "a && b",
         "a&&b",
         "a | b",
