@@ -122,7 +122,11 @@ class Course:
 
         # An answer may lead to further questions.
         while True:
-            for value in (value for value in found["values"] if value["missing"]):
+            questions = {value["key"]: value for value in found["values"] if value["missing"]}
+            # The answer about the URL settles its status, as on a terminal.
+            if "parameters.ready.http" in questions:
+                questions.pop("parameters.ready.status", None)
+            for value in questions.values():
                 assert value["key"] not in self.answers, f"asked again: {value}"
                 self.answers[value["key"]] = self.answer(value, right | product.answers())
             found = self.ask(".", " ".join(f"--answer {shlex.quote(f'{key}={toml(value)}')}" for key, value in self.answers.items()))
