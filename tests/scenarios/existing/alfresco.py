@@ -159,7 +159,9 @@ def from_playbook(site: Site) -> None:
     properties, release = f"{config}/content-services/classpath/alfresco-global.properties", f"/opt/alfresco/content-services-{OLD}"
     for member in members:
         member.write(properties, settings(db, f"{data}/content-services/content") + "standin.fail_at=fill-content-size\n", "640")
-        member.write(f"{config}/setenv.sh", f"export JAVA_HOME={TOMCAT}/java\nexport TOMCAT_HOME={TOMCAT}/home\nexport ACS_HOME={release}\n")
+        # The playbook has installed a hotfix before, and for that added a line.
+        homes = f"export ACS_HOME=/opt/alfresco/content-services-23.2.0\nexport ACS_HOME={release}\n"
+        member.write(f"{config}/setenv.sh", f"export JAVA_HOME={TOMCAT}/java\nexport TOMCAT_HOME={TOMCAT}/home\n{homes}")
         member.write(f"{config}/tomcat/conf/server.xml", SERVER_XML)
         loader = f'common.loader="{config}/content-services/classpath","{release}/web-server/lib/*.jar",{LIBRARIES}\n'
         member.write(f"{config}/tomcat/conf/catalina.properties", loader + NO_SCAN)
