@@ -3,7 +3,7 @@
 use super::{
     bed::Bed,
     restore,
-    topology::{FIRST, Group, Job, SECOND, Secondary, Topology},
+    topology::{Carrier, FIRST, Group, Job, SECOND, Secondary, Topology},
 };
 use crate::steps::*;
 use ServerSetting::{AgentJobs, AvailabilityGroup, Publications};
@@ -161,6 +161,41 @@ pub async fn replication_is_dropped_when_all_has_arrived_and_created_again() {
         assert_eq!(pair.read(Publications).await, "on");
         let state = pair.state();
         assert_eq!((state.made.len(), state.lost), (4, 0));
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn agents_on_a_schedule_are_started_and_no_others() {
+    let continuous = Carrier { continuous: true, runs: true, ..Carrier::default() };
+    let pulling = Carrier { pulls: true, ..Carrier::default() };
+    for (merge, carrier, starts) in
+        [(true, pulling, 6), (false, Carrier::default(), 2), (true, continuous, 0)]
+    {
+        let pair = Pair::replicated(merge);
+        pair.state().carrier = carrier;
+        assert!(pair.first.check("switch replication off").await.is_ok());
+        assert_eq!(pair.state().carrier.starts, 0, "a check changes nothing");
+        pair.state().write();
+        let both = async {
+            pair.off(Publications).await.unwrap();
+            pair.on(Publications, "1.0").await.unwrap();
+        };
+        tokio::time::timeout(std::time::Duration::from_secs(120), both).await.unwrap();
+        let state = pair.state();
+        assert_eq!((state.carrier.starts, state.lost), (starts, 0), "{carrier:?}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_stopped_agent_is_refused_beforehand() {
+    for carrier in [
+        Carrier { disabled: true, ..Carrier::default() },
+        Carrier { continuous: true, pulls: true, ..Carrier::default() },
+        Carrier { service_stopped: true, runs: true, ..Carrier::default() },
+    ] {
+        let pair = Pair::replicated(true);
+        pair.state().carrier = carrier;
+        assert_eq!(pair.first.check("switch replication off").await.unwrap_err(), "LK5249", "{carrier:?}");
     }
 }
 

@@ -19,6 +19,20 @@ pub struct Job {
     pub runs: bool,
 }
 
+/// The job of the Merge or Distribution Agent. By default it has an hourly schedule, which no test lives to see.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct Carrier {
+    /// The job is at the subscriber.
+    pub pulls: bool,
+    pub continuous: bool,
+    pub disabled: bool,
+    pub runs: bool,
+    /// SQL Server Agent is not running.
+    pub service_stopped: bool,
+    /// How often somebody has started it.
+    pub starts: u32,
+}
+
 /// The secondary's database.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Secondary {
@@ -48,6 +62,7 @@ pub struct Topology {
     pub articles: BTreeSet<String>,
     /// The rows of each table, by server.
     pub tables: BTreeMap<&'static str, BTreeMap<String, u64>>,
+    pub carrier: Carrier,
     /// Whether replication's agents stand still.
     pub stalled: bool,
     /// Whether replication has added the `rowguid` columns.
@@ -131,7 +146,8 @@ impl Topology {
         if sql.contains("lockkeeper.dbo.switched_1") {
             return Some(self.note(server, sql));
         }
-        self.job(server, sql)
+        self.carrier_job(server, sql)
+            .or_else(|| self.job(server, sql))
             .or_else(|| self.availability(server, sql))
             .or_else(|| self.replication(server, sql))
     }
@@ -154,6 +170,53 @@ impl Topology {
             notes.insert(setting, vec![literal(sql, "rollout = "), literal(sql, "note = ")]);
         }
         done()
+    }
+
+    /// Every server also has a job for another database, and one for a database of the same name at another publisher.
+    fn carrier_job(&mut self, server: &'static str, sql: &str) -> Option<Reply> {
+        let carrier = &mut self.carrier;
+        let is_here = self.made.contains("subscription") && carrier.pulls == (server == SECOND);
+        if sql.contains("t.command") {
+            let flag = |is: bool| u8::from(is).to_string();
+            let job = |id: &str, command: &str, enabled, runs| {
+                let [id, name, command] = [id, id, command].map(str::to_owned);
+                [id, name, command, flag(enabled), flag(runs), flag(!carrier.service_stopped)]
+            };
+            let mode = if carrier.continuous { " -Continuous" } else { "" };
+            let command = format!(
+                "-Publisher [{FIRST}] -PublisherDB [appdb] -Publication [p] -Subscriber [{SECOND}]{mode}"
+            );
+            let others = [
+                job("other", "-Publisher [SQL1] -PublisherDB [appdb2] -SubscriberDB [appdb]", true, false),
+                job(
+                    "foreign",
+                    "-Publisher SQL9 -PublisherDB appdb -Distributor SQL1 -Continuous",
+                    true,
+                    false,
+                ),
+            ];
+            let own = is_here.then(|| job("carrier", &command, !carrier.disabled, carrier.runs));
+            return Some(rows(others.into_iter().chain(own)));
+        }
+        sql.contains("sp_start_job").then(|| {
+            if !is_here || literal(sql, "@job_id = ") != "carrier" {
+                // It shows in the count.
+                carrier.starts += 100;
+                return Reply::Error(14262);
+            }
+            if carrier.runs || carrier.service_stopped {
+                return Reply::Error(22022);
+            }
+            (carrier.runs, carrier.starts) = (true, carrier.starts + 1);
+            done()
+        })
+    }
+
+    /// Whether the agent has made a run since this was last asked.
+    fn has_carried(&mut self) -> bool {
+        let has = self.carrier.runs && !self.stalled;
+        self.carrier.runs &= self.carrier.continuous || !has;
+        has
     }
 
     fn job(&mut self, server: &'static str, sql: &str) -> Option<Reply> {
@@ -240,7 +303,7 @@ impl Topology {
         } else if sql.contains("dbo.syspublications") {
             rows(sites.filter(|_| !self.merge).map(|site| ["p", site, "appdb"]))
         } else if sql.contains("attempted_validate") {
-            if !self.stalled && std::mem::take(&mut self.validating) {
+            if self.merge && self.has_carried() && std::mem::take(&mut self.validating) {
                 (self.merges, self.pending) = (self.merges + 1, 0);
             }
             let merges = self.merges.to_string();
@@ -253,8 +316,9 @@ impl Topology {
         } else if sql.contains("sp_posttracertoken") {
             rows([[-2_147_483_641]])
         } else if sql.contains("sp_helptracertokenhistory") {
-            self.pending *= u64::from(self.stalled);
-            let latency = if self.stalled { "" } else { "1" };
+            let has_arrived = self.has_carried();
+            self.pending *= u64::from(!has_arrived);
+            let latency = if has_arrived { "1" } else { "" };
             rows([["0", SECOND, "appdb", latency, latency]])
         } else if sql.starts_with("select quotename(schema_name") {
             let wanted =

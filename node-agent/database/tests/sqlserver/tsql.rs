@@ -51,6 +51,7 @@ fn the_vendors_parsers_take_every_statement() {
         "database_snapshot",
         "sp_update_job",
         "sp_posttracertoken",
+        "sp_start_job",
         "add database",
         "sysadmin drop member",
         "resource_database_id from",

@@ -11,14 +11,19 @@ use lockkeeper_core::cluster::ServerSetting;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
+/// Whether the job `j` runs. A SQL Server Agent that was stopped leaves its last activity unfinished, so [`SERVICE_RUNS`] must hold too.
+pub(super) const RUNS: &str = "exists (select 1 from msdb.dbo.sysjobactivity a where a.job_id = j.job_id
+    and a.session_id = (select max(session_id) from msdb.dbo.syssessions)
+    and a.start_execution_date is not null and a.stop_execution_date is null)";
+
+/// Whether SQL Server Agent runs.
+pub(super) const SERVICE_RUNS: &str =
+    "exists (select 1 from sys.dm_exec_sessions where program_name like N'SQLAgent%')";
+
 /// Id, name, whether it is enabled, and whether it runs. The jobs of replication have to deliver first, and go with their publication.
-/// An Agent that was stopped leaves its last activity unfinished.
 const JOBS: &str = "
     select convert(nvarchar(36), j.job_id), j.name, convert(nvarchar(1), j.enabled),
-           case when exists (select 1 from msdb.dbo.sysjobactivity a where a.job_id = j.job_id
-                    and a.session_id = (select max(session_id) from msdb.dbo.syssessions)
-                    and a.start_execution_date is not null and a.stop_execution_date is null)
-                and exists (select 1 from sys.dm_exec_sessions where program_name like N'SQLAgent%') then N'1' else N'0' end
+           case when {runs} then N'1' else N'0' end
     from msdb.dbo.sysjobs j
     where exists (select 1 from msdb.dbo.sysjobsteps t where t.job_id = j.job_id and t.database_name = {database})
         and not exists (select 1 from msdb.dbo.sysjobsteps t where t.job_id = j.job_id
@@ -41,7 +46,8 @@ struct Job {
 }
 
 async fn all(server: &Server<MsSql>) -> Answer<Vec<Job>> {
-    let rows = server.session.texts::<4>(&JOBS.replace("{database}", &literal(&server.name))).await?;
+    let query = JOBS.replace("{runs}", &format!("{RUNS} and {SERVICE_RUNS}"));
+    let rows = server.session.texts::<4>(&query.replace("{database}", &literal(&server.name))).await?;
     let job =
         |[id, name, enabled, runs]: [String; 4]| Job { id, name, enabled: enabled == "1", runs: runs == "1" };
     Ok(rows.into_iter().map(job).collect())

@@ -1,5 +1,6 @@
 //! Agent jobs, publications and the availability group of a database, as settings of a rollout.
 
+mod agents;
 mod group;
 mod jobs;
 mod notes;
@@ -96,7 +97,9 @@ impl SqlServer {
                 ServerSetting::Publications => {
                     let check = async {
                         let found = self.server(Purpose::Inspect).await?;
-                        self.publications(found, Purpose::Inspect).await?.check().await
+                        let publications = self.publications(found, Purpose::Inspect).await?;
+                        let scripts = publications.check().await?;
+                        Ok(format!("{scripts}; {}", publications.check_agents().await?))
                     };
                     ("switch replication off", check.await)
                 }

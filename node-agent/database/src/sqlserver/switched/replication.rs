@@ -11,6 +11,7 @@ use super::{
         sql::{literal, name},
     },
     OFF, ON,
+    agents::{self, Agent, Started},
     notes::{self, Note},
     refuse,
     script::{Batch, Script},
@@ -231,6 +232,34 @@ impl Publications<'_> {
         Ok(format!("subscriptions: {}; scripts: {}", subscriptions.len(), Vec::from_iter(files).join(", ")))
     }
 
+    /// Those at a distributor on a further server are not among them.
+    async fn agents(&self) -> Answer<Vec<Agent<'_>>> {
+        let (publisher, mut all) = (server_name(&self.publisher.session).await?, Vec::new());
+        let mut servers = BTreeSet::new();
+        for site in self.sites() {
+            if servers.insert(server_name(&site.session).await?) {
+                let published = (publisher.as_str(), self.publisher.adapter.spec.name.as_str());
+                all.extend(agents::at(&site.name, &site.session, published).await?);
+            }
+        }
+        Ok(all)
+    }
+
+    /// Refuses stopped agents: the outage would have to wait for all that they have left behind.
+    pub(super) async fn check_agents(&self) -> Answer<String> {
+        let agents = self.agents().await?;
+        let stopped = Vec::from_iter(agents.iter().filter_map(Agent::stopped));
+        if !stopped.is_empty() {
+            return Err(refuse(format!("these replication agents are stopped: {}", stopped.join(", "))));
+        }
+        Ok(match agents.len() {
+            0 => {
+                "no job of a replication agent was found, so the outage waits for their schedules".to_owned()
+            }
+            found => format!("replication agents that will be started: {found}"),
+        })
+    }
+
     fn site_of(&self, script: &Script, batch: &Batch) -> Answer<&Site> {
         let Some(server) = &batch.server else { return Ok(&self.publisher) };
         let wanted = server.to_lowercase();
@@ -282,12 +311,20 @@ impl Publications<'_> {
         Err(refuse(format!("off.sql does not drop everything: {}", [shown, errors].concat().join("; "))))
     }
 
-    async fn note_behind(&self, work: &Work, progress: &mut Progress, behind: Vec<String>) -> Answer<bool> {
+    /// Whether anybody is behind. If so it starts the agents, and gives them a moment.
+    async fn catch_up(
+        &self,
+        work: &Work,
+        progress: &mut Progress,
+        started: &mut Started,
+        behind: Vec<String>,
+    ) -> Answer<bool> {
         if progress.behind != behind {
             progress.behind = behind;
             notes::save(self.server(), work, progress).await?;
         }
         if !progress.behind.is_empty() {
+            started.start_idle(&self.agents().await?).await?;
             tokio::time::sleep(ASK_EVERY).await;
         }
         Ok(!progress.behind.is_empty())
@@ -303,6 +340,7 @@ impl Publications<'_> {
                 format!("declare @id int; exec sys.sp_posttracertoken {publication}, @id output; select @id");
             let token: i32 =
                 session.value(&post).await?.parse().map_err(|_| refuse("no tracer token was posted"))?;
+            let mut started = Started::default();
             loop {
                 let history = session
                     .texts::<5>(&format!("exec sys.sp_helptracertokenhistory {publication}, {token}"))
@@ -313,7 +351,7 @@ impl Publications<'_> {
                     .map(|[_, server, database, ..]| format!("{server}/{database}"))
                     .collect();
                 behind.extend(history.is_empty().then(|| "the distributor".to_owned()));
-                if !self.note_behind(work, progress, behind).await? {
+                if !self.catch_up(work, progress, &mut started, behind).await? {
                     break;
                 }
             }
@@ -323,12 +361,13 @@ impl Publications<'_> {
             for publication in BTreeSet::from_iter(before.iter().map(|[name, ..]| literal(name))) {
                 session.run(&format!("exec sys.sp_validatemergepublication {publication}, 1")).await?;
             }
+            let mut started = Started::default();
             loop {
                 let now = session.texts::<4>(MERGE).await?;
                 let unmerged = now.iter().filter(|row| before.contains(row));
                 let behind =
                     unmerged.map(|[_, server, database, _]| format!("{server}/{database}")).collect();
-                if !self.note_behind(work, progress, behind).await? {
+                if !self.catch_up(work, progress, &mut started, behind).await? {
                     break;
                 }
             }
