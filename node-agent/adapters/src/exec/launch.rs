@@ -14,6 +14,8 @@ pub(crate) mod like_service;
 #[cfg(unix)]
 mod modes;
 #[cfg(unix)]
+mod streams;
+#[cfg(unix)]
 mod supply;
 #[cfg(unix)]
 mod undeclared;

@@ -1,6 +1,6 @@
-//! A launch as a transient unit. This process waits for it and ends as it did; the command writes straight to its output.
+//! A launch as a transient unit. This process waits for it and ends as it did; the command writes to its output.
 
-use super::{Launch, modes::SCRATCH};
+use super::{Launch, modes::SCRATCH, streams::Streams};
 use crate::{
     exec::{UNIT_MARK, blocking, direct::LOOK_MARK, proc},
     systemd::{
@@ -72,10 +72,6 @@ fn start(mut launch: Launch, service: &Service, private: &str, mark: String) -> 
     let (mut arguments, files) =
         Transient { name: &name, service, prepare, variables, replaced: &replaced, private }.arguments();
     files.into_iter().try_for_each(|(path, content)| fs::write(path, content))?;
-    for (descriptor, stream) in [(1, "Output"), (2, "Error")] {
-        let path = format!("/proc/{}/fd/{descriptor}", std::process::id());
-        arguments.push(format!("--property=Standard{stream}=append:{path}"));
-    }
     if let Some(limit) = launch.limit {
         // Health checks are frequent, and would fill the journal.
         arguments.extend([
@@ -86,7 +82,10 @@ fn start(mut launch: Launch, service: &Service, private: &str, mark: String) -> 
 
     // Whoever ends the job ends the unit's processes too. This one stays to clean up after them.
     SigSet::from(Signal::SIGTERM).thread_block()?;
+    let streams = Streams::open()?;
+    arguments.extend(streams.arguments());
     let started = blocking::clean(&["systemd-run"])?.args(arguments).arg("--").args(argv).output()?;
+    streams.close();
     if started.status.success() {
         return Ok(ExitCode::SUCCESS);
     }

@@ -236,6 +236,30 @@ async fn a_transient_unit_ends_as_its_command_does_and_with_its_job() {
 }
 
 #[tokio::test]
+async fn systemd_is_given_no_file_to_open_and_the_log_gets_every_line_in_order() {
+    if !is_on_host() {
+        return;
+    }
+    install("== shop.service\n[Service]\nUser=nobody\nExecStart=/bin/true\n");
+    let script =
+        "test -p /dev/fd/1 && test -p /dev/fd/2 && seq 50000 && echo a >&2 && echo b >/dev/fd/1 && exit 3";
+    let until = Until {
+        probes: vec![Probe::Tcp { address: "127.0.0.1:9".into(), timeout: Millis(100) }],
+        settle: Millis(0),
+        interval: Millis(100),
+        stop_wait: Millis(100),
+        log: "/srv/first-start.log".into(),
+        stays: false,
+    };
+    let job = migration(like("shop", "", &[]), &["/bin/sh", "-c", script]).await;
+    let spooled = for_real(job.clone().spooling()).await;
+    assert_eq!((spooled.end, spooled.stderr.as_str()), (End::Exited(3), "a\n"));
+    assert!(spooled.stdout.ends_with("\n50000\nb\n"), "{}", spooled.stdout);
+    for_real(job.until(Some(until))).await;
+    assert_eq!(sh("seq 50000; echo a; echo b"), fs::read_to_string("/srv/first-start.log").unwrap());
+}
+
+#[tokio::test]
 async fn any_command_that_names_a_unit_gets_its_settings() {
     if !is_on_host() {
         return;
