@@ -81,7 +81,7 @@ fn unit_account(unit: &str) -> BoxFuture<'_, Option<Identity>> {
 /// The service's account, with its unit's groups. None if it is not known, or is root: such a service may have workers of any account.
 pub(crate) async fn service_account() -> Option<Identity> {
     let Some(source) = SOURCE.get() else {
-        return serde_json::from_slice(std::env::var_os(VARIABLE)?.as_encoded_bytes()).ok();
+        return of_runner();
     };
     let (user, service) = source()?;
     let units = match service {
@@ -100,6 +100,11 @@ pub(crate) async fn service_account() -> Option<Identity> {
     let declared = (!user.is_empty()).then(|| account::identity(&user, "", &[]).ok()).flatten();
     let is_meant = |unit: &Identity| declared.as_ref().is_none_or(|declared| declared.uid == unit.uid);
     of_unit.filter(is_meant).or(declared).filter(|account| account.uid != 0)
+}
+
+/// [`service_account`] in a step-runner.
+pub(super) fn of_runner() -> Option<Identity> {
+    serde_json::from_slice(std::env::var_os(VARIABLE)?.as_encoded_bytes()).ok()
 }
 
 /// The variable that a step-runner needs.

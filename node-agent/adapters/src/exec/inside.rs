@@ -3,15 +3,18 @@
 
 mod processes;
 mod refusals;
+mod shares;
 mod trust;
 
 pub(super) use processes::Services;
 
 use super::{
     apart::{Apart, HIDDEN, LOWER, MARK, PLACE},
+    launch::Identity,
     spool::read_json,
 };
 use crate::release::directories::{data, link};
+use lockkeeper_core::observe::DirectoryFacts;
 use rustix::fs::{StatVfsMountFlags, statvfs};
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -66,6 +69,8 @@ pub(super) fn enter(dir: &Path) -> io::Result<Apart> {
         root: &root,
         kept: apart.layers.clone().unwrap_or_else(|| dir.join("layers")),
         tries_switch: apart.tries_switch,
+        mounts: &mounts,
+        service: super::account::of_runner(),
     };
     fs::create_dir_all(&root)?;
     layers.above(Path::new("/"))?;
@@ -82,7 +87,7 @@ pub(super) fn enter(dir: &Path) -> io::Result<Apart> {
         layers.show(from, to)?;
     }
     for (from, to) in &apart.copies {
-        layers.copy(from, to, &mounts).map_err(|error| {
+        layers.copy(from, to).map_err(|error| {
             io::Error::other(format!("showing {} at {}: {error}", from.display(), to.display()))
         })?;
     }
@@ -143,6 +148,9 @@ struct Layers<'d> {
     kept: PathBuf,
     /// See [`Apart::tries_switch`].
     tries_switch: bool,
+    mounts: &'d BTreeSet<Mount>,
+    /// The account of the application's service.
+    service: Option<Identity>,
 }
 
 impl Layers<'_> {
@@ -158,7 +166,7 @@ impl Layers<'_> {
     }
 
     /// Shows `from`, with the mounts below it, at `to` as well. Nothing is copied, so its size does not matter.
-    fn copy(&self, from: &Path, to: &Path, mounts: &BTreeSet<Mount>) -> io::Result<()> {
+    fn copy(&self, from: &Path, to: &Path) -> io::Result<()> {
         let (from, to) = (from.canonicalize()?, resolved(to));
         let mut missing: Vec<PathBuf> =
             self.new_place(&to).ancestors().take_while(|path| !path.exists()).map(Path::to_owned).collect();
@@ -168,7 +176,7 @@ impl Layers<'_> {
             fs::set_permissions(&directory, std::os::unix::fs::PermissionsExt::from_mode(0o755))?;
         }
         self.overlay(&from, &to)?;
-        for mount in mounts.iter().filter(|mount| mount.at != from) {
+        for mount in self.mounts.iter().filter(|mount| mount.at != from) {
             if let Ok(below) = mount.at.strip_prefix(&from) {
                 self.overlay(&mount.at, &to.join(below))?;
             }
@@ -196,13 +204,23 @@ impl Layers<'_> {
         let [lower_word, upper, work] = words;
         let options = format!("lowerdir={lower_word},upperdir={upper},workdir={work}");
         let to = self.new_place(at).display().to_string();
-        let mount =
-            |more: &str| run("mount", &["-t", "overlay", "-o", &format!("{more}{options}"), "overlay", &to]);
+        let reader = self.reader_of(lower);
+        let mount = |more: &str| match reader {
+            Some(account) => shares::overlay_as(account, &format!("{more}{options}"), &to),
+            None => run("mount", &["-t", "overlay", "-o", &format!("{more}{options}"), "overlay", &to]),
+        };
         if self.tries_switch && mount("redirect_dir=on,volatile,").is_ok() {
             return Ok(());
         }
         // Without this option a directory cannot be renamed.
         mount("redirect_dir=on,").or_else(|_| mount(""))
+    }
+
+    /// The account as which a directory of a file server is read, where root may have fewer rights than the application.
+    fn reader_of(&self, directory: &Path) -> Option<&Identity> {
+        let mount = self.mounts.iter().rfind(|mount| directory.starts_with(&mount.at))?;
+        let is_shared = !DirectoryFacts::is_local(&mount.kind);
+        self.service.as_ref().filter(|_| is_shared && shares::may_squash_root(directory))
     }
 
     /// A layer would otherwise accept the writes that the host's mount refuses.
