@@ -68,7 +68,7 @@ impl SqlServer {
                 self.spec.name
             )));
         }
-        writes::counter(session, &self.spec.name).await
+        writes::counter(session, &self.spec.name, crate::advisory::Scope::Everything).await
     }
 }
 

@@ -132,8 +132,8 @@ impl Activity for MsSql {
             .collect())
     }
 
-    async fn counter(session: &Session, database: &str, _scope: Scope<'_>) -> Answer<String> {
-        writes::counter(session, database).await
+    async fn counter(session: &Session, database: &str, scope: Scope<'_>) -> Answer<String> {
+        writes::counter(session, database, scope).await
     }
 
     async fn memory(session: &Session) -> Answer<String> {

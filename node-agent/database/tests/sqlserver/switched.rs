@@ -187,6 +187,21 @@ async fn agents_on_a_schedule_are_started_and_no_others() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn check_tells_the_backlog() {
+    // The subscriber of a merge publication has a change of its own.
+    for (merge, pulls, figures) in
+        [(true, false, vec![741]), (false, false, vec![740, 74]), (false, true, vec![740, 74])]
+    {
+        let pair = Pair::replicated(merge);
+        pair.state().carrier.pulls = pulls;
+        pair.state().pending = 740;
+        let told = pair.first.check("switch replication off").await.unwrap();
+        let numbers = told.rsplit(';').next().unwrap().split(|c: char| !c.is_ascii_digit());
+        assert_eq!(numbers.flat_map(str::parse::<u32>).collect::<Vec<_>>(), figures, "{told}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_stopped_agent_is_refused_beforehand() {
     for carrier in [
         Carrier { disabled: true, ..Carrier::default() },

@@ -300,6 +300,23 @@ impl Topology {
         let reply = if sql.contains("N'a publication'") {
             let part = if server == FIRST { "published" } else { "subscribed" };
             rows(self.made.contains(part).then_some([part]))
+        } else if sql.contains("s.subscription_type") {
+            rows(
+                sites
+                    .filter(|_| !self.merge)
+                    .map(|site| ["p", site, "appdb", if self.carrier.pulls { "1" } else { "0" }]),
+            )
+        } else if sql.contains("is_distributor") {
+            rows([["distribution"]])
+        } else if sql.contains("sp_replmonitorsubscriptionpendingcmds") {
+            let kind = u8::from(self.carrier.pulls);
+            let is_known =
+                sql.ends_with(&format!("N'{FIRST}', N'appdb', N'p', N'{SECOND}', N'appdb', {kind}"));
+            if is_known { rows([[self.pending, self.pending / 10]]) } else { Reply::Error(14055) }
+        } else if sql.contains("sp_showpendingchanges") {
+            let (to, deletes, others) =
+                if server == FIRST { (SECOND, 0, self.pending) } else { (FIRST, 1, 0) };
+            rows([[to, "p", "appdb", "1", "record", &deletes.to_string(), &others.to_string()]])
         } else if sql.contains("dbo.syspublications") {
             rows(sites.filter(|_| !self.merge).map(|site| ["p", site, "appdb"]))
         } else if sql.contains("attempted_validate") {

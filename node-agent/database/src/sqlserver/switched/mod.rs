@@ -1,6 +1,7 @@
 //! Agent jobs, publications and the availability group of a database, as settings of a rollout.
 
 mod agents;
+mod backlog;
 mod group;
 mod jobs;
 mod notes;
@@ -99,7 +100,8 @@ impl SqlServer {
                         let found = self.server(Purpose::Inspect).await?;
                         let publications = self.publications(found, Purpose::Inspect).await?;
                         let scripts = publications.check().await?;
-                        Ok(format!("{scripts}; {}", publications.check_agents().await?))
+                        let agents = publications.check_agents().await?;
+                        Ok([vec![scripts, agents], publications.backlog().await?].concat().join("; "))
                     };
                     ("switch replication off", check.await)
                 }

@@ -12,6 +12,7 @@ use super::{
     },
     OFF, ON,
     agents::{self, Agent, Started},
+    backlog,
     notes::{self, Note},
     refuse,
     script::{Batch, Script},
@@ -258,6 +259,21 @@ impl Publications<'_> {
             }
             found => format!("replication agents that will be started: {found}"),
         })
+    }
+
+    /// What the outage would wait for now. An estimate that the server refuses is no obstacle.
+    pub(super) async fn backlog(&self) -> Answer<Vec<String>> {
+        let (session, mut all) = (&self.publisher.session, Vec::new());
+        if !session.texts::<4>(MERGE).await?.is_empty() {
+            let sessions = Vec::from_iter(self.sites().map(|site| &site.session));
+            all.push(backlog::of_merges(sessions).await);
+        }
+        if !session.texts::<3>(TRANSACTIONAL).await?.is_empty() {
+            let server = server_name(session).await?;
+            all.push(backlog::of_transactions(session, &server, &self.publisher.adapter.spec.name).await);
+        }
+        let unknown = |refusal: crate::Refusal| format!("the backlog is not known: {}", refusal.text);
+        Ok(all.into_iter().map(|told| told.unwrap_or_else(unknown)).collect())
     }
 
     fn site_of(&self, script: &Script, batch: &Batch) -> Answer<&Site> {
