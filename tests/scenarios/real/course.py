@@ -37,6 +37,8 @@ class Course:
         # The seconds that clients must be willing to wait, by the last plan. None if it holds no requests.
         self.patience: float | None = None
         self.longest_wait = 0.0
+        # Phases in which requests failed that must not. The later ones still run, so that one run gives all figures.
+        self.shortfalls: list[str] = []
 
     def run(self, discover_only: bool) -> None:
         product = self.product
@@ -59,6 +61,7 @@ class Course:
         self.commands = self.site.typed + 1
         self.old_schema = self.site.sql(product.SCHEMA)
         self.roll_out()
+        assert not self.shortfalls, self.shortfalls
 
     def roll_out(self) -> None:
         product = self.product
@@ -96,8 +99,15 @@ class Course:
         print(f"{cell} requests failed; the longest waited {sent.longest_wait():.1f} s, and {planned}", *failures[:10], sep="\n  ")
         self.acknowledged |= {request.name: request for request in sent.acknowledged()}
         self.count()
-        assert not self.product.NO_FAILED_REQUEST or (self.patience and not failures), f"{cell} requests failed, and {planned}"
+        if self.product.NO_FAILED_REQUEST and (failures or not self.patience):
+            self.shortfalls.append(f"{cell} requests failed, and {planned}")
+            self.print_errors(since=min(request.sent for request in sent.requests))
         return cell
+
+    def print_errors(self, since: float) -> None:
+        for member in self.product.members:
+            errors = f"journalctl --quiet --since @{since:.0f} --unit {self.product.UNIT} --grep 'ERROR|Caused by' --lines 30 || true"
+            print(*(line[:400] for line in member.run(errors).splitlines()), sep="\n")
 
     def serves(self, version: str) -> None:
         running = [eventually(lambda member=member: self.product.running(member), 600) for member in self.product.members]

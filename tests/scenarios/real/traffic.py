@@ -13,7 +13,7 @@ from existing.site import Users
 from testkit import eventually
 
 # Above the longest wait that a plan can state. `failures` applies the plan's own figure.
-TIMEOUT = 360
+TIMEOUT = 450
 
 
 @dataclass(frozen=True)

@@ -12,7 +12,7 @@ const INSTEAD: &str = ", instead of ";
 
 /// The directive `name` with a value that covers `hold = "auto"` and the release of the requests.
 pub fn hold_line(name: &str) -> String {
-    format!("{name} {}s;", (Hold::AUTO_MAX.0 + Hold::PACE_MAX.0) / 1000 + 5)
+    format!("{name} {}s;", (Hold::AUTO_MAX.0 + Hold::AUTO_PACE_MAX.0) / 1000 + 5)
 }
 
 fn mark(upstream: &str) -> String {
@@ -148,9 +148,9 @@ mod tests {
         ] {
             let before = format!("http {{ server {{ {server} }} }}");
             let after = read(&before).with_hold("app").remove("/n.conf").unwrap();
-            assert_eq!(after.matches("335s").count(), raised, "{after}");
+            assert_eq!(after.matches("425s").count(), raised, "{after}");
             let after = read(&after);
-            assert!(after.read_timeouts("app").iter().all(|(_, seconds)| *seconds >= 335));
+            assert!(after.read_timeouts("app").iter().all(|(_, seconds)| *seconds >= 425));
             assert!(after.with_hold("app").is_empty() && after.without_hold("ap").is_empty());
             assert_eq!(after.without_hold("app")["/n.conf"], before);
         }

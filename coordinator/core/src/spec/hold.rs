@@ -22,8 +22,11 @@ impl Hold {
     /// The longest derived budget, which `setup` prepares balancers for. Browsers give up after about as long.
     pub const AUTO_MAX: Millis = Millis::from_secs(300);
 
-    /// The longest paced release; below the deadline of its step.
+    /// The longest paced release of a fixed budget; below the deadline of its step.
     pub const PACE_MAX: Millis = Millis::from_secs(30);
+
+    /// The same of a derived budget, whose queue may hold the requests of minutes. Its step's deadline is longer by as much.
+    pub const AUTO_PACE_MAX: Millis = Millis::from_secs(120);
 
     /// How long open requests may keep the held ones waiting: `wait`, but no more than a third of the budget. A derived budget
     /// is mostly a reserve for failures, which no ordinary drain may use up.
@@ -34,7 +37,7 @@ impl Hold {
 
     /// How long the release of the held requests is paced at most.
     pub fn pace_limit(self) -> Millis {
-        self.budget.min(Self::PACE_MAX)
+        self.budget.min(if self.auto { Self::AUTO_PACE_MAX } else { Self::PACE_MAX })
     }
 
     /// For how many seconds the balancer's own configuration must let a request wait.

@@ -9,6 +9,7 @@ mod engine;
 mod hold;
 mod named_instance;
 mod notify;
+pub mod pace;
 mod reboot;
 mod switched;
 pub mod trial;

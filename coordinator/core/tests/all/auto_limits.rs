@@ -60,8 +60,11 @@ fn the_limit_is_far_above_the_forecast_and_the_hold_covers_it_and_the_rollback()
     assert_eq!((hold(&short).budget.0, hold(&short).drain_limit(Millis(60_000)).0), (2 * limit, 10_000));
     assert_eq!(
         serde_json::json!(report)["client_wait"],
-        serde_json::json!({ "typical_ms": forecast, "worst_ms": 2 * limit + 30_000 })
+        serde_json::json!({ "typical_ms": forecast, "worst_ms": 2 * limit + 120_000 })
     );
+    let releases = short.every_step().filter(|step| step.action.kind().as_str() == "maintenance-off");
+    let deadlines = Vec::from_iter(releases.map(|step| step.deadline.hard));
+    assert!(!deadlines.is_empty() && deadlines.iter().all(|hard| *hard > hold(&short).pace_limit()));
     assert_eq!(lockkeeper_core::lint::lint(&short).errors(), 0);
 
     let (long, report) = planned(&file(AUTO), &[passed(600)]);

@@ -181,6 +181,23 @@ async fn held_requests_are_released_at_the_pace_and_counted() {
 }
 
 #[tokio::test]
+async fn a_member_that_is_slow_to_answer_at_first_is_not_flooded() {
+    for site in [Site::haproxy(HAPROXY, 30, 35).await, Site::nginx(30).await] {
+        let ((open, _), web) = (site.begin().await, &site.proxy.webs[0]);
+        let (requests, before) = (site.so_many_requests(100).await, web.count());
+        web.set(Page { delay: Duration::from_secs(600), ..Page::ok("cold") });
+        site.run(0, Action::Admit).await;
+        let warm_up = async {
+            sleep(Duration::from_secs(9)).await;
+            assert!(web.count() - before <= 4, "{} requests at a time", web.count() - before);
+            web.set(Page::ok("warm"));
+        };
+        tokio::join!(site.end(&open), warm_up);
+        assert!(hold_bounded(requests, 10, "warm").await);
+    }
+}
+
+#[tokio::test]
 async fn a_spent_budget_or_a_halt_ends_the_wait() {
     for (budget, halted) in [(4, false), (50, true)] {
         for (site, answer) in

@@ -43,7 +43,11 @@ impl Expansion<'_> {
                 continue;
             }
             self.switch(way, Action::MaintenanceOff(server.clone()), &server);
+            let hold = self.input.cluster.balancers.get(&server.balancer).and_then(|spec| spec.hold);
             if let Some(off) = self.way(way).last_mut() {
+                if let Some(hold) = hold.filter(|hold| hold.auto) {
+                    off.deadline.hard.0 += hold.pace_limit().0;
+                }
                 off.after = on.into_iter().collect();
                 off.after_all = None;
                 off.after_any = admits;

@@ -13,7 +13,7 @@ pub use drain::drain;
 use super::{Admin, Haproxy, haproxy::answer::Stat};
 use crate::HostCode;
 use lockkeeper_agent::host::Failure;
-use lockkeeper_core::spec::{BalancerSpec, Hold};
+use lockkeeper_core::spec::{BalancerSpec, Hold, pace::Pace};
 use serde::{Deserialize, Serialize};
 use std::{collections::BTreeMap, fmt, time::Duration};
 use tokio::time::{Instant, sleep};
@@ -21,14 +21,8 @@ use tokio::time::{Instant, sleep};
 /// Within this time every held request has tried again.
 const RETRY: Duration = Duration::from_millis(1200);
 
-/// The pace doubles if the queue has not shrunk for so long.
-const STALLED: Duration = Duration::from_secs(2);
-
 /// How often the limits are adjusted while no new long-lived connection is seen.
 const ADJUST_EVERY: Duration = Duration::from_millis(500);
-
-/// The longest paced release of any hold.
-pub const PACE_MAX: Duration = Duration::from_millis(Hold::PACE_MAX.0);
 
 /// A `maxconn` that no server reaches, and how long the queues may take to empty under it.
 pub(crate) const HIGH_LIMIT: u64 = 1_000_000;
@@ -151,7 +145,7 @@ pub async fn pace(haproxy: &Haproxy, server: &str, hold: Hold) -> Result<(), Fai
 pub async fn release(haproxy: &Haproxy, saved: &Saved, hold: Hold) -> Result<(), Failure> {
     haproxy.set(Hold::SERVER, Admin::Maint).await?;
     let begin = Instant::now();
-    let (mut pace, mut checked) = (u64::from(hold.pace), (begin, u64::MAX));
+    let (mut pace, mut window) = (Pace::new(hold.pace), None);
     let (mut adjust_at, mut long_lived) = (begin, BTreeMap::new());
     loop {
         let stat = haproxy.stat().await?;
@@ -165,11 +159,12 @@ pub async fn release(haproxy: &Haproxy, saved: &Saved, hold: Hold) -> Result<(),
         {
             return revert_limits(haproxy, &paced).await;
         }
-        if checked.0.elapsed() >= STALLED {
-            if queued >= checked.1 {
-                pace *= 2;
-            }
-            checked = (Instant::now(), queued);
+        // Errors are no reason to send more.
+        let answers = ["hrsp_2xx", "hrsp_3xx", "hrsp_4xx"].iter().map(|class| stat.sum(class)).sum::<u64>();
+        let (since, before) = *window.get_or_insert((begin, answers));
+        if since.elapsed() >= Duration::from(Pace::WINDOW) {
+            pace.observe(answers.saturating_sub(before), queued);
+            window = Some((Instant::now(), answers));
         }
         if queued > 0 && Instant::now() >= adjust_at {
             let dump = haproxy.streams().await.unwrap_or_default();
@@ -182,7 +177,7 @@ pub async fn release(haproxy: &Haproxy, saved: &Saved, hold: Hold) -> Result<(),
                 if new > 0 {
                     adjust_at = Instant::now();
                 }
-                haproxy.limit(server, capped(pace + now + new, *own)).await?;
+                haproxy.limit(server, capped(pace.at_a_time + now + new, *own)).await?;
             }
         }
         sleep(Duration::from_millis(50)).await;

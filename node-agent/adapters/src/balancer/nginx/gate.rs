@@ -2,7 +2,7 @@
 //! and then joins it to a member. It keeps the budget by itself, so it needs no agent.
 
 use crate::{
-    balancer::{hold::PACE_MAX, sockets},
+    balancer::sockets,
     exec::{
         proc,
         spool::{read_json, write_json},
@@ -12,7 +12,7 @@ use lockkeeper_core::{
     ids::Token,
     nginx::{Server, edit, servers, with_port},
     rollout::hold::HoldFigures,
-    spec::Hold,
+    spec::{Hold, pace::Pace},
 };
 use serde::{Deserialize, Serialize};
 use std::{
@@ -73,7 +73,9 @@ struct State {
     /// When the first request of this round began to wait.
     since: Option<Instant>,
     turn: usize,
-    answers: u64,
+    pace: Pace,
+    /// The start of the pace's window, and the answers since. None while no member is back.
+    window: Option<(Instant, u64)>,
 }
 
 struct Gate {
@@ -91,11 +93,9 @@ async fn serve(file: &Path) -> io::Result<()> {
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await?;
     let (process, port) = (proc::identity(std::process::id())?, listener.local_addr()?.port());
     let report = Report { id: orders.id.clone(), process, port, waiting: 0, figures: HoldFigures::default() };
-    let pace = Semaphore::new(orders.hold.pace as usize);
-    let gate = Arc::new(Gate {
-        state: Mutex::new(State { orders, report, servers: Vec::new(), since: None, turn: 0, answers: 0 }),
-        pace,
-    });
+    let (places, pace) = (Semaphore::new(orders.hold.pace as usize), Pace::new(orders.hold.pace));
+    let state = State { orders, report, servers: Vec::new(), since: None, turn: 0, pace, window: None };
+    let gate = Arc::new(Gate { state: Mutex::new(state), pace: places });
     let (mut ticks, mut reported, mut last_open) = (interval(POLL), None, Instant::now());
     while Arc::strong_count(&gate) > 1
         || last_open.elapsed() < LINGER && file.parent().is_some_and(Path::exists)
@@ -128,6 +128,7 @@ impl Gate {
             state.servers =
                 servers(&edit::with_gate(&text, None)).into_iter().filter(|server| !server.down).collect();
         }
+        self.adjust_pace(&mut state);
         let orders = read_json::<Orders>(file).unwrap_or_else(|_| Some(state.orders.clone()));
         let Some(orders) = orders.filter(|orders| orders.id == state.orders.id) else {
             state.orders.halted = true;
@@ -140,12 +141,25 @@ impl Gate {
         Some(state.report.clone())
     }
 
-    /// New requests bypass the gate, and would starve the held ones at a fixed pace.
+    fn adjust_pace(&self, state: &mut State) {
+        if state.servers.iter().all(|server| server.backup) {
+            state.window = None;
+            return;
+        }
+        let (since, answers) = *state.window.get_or_insert((Instant::now(), 0));
+        if since.elapsed() >= Duration::from(Pace::WINDOW) {
+            let before = state.pace.at_a_time;
+            state.pace.observe(answers, state.report.waiting);
+            self.pace.add_permits(
+                usize::try_from(state.pace.at_a_time.saturating_sub(before)).unwrap_or_default(),
+            );
+            state.window = Some((Instant::now(), 0));
+        }
+    }
+
     fn answered(&self) {
-        let mut state = self.state();
-        if state.servers.iter().any(|server| !server.backup) {
-            state.answers += 1;
-            self.pace.add_permits(usize::from(state.answers.is_multiple_of(2)));
+        if let Some((_, answers)) = &mut self.state().window {
+            *answers += 1;
         }
     }
 
@@ -170,7 +184,7 @@ impl Gate {
 
     /// Waits for a member and for this request's turn. None when the hold is over without one.
     async fn member(&self) -> Option<(TcpStream, Option<SemaphorePermit<'_>>)> {
-        let (arrived, budget) = (Instant::now(), Duration::from(self.state().orders.hold.budget));
+        let (arrived, hold) = (Instant::now(), self.state().orders.hold);
         // It joins the queue now, so that the oldest request is released first.
         let mut turn = std::pin::pin!(self.pace.acquire());
         let at_once = futures::FutureExt::now_or_never(&mut turn);
@@ -183,7 +197,7 @@ impl Gate {
                 }
                 let first = *state.since.get_or_insert(arrived);
                 let since = if state.orders.per_request { arrived } else { arrived.min(first) };
-                if state.orders.halted || since.elapsed() >= budget {
+                if state.orders.halted || since.elapsed() >= Duration::from(hold.budget) {
                     return None;
                 }
                 state.report.figures.held += u64::from(!held);
@@ -193,7 +207,7 @@ impl Gate {
         }
         let turn = match at_once {
             Some(turn) => turn.ok(),
-            None => timeout(budget.min(PACE_MAX), turn).await.ok().and_then(Result::ok),
+            None => timeout(hold.pace_limit().into(), turn).await.ok().and_then(Result::ok),
         };
         Some((self.connect(false).await?, turn))
     }

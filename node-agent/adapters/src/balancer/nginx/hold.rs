@@ -7,7 +7,6 @@ use super::{
 };
 use crate::{
     HostCode,
-    balancer::hold::PACE_MAX,
     exec::{
         background,
         spool::{read_json, write_json},
@@ -87,11 +86,16 @@ impl Nginx {
     pub async fn close_gate(&self) -> Result<Option<HoldFigures>, Failure> {
         let instance = self.instance().await?;
         let (file, begin) = (self.orders_file(instance), Instant::now());
+        let limit = read_json::<Orders>(&file)
+            .ok()
+            .flatten()
+            .map_or(Hold::PACE_MAX, |orders| orders.hold.pace_limit());
         let report = loop {
             // Long enough for a fresh report.
             sleep(Duration::from_millis(250)).await;
             match self.gate(instance) {
-                Some(report) if report.waiting > 0 && begin.elapsed() < PACE_MAX => {}
+                Some(report)
+                    if report.waiting > 0 && begin.elapsed() < Duration::from(limit.max(Hold::PACE_MAX)) => {}
                 report => break report,
             }
         };
