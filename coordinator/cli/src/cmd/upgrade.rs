@@ -240,10 +240,13 @@ impl Upgrade<'_> {
     }
 
     async fn confirm(&self, plan: &Plan) -> Result<(), CliError> {
+        let at = self.args.at.map(|time| Moment::system().full(time.0));
+        if let Some((time, steps)) = at.as_ref().zip(plan.manual_steps()) {
+            out::say(&format!("\nSomebody has to be there at {time}, because {steps}."));
+        }
         if self.args.yes {
             return Ok(());
         }
-        let at = self.args.at.map(|time| Moment::system().full(time.0));
         let start = match (plan.policy.approvals, self.args.no_wait, at) {
             (0, _, Some(time)) => format!("Start at {time}?"),
             (_, _, Some(time)) => format!("Start at {time}, once it is approved?"),

@@ -213,6 +213,8 @@ codes! {
     LockoutGap = "LK2032", Warning;
     /// Some failures cannot be rolled back automatically.
     RollbackLimited = "LK2033", Warning;
+    /// The upgrade or its rollback has manual steps.
+    NeedsPerson = "LK2034", Warning;
     /// A timings file that holds none, or of another format.
     TimingsUnreadable = "LK2025", Error;
     /// Timings of another profile, version or strategy.

@@ -15,6 +15,7 @@ mod file;
 mod fill;
 mod hash;
 pub mod lockout;
+mod manual;
 mod migration;
 pub mod observed;
 mod order;

@@ -99,6 +99,7 @@ pub fn plan(input: &PlanInput<'_>) -> Result<(Plan, PlanReport), Report> {
     }
     plan.hash = hash(&plan);
     may.warnings.extend(LockoutGaps::of(&plan).warnings());
+    may.warnings.extend(super::manual::warning(&plan, input.cluster));
     let mut report = PlanReport::new(&plan, Some(&input.cluster.voter_names()), may.warnings);
     report.tried = tried;
     report.earlier = earlier.map(|timings| format!("{} -> {}", timings.from, timings.to));

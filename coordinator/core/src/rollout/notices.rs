@@ -238,10 +238,21 @@ fn notices(state: &State, facts: &Facts, now: LogTime) -> Vec<Notice> {
     for (kind, why) in waits.iter().filter_map(|why| Some((kind(why)?, why))) {
         // Many steps may wait for one thing; the first speaks for all.
         if !all.iter().any(|notice| notice.kind == kind && notice.code == why.code) {
-            all.push(notice(rollout, kind, &format!("{}-{}", why.code, plain(&why.subject)), why));
+            let mark = format!("{}-{}{}", why.code, plain(&why.subject), repetition(rollout, why));
+            all.push(notice(rollout, kind, &mark, why));
         }
     }
     all
+}
+
+/// Tells a manual step that is tried again from its first attempt, because it needs somebody again.
+fn repetition(rollout: &Rollout, why: &Why) -> String {
+    if why.code != Word::ByHand.as_str() {
+        return String::new();
+    }
+    let record = rollout.steps.iter().find(|(id, _)| why.subject.starts_with(&format!("step {id} ")));
+    let attempt = record.map(|(_, record)| record.attempt.0).filter(|attempt| *attempt > 1);
+    attempt.map(|attempt| format!("-attempt-{attempt}")).unwrap_or_default()
 }
 
 /// What a wait is to people; none for what goes on by itself, what they did, and what a halt tells.

@@ -6,7 +6,7 @@ use crate::{
         drive::{Group, person},
         member, observed, plan, plan_with, version,
     },
-    products::{PRODUCTS, planned, sample},
+    products::{PRODUCTS, planned, sample, shipped},
 };
 use lockkeeper_core::{
     fault::FaultCode,
@@ -14,7 +14,9 @@ use lockkeeper_core::{
     lint::lint,
     plan::{Action, ActionKind, Direction, Phase, Plan, Step, action::Probe},
     profile::{BUILT_IN, read_profile},
-    rollout::{Command, Owner, StepPhase, why},
+    rollout::{Command, Owner, State, StepPhase, why},
+    time::LogTime,
+    view::service::errands,
 };
 use std::{fs, path::Path, process};
 
@@ -42,6 +44,56 @@ fn acts(step: &Step) -> &[String] {
 
 fn reads(step: &Step, words: &str) -> bool {
     acts(step).iter().any(|act| act.contains(words))
+}
+
+#[test]
+fn the_plan_warns_of_dialogs_and_not_of_scripts() {
+    let warns = |text: &str, (_, from, to, schema): (&str, &str, &str, &str)| {
+        let spec = cluster(text);
+        let (plan, report) = plan(&spec, &observed(&spec, from, schema), to).unwrap();
+        let warns = report.warnings.iter().any(|fault| fault.code == FaultCode::NeedsPerson);
+        assert_eq!(warns, plan.manual_steps().is_some());
+        warns
+    };
+    assert!(warns(&by_hand().0, PRODUCTS[1]));
+    for (product, as_shipped) in PRODUCTS.into_iter().zip([false, true, true, false]) {
+        assert_eq!(warns(&shipped(product.0), product), as_shipped, "{}", product.0);
+    }
+    // No script can tell whether a strategy is valid, so by default a person confirms that.
+    let scripted = shipped("by-scripts/profisee");
+    assert!(warns(&scripted, PRODUCTS[1]));
+    assert!(!warns(&format!("{scripted}\n[parameters.strategies]\nconfirm = false\n"), PRODUCTS[1]));
+}
+
+#[test]
+fn a_notice_goes_out_for_every_wait_also_when_a_dialog_is_tried_again() {
+    let (text, plan) = by_hand();
+    let mut group = Group::new(&format!("{text}\n[[notify]]\non = ['action-needed']\nrun = ['/bin/page']\n"));
+    let plan = group.bound_here(plan);
+    group.approve_and_start(&plan);
+    let dialog = |group: &Group| group.assignments().into_iter().find(|a| !a.step.dialog().is_empty());
+    for _ in 0..200 {
+        group.lead();
+        if dialog(&group).is_some() {
+            break;
+        }
+        for assignment in group.assignments() {
+            group.finish(&assignment);
+        }
+    }
+    group.clock += 11_000;
+    let facts = group.facts();
+    let ids = |state: &State| {
+        let errands = errands(state, &facts, LogTime(group.clock));
+        Vec::from_iter(
+            errands.into_iter().filter(|one| one.notice.code == "by-hand").map(|one| one.notice.id),
+        )
+    };
+    let mut again = group.state.clone();
+    let step = dialog(&group).unwrap().step.id;
+    again.rollout.as_mut().unwrap().steps.get_mut(&step).unwrap().attempt.0 += 1;
+    let (first, second) = (ids(&group.state), ids(&again));
+    assert!(first.len() == 1 && second.len() == 1 && first != second, "{first:?} {second:?}");
 }
 
 /// The upgrade cannot be taken back, so nobody should have to look its labels up.
