@@ -82,6 +82,15 @@ pub const ADDED_PARAMETERS: [(&str, &[&str]); 7] = [
     ("uwm-v2", &["https.", "schema.same", "has.", "role."]),
 ];
 
+/// Parameters that were added after 0.4.0, as (profile, key).
+pub const NEWEST_PARAMETERS: [(&str, &str); 5] = [
+    ("alfresco-v2", "release.archive"),
+    ("alfresco-v2", "release.additions"),
+    ("alfresco-v2", "release.java"),
+    ("alfresco-v2", "release.module_options"),
+    ("alfresco-v2", "release.omit"),
+];
+
 /// Those that 0.3.0 added, besides successors.
 pub const ADDED: [&str; 2] = ["linux", "keycloak"];
 
@@ -105,7 +114,7 @@ pub const COMPATIBLE_EDITS: [(&str, &str); 6] = [
     ),
     // alfresco-v2
     (
-        "981d5c80fcba3a25143a4469967da9928c529d377c17103c21f1452e670811bd",
+        "fe741b6149b1d0a9922776f419bf1ee9b9959583df88f010f07ded79448bff76",
         "8cf8c0fc959f2cdf2874800066300189ca6326ab3b94db7603fef903ac72d331",
     ),
     // profisee-v2

@@ -66,6 +66,9 @@ pub struct FactsQuery {
     /// Commands whose account is wanted.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub accounts: Vec<AccountQuery>,
+    /// With `prove`: services with whose settings a migration may be started here.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub launches: Vec<String>,
     /// What steps will need of this host.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub requires: Vec<Requirement>,

@@ -1,4 +1,4 @@
-"""The Alfresco stand-in under a real Tomcat, laid out as the vendor's zip guide and its playbooks do, with the shipped cluster files."""
+"""The Alfresco stand-in under a real Tomcat, with the shipped cluster files, and laid out as the vendor's playbooks do."""
 
 import json
 import re
@@ -44,15 +44,15 @@ def unit(program: str, more: str = "") -> str:
     return f"[Service]\nType=forking\nUser=alfresco\n{commands}\n{more}\n[Install]\nWantedBy=multi-user.target\n"
 
 
-def prepare(site: Site) -> tuple[list[Host], Host]:
-    *members, db = site.boot("n1", "n2", "db")
+def prepare(site: Site, *names: str) -> tuple[list[Host], Host]:
+    *members, db = site.boot(*names, "db")
     site.postgres(db, "alfresco")
     db.run(f"echo host all all {NET}.0/24 scram-sha-256 >>$(ls /etc/postgresql/*/main/pg_hba.conf); systemctl reload postgresql")
     site.sql("create role lockkeeper login createrole createdb password 'of-lockkeeper'")
     site.sql("grant alfresco, pg_read_all_stats, pg_signal_backend to lockkeeper")
     build_wars(site)
     for member in members:
-        member.run("useradd -r -u 33000 alfresco; install -d -o alfresco /var/log/alfresco /mnt/shared/content")
+        member.run("groupadd -g 33000 alfresco; useradd -r -u 33000 -g alfresco alfresco; install -d -o alfresco /var/log/alfresco")
     lines = ["global", "stats socket ipv4@:9999 level admin", "defaults", "mode http"]
     lines += [f"timeout {kind} 30s" for kind in ("connect", "client", "server")]
     lines += ["listen app", "bind :80", "option httpchk GET /alfresco/service/api/server"]
@@ -70,23 +70,28 @@ def serves(members: list[Host], version: str) -> None:
 def is_discovered(site: Site, service: str, sample: dict) -> None:
     """`discover` proposes the sample's profile, database and commands."""
     answers = "--answer parameters.indexes.kind= --answer parameters.cluster.members="
-    site.type(f"lockkeeper discover n1 n2 db --unit {service} -o found --json {answers}")
+    hosts = " ".join(host.name for host in site.hosts)
+    site.type(f"lockkeeper discover {hosts} --unit {service} -o found --json {answers}")
     found = tomllib.loads((site.desk / "found/cluster.toml").read_text())
     assert found["profile"] == sample["profile"] and found["balancers"]["front"]["servers"] == sample["balancers"]["front"]["servers"], found
     for key in ["engine", "instances", "name"]:
         assert found["databases"]["main"][key] == sample["databases"]["main"][key], found
     ours, theirs = found["parameters"], sample["parameters"]
     assert (ours["upgrade"], ours["settings"], ours["port"]) == (theirs["upgrade"], theirs["settings"], 8080), found
-    assert theirs["release"].items() <= ours["release"].items() and "content" in ours["content"]["store"], found
+    observable = {key: value for key, value in theirs["release"].items() if key not in ("archive", "additions")}
+    assert observable.items() <= ours["release"].items() and "content" in ours["content"]["store"], found
 
 
 def set_up(site: Site, sample: str, service: str) -> None:
     """The sample with this site's hosts, without approvals and without a cluster licence."""
     text = (TESTS.parent / "deploy/sample" / sample).read_text()
+    # Beside two members, the database's host is the third voter.
+    tables = ["members.n1", "members.n2", "members.n3" if len(site.hosts) > 3 else "witnesses.db"]
+    if "members.n3" not in tables:
+        text = text.replace("[members.n3]", "[witnesses.db]").replace(', n3 = "n3"', "")
     for old, new in [
-        (r"\[members.n3\]", "[witnesses.db]"),
-        (r', n3 = "n3"', ""),
-        (r"10\.77\.0\.[12]0", f"{NET}.13"),
+        (r"10\.77\.0\.[12]0", site.hosts[-1].address),
+        (r'"/srv/media/', '"/mnt/shared/media/'),
         (r"10\.77\.0", NET),
         (r"four_eyes  = true\napprovals  = 1", "four_eyes = false\napprovals = 0"),
         (r"cluster  = .*", 'cluster = { members = [] }\nlog = { joined = [] }\nsettle = "1s"'),
@@ -97,8 +102,7 @@ def set_up(site: Site, sample: str, service: str) -> None:
     (site.desk / "cluster.toml").write_text(text)
     (site.desk / "pg").touch(0o600)
     (site.desk / "pg").write_text("of-lockkeeper")
-    tables = ["members.n1", "members.n2", "witnesses.db"]
-    hosts = "".join(f'[{table}]\naddress = "{host.address}:7440"\nssh = "{host.name}"\n' for table, host in zip(tables, site.hosts, strict=True))
+    hosts = "".join(f'[{table}]\naddress = "{host.address}:7440"\nssh = "{host.name}"\n' for table, host in zip(tables, site.hosts, strict=False))
     people = f'[isolation]\nallow = ["{NET}.1"]\n[people]\nada = "admin"\n[secrets]\npg = "file:pg"\n'
     (site.desk / "hosts.toml").write_text(f'cluster = "documents"\ncluster_file = "cluster.toml"\nunit = "{service}"\n{hosts}{people}')
     site.type("lockkeeper setup hosts.toml")
@@ -115,46 +119,9 @@ def upgrade(site: Site, options: str, status: int = 0) -> str:
     return json.loads(site.type(f"lockkeeper upgrade --yes --json --to {options}", status))["result"]
 
 
-def from_zip(site: Site) -> None:
-    members, db = prepare(site)
-    properties = "tomcat/shared/classes/alfresco-global.properties"
-    for member in members:
-        for version in (OLD, NEW, HOTFIX):
-            home = f"/opt/alfresco/{version}/tomcat"
-            member.write(f"/opt/alfresco/{version}/{properties}", settings(db, f"/mnt/shared/content/{version}/alf_data"), "640")
-            member.write(f"{home}/conf/server.xml", SERVER_XML)
-            member.write(f"{home}/conf/catalina.properties", f"common.loader={LIBRARIES}\nshared.loader=${{catalina.base}}/shared/classes\n{NO_SCAN}")
-            member.run(f"""cd {home}; cp -r {TOMCAT}/home/. .; mkdir -p logs temp work webapps/alfresco shared/classes/alfresco/extension
-                python3 -m zipfile -e /mnt/shared/alfresco-{version}.war webapps/alfresco; chown -R alfresco: /opt/alfresco/{version}
-                install -d -o alfresco /mnt/shared/content/{version}""")
-        current = "/opt/alfresco/current/tomcat"
-        environment = f"Environment=JAVA_HOME={TOMCAT}/java CATALINA_HOME={current} CATALINA_BASE={current}"
-        environment += f' CATALINA_PID=/run/alfresco/pid "{KEYSTORE}"'
-        member.write("/etc/systemd/system/alfresco.service", unit(f"{current}/bin/catalina.sh", f"{environment}\nRuntimeDirectory=alfresco"))
-        member.run(f"ln -s {OLD} /opt/alfresco/current; systemctl enable --now alfresco")
-        serves([member], OLD)
-    set_up(site, "alfresco.toml", "alfresco")
-
-    site.type(r"""sed 's|new = "/mnt/shared/content|new = "/opt|' cluster.toml | lockkeeper cluster apply -""")
-    findings = json.loads(site.type(f"lockkeeper check --to {NEW} --json", 3))["findings"]
-    assert [found["code"] for found in findings if found["verdict"] == "blocked"] == ["LK8030"], findings
-    site.type("lockkeeper cluster apply cluster.toml")
-
-    for member in members:
-        member.run(f"echo standin.patch_fail=patch.addUnmovableAspect >>/opt/alfresco/{NEW}/{properties}")
-    tried = json.loads(site.type(f"lockkeeper trial --to {NEW} --json", 3))
-    assert tried["trials"]["main"]["end"]["verdict"] == "failed", tried
-    assert "Failed to apply patch" in site.type("lockkeeper trial --output")
-    for member in members:
-        member.run(f"sed -i /patch_fail/d /opt/alfresco/{NEW}/{properties}")
-    for version in (NEW, HOTFIX):
-        assert upgrade(site, version) == "completed"
-        serves(members, version)
-        is_whole(site, site.shared / f"content/{version}/alf_data")
-
-
 def from_playbook(site: Site) -> None:
-    members, db = prepare(site)
+    members, db = prepare(site, "n1", "n2")
+    members[0].run("install -d -o alfresco /mnt/shared/content")
     config, data = "/etc/opt/alfresco", "/var/opt/alfresco"
     properties, release = f"{config}/content-services/classpath/alfresco-global.properties", f"/opt/alfresco/content-services-{OLD}"
     for member in members:

@@ -4,7 +4,8 @@ import json
 from functools import partial
 
 from . import packaging
-from .alfresco import from_playbook, from_zip
+from .alfresco import from_playbook
+from .alfresco_zip import from_zip
 from .asked import asked
 from .changed import changed
 from .earlier import earlier

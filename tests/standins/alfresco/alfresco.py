@@ -37,6 +37,11 @@ CODE = {
 # A hotfix brings no script and no patch, and keeps the number: the vendor's 23.4.0 to 23.4.4 all have 19300.
 CODE["23.3.0"] = CODE["7.3.1"] | {"schema": 19200}
 CODE["23.4.0"] = CODE["23.4.1"] = CODE["7.4.1.3"] | {"schema": 19300}
+SCRIPTS = {
+    "add-content-size": "alter table alf_content add column size bigint",
+    "fill-content-size": "update alf_content set size = length(url)",
+    "drop-server-table": "drop table alf_server",
+}
 HTTP_PORT, CLUSTER_PORT = 8080, 5701
 SETTINGS = "tomcat/shared/classes/alfresco-global.properties"
 SOLR_SETTINGS = "solrhome/alfresco/conf/solrcore.properties"
@@ -176,12 +181,10 @@ class Node(node.Node):
             if self.settings.get("standin.fail_at") == script:
                 self.fail(12, f"Statement execution failed: {script}. A previous schema upgrade failed or was not completed.")
             time.sleep(float(self.settings.get("standin.script_seconds", 0.3)))
-            if script == "add-content-size":
-                cursor.execute("alter table alf_content add column size bigint")
-            elif script == "fill-content-size":
-                cursor.execute("update alf_content set size = length(url)")
-            else:
-                cursor.execute("drop table alf_server")
+            try:
+                cursor.execute(SCRIPTS[script])
+            except psycopg2.Error as error:
+                self.fail(12, f"Statement execution failed: {SCRIPTS[script]}: {error}")
             self.record(cursor, script, -1)
         cursor.execute("drop table alf_bootstrap_lock")
         self.event("upgrade-end")

@@ -1,4 +1,4 @@
-"""nfs_export.py DIRECTORY MOUNT: shows a directory read-only, as an NFS export with root_squash does.
+"""nfs_export.py DIRECTORY MOUNT: shows a directory as an NFS export with root_squash does.
 
 Only the server decides about access. It acts as the caller's user and group, and as nobody for root. Needs python3-fusepy.
 """
@@ -15,30 +15,58 @@ LIBC = ctypes.CDLL(None)
 
 
 class Export(fusepy.Operations):
+    use_ns = True
+
     def __init__(self, directory):
-        self.directory = directory
+        # Callers need no access to the directories above it.
+        self.directory = f"/proc/self/fd/{os.open(directory, os.O_RDONLY)}"
 
     def __call__(self, operation, path, *arguments):
         uid, gid, _ = fusepy.fuse_get_context()
         LIBC.setfsgid(gid or NOBODY)
         LIBC.setfsuid(uid or NOBODY)
-        return super().__call__(operation, self.directory + path, *arguments)
+        return super().__call__(operation, self.directory + (path or ""), *arguments)
 
-    def getattr(self, path, _handle=None):
-        status = os.lstat(path)
-        return {f"st_{field}": getattr(status, f"st_{field}") for field in ["mode", "nlink", "uid", "gid", "size", "mtime"]}
+    def getattr(self, path, handle=None):
+        status = os.fstat(handle) if handle else os.lstat(path)
+        times = {f"st_{field}": getattr(status, f"st_{field}_ns") for field in ["atime", "mtime", "ctime"]}
+        return {f"st_{field}": getattr(status, f"st_{field}") for field in ["ino", "mode", "nlink", "uid", "gid", "size"]} | times
+
+    def statfs(self, path):
+        status = os.statvfs(self.directory)
+        return {f"f_{field}": getattr(status, f"f_{field}") for field in ["bsize", "frsize", "blocks", "bfree", "bavail", "files", "ffree"]}
 
     def access(self, path, wanted):
         if not os.access(path, wanted, effective_ids=True):
             raise fusepy.FuseOSError(errno.EACCES)
 
     def readdir(self, path, _handle):
-        return os.listdir(path)
+        return [(entry.name, {"st_ino": entry.inode()}, 0) for entry in os.scandir(path)]
 
-    def read(self, path, length, offset, _handle):
-        with open(path, "rb") as file:
-            return os.pread(file.fileno(), length, offset)
+    def create(self, path, mode):
+        return os.open(path, os.O_RDWR | os.O_CREAT | os.O_EXCL, mode)
+
+    def read(self, _path, length, offset, handle):
+        return os.pread(handle, length, offset)
+
+    def write(self, _path, data, offset, handle):
+        return os.pwrite(handle, data, offset)
+
+    def truncate(self, path, length, handle=None):
+        os.truncate(handle or path, length)
+
+    def release(self, _path, handle):
+        os.close(handle)
+
+    def rename(self, path, new):
+        os.rename(path, self.directory + new)
+
+    def utimens(self, path, times):
+        os.utime(path, ns=times)
+
+    open, mkdir, rmdir, unlink, chmod, chown = map(staticmethod, [os.open, os.mkdir, os.rmdir, os.unlink, os.chmod, os.chown])
 
 
 os.setgroups([])
-fusepy.FUSE(Export(sys.argv[1]), sys.argv[2], nothreads=True, allow_other=True, entry_timeout=0, attr_timeout=0)
+os.umask(0)
+fusepy.FUSE(Export(sys.argv[1]), sys.argv[2], nothreads=True, allow_other=True, use_ino=True, entry_timeout=0, attr_timeout=0)

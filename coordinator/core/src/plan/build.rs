@@ -71,6 +71,7 @@ impl<'a> Build<'a> {
                 tree: String::new(),
                 own: Vec::new(),
                 release,
+                assembly: None,
             })),
             ActionKind::SwitchRelease if release.is_some() => Ok(Action::SwitchRelease(SwitchRelease {
                 link: String::new(),
@@ -80,7 +81,11 @@ impl<'a> Build<'a> {
                 release,
             })),
             ActionKind::StageRelease => Ok(Action::StageRelease(StageRelease {
-                source: scope.text(&self.input.profile.release.source)?,
+                source: match scope.archive()? {
+                    Some(archive) => archive,
+                    None => scope.text(&self.input.profile.release.source)?,
+                },
+                assembly: scope.assembly(self.versions.from)?,
                 directory: scope.release_directory()?,
                 version,
                 tree: self.tree.map(|digest| digest.0.clone()).unwrap_or_default(),

@@ -171,7 +171,10 @@ fn of_action(action: &Action) -> Vec<PlannedCommand> {
                 user: "owner of the installation".to_owned(),
                 ..PlannedCommand::program("install", &tree.install)
             }],
-            _ => Vec::new(),
+            _ => Vec::from_iter(stage.assembly.as_ref().map(|assembly| PlannedCommand {
+                user: "owner of the installation".to_owned(),
+                ..PlannedCommand::program("install modules", &assembly.tool)
+            })),
         },
         Action::SwitchRelease(_)
         | Action::Drain(_)

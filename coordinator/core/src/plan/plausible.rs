@@ -53,6 +53,9 @@ impl Doubts {
             Action::StageRelease(stage) => {
                 self.path("the release's directory", &stage.directory);
                 self.path("the release's source", &stage.source);
+                if let Some(assembly) = &stage.assembly {
+                    self.path("the directory of additions", &assembly.additions);
+                }
             }
             Action::SwitchRelease(switch) => self.path("the link to the release in use", &switch.link),
             Action::CopyFiles(copy) => {

@@ -167,6 +167,14 @@ impl Needs {
         self.undeclared.get(agent).into_iter().flat_map(BTreeMap::values).cloned().collect()
     }
 
+    /// The services with whose settings an agent may have to start a migration.
+    pub fn launches(&self, agent: &MemberName) -> Vec<String> {
+        let needs = self.agents.get(agent).into_iter().flat_map(BTreeMap::keys);
+        needs
+            .filter_map(|need| if let Precondition::Launch(unit) = need { Some(unit.clone()) } else { None })
+            .collect()
+    }
+
     /// What the host of an agent has to evaluate.
     pub fn on_host(&self, agent: &MemberName) -> Vec<Requirement> {
         let needs = self.agents.get(agent).into_iter().flatten();
@@ -212,7 +220,9 @@ impl<'a> Earlier<'a> {
     fn after(&mut self, step: &'a Step) {
         match &step.action {
             Action::StageRelease(stage) if !stage.source.is_empty() => {
-                self.moved.push((&stage.directory, &stage.source))
+                // An assembly begins as a copy of the release in use.
+                let from = stage.assembly.as_ref().map_or(&stage.source, |assembly| &assembly.link);
+                self.moved.push((&stage.directory, from))
             }
             Action::SwitchRelease(switch) if switch.release.is_some() => self.installed = true,
             Action::SwitchRelease(switch) => self.moved.push((&switch.link, &switch.directory)),

@@ -26,7 +26,8 @@ pub fn query(
     if spec.members.contains_key(member) {
         query.version = Some(profile.version_query(spec, member).map_err(|e| e.to_string())?);
         query.shared = super::shared::paths(profile, spec, member, to);
-        if let Some(to) = to.filter(|_| profile.has_release_directories(spec)) {
+        // What was assembled earlier may be out of date, so only a trial or the first member says what is expected.
+        if let Some(to) = to.filter(|_| profile.has_release_directories(spec) && !profile.assembles(spec)) {
             query.release = profile.release_directory(spec, member, to).map_err(|e| e.to_string())?;
             query.own = profile.release_own(spec).map_err(|e| e.to_string())?;
         }
@@ -180,6 +181,7 @@ pub fn trying(
         enter,
         elsewhere: untouched.cloned().collect(),
         requires: needs.on_host(member),
+        launches: needs.launches(member),
         accounts: [needs.accounts(member), super::accounts::outside_plans(spec, profile, member)].concat(),
         application: application(spec, profile, member, installed)?
             .filter(|_| needs.has(member, &Precondition::Application)),

@@ -33,6 +33,11 @@ pub(crate) fn is_added_parameter(profile: &ProfileName, key: &str) -> bool {
     added.flat_map(|(_, starts)| *starts).any(|start| key.starts_with(start))
 }
 
+/// Whether a built-in profile got this parameter after 0.4.0.
+pub(crate) fn is_newest_parameter(profile: &ProfileName, key: &str) -> bool {
+    built_in::NEWEST_PARAMETERS.contains(&(profile.as_str(), key))
+}
+
 /// Whether this is the name of a profile that supersedes another.
 pub(crate) fn is_successor(name: &ProfileName) -> bool {
     name.as_str().ends_with(SUCCESSOR_SUFFIX)

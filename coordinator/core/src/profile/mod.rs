@@ -18,11 +18,11 @@ pub mod template;
 mod units;
 
 pub use catalog::{BUILT_IN, ProfileCatalog};
-pub(crate) use catalog::{is_added_parameter, is_new, is_successor};
+pub(crate) use catalog::{is_added_parameter, is_new, is_newest_parameter, is_successor};
 pub use facts::VersionQuery;
 pub(crate) use facts::command_spec;
 pub use model::*;
 pub use proof::*;
 pub use read::read_profile;
 pub(crate) use read::{read_parameter, refused};
-pub use release::ReleaseLayout;
+pub use release::{AssemblyTemplate, ReleaseLayout};

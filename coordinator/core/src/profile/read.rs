@@ -13,7 +13,7 @@ mod texts;
 pub(crate) use parameters::parameter as read_parameter;
 pub(crate) use texts::refused;
 
-use super::{ReleaseLayout, TableTemplate, release::DIRECTORIES};
+use super::{AssemblyTemplate, ReleaseLayout, TableTemplate, release::DIRECTORIES};
 use super::{
     model::{
         Alternative, CredentialTemplate, Eligible, HttpsTemplate, On, ParameterDecl, Profile, SchemaTemplate,
@@ -195,6 +195,7 @@ fn release(top: &Section<'_>, context: &Context) -> Option<ReleaseLayout> {
     let link = context.text_or(&table, "link", "current", Place::PLAIN.of_member());
     let source = context.text_or(&table, "source", "", Place::PLAIN.of_member().with_versions());
     let own = table.get("own").map_or(Some(Vec::new()), |item| context.list(&item, Place::PLAIN));
+    let assemble = table.get("assemble").and_then(|item| assemble(item.table()?, context));
     // The layout cannot be made of itself.
     for (key, template) in [("root", root.as_ref()), ("each", Some(&each)), ("link", Some(&link))] {
         let own = |slot: &&Slot| **slot == Slot::ReleaseLink || (key == "each" && **slot == Slot::Release);
@@ -221,6 +222,31 @@ fn release(top: &Section<'_>, context: &Context) -> Option<ReleaseLayout> {
         image,
         files,
         variable,
+        assemble,
+    })
+}
+
+fn assemble(table: Section<'_>, context: &Context) -> Option<AssemblyTemplate> {
+    let place = Place::PLAIN.of_member().with_versions();
+    let archive = context.need_text(&table, "archive", place);
+    let [additions, settings] = ["additions", "settings"].map(|key| context.text_or(&table, key, "", place));
+    let [tool, options, omit] = ["tool", "options", "omit"]
+        .map(|key| table.get(key).and_then(|item| context.list(&item, place)).unwrap_or_default());
+    let [places, modules, values] = ["places", "modules", "values"].map(|key| {
+        let read = table.get(key).and_then(|item| context.table(&item, place));
+        read.unwrap_or_else(|| TableTemplate::Entries(BTreeMap::new()))
+    });
+    table.finish();
+    Some(AssemblyTemplate {
+        archive: archive?,
+        additions,
+        places,
+        modules,
+        tool,
+        options,
+        omit,
+        settings,
+        values,
     })
 }
 

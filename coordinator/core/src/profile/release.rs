@@ -1,13 +1,16 @@
 //! How a profile's releases are installed.
 
 use super::{
-    Profile, VersionQuery,
-    resolve::{Scope, Unfilled},
+    Profile, TableTemplate, VersionQuery,
+    resolve::{Scope, Unfilled, Versions},
     template::Template,
 };
 use crate::{
     spec::{ClusterSpec, CommandKind},
-    step::release::{Image, InPlace, Packages, Release, ReleaseKind},
+    step::{
+        assembly::Assembly,
+        release::{Image, InPlace, Packages, Release, ReleaseKind},
+    },
     version::Version,
 };
 
@@ -48,6 +51,31 @@ pub struct ReleaseLayout {
     pub files: Vec<Template>,
     /// See [`Image::variable`].
     pub variable: Template,
+    /// How a directory is built from an archive.
+    pub assemble: Option<AssemblyTemplate>,
+}
+
+/// See [`Assembly`].
+#[derive(Debug, Clone, PartialEq)]
+pub struct AssemblyTemplate {
+    /// The archive of `{version}`; empty: nothing is assembled.
+    pub archive: Template,
+    /// See [`Assembly::additions`].
+    pub additions: Template,
+    /// See [`Assembly::places`].
+    pub places: TableTemplate,
+    /// See [`Assembly::modules`].
+    pub modules: TableTemplate,
+    /// See [`Assembly::tool`].
+    pub tool: Vec<Template>,
+    /// See [`Assembly::options`].
+    pub options: Vec<Template>,
+    /// See [`Assembly::omit`].
+    pub omit: Vec<Template>,
+    /// See [`Assembly::settings`].
+    pub settings: Template,
+    /// See [`Assembly::values`].
+    pub values: TableTemplate,
 }
 
 impl Profile {
@@ -55,9 +83,50 @@ impl Profile {
     pub fn has_release_directories(&self, spec: &ClusterSpec) -> bool {
         Scope::new(self, spec).text(&self.release.kind).is_ok_and(|kind| kind == DIRECTORIES)
     }
+
+    /// Whether the members of this cluster build their release directories from an archive.
+    pub fn assembles(&self, spec: &ClusterSpec) -> bool {
+        let Some(assemble) = self.release.assemble.as_ref().filter(|_| self.has_release_directories(spec))
+        else {
+            return false;
+        };
+        // Without a version, only an empty text can be filled in.
+        !Scope::new(self, spec).text(&assemble.archive).is_ok_and(|archive| archive.is_empty())
+    }
 }
 
 impl Scope<'_> {
+    /// The archive from which the release directory is built, if it is.
+    pub(crate) fn archive(&self) -> Result<Option<String>, Unfilled> {
+        let assemble = self.profile.release.assemble.as_ref().filter(|_| self.profile.assembles(self.spec));
+        assemble.map(|assemble| self.text(&assemble.archive)).transpose()
+    }
+
+    /// How it is built while `from` is in use.
+    pub(crate) fn assembly(&self, from: &Version) -> Result<Option<Box<Assembly>>, Unfilled> {
+        let (Some(assemble), Some(archive)) = (&self.profile.release.assemble, self.archive()?) else {
+            return Ok(None);
+        };
+        let previous =
+            self.with_versions(Versions { from, to: from, version: from }).text(&assemble.archive)?;
+        if previous == archive && self.versions.is_some_and(|versions| versions.version != from) {
+            return Err(Unfilled::NotA(archive, "the path of an archive with {version} in it"));
+        }
+        Ok(Some(Box::new(Assembly {
+            link: self.release_link()?,
+            previous,
+            additions: self.text(&assemble.additions)?,
+            places: self.table(&assemble.places)?,
+            modules: self.table(&assemble.modules)?,
+            tool: self.list(&assemble.tool)?,
+            options: self.list(&assemble.options)?,
+            omit: self.list(&assemble.omit)?,
+            settings: self.text(&assemble.settings)?,
+            values: self.table(&assemble.values)?,
+            data: self.data()?,
+        })))
+    }
+
     /// The site's paths in an installation, none of them inside another.
     pub(crate) fn data(&self) -> Result<Vec<String>, Unfilled> {
         let paths = self.list(&self.profile.release.data)?.into_iter().map(relative);

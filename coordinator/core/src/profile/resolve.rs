@@ -72,7 +72,7 @@ pub struct Scope<'a> {
     pub(super) spec: &'a ClusterSpec,
     pub(super) member: Option<(&'a MemberName, &'a MemberSpec)>,
     database: Option<&'a DatabaseName>,
-    versions: Option<Versions<'a>>,
+    pub(super) versions: Option<Versions<'a>>,
 }
 
 /// The value of a parameter in a cluster file, or the profile's default. Tables have none.

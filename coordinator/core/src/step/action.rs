@@ -108,7 +108,8 @@ impl Action {
 /// See [`Action::StageRelease`].
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StageRelease {
-    /// Directory the release is copied from; empty when the operator staged it and only the hashes are compared.
+    /// Directory the release is copied from, or the archive of an `assembly`; empty when the operator staged it and only the hashes
+    /// are compared.
     pub source: String,
     /// The release directory to make or compare; never one that is in use.
     pub directory: String,
@@ -122,6 +123,9 @@ pub struct StageRelease {
     /// A release of another kind than directories; `tree` is then its digest.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub release: Option<Box<Release>>,
+    /// How the directory is built from `source`, unless it is a copy of that.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub assembly: Option<Box<super::assembly::Assembly>>,
 }
 
 /// See [`Action::SwitchRelease`].

@@ -4,6 +4,7 @@
 
 pub mod account;
 pub mod action;
+pub mod assembly;
 mod command;
 pub mod fingerprint;
 mod kind;

@@ -4,7 +4,7 @@ use super::action::{
     Action, CommandSpec, CredentialDelivery, Probe, Prove, ServiceAction, ServiceSpec, Setting, StageRelease,
     SwitchRelease, UpgradeDatabase,
 };
-use super::release::Release;
+use super::release::{Release, ReleaseKind};
 use crate::{
     ids::{BalancerName, DatabaseName, SettingName},
     path::is_absolute,
@@ -26,6 +26,8 @@ pub enum Precondition {
     OnlyMembersWrite(DatabaseName),
     /// A temporary login gets in from the host, and no other tool holds the migration's lock.
     Migratable(DatabaseName),
+    /// systemd starts a command with the settings of this service.
+    Launch(String),
     /// The command that resets its poolers can be started, if it has one.
     PoolerReset(DatabaseName),
     /// The setting can be read and changed.
@@ -130,6 +132,14 @@ pub(super) fn migration(step: &UpgradeDatabase) -> Vec<Precondition> {
         let condition = if told_otherwise { HostCondition::File } else { HostCondition::LoginTemplate };
         needs.push(Precondition::Host(condition(template.clone())));
     }
+    let unit = match &step.credential {
+        CredentialDelivery::Application { unit, .. } if step.command.unit.is_empty() => unit,
+        _ => &step.command.unit,
+    };
+    // The unit of an image only starts the engine.
+    let is_image =
+        step.installs.as_ref().is_some_and(|release| matches!(release.kind, ReleaseKind::Image(_)));
+    needs.extend((!unit.is_empty() && !is_image).then(|| Precondition::Launch(unit.clone())));
     needs.push(Precondition::Migratable(step.database.clone()));
     needs
 }
@@ -154,9 +164,15 @@ pub(super) fn setting(step: &Setting) -> Vec<Precondition> {
 }
 
 pub(super) fn stage(step: &StageRelease) -> Vec<Precondition> {
-    match &step.release {
-        Some(release) => vec![Precondition::Host(HostCondition::Release(release.clone()))],
-        None => directory(if step.source.is_empty() { &step.directory } else { &step.source }),
+    match (&step.release, &step.assembly) {
+        (Some(release), _) => vec![Precondition::Host(HostCondition::Release(release.clone()))],
+        (None, Some(assembly)) => {
+            let archives = [&step.source, &assembly.previous].map(|path| HostCondition::File(path.clone()));
+            let tool = assembly.tool.first().cloned().map(HostCondition::Program);
+            let needs = archives.into_iter().chain(tool).map(Precondition::Host);
+            needs.chain(directory(&assembly.additions)).collect()
+        }
+        (None, None) => directory(if step.source.is_empty() { &step.directory } else { &step.source }),
     }
 }
 

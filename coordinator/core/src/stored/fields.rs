@@ -61,6 +61,9 @@ const NEW_NAMES_FEATURE: u32 = 8;
 fn profile_feature(command: &Command) -> u32 {
     let Command::SetCluster { profile, spec, .. } = command else { return FEATURE_BASE };
     let mut keys = spec.parameters.keys();
+    if profile.is_empty() && keys.clone().any(|key| crate::profile::is_newest_parameter(&spec.profile, key)) {
+        return FEATURE;
+    }
     if profile.is_empty() && keys.any(|key| crate::profile::is_added_parameter(&spec.profile, key)) {
         return FILES_FEATURE;
     }
@@ -68,6 +71,7 @@ fn profile_feature(command: &Command) -> u32 {
         return NEW_NAMES_FEATURE;
     }
     match crate::profile::read_profile("profile", profile) {
+        Ok(profile) if profile.release.assemble.is_some() => FEATURE,
         Ok(profile) if profile.uses_keys_of_0_4 => FILES_FEATURE,
         Ok(profile) if profile.uses_new_names => NEW_NAMES_FEATURE,
         _ => FEATURE_BASE,

@@ -8,6 +8,7 @@ mod adopt;
 mod advice;
 mod alfresco;
 mod amend;
+mod assembly;
 mod audit;
 mod authorise;
 mod auto_limits;

@@ -8,6 +8,12 @@ pub fn stage(stage: &StageRelease) -> Vec<String> {
     if let Some(release) = &stage.release {
         return task(&Task::Stage(release.clone(), stage.tree.clone()));
     }
+    if stage.assembly.is_some() {
+        let (directory, archive) = (word(&stage.directory), word(&stage.source));
+        return vec![format!(
+            "ls {directory}   # if it is missing, install it from {archive} by the vendor's guide"
+        )];
+    }
     if stage.source.is_empty() {
         return vec![format!("ls {}   # staged by the operator: it must exist", word(&stage.directory))];
     }

@@ -33,6 +33,12 @@ pub(super) fn wait_for<T: Send>(work: impl Future<Output = Result<T, Failure>> +
         .map_err(|_| io::Error::other("waiting for a command broke off"))?
 }
 
+/// See [`super::account::service_account`].
+#[cfg(unix)]
+pub(crate) fn service_account() -> Option<super::launch::Identity> {
+    wait_for(async { Ok(super::account::service_account().await) }).ok().flatten()
+}
+
 fn job(argv: &[&str], limit: Millis) -> Job {
     let mut job = Job::look(argv.iter().map(|word| (*word).to_owned()).collect(), limit);
     job.env.extend(

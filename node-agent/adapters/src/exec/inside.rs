@@ -13,7 +13,10 @@ use super::{
     launch::Identity,
     spool::read_json,
 };
-use crate::release::directories::{data, link};
+use crate::{
+    files::squashed::reach,
+    release::directories::{data, link},
+};
 use lockkeeper_core::observe::DirectoryFacts;
 use rustix::fs::{StatVfsMountFlags, statvfs};
 use std::{
@@ -167,7 +170,7 @@ impl Layers<'_> {
 
     /// Shows `from`, with the mounts below it, at `to` as well. Nothing is copied, so its size does not matter.
     fn copy(&self, from: &Path, to: &Path) -> io::Result<()> {
-        let (from, to) = (from.canonicalize()?, resolved(to));
+        let (from, to) = (reach(from, || from.canonicalize())?, reach(to, || resolved(to)));
         let mut missing: Vec<PathBuf> =
             self.new_place(&to).ancestors().take_while(|path| !path.exists()).map(Path::to_owned).collect();
         while let Some(directory) = missing.pop() {
@@ -198,7 +201,7 @@ impl Layers<'_> {
         }
         let _of_an_earlier_command = std::os::unix::fs::symlink(at, layer.join(LOWER));
         // The topmost directory is seen as the layer has it.
-        let there = fs::metadata(lower)?;
+        let there = reach(lower, || fs::metadata(lower))?;
         chown(&upper, Some(there.uid()), Some(there.gid()))?;
         fs::set_permissions(&upper, there.permissions())?;
         let [lower_word, upper, work] = words;

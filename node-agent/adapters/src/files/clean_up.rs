@@ -3,7 +3,10 @@
 //! It is renamed first, so that half of it is never taken for the whole; what an earlier life left half removed is removed.
 
 use super::{failed, mark, trusted, write::sync};
-use crate::{probe::unused, release::directories::retire};
+use crate::{
+    probe::unused,
+    release::directories::{assembly, retire},
+};
 use lockkeeper_agent::host::Failure;
 use lockkeeper_core::{
     ids::ClusterId,
@@ -102,8 +105,9 @@ pub fn remove(cluster: &ClusterId, step: &CleanUp) -> Result<(), Failure> {
             sync(parent)?;
         }
     }
-    let record = retire::record_file(directory);
-    trusted::remove(&record).map_err(failed("removing", &record))?;
+    for record in [retire::record_file(directory), assembly::record_file(directory)] {
+        trusted::remove(&record).map_err(failed("removing", &record))?;
+    }
     mark::remove(directory)?;
     trusted::remove(&going).map_err(failed("removing", &going))?;
     sync(parent)

@@ -46,6 +46,12 @@ pub(super) fn fits(directory: &Path, what: &str) -> Result<bool, Failure> {
     Ok(noted.is_some_and(|(made, which)| made == what && identity(directory) == Some(which)))
 }
 
+/// Whether it is known that somebody else has made the directory that has this name now.
+pub(crate) fn is_other(directory: &Path) -> bool {
+    let noted = lines(directory).ok().flatten();
+    noted.is_none_or(|(_, which)| identity(directory).is_some_and(|found| found != which))
+}
+
 /// The note follows a directory that was renamed.
 pub(super) fn follow(from: &Path, to: &Path) -> Result<(), Failure> {
     gone(trusted::rename(&note(from), &note(to)), "renaming", &note(from))

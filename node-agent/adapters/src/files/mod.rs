@@ -6,8 +6,11 @@ pub(crate) mod mark;
 mod mirror;
 mod seal;
 pub mod shared;
+#[cfg_attr(windows, path = "squashed/windows.rs")]
+pub(crate) mod squashed;
 pub mod tree;
 pub(crate) mod trusted;
+pub(crate) mod web_archive;
 pub(crate) mod wildcard;
 pub(crate) mod write;
 

@@ -5,7 +5,8 @@ use std::collections::BTreeMap;
 
 /// Of each path of which that can be told. Blocks, for long if a file server is away.
 pub fn directories(paths: Vec<String>) -> BTreeMap<String, DirectoryFacts> {
-    paths.into_iter().filter_map(|path| directory(&path).map(|facts| (path, facts))).collect()
+    let facts = |path: &str| super::squashed::reach(path.as_ref(), || directory(path));
+    paths.into_iter().filter_map(|path| facts(&path).map(|facts| (path, facts))).collect()
 }
 
 #[cfg(unix)]

@@ -4,7 +4,7 @@
 //! own installation is left out too: one member has tried it or was started once, and it is the same release all the same. So is
 //! what each member has for itself, if the cluster file names it.
 
-use super::{failed, trusted, wildcard};
+use super::{failed, trusted, web_archive, wildcard};
 use crate::code::HostCode;
 use lockkeeper_agent::host::Failure;
 use lockkeeper_platform::{ffi::OsStrExt as _, fs::PermissionsExt as _};
@@ -54,27 +54,30 @@ pub(crate) fn files_hash(root: &Path, mut names: Vec<String>) -> Result<String, 
 
 /// The hash by which members' releases are compared. `own` are paths in it that each member has for itself.
 pub fn release_hash(root: &Path, own: &[String]) -> Result<String, Failure> {
-    hashed(root, release_entries(root), own)
+    hashed(root, release_entries(root), own, Content::in_release)
 }
 
-/// Whether a release has this hash, also if it was made when Python's byte code counted.
+/// Whether a release has this hash, also if it was made when the bytes of every web archive counted, or Python's byte code too.
 pub(crate) fn is_release(root: &Path, own: &[String], hash: &str, expected: &str) -> Result<bool, Failure> {
     let with_byte_code =
-        || hashed(root, limited(root, walk(root).filter_entry(|entry| !is_written(entry))), own);
-    Ok(hash == expected || with_byte_code()? == expected)
+        || hashed(root, limited(root, walk(root).filter_entry(|entry| !is_written(entry))), own, Content::of);
+    Ok(hash == expected
+        || hashed(root, release_entries(root), own, Content::of)? == expected
+        || with_byte_code()? == expected)
 }
 
 fn hashed(
     root: &Path,
     entries: impl Iterator<Item = Result<DirEntry, Failure>>,
     own: &[String],
+    content: fn(&DirEntry) -> Result<Content, Failure>,
 ) -> Result<String, Failure> {
     let mut hasher = TreeHasher(blake3::Hasher::new());
     hasher.0.update(RELEASE);
     for entry in entries {
         let entry = entry?;
         if counts(root, &entry, own) {
-            hasher.add(inside(root, &entry), &Content::of(&entry)?);
+            hasher.add(inside(root, &entry), &content(&entry)?);
         }
     }
     Ok(hasher.finish())
@@ -86,7 +89,7 @@ pub fn release_files(root: &Path, own: &[String]) -> Result<BTreeMap<String, Str
     for entry in release_entries(root) {
         let entry = entry?;
         if counts(root, &entry, own) {
-            let digest = Content::of(&entry)?.digest();
+            let digest = Content::in_release(&entry)?.digest();
             let path = inside(root, &entry).display().to_string().replace(MAIN_SEPARATOR, "/");
             let digest: String = digest.chars().take(16).collect();
             bytes += serde_json::json!([path, digest]).to_string().len();
@@ -178,6 +181,15 @@ impl Content {
             return Err(HostCode::Files.failure(text));
         }
         Self::of_file(path)
+    }
+
+    /// The same, but a web archive with installed modules counts by what is in it.
+    fn in_release(entry: &DirEntry) -> Result<Self, Failure> {
+        let inner = entry.file_type().is_file().then(|| web_archive::content_hash(entry.path()));
+        match inner.transpose().map_err(failed("reading", entry.path()))?.flatten() {
+            Some(hash) => Ok(Self { kind: b'w', value: hash.as_bytes().to_vec() }),
+            None => Self::of(entry),
+        }
     }
 
     /// The same of what is known to be a file.

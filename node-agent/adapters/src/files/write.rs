@@ -60,14 +60,14 @@ pub(crate) fn copy_tree(source: &Path, target: &Path) -> Result<(), Failure> {
     give_away_directories(source, target)
 }
 
-pub(super) fn make_private(directory: &Path) -> Result<(), Failure> {
+pub(crate) fn make_private(directory: &Path) -> Result<(), Failure> {
     trusted::entry(directory)
         .and_then(|entry| fs::DirBuilder::new().mode(0o700).create(entry))
         .map_err(failed("making", directory))
 }
 
 /// Copies a file or a link. A directory is made empty and private, until [`give_away_directories`].
-pub(super) fn copy_entry(entry: &DirEntry, to: &Path) -> Result<(), Failure> {
+pub(crate) fn copy_entry(entry: &DirEntry, to: &Path) -> Result<(), Failure> {
     let kind = entry.file_type();
     if kind.is_dir() {
         make_private(to)
@@ -92,6 +92,26 @@ pub(super) fn give_away_directories(source: &Path, target: &Path) -> Result<(), 
         }
     }
     finish(&trusted::target(source).map_err(failed("opening", source))?, &pin(target)?)
+}
+
+/// Gives one whole directory the owner and mode of `model`.
+pub(crate) fn give_away_like(model: &Path, directory: &Path) -> Result<(), Failure> {
+    finish(&pin(model)?, &pin(directory)?)
+}
+
+/// Writes a new file in a private directory, with the owner of `like`.
+pub(crate) fn write_like(
+    to: &Path,
+    mut content: impl io::Read,
+    like: &Metadata,
+    mode: u32,
+) -> Result<(), Failure> {
+    let mut target = trusted::create(to).map_err(failed("creating", to))?;
+    io::copy(&mut content, &mut target).map_err(failed("writing", to))?;
+    let written = pin(to)?;
+    give(&written, like)?;
+    set_mode(&written, mode).map_err(failed("setting the mode of", to))?;
+    platform::sync_all(&target).map_err(failed("syncing", to))
 }
 
 /// Whoever may write beside it could put a link to somebody else's file in its place.

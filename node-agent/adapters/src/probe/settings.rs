@@ -1,14 +1,15 @@
 //! What a properties file says, as Java reads it: `=`, `:` or a blank separates, the last of two equal keys wins.
 
 use super::Sight;
-use crate::files::trusted;
+use crate::files::{squashed::reach, trusted};
 use lockkeeper_core::decode;
 use std::{collections::BTreeMap, io::Read as _, path::Path};
 
 /// Looks once.
 pub(super) fn look(file: &str, wanted: &BTreeMap<String, String>) -> Sight {
     let mut bytes = Vec::new();
-    let found = match trusted::open(Path::new(file)).and_then(|mut file| file.read_to_end(&mut bytes)) {
+    let path = Path::new(file);
+    let found = match reach(path, || trusted::open(path)?.read_to_end(&mut bytes)) {
         Ok(_) => read(&decoded(bytes)),
         Err(error) => return Sight::Missed(format!("{file}: {error}")),
     };
@@ -23,11 +24,46 @@ pub(super) fn look(file: &str, wanted: &BTreeMap<String, String>) -> Sight {
 }
 
 /// Java's own tools write Latin-1, editors UTF-8, some with a byte-order mark.
-fn decoded(bytes: Vec<u8>) -> String {
+pub(crate) fn decoded(bytes: Vec<u8>) -> String {
     decode::text(bytes.clone()).unwrap_or_else(|_| bytes.into_iter().map(char::from).collect())
 }
 
-fn read(text: &str) -> BTreeMap<String, String> {
+/// The file with these values. A setting on one line is changed where it stands, and any other is added at the end.
+pub(crate) fn with_values(file: &[u8], values: &BTreeMap<String, String>) -> Vec<u8> {
+    let says = |text: &[u8], key: &str| read(&decoded(text.to_vec())).remove(key);
+    let mut text = file.to_vec();
+    for (key, value) in values {
+        if says(&text, key).as_ref() == Some(value) {
+            continue;
+        }
+        let setting = format!("{}={}", escaped(key, "=: #!"), escaped(value, ""));
+        let mut lines = Vec::from_iter(text.split_inclusive(|byte| *byte == b'\n').map(<[u8]>::to_vec));
+        let is_alone = |line: &[u8]| !line.trim_ascii_end().ends_with(b"\\");
+        if let Some(line) =
+            lines.iter_mut().rfind(|line| says(line, key).is_some()).filter(|line| is_alone(line))
+        {
+            let end = line.iter().position(|byte| b"\r\n".contains(byte)).unwrap_or(line.len());
+            line.splice(..end, setting.bytes());
+        }
+        let changed = lines.concat();
+        // The empty line ends one that is continued.
+        let added = || [text.as_slice(), b"\n\n", setting.as_bytes(), b"\n"].concat();
+        text = if says(&changed, key).as_ref() == Some(value) { changed } else { added() };
+    }
+    text
+}
+
+/// In ASCII, which means the same in every encoding.
+fn escaped(text: &str, special: &str) -> String {
+    let unit = |(at, unit): (usize, u16)| match u8::try_from(unit).map(char::from) {
+        Ok(c) if c == '\\' || special.contains(c) || (c == ' ' && at == 0) => format!("\\{c}"),
+        Ok(c @ ' '..='~') => c.to_string(),
+        _ => format!("\\u{unit:04x}"),
+    };
+    text.encode_utf16().enumerate().map(unit).collect()
+}
+
+pub(crate) fn read(text: &str) -> BTreeMap<String, String> {
     let mut values = BTreeMap::new();
     let mut lines = text.lines();
     while let Some(line) = lines.next() {

@@ -76,7 +76,7 @@ impl fmt::Display for Suspect {
 
 /// Looks at all processes but this one.
 fn suspects(directory: &Path) -> io::Result<Vec<Suspect>> {
-    let mut names = Names::of(fs::canonicalize(directory)?)?;
+    let mut names = Names::of(crate::files::squashed::reach(directory, || fs::canonicalize(directory))?)?;
     let mut suspects = Vec::new();
     // A `/proc` that hides the processes of others hides the first one too.
     if !Path::new("/proc/1").exists() {

@@ -130,6 +130,7 @@ pub fn is_as_tried(step: &StageRelease, tried: &str) -> bool {
         Some(release) => {
             digest(release).is_some_and(|digest| digest == tried) && kind(&Held::open(release)).is_unchanged()
         }
+        None if directories::assembly::is_outdated(step).unwrap_or(true) => false,
         None => crate::files::tree::release_hash(directories::stage::content(step), &step.own)
             .is_ok_and(|hash| hash == tried),
     }

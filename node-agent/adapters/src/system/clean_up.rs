@@ -3,7 +3,10 @@
 use super::{SystemHost, blocking};
 use crate::{
     HostCode,
-    files::clean_up::{self, Found},
+    files::{
+        clean_up::{self, Found},
+        squashed::reach,
+    },
 };
 use lockkeeper_agent::host::{Done, Failure, Postcheck, Precheck, Work};
 use lockkeeper_core::{
@@ -32,6 +35,11 @@ fn over(step: &CleanUp, found: &Found) -> Option<String> {
     }
 }
 
+/// Only a copy of shared files may have been made as the service's account.
+fn as_its_maker<T: Send>(step: &CleanUp, work: impl FnOnce() -> T + Send) -> T {
+    if matches!(step.holds, Leftover::Files { .. }) { reach(step.directory.as_ref(), work) } else { work() }
+}
+
 impl SystemHost {
     async fn found_to_remove(&self, work: &Work, step: &CleanUp) -> Result<Found, Failure> {
         if let Some((database, failed)) = failed(step) {
@@ -39,7 +47,7 @@ impl SystemHost {
             return Ok(if names.is_empty() { Found::Gone } else { Found::Whole });
         }
         let (cluster, step) = (work.cluster.clone(), step.clone());
-        blocking(move || clean_up::look(&cluster, &step)).await
+        blocking(move || as_its_maker(&step, || clean_up::look(&cluster, &step))).await
     }
 
     pub(super) async fn look_removed(&self, work: &Work, step: &CleanUp) -> Result<Precheck, Failure> {
@@ -64,7 +72,7 @@ impl SystemHost {
         }
         let kept = crate::release::directories::retire::kept_in(Path::new(&step.directory));
         let (cluster, step) = (work.cluster.clone(), step.clone());
-        blocking(move || clean_up::remove(&cluster, &step)).await?;
+        blocking(move || as_its_maker(&step, || clean_up::remove(&cluster, &step))).await?;
         let note =
             || format!("{NOTE}files that did not come with the release are kept in {}", kept.display());
         Ok(if kept.exists() { note() } else { String::new() })

@@ -1,7 +1,10 @@
 //! CopyFiles as a step, and what a restore asks of it: that the old files are still what they were.
 
 use super::{SystemHost, blocking};
-use crate::files::copy::{self, Copy};
+use crate::files::{
+    copy::{self, Copy},
+    squashed::reach,
+};
 use lockkeeper_agent::host::{Done, Failure, Postcheck, Precheck, Work};
 use lockkeeper_core::plan::{Action, StepValue, action::CopyFiles};
 use std::{
@@ -14,7 +17,7 @@ use std::{
 
 async fn state(step: &CopyFiles) -> Result<Copy, Failure> {
     let step = step.clone();
-    blocking(move || copy::look(&step)).await
+    blocking(move || reach(step.from.as_ref(), || copy::look(&step))).await
 }
 
 /// A proof that the log keeps, with the hash that the old files have to have on a way back.
@@ -37,7 +40,7 @@ pub(super) async fn not_whole(work: &Work) -> Option<Precheck> {
             continue;
         }
         let (to, set, tree) = (PathBuf::from(to), step.set.clone(), tree.clone());
-        if let Err(failure) = blocking(move || copy::prove_original(&to, &set, &tree)).await {
+        if let Err(failure) = blocking(move || reach(&to, || copy::prove_original(&to, &set, &tree))).await {
             return Some(Precheck::Refused(failure));
         }
     }
@@ -47,7 +50,7 @@ pub(super) async fn not_whole(work: &Work) -> Option<Precheck> {
 pub(super) async fn look(step: &CopyFiles) -> Result<Precheck, Failure> {
     if step.ahead {
         let step = step.clone();
-        blocking(move || copy::has_original(&step)).await?;
+        blocking(move || reach(step.from.as_ref(), || copy::has_original(&step))).await?;
         return Ok(Precheck::Ready { captured: String::new() });
     }
     Ok(match state(step).await? {
@@ -76,7 +79,8 @@ impl Drop for StopOnDrop {
 pub(super) async fn copy(step: &CopyFiles) -> Result<String, Failure> {
     let waiting = StopOnDrop::default();
     let (step, stop) = (step.clone(), waiting.0.clone());
-    blocking(move || if step.ahead { copy::copy_ahead(&step, &stop) } else { copy::copy(&step, &stop) }).await
+    let copy = if step.ahead { copy::copy_ahead } else { copy::copy };
+    blocking(move || reach(step.from.as_ref(), || copy(&step, &stop))).await
 }
 
 impl SystemHost {

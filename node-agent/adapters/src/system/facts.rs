@@ -144,6 +144,7 @@ impl SystemHost {
             unexplained,
             accounts,
             required,
+            launched,
             installed,
             databases,
             balancers,
@@ -159,6 +160,7 @@ impl SystemHost {
             site,
             looking.at("", "the accounts of its commands", crate::exec::account::answers(&query.accounts)),
             looking.at("", "what its steps need", required(query)),
+            looking.at("", "the start of a migration", super::migration::try_launches(&query.launches)),
             looking.at("", "its version", installed),
             self.databases(query, &looking),
             balancers(query, &looking),
@@ -188,7 +190,7 @@ impl SystemHost {
         facts.proofs.extend(settings);
         facts.proofs.extend(proven);
         facts.proofs.extend(application.flatten());
-        facts.proofs.extend(required.into_iter().flatten());
+        facts.proofs.extend(required.into_iter().chain(launched).flatten());
         facts.changed_since_trial = staging.0;
         facts.proofs.extend(staging.1);
         facts.late = looking.late();

@@ -7,18 +7,21 @@ use crate::{
     exec::{
         Job,
         account::{RunAs, service_account},
+        direct,
         launch::{Command, Launch, Login},
     },
     release::{Migration, MigrationFiles, Task},
     systemd::service::Service,
 };
-use lockkeeper_agent::host::Failure;
+use lockkeeper_agent::host::{Failure, Proof};
 use lockkeeper_core::{
+    observe::APPLICATION,
     plan::{Targets, trial::WrittenFiles},
     step::{
-        action::{CredentialDelivery, UpgradeDatabase},
+        action::{CommandSpec, CredentialDelivery, UpgradeDatabase},
         release::{Image, ReleaseKind},
     },
+    time::Millis,
     version::Version,
 };
 use std::path::{Path, PathBuf};
@@ -33,6 +36,22 @@ pub(super) struct Place<'a> {
     pub saves: Option<(MigrationFiles, WrittenFiles)>,
     /// In a trial, what stands in for the container.
     pub image: Option<&'a UnpackedImage>,
+}
+
+/// Has systemd start an empty command with the settings of each service, as it would a migration. A trial does without systemd, and
+/// so cannot show that a policy such as SELinux's forbids it.
+pub(super) async fn try_launches(units: &[String]) -> Vec<Proof> {
+    let mut proofs = Vec::new();
+    for unit in units {
+        let empty = CommandSpec::plain(vec!["/bin/true".to_owned()], Millis::from_secs(30));
+        let job = Job::of_site(&CommandSpec { unit: unit.clone(), ..empty }, Vec::new());
+        let what = format!("an empty command with the settings of {unit}");
+        let ended = direct::run(&job).await.and_then(|result| result.judge(&what, &[]));
+        let seen = ended.map(|()| format!("{what} has run"));
+        let seen = seen.map_err(|failure| HostCode::CommandNotStarted.failure(failure.text));
+        proofs.push(super::facts::proof(APPLICATION, "start a migration", seen));
+    }
+    proofs
 }
 
 impl Place<'_> {

@@ -1,7 +1,7 @@
 //! Evaluates what steps need of this host: for the preflight checks, and again when the step begins.
 
 use super::{login_file, machine};
-use crate::{HostCode, exec, release::directories::link};
+use crate::{HostCode, exec, files::squashed::reach, release::directories::link};
 use lockkeeper_agent::host::{Failure, Proof, Work};
 use lockkeeper_core::{
     observe::Requirement,
@@ -17,12 +17,15 @@ fn evaluate(condition: &HostCondition) -> Result<String, Failure> {
         HostCondition::Program(path) => exec::startable(path)
             .map(|()| format!("{path} can be started"))
             .map_err(|why| HostCode::CommandNotStarted.failure(why)),
-        HostCondition::Directory(path) if Path::new(path).is_file() => {
-            Err(unmet(code::MISSING, format!("{path} is no directory")))
+        HostCondition::Directory(path) | HostCondition::File(path) => {
+            match reach(path.as_ref(), || std::fs::metadata(path)) {
+                Ok(found) if found.is_file() && matches!(condition, HostCondition::Directory(_)) => {
+                    Err(unmet(code::MISSING, format!("{path} is no directory")))
+                }
+                Ok(_) => Ok(format!("{path} is there")),
+                Err(error) => Err(unmet(code::MISSING, format!("{path}: {error}"))),
+            }
         }
-        HostCondition::Directory(path) | HostCondition::File(path) => std::fs::metadata(path)
-            .map(|_| format!("{path} is there"))
-            .map_err(|error| unmet(code::MISSING, format!("{path}: {error}"))),
         HostCondition::Link(path) => link::target(Path::new(path)).map(|_| format!("{path} can be switched")),
         HostCondition::Release(release) => crate::release::check(release)
             .map(|()| format!("nothing is known against staging {}", release.version)),

@@ -7,13 +7,14 @@ use super::{
 use crate::{
     HostCode,
     release::directories::{
-        data, link, site_files,
+        assembly, data, link, site_files,
         stage::{self, Staged},
     },
 };
 use lockkeeper_agent::host::{Done, Failure, Postcheck, Precheck, Work};
 use lockkeeper_core::plan::action::{StageRelease, SwitchRelease};
 use lockkeeper_core::rollout::files::{GOES_BACK, LATER_SWITCH, TRIED_LATER};
+use lockkeeper_core::step::release::STAGED_DIGEST;
 use std::{
     path::{Path, PathBuf},
     time::Duration,
@@ -26,9 +27,11 @@ fn later_switch(work: &Work) -> Option<SwitchRelease> {
     serde_json::from_str(work.inputs.get(LATER_SWITCH)?).ok()
 }
 
-/// With the hash of a trial that came after the plan.
+/// With the hash of a trial that came after the plan, or else of the first member's assembly.
 fn as_tried(work: &Work, step: &StageRelease) -> StageRelease {
-    let tree = work.inputs.get(TRIED_LATER).filter(|_| step.tree.is_empty()).unwrap_or(&step.tree).clone();
+    let of_first = || work.inputs.get(STAGED_DIGEST).filter(|_| step.assembly.is_some());
+    let later = work.inputs.get(TRIED_LATER).or_else(of_first);
+    let tree = later.filter(|_| step.tree.is_empty()).unwrap_or(&step.tree).clone();
     StageRelease { tree, ..step.clone() }
 }
 
@@ -43,13 +46,39 @@ async fn staged(work: &Work, step: &StageRelease, hash: &str) -> Result<String, 
     Ok(format!("{}{} holds release {} with tree hash {hash}", as_notes(left), step.directory, step.version))
 }
 
+/// Tells the other members what an assembly has to come to.
+fn with_digest(mut done: Done, step: &StageRelease, hash: String) -> Done {
+    done.outputs.extend(step.assembly.as_ref().map(|_| (STAGED_DIGEST.to_owned(), hash)));
+    done
+}
+
+fn differs(step: &StageRelease, expected: &str, found: &str) -> Failure {
+    let advice = if step.assembly.is_some() {
+        "; compare it with the member that built it first (diff -r), and name files that differ on purpose in release.own"
+    } else {
+        ""
+    };
+    HostCode::ReleaseDiffers.failure(format!(
+        "{} has tree hash {found} after it was staged, expected {expected}{advice}",
+        step.directory
+    ))
+}
+
 pub(super) async fn look_staged(work: &Work, step: &StageRelease) -> Result<Precheck, Failure> {
+    let owned = step.clone();
+    if step.assembly.is_some() && blocking(move || assembly::is_outdated(&owned)).await? {
+        return Ok(Precheck::Ready { captured: String::new() });
+    }
     Ok(match look(work, step).await? {
         Staged::Same(_) if later_switch(work).is_some_and(|switch| !data::is_shared(&switch)) => {
             Precheck::Ready { captured: String::new() }
         }
         Staged::Same(hash) => {
-            Precheck::AlreadyDone(Done { evidence: staged(work, step, &hash).await?, ..Done::default() })
+            let done = Done { evidence: staged(work, step, &hash).await?, ..Done::default() };
+            Precheck::AlreadyDone(with_digest(done, step, hash))
+        }
+        Staged::Different { expected, found } if step.assembly.is_some() => {
+            Precheck::Refused(differs(step, &expected, &found))
         }
         Staged::Absent if step.source.is_empty() => Precheck::Mismatch {
             expected: format!("{} staged by the operator", step.directory),
@@ -73,7 +102,7 @@ pub(super) async fn stage(work: &Work, step: &StageRelease) -> Result<String, Fa
     Ok(if step.source.is_empty() {
         notes.trim_end().to_owned()
     } else {
-        format!("{notes}copied from {}", step.source)
+        format!("{notes}{} from {}", if step.assembly.is_some() { "built" } else { "copied" }, step.source)
     })
 }
 
@@ -162,15 +191,14 @@ impl SystemHost {
     pub(super) async fn prove_staged(&self, work: &Work, step: &StageRelease) -> Result<Postcheck, Failure> {
         Ok(match look(work, step).await? {
             Staged::Same(hash) => {
-                Postcheck::Proven(self.attempt(work).done(staged(work, step, &hash).await?)?)
+                let done = self.attempt(work).done(staged(work, step, &hash).await?)?;
+                Postcheck::Proven(with_digest(done, step, hash))
             }
             Staged::Absent => Postcheck::Refuted(
                 HostCode::ReleaseDiffers
                     .failure(format!("{} does not exist after it was staged", step.directory)),
             ),
-            Staged::Different { expected, found } => Postcheck::Refuted(HostCode::ReleaseDiffers.failure(
-                format!("{} has tree hash {found} after it was staged, expected {expected}", step.directory),
-            )),
+            Staged::Different { expected, found } => Postcheck::Refuted(differs(step, &expected, &found)),
         })
     }
 

@@ -5,7 +5,7 @@ use crate::{
     HostCode,
     release::{
         self, MigrationFiles,
-        directories::{data, site_files, stage},
+        directories::{assembly, data, site_files, stage},
     },
 };
 use lockkeeper_agent::host::{Failure, Proof, Work};
@@ -36,7 +36,7 @@ pub(super) fn as_notes(notes: impl IntoIterator<Item = String>) -> String {
 /// What people should know about the site's files before the switch. Blocks.
 pub(super) fn warnings(step: &StageRelease, switch: Option<&SwitchRelease>) -> Vec<String> {
     let all = [replaced_or_left(step, switch), doubtful(step), missing_data(step, switch)];
-    all.iter().flatten().map(Failure::to_string).collect()
+    all.iter().flatten().map(Failure::to_string).chain(assembly::notes(step)).collect()
 }
 
 fn doubtful(step: &StageRelease) -> Option<Failure> {
@@ -73,6 +73,8 @@ fn replaced_or_left(step: &StageRelease, switch: Option<&SwitchRelease>) -> Opti
                 step.version, release.store
             ),
         ),
+        // It has notes of its own.
+        None if step.assembly.is_some() => return None,
         None => (
             HostCode::FilesLeft,
             site_files::only_in_old(switch?, stage::content(step)),

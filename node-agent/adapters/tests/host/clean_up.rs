@@ -42,6 +42,7 @@ async fn staged() -> (TempDir, SystemHost, PathBuf, Work) {
         tree: String::new(),
         own: Vec::new(),
         release: None,
+        assembly: None,
     };
     carry_out(&host, &work(Action::StageRelease(stage))).await.unwrap();
     // It was in use, and has grown.

@@ -118,6 +118,7 @@ fn step(source: &Path, target: &Path, tree: &str) -> StageRelease {
         tree: tree.to_owned(),
         own: Vec::new(),
         release: None,
+        assembly: None,
     }
 }
 

@@ -62,6 +62,7 @@ impl Site {
                 directory,
                 version,
                 release,
+                assembly: None,
             }),
         };
         self.steps += 1;

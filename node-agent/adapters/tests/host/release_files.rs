@@ -75,6 +75,7 @@ impl Site {
             tree: tried.into(),
             own: data,
             release,
+            assembly: None,
         }
     }
 

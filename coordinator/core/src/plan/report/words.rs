@@ -22,6 +22,9 @@ fn does(plan: &Plan, step: &Step) -> String {
     };
     match &step.action {
         Action::StageRelease(StageRelease { release: Some(release), .. }) => release.staging(),
+        Action::StageRelease(stage) if stage.assembly.is_some() => {
+            format!("build release {} from {}, compare hashes", stage.version, stage.source)
+        }
         Action::StageRelease(stage) if stage.source.is_empty() => match stage.own.join(", ").as_str() {
             "" => format!("verify the staged release {}", stage.version),
             own => format!("verify the staged release {}, except {own}", stage.version),

@@ -50,7 +50,7 @@ pub(super) fn files(directory: &Path, data: &[String]) -> io::Result<Files> {
 }
 
 /// A name without its version, so that `lib-1.9.jar` and `lib-1.10.2.jar` are the same.
-fn unversioned(name: &str) -> Option<String> {
+pub(super) fn unversioned(name: &str) -> Option<String> {
     let is_dotted = name.as_bytes().windows(3).any(|three| matches!(three, [b'0'..=b'9', b'.', b'0'..=b'9']));
     is_dotted.then(|| name.replace(|c: char| c.is_ascii_digit() || c == '.', ""))
 }

@@ -3,6 +3,7 @@
 //! The directory appears whole, by a rename that replaces nothing but an empty one; what occupies it already is compared, never
 //! touched. The copy is made under a temporary name beside it and synced before.
 
+use super::assembly;
 use crate::{
     code::HostCode,
     files::{
@@ -41,7 +42,7 @@ pub enum Staged {
 /// The hash the release shall have: the plan's, else its source's, else nobody knows beforehand.
 fn expected(step: &StageRelease) -> Result<Option<String>, Failure> {
     match (step.tree.as_str(), step.source.as_str()) {
-        ("", "") => Ok(None),
+        ("", source) if source.is_empty() || step.assembly.is_some() => Ok(None),
         ("", source) => release_hash(Path::new(source), &step.own).map(Some),
         (tree, _) => Ok(Some(tree.to_owned())),
     }
@@ -100,6 +101,7 @@ fn is_absent(directory: &Path) -> Result<bool, Failure> {
 pub fn stage(step: &StageRelease) -> Result<(), Failure> {
     let _one_at_a_time = COPYING.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
     let directory = Path::new(&step.directory);
+    assembly::discard_outdated(step)?;
     match look(step)? {
         Staged::Same(_) => return Ok(()),
         Staged::Different { expected, found } => {
@@ -121,21 +123,29 @@ pub fn stage(step: &StageRelease) -> Result<(), Failure> {
     let name = directory.file_name().map(|n| n.to_string_lossy().into_owned()).unwrap_or_default();
     sweep(parent, &name);
     let temporary = parent.join(format!("{TEMPORARY}{name}.{}", std::process::id()));
-    copy_tree(Path::new(&step.source), &temporary)?;
-    let found = release_hash(&temporary, &step.own)?;
-    if let Some(expected) = expected(step)?
-        && !is_release(&temporary, &step.own, &found, &expected)?
-    {
-        let _rest = trusted::remove(&temporary);
-        return Err(HostCode::ReleaseDiffers.failure(format!(
-            "the copy of {} has hash {found}, expected {expected}; nothing was staged",
-            step.source
-        )));
-    }
+    let made = match &step.assembly {
+        // It is compared in its place, where people can find out why it differs.
+        Some(how) => assembly::build(step, how, &temporary),
+        None => copy(step, &temporary),
+    };
+    made.inspect_err(|_| drop(trusted::remove(&temporary)))?;
     super::retire::record_staged(directory, &temporary).map_err(failed("recording", directory))?;
     mark::write(directory, &temporary, step.version.as_str())?;
     place(&temporary, directory)?;
     sync(parent)
+}
+
+fn copy(step: &StageRelease, target: &Path) -> Result<(), Failure> {
+    copy_tree(Path::new(&step.source), target)?;
+    let found = release_hash(target, &step.own)?;
+    match expected(step)? {
+        Some(expected) if !is_release(target, &step.own, &found, &expected)? => Err(HostCode::ReleaseDiffers
+            .failure(format!(
+                "the copy of {} has hash {found}, expected {expected}; nothing was staged",
+                step.source
+            ))),
+        Some(_) | None => Ok(()),
+    }
 }
 
 /// Removes what an earlier life of this host left half copied: its own names only, of processes that are gone.

@@ -1,6 +1,7 @@
 //! Which of the host's paths a command in the sandbox would have changed, as its layers tell. All of it blocks.
 
 use super::written::all_entries;
+use crate::files::squashed::reach;
 use lockkeeper_core::tree::name::is_by_product;
 use lockkeeper_platform::{ffi::OsStrExt as _, fs::MetadataExt as _, handle::Handle};
 use std::{
@@ -48,7 +49,7 @@ impl Layers {
                     let seen = match found.is_dir() {
                         false if !found.is_file() && !found.is_symlink() => Seen::Removed,
                         false => Seen::Written(found.ctime(), found.ctime_nsec()),
-                        true if path.is_dir() && !is_replaced(&kept) => Seen::Passed,
+                        true if reach(&path, || path.is_dir()) && !is_replaced(&kept) => Seen::Passed,
                         true => Seen::Made,
                     };
                     (path, seen)

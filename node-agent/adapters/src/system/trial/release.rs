@@ -32,6 +32,7 @@ impl Run<'_> {
         let Some(step) = self.order.release.clone() else { return Ok(()) };
         match &step.release {
             Some(new) => self.fetch(new, sandbox).await?,
+            None if step.assembly.is_some() => self.assemble(step.clone()).await?,
             None => return self.copy_directory(step, sandbox).await,
         }
         let conflicts = blocking(move || Ok(warnings(&step, None))).await.map_err(open)?;
@@ -51,6 +52,16 @@ impl Run<'_> {
         let hash = blocking(staged).await.map_err(open)?;
         self.report(|report| report.release = hash);
         sandbox.seen_at.push((beside, at));
+        Ok(())
+    }
+
+    /// Builds the directory in its place, where the rollout finds it.
+    async fn assemble(&self, step: StageRelease) -> Outcome<()> {
+        let step = StageRelease { tree: String::new(), ..step };
+        let staged =
+            move || stage::stage(&step).and_then(|()| release_hash(Path::new(&step.directory), &step.own));
+        let hash = blocking(staged).await.map_err(open)?;
+        self.report(|report| report.release = hash);
         Ok(())
     }
 

@@ -1,0 +1,80 @@
+//! Web archives into which a tool has installed modules.
+//!
+//! The tool leaves a record in `…/ID/` for each. It stamps the time and invents names, so no two runs give the same bytes. Such
+//! archives are compared by what is in them.
+
+use super::trusted;
+use crate::probe::settings;
+use std::{
+    collections::BTreeSet,
+    fs::File,
+    io::{self, BufReader, Read as _},
+    path::Path,
+};
+use zip::ZipArchive;
+
+/// Lists what a module has changed, one `ACTION|PATH[|BACKUP]` a line.
+const RECORD: &str = "/modifications.install";
+
+/// Beside it: the module's description, with the time of its installation.
+const DESCRIPTION: &str = "/module.properties";
+const INSTALLED_AT: &str = "module.installDate";
+
+/// Beside the modules: the files that they have replaced, under random names.
+const BACKUPS: &str = "/backup/";
+
+/// How much of a record or a description is read as text.
+const TEXT_MAX: u64 = 16 << 20;
+
+fn open(path: &Path) -> io::Result<Option<ZipArchive<BufReader<File>>>> {
+    Ok(ZipArchive::new(BufReader::new(trusted::open(path)?)).ok())
+}
+
+/// The id of the module whose record this path is.
+pub(crate) fn module_of(path: &str) -> Option<&str> {
+    path.strip_suffix(RECORD)?.rsplit('/').next()
+}
+
+/// The ids of the modules in an archive.
+pub(crate) fn modules(path: &Path) -> io::Result<BTreeSet<String>> {
+    let archive = open(path)?;
+    Ok(archive.iter().flat_map(ZipArchive::file_names).filter_map(module_of).map(str::to_owned).collect())
+}
+
+/// A hash of the names and contents of its files. None for any other file, which is compared byte by byte.
+pub(super) fn content_hash(path: &Path) -> io::Result<Option<blake3::Hash>> {
+    let is_war = path.extension().is_some_and(|ending| ending == "war");
+    let Some(mut archive) = is_war.then(|| open(path)).transpose()?.flatten() else { return Ok(None) };
+    let homes: BTreeSet<String> =
+        archive.file_names().filter_map(|name| name.strip_suffix(RECORD)).map(str::to_owned).collect();
+    let Some((above, _)) = homes.first().and_then(|home| home.rsplit_once('/')) else { return Ok(None) };
+    let (backups, mut files) = (format!("{above}{BACKUPS}"), Vec::new());
+    for index in 0..archive.len() {
+        let mut file = archive.by_index(index)?;
+        if file.is_dir() {
+            continue;
+        }
+        let (name, mut hasher) = (file.name().to_owned(), blake3::Hasher::new());
+        let is_of_module = |ending: &str| name.strip_suffix(ending).is_some_and(|home| homes.contains(home));
+        if is_of_module(RECORD) || is_of_module(DESCRIPTION) {
+            let mut bytes = Vec::new();
+            (&mut file).take(TEXT_MAX).read_to_end(&mut bytes)?;
+            hasher.update(unstamped(&settings::decoded(bytes), is_of_module(RECORD)).as_bytes());
+        }
+        hasher.update_reader(&mut file)?;
+        let name = if name.starts_with(&backups) { backups.clone() } else { name };
+        files.push((name, *hasher.finalize().as_bytes()));
+    }
+    files.sort();
+    Ok(Some(blake3::hash(&serde_json::to_vec(&files)?)))
+}
+
+fn unstamped(text: &str, is_record: bool) -> String {
+    if is_record {
+        let changes = text.lines().map(|line| Vec::from_iter(line.split('|').take(2)));
+        return serde_json::json!(BTreeSet::from_iter(changes)).to_string();
+    }
+    let mut values = settings::read(text);
+    values.remove(INSTALLED_AT);
+    serde_json::json!(values).to_string()
+}
