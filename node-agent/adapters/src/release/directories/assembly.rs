@@ -7,7 +7,8 @@ mod compose;
 mod inputs;
 mod modules;
 mod output;
-#[cfg(all(test, unix))]
+#[cfg(test)]
+#[cfg(unix)]
 mod tests;
 
 use super::link;
