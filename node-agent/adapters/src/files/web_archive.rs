@@ -30,9 +30,11 @@ fn open(path: &Path) -> io::Result<Option<ZipArchive<BufReader<File>>>> {
     Ok(ZipArchive::new(BufReader::new(trusted::open(path)?)).ok())
 }
 
-/// The id of the module whose record this path is.
+/// The id of the module whose record or description this path is. One that was built into the archive has no record.
 pub(crate) fn module_of(path: &str) -> Option<&str> {
-    path.strip_suffix(RECORD)?.rsplit('/').next()
+    let (above, id) =
+        path.strip_suffix(RECORD).or_else(|| path.strip_suffix(DESCRIPTION))?.rsplit_once('/')?;
+    (above.rsplit('/').next() == Some("module")).then_some(id)
 }
 
 /// The ids of the modules in an archive.

@@ -58,12 +58,26 @@ fn read(path: &Path, content: impl Read) -> Result<Vec<u8>, Failure> {
     Ok(bytes)
 }
 
+fn without_carriage_returns(text: &[u8]) -> Vec<u8> {
+    let lines = text.split_inclusive(|byte| *byte == b'\n');
+    lines
+        .flat_map(|line| line.strip_suffix(b"\r\n").map_or([line, b""], |start| [start, b"\n"]))
+        .flatten()
+        .copied()
+        .collect()
+}
+
 /// The new file with the site's edits, by lines. Where both have changed the same lines of a properties file, the site's values win.
 fn merged(path: &str, [old, new, site]: [Vec<u8>; 3]) -> Option<Vec<u8>> {
     if [&old, &new, &site].iter().any(|text| text.len() as u64 > MERGED_MAX || text.contains(&0)) {
         return None;
     }
-    diffy::merge_bytes(&old, &site, &new).ok().or_else(|| {
+    // An editor may have changed the end of every line.
+    let by_lines = diffy::merge_bytes(&old, &site, &new).or_else(|_| {
+        let [old, site, new] = [&old, &site, &new].map(|text| without_carriage_returns(text));
+        diffy::merge_bytes(&old, &site, &new)
+    });
+    by_lines.ok().or_else(|| {
         let [old, mut edited] = [old, site].map(|text| settings::read(&settings::decoded(text)));
         let has_removed = old.keys().any(|key| !edited.contains_key(key));
         edited.retain(|key, value| old.get(key) != Some(value));
@@ -133,7 +147,12 @@ impl Composer<'_> {
                 self.done.not_installed.extend((new.is_some() && old != new).then(|| path.to_owned()));
                 Take::Site
             }
-            _ if inputs.additions.contains_key(path) => Take::Nothing,
+            _ if inputs.additions.contains_key(path) => {
+                if site.is_some() && self.is_replaced_edit(path)? {
+                    self.done.left_out.push(path.to_owned());
+                }
+                Take::Nothing
+            }
             Some(_) if old.is_none() && new.is_none() => {
                 let has_successor =
                     without_version(path).is_some_and(|name| self.unversioned.contains(&name));
@@ -157,6 +176,16 @@ impl Composer<'_> {
             (Take::Merge, ..) => self.merge(path),
             _ => Ok(()),
         }
+    }
+
+    /// Whether the site's file differs both from the vendor's and from the addition that takes its place.
+    fn is_replaced_edit(&self, path: &str) -> Result<bool, Failure> {
+        let sum = |file: &Path| {
+            reach(file, || trusted::open(file)).and_then(sum_of).map_err(failed("reading", file))
+        };
+        let own = Some(sum(&self.inputs.base.join(path))?);
+        let added = self.inputs.additions.get(path).map(|file| sum(file)).transpose()?;
+        Ok(own != self.old.sum(path) && own != added)
     }
 
     fn merge(&mut self, path: &str) -> Result<(), Failure> {

@@ -20,7 +20,6 @@ use std::{
     collections::BTreeMap,
     fs::{self, Metadata},
     path::{Path, PathBuf},
-    time::SystemTime,
 };
 use walkdir::{DirEntry, WalkDir};
 
@@ -35,11 +34,15 @@ pub(super) struct Inputs<'a> {
     pub additions: BTreeMap<String, PathBuf>,
 }
 
-/// A log, also a rotated one, or the module tool's copy of a web archive.
+/// A log, also a rotated one, or the module tool's copy of a web archive. On a class path `log` is the name of a package.
 fn is_left_behind(path: &str) -> bool {
-    name::is_by_product(path.as_bytes())
-        || path.contains(".log.")
-        || (path.contains(".war-") && path.ends_with(".bak"))
+    let file = path.rsplit('/').next().unwrap_or(path);
+    let is_rotated = file
+        .split_once(".log.")
+        .is_some_and(|(_, rest)| rest.starts_with(|first: char| first.is_ascii_digit()));
+    let is_log = is_rotated || name::is_by_product(path.as_bytes());
+    (is_log && !path.split('/').any(|part| part == "classes"))
+        || (file.contains(".war-") && file.ends_with(".bak"))
 }
 
 fn too_many(root: &Path) -> Failure {
@@ -111,9 +114,7 @@ impl<'a> Inputs<'a> {
 
     /// Changes with the settings, and with the name, size or time of any input.
     pub(super) fn digest(&self) -> Result<String, Failure> {
-        let stamp = |found: Metadata| -> Option<(u64, Option<SystemTime>)> {
-            (!found.is_dir()).then(|| (found.len(), found.modified().ok()))
-        };
+        let stamp = |found: Metadata| (found.len(), found.modified().ok());
         let mut stamps = Vec::new();
         let archives = [self.archive, Path::new(&self.assembly.previous)];
         for path in archives.into_iter().chain(self.additions.values().map(PathBuf::as_path)) {

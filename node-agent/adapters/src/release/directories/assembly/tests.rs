@@ -72,6 +72,9 @@ impl Member {
             ("tomcat/conf/obsolete.xml", "obsolete"),
             ("tomcat/lib/driver-1.0.jar", "1.0"),
             ("tomcat/logs/catalina.out", "log"),
+            ("app.log.2027-01-02", "log"),
+            ("tomcat/conf/audit.log.properties", "settings"),
+            ("tomcat/shared/classes/site/log/context.xml", "beans"),
             ("amps/own-1.amp", "own"),
         ] {
             member.write(&format!("1.0/{path}"), content);
@@ -161,6 +164,9 @@ fn the_new_release_has_the_vendors_changes_and_the_sites() {
         ("tomcat/conf/obsolete.xml", None),
         ("tomcat/webapps/app/index", None),
         ("tomcat/logs/catalina.out", None),
+        ("app.log.2027-01-02", None),
+        ("tomcat/conf/audit.log.properties", Some("settings")),
+        ("tomcat/shared/classes/site/log/context.xml", Some("beans")),
         ("amps/own-1.amp", None),
     ] {
         assert_eq!(member.new_file(path).as_deref(), content, "{path}");
@@ -245,12 +251,30 @@ fn what_would_lose_an_edit_or_a_module_is_refused() {
 }
 
 #[test]
+fn a_module_that_was_built_into_the_old_archive_is_missed_too() {
+    let member = Member::new();
+    let path = "WEB-INF/classes/app/module/built-in/module.properties";
+    member.write("1.0/tomcat/webapps/app.war", zipped(&[(path, b"module.id=built-in")]));
+    assert_eq!(member.refusal(), "LK5307");
+}
+
+#[test]
+fn an_edit_is_merged_although_the_editor_has_changed_the_line_endings() {
+    let member = Member::new();
+    member.write("1.0/tomcat/conf/custom.xml", "a\r\nb\r\nc\r\nd\r\nmine\r\n");
+    member.staged();
+    assert_eq!(member.new_file("tomcat/conf/custom.xml").unwrap(), "A\nb\nc\nd\nmine\n");
+}
+
+#[test]
 fn an_addition_settles_a_conflict() {
     let member = Member::new();
     member.write("1.0/tomcat/conf/custom.xml", "mine\nb\nc\nd\ne\n");
     member.write("additions/tomcat/conf/custom.xml", "settled");
     member.staged();
     assert_eq!(member.new_file("tomcat/conf/custom.xml").unwrap(), "settled");
+    let kept = fs::read_dir(member.path(".2.0.lockkeeper-replaced")).unwrap().next().unwrap().unwrap().path();
+    assert_eq!(fs::read_to_string(kept.join("tomcat/conf/custom.xml")).unwrap(), "mine\nb\nc\nd\ne\n");
 }
 
 #[test]
