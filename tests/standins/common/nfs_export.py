@@ -1,6 +1,7 @@
-"""nfs_export.py DIRECTORY MOUNT: shows a directory as an NFS export with root_squash does.
+"""nfs_export.py DIRECTORY MOUNT [ID]: shows a directory as an NFS export with root_squash does.
 
-Only the server decides about access. It acts as the caller's user and group, and as nobody for root. Needs python3-fusepy.
+Only the server decides about access. It acts as the caller's user and group, and as nobody for root. With ID it acts as that
+user and group for everybody, as with all_squash, anonuid and anongid. Needs python3-fusepy.
 """
 
 import ctypes
@@ -11,6 +12,7 @@ import sys
 import fusepy
 
 NOBODY = 65534
+EVERYBODY = int(sys.argv[3]) if sys.argv[3:] else None
 LIBC = ctypes.CDLL(None)
 
 
@@ -23,8 +25,8 @@ class Export(fusepy.Operations):
 
     def __call__(self, operation, path, *arguments):
         uid, gid, _ = fusepy.fuse_get_context()
-        LIBC.setfsgid(gid or NOBODY)
-        LIBC.setfsuid(uid or NOBODY)
+        LIBC.setfsgid(EVERYBODY or gid or NOBODY)
+        LIBC.setfsuid(EVERYBODY or uid or NOBODY)
         return super().__call__(operation, self.directory + (path or ""), *arguments)
 
     def getattr(self, path, handle=None):

@@ -127,19 +127,23 @@ async fn a_share_that_squashes_root_is_read_as_the_service_and_not_written() {
         return;
     }
     fs::write("/srv/export.py", include_str!("../../../../tests/standins/common/nfs_export.py")).unwrap();
-    sh("mknod /dev/fuse c 10 229; cd /srv; mkdir -p export/store share; echo old >export/store/file
+    sh("mknod /dev/fuse c 10 229; cd /srv; mkdir -p export/store share all; echo old >export/store/file
         chown -R daemon: export; chmod -R o= export; /usr/bin/python3 export.py /srv/export /srv/share
+        /usr/bin/python3 export.py /srv/export /srv/all $(id -u daemon)
         if cat share/store/file; then exit 1; fi");
     let service = ServiceSpec::Systemd { units: Vec::new(), wait: Millis(0), log: String::new() };
     lockkeeper_adapters::exec::account::follow_service(move || Some(("daemon".to_owned(), service.clone())));
 
-    let mut spec = script("cd /srv/share/store && echo more >>file && echo new >other && cat *");
-    spec.user = "daemon".to_owned();
-    let place = tempfile::tempdir().unwrap();
-    let ran = Apart::default()
-        .run(&program(), place.path(), &Job::of_application(&spec, Vec::new()))
-        .await
-        .unwrap();
-    assert_eq!(ran.stdout, "old\nmore\nnew\n", "{ran:?}");
-    assert_eq!(sh("cat /srv/export/store/*"), "old\n");
+    for share in ["share", "all"] {
+        let mut spec =
+            script(&format!("cd /srv/{share}/store && echo more >>file && echo new >other && cat *"));
+        spec.user = "daemon".to_owned();
+        let place = tempfile::tempdir().unwrap();
+        let ran = Apart::default()
+            .run(&program(), place.path(), &Job::of_application(&spec, Vec::new()))
+            .await
+            .unwrap();
+        assert_eq!(ran.stdout, "old\nmore\nnew\n", "{ran:?}");
+        assert_eq!(sh("cat /srv/export/store/*"), "old\n");
+    }
 }
