@@ -15,6 +15,8 @@ for_hosts=(acl haproxy nginx apache2-bin iproute2 nftables curl socat faketime s
 for_packages=(acl attr createrepo-c dnf dnf-plugins-core dpkg-dev gpg gpg-agent libcap2-bin rpm)
 # A browser and a proxy for the console, the checker of alert rules, the packer of earlier releases' samples.
 for_end_to_end=(bindfs chromium openssl prometheus python3-aiosmtpd python3-cryptography python3-fusepy python3-psycopg2 python3-pymysql rpm tinyproxy-bin zstd)
+# The compiler for the C parts of the Windows build.
+for_windows=(gcc-mingw-w64-x86-64-posix)
 # Hosts with a root file system of their own.
 for_whole_hosts=(systemd-container mmdebstrap openssh-client python3-venv iproute2 util-linux rpm)
 # Automatic failover of PostgreSQL.

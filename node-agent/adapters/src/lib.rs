@@ -23,6 +23,7 @@ pub mod secret;
 pub mod service;
 pub mod survey;
 pub mod system;
+#[cfg_attr(windows, expect(dead_code, reason = "Windows has no systemd"))]
 pub mod systemd;
 pub mod template;
 mod tls;

@@ -25,6 +25,7 @@ const BURST: Duration = Duration::from_millis(10);
 pub struct Rate(pub u64);
 
 impl Rate {
+    #[cfg_attr(windows, expect(dead_code, reason = "no trials there"))]
     pub fn megabytes(megabytes: u32) -> Self {
         Self(u64::from(megabytes.max(1)) * 1_000_000)
     }

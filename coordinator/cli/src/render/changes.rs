@@ -8,6 +8,7 @@ use super::{
 use lockkeeper_core::view::{RolloutView, StatusView, StepView};
 
 /// Lines for everything that is new in `now`; `before` is what was shown last.
+#[cfg(unix)]
 pub fn lines(before: Option<&StatusView>, now: &StatusView, verbose: bool) -> Vec<String> {
     timed(before, now, verbose).into_iter().map(|(_, line)| line).collect()
 }

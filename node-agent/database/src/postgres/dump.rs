@@ -41,6 +41,7 @@ pub(super) enum What<'a> {
     /// All of it.
     Everything,
     /// All of it as of the moment that another session exported.
+    #[cfg_attr(windows, expect(dead_code, reason = "no trials there"))]
     At(&'a str),
     /// Everything but rows, large objects and the values of sequences.
     Structure,

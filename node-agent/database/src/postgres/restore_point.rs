@@ -56,6 +56,7 @@ pub(super) struct RestorePoint {
 
 impl RestorePoint {
     /// Notes it in `file`, for whoever has to remove it after a crash.
+    #[cfg_attr(windows, expect(dead_code, reason = "no trials there"))]
     pub(super) fn keep(&self, file: &Path) -> Answer<()> {
         let written = serde_json::to_vec(self).map_err(std::io::Error::other).and_then(|bytes| {
             file.parent().map_or(Ok(()), durable::make_private_dir)?;
@@ -65,6 +66,7 @@ impl RestorePoint {
     }
 
     /// The one noted in `file`, if it can be read.
+    #[cfg_attr(windows, expect(dead_code, reason = "no trials there"))]
     pub(super) fn kept(file: &Path) -> Option<Self> {
         serde_json::from_slice(&std::fs::read(file).ok()?).ok()
     }

@@ -92,7 +92,14 @@ fn common_lines(live: &Path, copy: &Path) -> io::Result<u64> {
         .sum())
 }
 
+/// No migration is tried on Windows.
+#[cfg(windows)]
+pub(super) fn on_local_disks(_paths: &[String]) -> Vec<String> {
+    Vec::new()
+}
+
 /// Those of these paths that no other host can see.
+#[cfg(unix)]
 pub(super) fn on_local_disks(paths: &[String]) -> Vec<String> {
     let table = std::fs::read_to_string("/proc/self/mountinfo").unwrap_or_default();
     let mounts = Vec::from_iter(crate::mountinfo::parse(&table));
