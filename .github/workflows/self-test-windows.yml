@@ -73,6 +73,7 @@ jobs:
           Set-ItemProperty $network Certificate $certificate.Thumbprint.ToLower()
           Set-ItemProperty "$network\Tcp" Enabled 1
           Restart-Service MSSQLSERVER -Force
+          Start-Service SQLSERVERAGENT
 
       - name: Create Lockkeeper's login
         run: |
@@ -102,7 +103,7 @@ jobs:
       # Only exit code 0 passes: here nothing may be left untried.
       - name: Run the self-test
         run: |
-          .\lockkeeper.exe self-test cluster.toml -o self-test.txt
+          .\lockkeeper.exe self-test cluster.toml --jobs -o self-test.txt
           exit $LASTEXITCODE
 
       - uses: actions/upload-artifact@v4

@@ -3,7 +3,7 @@
 use crate::{
     Answer, DatabaseCode, Means,
     backup::durable::make_private_dir,
-    self_test::{self, Observer, Outcome, check},
+    self_test::{self, Extras, Observer, Outcome, check},
 };
 use lockkeeper_core::{cluster::DatabaseSpec, ids::DatabaseName, provider::Provider};
 
@@ -36,7 +36,15 @@ pub async fn scratch_upgrade(
     })?;
     // On a thread of its own it goes on to its clean-up, also if nobody waits for it any more.
     let (name, spec, runtime) = (name.clone(), spec.clone(), tokio::runtime::Handle::current());
-    let run = move || Ok(runtime.block_on(Box::pin(self_test::database(&name, &spec, &means, &Unobserved))));
+    let run = move || {
+        Ok(runtime.block_on(Box::pin(self_test::database(
+            &name,
+            &spec,
+            &means,
+            Extras::default(),
+            &Unobserved,
+        ))))
+    };
     let section = crate::blocking(run).await?;
     let mut failed: Vec<_> = section.checks.iter().filter(|check| check.outcome == Outcome::Failed).collect();
     // What was done outweighs the list of privileges.

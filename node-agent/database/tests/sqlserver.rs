@@ -25,6 +25,7 @@ mod sqlserver {
     mod neighbours;
     mod restore;
     mod self_test;
+    mod self_test_extras;
     mod server;
     mod shelf;
     mod snapshot;

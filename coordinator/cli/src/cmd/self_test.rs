@@ -14,10 +14,10 @@ use crate::{
     render::faults,
 };
 use lockkeeper_core::{
-    cluster::{DatabaseSpec, read_databases},
+    cluster::{DatabaseSpec, Engine, read_databases},
     ids::DatabaseName,
 };
-use lockkeeper_database::self_test::{self, Observer, Section};
+use lockkeeper_database::self_test::{self, Extras, Observer, Section};
 use lockkeeper_platform::signal::{SignalKind, signal};
 use report::Report;
 use std::{
@@ -46,6 +46,12 @@ pub struct Args {
     /// Test only the server of this database (default: of all).
     #[arg(long, value_name = "NAME", requires = "file")]
     database: Option<DatabaseName>,
+    /// On SQL Server, also pause a scratch job of SQL Server Agent.
+    #[arg(long, requires = "file")]
+    jobs: bool,
+    /// On SQL Server, also drop and create scratch publications. The server must be its own distributor.
+    #[arg(long, requires = "file")]
+    replication: bool,
     /// Also write the report to this file.
     #[arg(short, long, value_name = "FILE")]
     output: Option<PathBuf>,
@@ -62,8 +68,8 @@ pub struct Args {
 
 const HELP: &str = "\
 Changes: creates databases, logins and files with `selftest` in their names, on Windows also
-  services and an IIS site, and removes them again. It waits for another self-test on the same
-  server.
+  services and an IIS site, and on request jobs and publications. It removes them again. It waits
+  for another self-test on the same server.
 Ctrl-C: finishes the current check and cleans up. A second one ends it at once; the next run then
   removes what is left, as it does after a kill.
 Exit codes: 0 passed; 1 error, nothing was tested; 2 nothing failed, but something was not tried;
@@ -108,6 +114,10 @@ pub async fn run(scene: &Scene, args: Args) -> Result<Exit, CliError> {
             }
         }
     }
+    let extras = Extras { jobs: args.jobs, replication: args.replication };
+    if !extras.checks().is_empty() && databases.values().all(|spec| spec.engine != Engine::Sqlserver) {
+        return Err(CliError::SelfTest("--jobs and --replication need a database on SQL Server".to_owned()));
+    }
     let work = directory("--work-dir", &args.work_dir.clone().unwrap_or_else(std::env::temp_dir))?;
     let programs = args.database_programs.as_ref().map(|given| directory("--database-programs", given));
     let programs = programs.transpose()?.unwrap_or_default();
@@ -121,7 +131,7 @@ pub async fn run(scene: &Scene, args: Args) -> Result<Exit, CliError> {
         let mut sections = Vec::new();
         for (name, spec) in &databases {
             if !terminal.is_interrupted() {
-                sections.push(self_test::database(name, spec, &means, &terminal).await);
+                sections.push(self_test::database(name, spec, &means, extras, &terminal).await);
             }
         }
         #[cfg(windows)]

@@ -56,6 +56,7 @@ async fn wrong_input_is_refused_before_anything_is_tried() {
         ("cluster.toml --database other", "LK7035"),
         ("cluster.toml --work-dir nowhere", "LK7035"),
         ("cluster.toml -o nowhere/report.txt", "LK7035"),
+        ("cluster.toml --replication", "LK7035"),
         ("empty.toml", "LK7035"),
         ("faulty.toml", "LK1"),
         ("missing.toml", "LK7007"),

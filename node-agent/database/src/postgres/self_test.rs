@@ -199,7 +199,7 @@ impl Server for Tested {
             }
             Leftover::FencingDatabase => self.drop_fencing_database().await,
             // A copy on the server is a database.
-            Leftover::Backups(_) => Ok(()),
+            Leftover::Backups(_) | Leftover::Job(_) => Ok(()),
         }
     }
 }

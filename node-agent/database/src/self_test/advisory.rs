@@ -57,6 +57,16 @@ pub(crate) trait Statements: Engine {
     async fn remove_backups(_session: &Session<Self>, _database: &str) -> Answer<()> {
         Ok(())
     }
+
+    /// The server's jobs that belong to scratch databases.
+    async fn jobs(_session: &Session<Self>) -> Answer<Vec<String>> {
+        Ok(Vec::new())
+    }
+
+    /// Removes one, unless it is gone.
+    async fn remove_job(_session: &Session<Self>, _name: &str) -> Answer<()> {
+        Ok(())
+    }
 }
 
 struct Tested<'a, E: Protocol> {
@@ -157,6 +167,7 @@ impl<E: Statements> Server for Tested<'_, E> {
         let fencing = if has_fencing { Some(Self::fencing_use(&session).await?) } else { None };
         let mut all = leftovers(databases, session.column(E::LOGINS).await?, fencing);
         all.extend(E::backed_up(&session).await?.into_iter().map(Leftover::Backups));
+        all.extend(E::jobs(&session).await?.into_iter().map(Leftover::Job));
         Ok(all)
     }
 
@@ -166,6 +177,7 @@ impl<E: Statements> Server for Tested<'_, E> {
             Leftover::Database(name) => E::drop_database(&session, name).await,
             Leftover::Login(name) => E::drop_login(&session, name).await,
             Leftover::Backups(name) => E::remove_backups(&session, name).await,
+            Leftover::Job(name) => E::remove_job(&session, name).await,
             Leftover::FencingRows => {
                 let mut tables = session.column(E::FENCING_TABLES).await?;
                 tables.retain(|table| table.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'_'));

@@ -6,7 +6,7 @@ use super::{
     steps::{INSTALL, MIGRATE, Steps, WRITE},
     unexpected,
 };
-use crate::{DatabaseAdapter, DatabaseCode, instance::Login};
+use crate::{DatabaseAdapter, DatabaseCode, instance::Login, sqlserver::Switches};
 use lockkeeper_agent::host::Failure;
 use secrecy::ExposeSecret as _;
 
@@ -27,12 +27,17 @@ const OF_AN_UPGRADE: [&str; 7] = [
 pub(super) async fn run(
     reachable: &dyn Reachable,
     adapter: &dyn DatabaseAdapter,
+    switches: Option<&Switches<'_>>,
     names: &Names,
     directory: Directory,
     recorder: &mut Recorder<'_>,
 ) {
+    let extras = switches.map(|switches| switches.extras.checks()).unwrap_or_default();
     let Some(server) = connect(reachable, recorder).await else {
-        let rest = [check::PRIVILEGES, check::LEFTOVERS, check::SCRATCH].into_iter().chain(OF_AN_UPGRADE);
+        let rest = [check::PRIVILEGES, check::LEFTOVERS, check::SCRATCH]
+            .into_iter()
+            .chain(OF_AN_UPGRADE)
+            .chain(extras);
         rest.for_each(|name| recorder.skip(name, Outcome::NotTried, "there is no connection"));
         return;
     };
@@ -52,13 +57,16 @@ pub(super) async fn run(
     };
     recorder.check(check::LEFTOVERS, &[], sweep).await;
     if !(may_drop && may_list) {
-        let rest = [check::SCRATCH].into_iter().chain(OF_AN_UPGRADE);
+        let rest = [check::SCRATCH].into_iter().chain(OF_AN_UPGRADE).chain(extras);
         rest.for_each(|name| {
             recorder.skip(name, Outcome::NotTried, "nothing is created that may not be removed")
         });
         return;
     }
     upgrade(server, Steps::new(adapter, names), &Scratch::new(names), recorder).await;
+    if let Some(switches) = switches {
+        Box::pin(switches.run(recorder)).await;
+    }
     let clean_up = async {
         let unknown = |refusal: crate::Refusal| {
             left_behind(format!("what is named after {} may remain: {}", names.database(), refusal.text))

@@ -19,14 +19,17 @@ pub use names::Names;
 pub use report::{Check, Observer, Outcome, Recorder, Section, left_behind, unexpected};
 
 use crate::{
-    DatabaseAdapter, Means, acts::LoginAdapter, mariadb::MariaDb, postgres::Postgres, sqlserver::SqlServer,
+    Means,
+    acts::LoginAdapter,
+    mariadb::MariaDb,
+    postgres::Postgres,
+    sqlserver::{SqlServer, Switches},
 };
 use lockkeeper_core::{
     cluster::{Access, DatabaseSpec, Engine, WayBack},
     ids::DatabaseName,
 };
 use secrecy::ExposeSecret as _;
-use server::Reachable;
 use std::path::Path;
 
 /// The names of the checks, which `--json` promises.
@@ -53,8 +56,35 @@ pub mod check {
     pub const RESTORE: &str = "restore";
     /// The application can work again.
     pub const UNLOCK: &str = "unlock";
+    /// A job of SQL Server Agent is disabled, waited for and enabled again.
+    pub const JOBS: &str = "jobs";
+    /// A merge publication is dropped and created again.
+    pub const MERGE_REPLICATION: &str = "merge-replication";
+    /// So is a transactional one.
+    pub const TRANSACTIONAL_REPLICATION: &str = "transactional-replication";
     /// Nothing is left.
     pub const CLEAN_UP: &str = "clean-up";
+}
+
+/// What is tried only on request, because it changes more of a SQL Server than its scratch databases.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct Extras {
+    /// Jobs of SQL Server Agent.
+    pub jobs: bool,
+    /// Both kinds of replication.
+    pub replication: bool,
+}
+
+impl Extras {
+    /// The names of their checks.
+    pub fn checks(self) -> Vec<&'static str> {
+        let all = [
+            (check::JOBS, self.jobs),
+            (check::MERGE_REPLICATION, self.replication),
+            (check::TRANSACTIONAL_REPLICATION, self.replication),
+        ];
+        all.into_iter().filter_map(|(name, is_wanted)| is_wanted.then_some(name)).collect()
+    }
 }
 
 /// Tests the server of the database that the cluster file calls `name`. That database itself is never opened, and need not exist.
@@ -64,6 +94,7 @@ pub async fn database(
     name: &DatabaseName,
     spec: &DatabaseSpec,
     means: &Means,
+    extras: Extras,
     observer: &dyn Observer,
 ) -> Section {
     let mut mask = Mask::of_database(spec);
@@ -85,13 +116,18 @@ pub async fn database(
     let scratch = scratch_spec(spec, &names, directory.path());
     match spec.engine {
         Engine::Postgres => {
-            on_server(Postgres::new(names.key(), scratch, means), &names, directory, &mut recorder).await;
+            let adapter = confined(Postgres::new(names.key(), scratch, means), &names);
+            Box::pin(checks::run(&adapter, &adapter, None, &names, directory, &mut recorder)).await;
         }
         Engine::Mariadb | Engine::Mysql => {
-            on_server(MariaDb::new(names.key(), scratch, means), &names, directory, &mut recorder).await;
+            let adapter = confined(MariaDb::new(names.key(), scratch, means), &names);
+            Box::pin(checks::run(&adapter, &adapter, None, &names, directory, &mut recorder)).await;
         }
         Engine::Sqlserver => {
-            on_server(SqlServer::new(names.key(), scratch, means), &names, directory, &mut recorder).await;
+            let adapter = confined(SqlServer::new(names.key(), scratch, means), &names);
+            let switches = Switches { adapter: &adapter, names: &names, extras };
+            Box::pin(checks::run(&adapter, &adapter, Some(&switches), &names, directory, &mut recorder))
+                .await;
         }
         #[cfg(unix)]
         Engine::Sqlite => {
@@ -103,16 +139,8 @@ pub async fn database(
     recorder.finish()
 }
 
-async fn on_server<E>(
-    adapter: LoginAdapter<E>,
-    names: &Names,
-    directory: Directory,
-    recorder: &mut Recorder<'_>,
-) where
-    LoginAdapter<E>: Reachable + DatabaseAdapter,
-{
-    let adapter = LoginAdapter { confined_to: Some(names.database()), ..adapter };
-    Box::pin(checks::run(&adapter, &adapter, names, directory, recorder)).await;
+fn confined<E>(adapter: LoginAdapter<E>, names: &Names) -> LoginAdapter<E> {
+    LoginAdapter { confined_to: Some(names.database()), ..adapter }
 }
 
 /// The site's connection and backup method, with the scratch database in place of all that names the site's own objects.

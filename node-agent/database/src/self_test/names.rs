@@ -56,7 +56,12 @@ impl Names {
 
     /// A second database, and the login that uses only that one.
     pub(crate) fn neighbour(&self) -> String {
-        self.of("neighbour")
+        Self::neighbour_of(&self.database())
+    }
+
+    /// The same, of any run's scratch database.
+    pub(crate) fn neighbour_of(database: &str) -> String {
+        format!("{database}_neighbour")
     }
 
     /// The login that a run creates if it finds no fencing table on the server.

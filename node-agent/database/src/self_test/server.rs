@@ -111,6 +111,8 @@ pub(crate) enum Leftover {
     FencingRows,
     /// The files and the history of the backups that the server itself took of this database.
     Backups(String),
+    /// A job of SQL Server Agent. Those of replication usually go with their database.
+    Job(String),
     Database(String),
 }
 
@@ -121,6 +123,14 @@ impl fmt::Display for Leftover {
             Self::FencingDatabase => f.write_str("the empty fencing table"),
             Self::FencingRows => f.write_str("rows of the fencing table"),
             Self::Backups(name) => write!(f, "the backup of {name}"),
+            // The whole name may begin with the server's.
+            Self::Job(name) => {
+                write!(
+                    f,
+                    "the job named after {}",
+                    name.split('-').find(|part| Names::is_scratch(part)).unwrap_or_default()
+                )
+            }
             Self::Database(name) => write!(f, "database {name}"),
         }
     }

@@ -141,7 +141,7 @@ impl<'a> Steps<'a> {
         Token { generation: Generation(1), index: LogIndex(self.index) }
     }
 
-    fn work(&mut self, kind: fn(DatabaseAction) -> Action) -> Work {
+    pub(crate) fn work(&mut self, kind: fn(DatabaseAction) -> Action) -> Work {
         let action = kind(DatabaseAction { database: self.database.clone(), set: "backup".into() });
         let token = self.attempt.unwrap_or_else(|| self.next_token());
         let attempt = self.attempt.map(|token| (self.database.clone(), (member(MIGRATES), token)));

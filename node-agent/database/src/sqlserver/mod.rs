@@ -29,6 +29,8 @@ mod trial;
 mod wire;
 mod writes;
 
+pub(crate) use switched::Switches;
+
 use super::{
     Answer, Copier, DatabaseCode, ServerSettings,
     acts::{Dialect, LoginAdapter},

@@ -5,6 +5,7 @@ use super::{
     restore::drop_ours,
     session::Session,
     sql::{literal, name},
+    switched::unpublish,
 };
 use crate::{
     Answer, DatabaseCode,
@@ -20,6 +21,9 @@ const BACKUPS: &str = "
     from msdb.dbo.backupset b join msdb.dbo.backupmediaset m on m.media_set_id = b.media_set_id
         join msdb.dbo.backupmediafamily f on f.media_set_id = b.media_set_id
     where m.name like N'lk-selftest%'";
+
+/// Other logins may not read them, and their self-tests create none.
+const JOBS: &str = "if is_srvrolemember('sysadmin') = 1 select name as job from msdb.dbo.sysjobs";
 
 /// A login cannot be dropped while the server still lists a session of it.
 const LOGGED_IN: u32 = 15434;
@@ -50,7 +54,23 @@ impl Statements for MsSql {
     }
 
     async fn drop_database(session: &Session, database: &str) -> Answer<()> {
+        unpublish(session, database).await?;
         drop_ours(session, database).await
+    }
+
+    /// Replication names its jobs after server, database and publication, with hyphens between them.
+    async fn jobs(session: &Session) -> Answer<Vec<String>> {
+        let mut jobs = session.column(JOBS).await?;
+        jobs.retain(|job| job.split('-').any(Names::is_scratch));
+        Ok(jobs)
+    }
+
+    async fn remove_job(session: &Session, job: &str) -> Answer<()> {
+        let job = literal(job);
+        let delete = format!(
+            "if exists (select 1 from msdb.dbo.sysjobs where name = {job}) exec msdb.dbo.sp_delete_job @job_name = {job}"
+        );
+        session.run(&delete).await
     }
 
     async fn drop_login(session: &Session, login: &str) -> Answer<()> {

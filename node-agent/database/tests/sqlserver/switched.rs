@@ -11,6 +11,7 @@ use lockkeeper_agent::host::Work;
 use lockkeeper_core::{
     cluster::{Publisher, ServerSetting, Subscriber},
     ids::{DatabaseName, RolloutId},
+    rollout::exempt::EXEMPT_TABLES,
     time::Millis,
     version::Version,
 };
@@ -184,6 +185,25 @@ async fn agents_on_a_schedule_are_started_and_no_others() {
         let state = pair.state();
         assert_eq!((state.carrier.starts, state.lost), (starts, 0), "{carrier:?}");
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+pub async fn creating_replication_again_is_no_write_and_exempt_tables_are_told_apart() {
+    let mut pair = Pair::replicated(false);
+    pair.off(Publications).await.unwrap();
+    let mut rollout;
+    (pair.first, rollout, _) = restore::touch(pair.first).await;
+    let adapter = pair.first.adapter("n1");
+    rollout.inputs.insert(EXEMPT_TABLES.into(), r#"["record"]"#.into());
+    let unlocked = rollout.step(&adapter, "n1", Do::Open, token(21)).await.outputs;
+    let written =
+        async || adapter.written_rows(&unlocked).await.map(|seen| (seen.rows, seen.all_exempt)).unwrap();
+    pair.on(Publications, "1.0").await.unwrap();
+    assert_eq!(written().await, (Some(0), false));
+    pair.state().write();
+    assert_eq!(written().await, (None, true));
+    pair.first.world().shelf.write("appdb", "a user's row");
+    assert_eq!(written().await, (None, false));
 }
 
 #[tokio::test(flavor = "multi_thread")]

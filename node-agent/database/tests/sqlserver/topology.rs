@@ -77,6 +77,10 @@ pub struct Topology {
     pub group: Option<Group>,
     /// Called before each statement, with the name of its server.
     pub before: Option<Before>,
+    /// How many statements have written the table `record`.
+    updates: u64,
+    /// How often replication has changed the dates of the tables that it publishes.
+    alterations: u64,
     validating: bool,
     merges: u32,
     /// `lockkeeper.dbo.switched_1` of each server: rollout and note by setting.
@@ -88,7 +92,7 @@ pub type Before = Arc<dyn Fn(&mut Topology, &'static str, &mut Shelf) + Send + S
 /// A server's name, and what it shares.
 pub type Seat = (&'static str, Arc<Mutex<Topology>>);
 
-fn rows<const N: usize>(all: impl IntoIterator<Item = [impl ToString; N]>) -> Reply {
+pub fn rows<const N: usize>(all: impl IntoIterator<Item = [impl ToString; N]>) -> Reply {
     Reply::Rows(all.into_iter().map(|row| row.iter().map(ToString::to_string).collect()).collect())
 }
 
@@ -97,7 +101,7 @@ fn done() -> Reply {
 }
 
 /// The literal that follows these words.
-fn literal(sql: &str, words: &str) -> String {
+pub fn literal(sql: &str, words: &str) -> String {
     let (_, rest) = sql.split_once(words).unwrap_or_else(|| panic!("{words} in {sql}"));
     let marked = rest.strip_prefix("N'").unwrap().replace("''", "\0");
     marked.split('\'').next().unwrap().replace('\0', "'")
@@ -130,6 +134,7 @@ impl Topology {
 
     /// The application writes a row at the publisher.
     pub fn write(&mut self) {
+        self.updates += 1;
         *if self.made.contains("subscription") { &mut self.pending } else { &mut self.lost } += 1;
     }
 
@@ -142,6 +147,13 @@ impl Topology {
         }
         if sql == "select version from dbo.product" {
             return Some(rows([[&shelf.databases["appdb"].content]]));
+        }
+        if sql.contains("u.database_id = db_id(N'appdb')") {
+            let content = format!("index 1.1 {}", shelf.databases["appdb"].content);
+            let updates =
+                (!sql.contains("o.name <> N'record'")).then(|| format!("index 2.1 {}", self.updates));
+            let dates = sql.contains("modify_date").then(|| format!("object 2 {}", self.alterations));
+            return Some(rows([content].into_iter().chain(updates).chain(dates).map(|line| [line])));
         }
         if sql.contains("lockkeeper.dbo.switched_1") {
             return Some(self.note(server, sql));
@@ -358,7 +370,10 @@ impl Topology {
             "sp_replicationdboption" if call.contains("'true'") => ("", "", &["published"], ""),
             "sp_replicationdboption" => ("", "publication", &[], "published"),
             "sp_addpublication" => ("published", "publication", &["publication"], ""),
-            "sp_addarticle" => ("publication", "", &[], ""),
+            "sp_addpushsubscription_agent" => ("subscription", "", &[], ""),
+            "sp_addarticle" | "sp_addpublication_snapshot" | "sp_startpublication_snapshot" => {
+                ("publication", "", &[], "")
+            }
             "sp_addsubscription" => ("publication", "subscription", &["subscription", "subscribed"], ""),
             "sp_dropsubscription" => ("subscription", "", &[], "subscription"),
             "sp_droppublication" => ("publication", "subscription", &[], "publication"),
@@ -384,6 +399,7 @@ impl Topology {
             "publication" => self.articles.clear(),
             _ => {}
         }
+        self.alterations += 1;
         self.made.remove(drops);
         self.made.extend(adds);
         Ok(())

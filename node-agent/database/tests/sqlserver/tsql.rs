@@ -35,6 +35,7 @@ fn the_vendors_parsers_take_every_statement() {
     neighbours::a_neighbours_backup_job_survives_an_upgrade_and_its_rollback();
     sysadmin::the_role_and_the_service_login_last_for_one_attempt();
     switched::replication_is_dropped_when_all_has_arrived_and_created_again();
+    switched::creating_replication_again_is_no_write_and_exempt_tables_are_told_apart();
     switched::only_the_jobs_that_were_enabled_come_back();
     switched::a_database_leaves_its_group_is_restored_and_is_seeded_again();
     trial::a_backup_is_restored_checked_and_removed_while_users_work();

@@ -4,7 +4,7 @@ use crate::steps::{Direct, Suffixed, main_database};
 use lockkeeper_core::cluster::DatabaseSpec;
 use lockkeeper_database::{
     Means,
-    self_test::{self, Observer, Outcome, Section},
+    self_test::{self, Extras, Observer, Outcome, Section},
 };
 use std::{
     path::PathBuf,
@@ -51,6 +51,16 @@ pub async fn watched(
     bin: PathBuf,
     at: impl Fn(&str) -> Then + Send + Sync,
 ) -> Option<Section> {
+    with_extras(spec, bin, Extras::default(), at).await
+}
+
+/// The same with checks that have to be asked for.
+pub async fn with_extras(
+    spec: &DatabaseSpec,
+    bin: PathBuf,
+    extras: Extras,
+    at: impl Fn(&str) -> Then + Send + Sync,
+) -> Option<Section> {
     let work = tempfile::tempdir().unwrap();
     let data = work.path().to_owned();
     let means = Means { data, secrets: Arc::new(Suffixed), programs: Arc::new(Direct), bin, recent: None };
@@ -58,7 +68,7 @@ pub async fn watched(
     let section = tokio::select! {
         biased;
         () = watcher.killed.notified() => return None,
-        section = Box::pin(self_test::database(&name, spec, &means, &watcher)) => section,
+        section = Box::pin(self_test::database(&name, spec, &means, extras, &watcher)) => section,
     };
     assert_eq!(std::fs::read_dir(work.path()).unwrap().count(), 0, "files are left");
     Some(section)

@@ -84,7 +84,7 @@ fn line(Check { name, outcome, code, text, .. }: &Check) -> String {
         Outcome::NotApplicable => "n/a",
     };
     let code = if code.is_empty() { String::new() } else { format!("{code} ") };
-    format!("  {word:<10}{name:<18}{code}{}", visible::line(text))
+    format!("  {word:<10}{name:<17} {code}{}", visible::line(text))
 }
 
 #[cfg(test)]

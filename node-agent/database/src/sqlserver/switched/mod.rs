@@ -7,8 +7,11 @@ mod jobs;
 mod notes;
 mod replication;
 mod script;
+mod self_test;
 
 pub(super) use group::require_primary;
+pub(crate) use self_test::Switches;
+pub(super) use self_test::unpublish;
 
 use super::{Found, SqlServer, session::Session, strangers::JOB};
 use crate::{
