@@ -83,12 +83,15 @@ pub const ADDED_PARAMETERS: [(&str, &[&str]); 7] = [
 ];
 
 /// Parameters that were added after 0.4.0, as (profile, key).
-pub const NEWEST_PARAMETERS: [(&str, &str); 5] = [
+pub const NEWEST_PARAMETERS: [(&str, &str); 8] = [
     ("alfresco-v2", "release.archive"),
     ("alfresco-v2", "release.additions"),
     ("alfresco-v2", "release.java"),
     ("alfresco-v2", "release.module_options"),
     ("alfresco-v2", "release.omit"),
+    ("uwm-v2", "background.last"),
+    ("uwm-v2", "background.start"),
+    ("uwm-v2", "background.started"),
 ];
 
 /// Those that 0.3.0 added, besides successors.
@@ -96,7 +99,7 @@ pub const ADDED: [&str; 2] = ["linux", "keycloak"];
 
 /// Edits that only accept more cluster files, as (digest of the text, released digest). Such a profile keeps its released digest,
 /// by which stored trials and timings refer to it.
-pub const COMPATIBLE_EDITS: [(&str, &str); 6] = [
+pub const COMPATIBLE_EDITS: [(&str, &str); 7] = [
     // generic
     (
         "48621fa5918cd62e395c8a55e606f5f38e743cf01218463e34e64df945392902",
@@ -126,5 +129,10 @@ pub const COMPATIBLE_EDITS: [(&str, &str); 6] = [
     (
         "bb496e6c5dce9f32bc3a52f6292b83df73de79b0474bc18a768efa0775a72946",
         "3eee389fcd7eaf1b56e54c9ff3feda8fc7f23507d5265a2cd697283b27df053c",
+    ),
+    // uwm-v2
+    (
+        "e64a184fc7b8b3f522fc684744b7b5686d0c516088f761621a90f44bd5769e27",
+        "cde88226cdac2663b6b37ff9894ec6988c79ba7aa1431d500e482fcf49fcd47a",
     ),
 ];

@@ -21,6 +21,7 @@ Exit codes: 0 done, 10 refused, 15 the update failed half-way.
 """
 import argparse
 import functools
+import json
 import pathlib
 import sys
 import threading
@@ -42,6 +43,8 @@ PASSED = "All tests passed"
 # What IIS, the service manager and the installer keep on this host.
 HOST = pathlib.Path("/etc/uwm")
 ARCHIVED = 5
+# Where a host has the tools of Windows, they keep the state of its services here.
+WINDOWS, BACKGROUND = pathlib.Path("/etc/windows.json"), "AppSense Personalization Background Service"
 
 
 def schema(release):
@@ -173,7 +176,8 @@ class Server(node.Node):
         return 200 if passed else 500, self.version
 
     def test(self):
-        wrong = []
+        broken = HOST / "broken"
+        wrong = ["a component cannot be loaded"] if broken.exists() and broken.read_text() == self.version else []
         for name in ("management", self.site):
             try:
                 found = self.found(self.cursor(name))
@@ -184,6 +188,8 @@ class Server(node.Node):
 
     def work(self, cursors):
         """The background service writes whether or not users come, and replication carries it to the other sites."""
+        if WINDOWS.exists() and not json.loads(WINDOWS.read_text())["service"].get(BACKGROUND, {"runs": True})["runs"]:
+            return cursors
         cursors = cursors or {name: self.cursor(name) for name in DATABASES[1:]}
         own, record = cursors[self.site], uuid.uuid4().hex
         if self.found(own) != self.schema:

@@ -16,7 +16,7 @@ const PRODUCTS: [(&str, usize, &str); 4] = [
     ("A", 52, "alfresco-v2.toml"),
     ("F", 29, "profisee-v2.toml"),
     ("P", 44, "prysm-chc-v2.toml"),
-    ("U", 43, "uwm-v2.toml"),
+    ("U", 44, "uwm-v2.toml"),
 ];
 /// Facts that no step stands for. Why that is so stands at the top of the page.
 const IN_NO_STEP: [&str; 11] =

@@ -254,6 +254,7 @@ fn uwm_on_new_servers_starts_nothing_while_replication_is_off() {
     let by_agent = crate::products::shipped("uwm")
         .replace("\"uwm-v2\"", "\"uwm-new-servers\"")
         .replace("upgrade = { tool = \"cmdlets\" }", "")
+        .replace("background = { last = true }", "")
         .replace(":7440\"\n", ":7440\"\nvalues = { replaces = \"old\" }\n");
     let by_script = format!(
         "{by_agent}[parameters.replication]\nread = [\"/opt/replication/sqlserver\"]\nwrite = [\"/opt/replication/sqlserver\"]\n"

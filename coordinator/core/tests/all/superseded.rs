@@ -23,6 +23,7 @@ fn released_profiles_keep_their_digests() {
         ("alfresco-v2", "8cf8c0fc959f2cdf"),
         ("profisee-v2", "d551fb683fe23e18"),
         ("prysm-chc-v2", "3eee389fcd7eaf1b"),
+        ("uwm-v2", "cde88226cdac2663"),
         ("profisee", "fc126fcbc40b9b89"),
         ("prysm-chc", "1a436ec3d2716f74"),
         ("uwm", "2cb615d562f7f775"),

@@ -40,6 +40,22 @@ fn replication_is_back_after_the_installations_and_before_any_start() {
 }
 
 #[test]
+fn background_services_can_start_after_every_health_check() {
+    for (text, are_last) in
+        [(shipped("uwm"), true), (shipped("uwm").replace("last = true", "last = false"), false)]
+    {
+        let plan = planned(&text);
+        assert_eq!(lint(&plan).errors(), 0, "{}", lint(&plan));
+        let admitted = plan.steps.iter().rposition(|step| step.action.kind() == ActionKind::Admit).unwrap();
+        let count = |steps: &[Step]| steps.iter().filter(|step| restores(step, "background")).count();
+        let (before, after) = plan.steps.split_at(admitted);
+        assert_eq!((count(before), count(after)), if are_last { (0, 3) } else { (3, 0) });
+        assert_eq!(after.iter().any(|step| step.action.kind() == ActionKind::Run), are_last);
+        assert_eq!((count(&plan.undo), count(&plan.restore)), (3, 3));
+    }
+}
+
+#[test]
 fn the_linter_refuses_a_member_that_runs_while_writes_are_lost() {
     let sound = planned(&shipped("by-scripts/uwm"));
     let loosen = |way: &mut [Step], is: &dyn Fn(&Step) -> bool| {

@@ -144,7 +144,7 @@ impl Parts {
     }
 
     /// Whether nothing of IIS can run, as after a boot at which the boot guard refused the web server.
-    async fn is_web_server_stopped(&self) -> bool {
+    pub async fn is_web_server_stopped(&self) -> bool {
         self.unknown && matches!(windows::state(&web_server()).await, ServiceState::Stopped { .. })
     }
 
@@ -167,18 +167,24 @@ impl Parts {
         windows::stop(&self.live().await).await
     }
 
-    /// The other way round. A disabled service stays off, as at a boot.
-    pub async fn start(&self) -> Result<(), Failure> {
+    /// Without the disabled services.
+    pub async fn enabled(&self) -> Result<Self, Failure> {
         let mut enabled = Vec::new();
         for key in &self.services {
             if services::start_type(key).await? != "disabled" {
                 enabled.push(key.clone());
             }
         }
+        Ok(Self { services: enabled, ..self.clone() })
+    }
+
+    /// In the opposite order to [`Self::stop`]. A disabled service stays off, as at a boot.
+    pub async fn start(&self) -> Result<(), Failure> {
+        let enabled = self.enabled().await?;
         if self.is_web_server_stopped().await {
             windows::start(&web_server()).await?;
         }
-        windows::start(&service(&self.sites, &self.pools, &enabled)).await
+        windows::start(&service(&self.sites, &self.pools, &enabled.services)).await
     }
 }
 

@@ -1,5 +1,6 @@
 //! Three agents upgrade a UWM farm with the profile `uwm-v2`: Management in an availability group, Personalization with jobs and a
-//! merge subscriber. The servers are scripted, and a member's services are words in files. A member that runs writes all the time.
+//! merge subscriber. The servers are scripted, and a member's services are words in files. Background services that run write all the time,
+//! and the Merge Agent has an hourly schedule.
 //!
 //! `LOCKKEEPER_BIN` is the program. With `LOCKKEEPER_WINE`, a program that runs it, every agent is one for Windows.
 
@@ -28,12 +29,13 @@ use std::{
 
 const MEMBERS: [&str; 3] = ["n1", "n2", "n3"];
 
-/// `get FILE`, `set FILE WORD`, `runs FILE`, and `migrate FILE WORD`, which fails half-way if there is `FILE.fails`.
+/// `get FILE`, `set FILE WORD`, `runs FILE`, `all MEMBER WORD` for its sites and services, and `migrate FILE WORD`, which fails half-way if there is `FILE.fails`.
 const CONTROL: &str = r#"#!/bin/sh
 cd "${0%/*}"
 case $1 in
 get) cat "$2" ;;
 set) echo "$3" >"$2" ;;
+all) echo "$3" >"$2"; if [ "$3" = stopped ] || ! grep -q disabled "$2.start"; then echo "$3" >"$2.background"; fi ;;
 runs) grep -q running "$2" || exit 3 ;;
 migrate) if [ -e "$2.fails" ]; then echo 99 >"$2"; exit 1; else echo "$3" >"$2"; fi ;;
 esac
@@ -49,6 +51,11 @@ exit 0
 set /p word=<%~2
 if %word%==running exit 0
 exit 3
+:all
+set /p type=<%~2.start
+if %~3==running if %type%==disabled goto set
+>%~2.background echo %~3
+goto set
 :migrate
 if not exist %~2.fails goto set
 >%~2 echo 99
@@ -61,12 +68,13 @@ exit 0
 const PARAMETERS: &str = r#"
 [parameters]
 settle       = "0s"
+within       = "10s"
 media        = { directory = 'MEDIA' }
 website      = { own = [CONTROL, "get", "password"] }
 schema       = { query = "select version from dbo.product", after = "101" }
 status       = { passed = "passed", management = "PAGE", personalization = "PAGE" }
-service      = { start = [CONTROL, "set", "{member.name}", "running"], stop = [CONTROL, "set", "{member.name}", "stopped"], status = [CONTROL, "runs", "{member.name}"] }
-background   = { read = [CONTROL, "get", "{member.name}.start"], write = [CONTROL, "set", "{member.name}.start", "{setting.value}"] }
+service      = { start = [CONTROL, "all", "{member.name}", "running"], stop = [CONTROL, "all", "{member.name}", "stopped"], status = [CONTROL, "runs", "{member.name}"] }
+background   = { read = [CONTROL, "get", "{member.name}.start"], write = [CONTROL, "set", "{member.name}.start", "{setting.value}"], last = true, start = [CONTROL, "set", "{member.name}.background", "running"], started = [CONTROL, "runs", "{member.name}.background"] }
 autostart    = { read = [CONTROL, "get", "{member.name}.auto"], write = [CONTROL, "set", "{member.name}.auto", "{setting.value}"] }
 installation = { read = [CONTROL, "get", "{member.name}.version"], write = [CONTROL, "set", "{member.name}.version", "{setting.value}"] }
 upgrade      = { tool = "command", run = [CONTROL, "migrate", "{database}", "101"] }
@@ -125,15 +133,19 @@ impl Farm {
     }
 
     fn wait(&self, words: &[&str], is: impl Fn(&Value) -> bool) -> Value {
-        let begun = Instant::now();
+        let (begun, mut last_going) = (Instant::now(), Instant::now());
         loop {
             let seen = serde_json::from_str(&self.try_run(words).1).unwrap_or_default();
             if is(&seen) {
                 return seen;
             }
             let why = || self.try_run(&["status", "--why"]).1;
+            // An automatic rollback begins with a halt.
+            if seen["rollout"]["state"] != "halted" {
+                last_going = Instant::now();
+            }
             assert!(
-                begun.elapsed() < Duration::from_secs(600) && seen["rollout"]["state"] != "halted",
+                begun.elapsed() < Duration::from_secs(600) && last_going.elapsed() < Duration::from_secs(60),
                 "{}",
                 why()
             );
@@ -197,7 +209,7 @@ impl Farm {
 fn connect(pair: &Pair, home: &Path, names: [&'static str; 2]) {
     let home = home.to_owned();
     pair.state().before = Some(Arc::new(move |topology, server, shelf| {
-        if MEMBERS.iter().any(|member| word(&home.join(member)) == "running") {
+        if MEMBERS.iter().any(|member| word(&home.join(format!("{member}.background"))) == "running") {
             topology.write();
         }
         let migrated = home.join(names[usize::from(server == SECOND)]);
@@ -220,16 +232,22 @@ fn connect(pair: &Pair, home: &Path, names: [&'static str; 2]) {
     }
 }
 
-/// The address of a status page that always passes.
-fn status_page() -> String {
+/// The address of a status page. It fails while there is the file `broken`, and a member has the new release.
+fn status_page(home: PathBuf) -> String {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let url = format!("http://{}/", listener.local_addr().unwrap());
     std::thread::spawn(move || {
         for mut client in listener.incoming().flatten() {
             if client.read(&mut [0; 4096]).is_ok() {
-                client
-                    .write_all(b"HTTP/1.1 200 OK\r\nConnection: close\r\nContent-Length: 6\r\n\r\npassed")
-                    .unwrap_or_default();
+                let is_new = |member: &&str| word(&home.join(format!("{member}.version"))) == "10.1";
+                let page = if home.join("broken").exists() && MEMBERS.iter().any(is_new) {
+                    "failed"
+                } else {
+                    "passed"
+                };
+                let answer =
+                    format!("HTTP/1.1 200 OK\r\nConnection: close\r\nContent-Length: 6\r\n\r\n{page}");
+                client.write_all(answer.as_bytes()).unwrap_or_default();
             }
         }
     });
@@ -261,7 +279,9 @@ fn cluster_file(farm: &Farm, ports: &[u16], group: &Pair, replicated: &Pair) -> 
         );
     }
     let control = farm.path(if farm.wine.is_some() { "control.cmd" } else { "control" });
-    let parameters = PARAMETERS.replace("CONTROL", &format!("'{control}'")).replace("PAGE", &status_page());
+    let parameters = PARAMETERS
+        .replace("CONTROL", &format!("'{control}'"))
+        .replace("PAGE", &status_page(farm.home.clone()));
     text + &parameters.replace("MEDIA", &farm.path("media"))
 }
 
@@ -278,7 +298,13 @@ fn install(home: &Path) {
         fs::set_permissions(home.join(file), fs::Permissions::from_mode(mode)).unwrap();
     }
     for member in MEMBERS {
-        for (ending, word) in [("", "running"), (".start", "auto"), (".auto", "true"), (".version", "8.6")] {
+        for (ending, word) in [
+            ("", "running"),
+            (".background", "running"),
+            (".start", "auto"),
+            (".auto", "true"),
+            (".version", "8.6"),
+        ] {
             fs::write(home.join(format!("{member}{ending}")), format!("{word}\n")).unwrap();
         }
     }
@@ -302,15 +328,16 @@ fn a_replicated_farm_is_tried_rolled_back_and_upgraded() {
     let ports = MEMBERS
         .map(|_| TcpListener::bind("127.0.0.1:0").unwrap())
         .map(|free| free.local_addr().unwrap().port());
-    farm.start(&ports, &cluster_file(&farm, &ports, &group, &replicated));
+    let cluster = cluster_file(&farm, &ports, &group, &replicated);
+    farm.start(&ports, &cluster);
     let serves = |version: &str, schema: &str| {
         for bed in [&group.first, &replicated.first, &replicated.second] {
             assert_eq!(bed.world().shelf.databases["appdb"].content, schema);
         }
         for member in MEMBERS {
-            let words =
-                ["", ".start", ".version"].map(|ending| word(&farm.home.join(format!("{member}{ending}"))));
-            assert_eq!(words, ["running", "auto", version]);
+            let words = ["", ".background", ".start", ".version"]
+                .map(|ending| word(&farm.home.join(format!("{member}{ending}"))));
+            assert_eq!(words, ["running", "running", "auto", version]);
         }
         assert_eq!(group.state().group.as_ref().unwrap().secondary, Secondary::Synchronized);
         let state = replicated.state();
@@ -341,13 +368,29 @@ fn a_replicated_farm_is_tried_rolled_back_and_upgraded() {
     farm.reaches("restored");
     serves("8.6", "86");
 
-    fs::remove_file(farm.home.join("site-b.fails")).unwrap();
+    // Replication is back and a server runs when the release turns out to be bad.
+    fs::rename(farm.home.join("site-b.fails"), farm.home.join("broken")).unwrap();
+    let unattended = cluster.replace("[policy]\n", "[policy]\non_failure = 'rollback'\n");
+    fs::write(farm.home.join("cluster.toml"), unattended).unwrap();
+    farm.run(&["cluster", "apply", &farm.path("cluster.toml")]);
+    farm.upgrade();
+    let status: Value = serde_json::from_str(&farm.reaches("restored")).unwrap();
+    let failed =
+        status["rollout"]["steps"].as_array().unwrap().iter().filter(|step| step["state"] == "failed");
+    assert_eq!(Vec::from_iter(failed.map(|step| &step["action"])), ["prove"]);
+    serves("8.6", "86");
+
+    fs::remove_file(farm.home.join("broken")).unwrap();
+    let (begun, starts) = (Instant::now(), replicated.state().carrier.starts);
     farm.upgrade();
     assert!(
         farm.reaches("completed").contains("[dbo].[forgotten]"),
         "the table that is not published is named"
     );
     serves("10.1", "101");
+    let merges = replicated.state().carrier.starts - starts;
+    println!("the upgrade took {} s, and started the Merge Agent {merges} times", begun.elapsed().as_secs());
+    assert_eq!(merges, 6);
     println!("{}", farm.run(&["status"]));
 
     farm.run(&["rollback", "--yes", "--reason", "users report errors"]);

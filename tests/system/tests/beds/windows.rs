@@ -52,6 +52,22 @@ fn what_belongs_to_others_on_a_server_is_named_and_left_alone() -> Result<()> {
 }
 
 #[test]
+fn started_means_every_service_that_is_not_disabled() -> Result<()> {
+    with_server(|server| {
+        let started = |services: &str, code| {
+            ends(server, &format!("status --is started --services {services}"), code, "")
+        };
+        server.merge(&json!({ "service": { "Mail": { "runs": false, "start": "demand" } } }))?;
+        started("ShopJobs", 0)?;
+        started("ShopJobs Mail", 3)?;
+        started("Gone --if-there", 3)?;
+        ends(server, "start-type --services Mail -- disabled", 0, "")?;
+        started("ShopJobs Mail", 0)?;
+        started("Mail", 0)
+    })
+}
+
+#[test]
 fn a_way_back_that_was_broken_off_after_the_removal_is_finished() -> Result<()> {
     with_server(|server| {
         let package = |release: &str| {

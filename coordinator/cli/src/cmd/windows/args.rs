@@ -58,6 +58,7 @@ pub(super) enum Wanted {
     Stopped,
     Present,
     Absent,
+    Started,
 }
 
 #[derive(Debug, Subcommand)]
@@ -74,7 +75,7 @@ pub(super) enum Command {
     Status {
         #[command(flatten)]
         named: Named,
-        /// Check instead that all of them are in this state.
+        /// Check instead that all of them are in this state. A disabled service need not be started.
         #[arg(long, value_enum)]
         is: Option<Wanted>,
     },

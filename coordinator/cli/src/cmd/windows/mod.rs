@@ -133,6 +133,19 @@ async fn is_stopped(parts: &Parts) -> Result<(bool, String), Failure> {
     }
 }
 
+/// Whether all run that `start` would start, and what was seen.
+async fn is_started(parts: &Parts) -> Result<(bool, String), Failure> {
+    let enabled = parts.enabled().await?;
+    if enabled.told().is_empty() && !parts.told().is_empty() {
+        return Ok((true, format!("disabled: {}", parts.told())));
+    }
+    match enabled.state().await {
+        ServiceState::Running { evidence, .. } => Ok((!enabled.is_web_server_stopped().await, evidence)),
+        ServiceState::Stopped { evidence } | ServiceState::Partly { evidence } => Ok((false, evidence)),
+        ServiceState::Unknown { code, why } => Err(code.failure(why)),
+    }
+}
+
 async fn status(names: Names, wanted: Option<Wanted>) -> Result<Exit, CliError> {
     let if_there = names.if_there || matches!(wanted, Some(Wanted::Absent));
     let parts = Names { if_there, ..names }.find().await?;
@@ -140,6 +153,7 @@ async fn status(names: Names, wanted: Option<Wanted>) -> Result<Exit, CliError> 
         Some(Wanted::Present) => (!parts.told().is_empty(), parts.told()),
         Some(Wanted::Absent) => (parts.told().is_empty(), parts.told()),
         Some(Wanted::Stopped) => is_stopped(&parts).await?,
+        Some(Wanted::Started) => is_started(&parts).await?,
         None => is_stopped(&parts).await.map(|(stopped, seen)| (!stopped, seen))?,
     };
     out::data(if seen.is_empty() { "none of them exists" } else { &seen })?;
