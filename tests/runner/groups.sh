@@ -2,12 +2,12 @@
 # shellcheck shell=bash disable=SC2034,SC2154
 
 declare -A about=(
-  [lint]="rustfmt, clippy and ruff"
+  [lint]="rustfmt, clippy and ruff; the types of the Windows build"
   [unit]="all that starts no server: core, coordinator, agent, command line, rules of the repository"
   [raft]="groups of real Raft nodes on loopback, which have time limits"
   [adapters]="databases, balancers, services and files on real servers"
   [simulation]="a quarter of the simulation's seeds, and those that once failed"
-  [end-to-end]="about ten whole rollouts: Kinto, MariaDB, a trial, a clone, the console, earlier releases' files"
+  [end-to-end]="whole rollouts: Kinto, the stand-ins of Alfresco, Profisee, Prysm and UWM, MariaDB, a trial, a clone, the console, earlier releases' files"
   [sites]="five generated sites: do check and trial predict the rollout? Failed upgrades beside writing jobs"
   [patroni]="one upgrade under Patroni whose primary dies with the migration unreplicated"
   [keycloak]="a Keycloak cluster: a migration that breaks and is restored, then one that succeeds"
@@ -28,7 +28,7 @@ declare -A about=(
   [exhaustive]="the agent's journal cut at every byte; a thousand recorded rollouts replayed"
   [hosts]="what check must find, lockkeeper setup, a trial that is broken off"
   [schemas]="schemas of real applications through backup and restore"
-  [products]="the profiles of Alfresco, Profisee, Prysm and UWM on their stand-ins"
+  [products]="the profiles of Alfresco, Profisee, Prysm and UWM on their stand-ins, with mistakes that people make"
   [installing]="bare hosts with systemd: setup, the Ansible role, the guide's pages, updates from 0.1.0 and 0.3.0, the rollback of 0.3.0's upgrade"
   [releases]="discover, setup, upgrade and rollback on hosts with systemd: a deb, an rpm, a podman image, files in place, the boot guard, an application that is not trusted"
   [unattended]="releases that only look healthy, changes by hand, and automatic rollbacks of real Miniflux behind nginx and HAProxy, without a failed request"
@@ -37,7 +37,7 @@ declare -A about=(
   [large-releases]="trial, upgrade and rollback of releases with 200,000 files"
   [real-products]="the same for thirteen products that are installed as their vendors document; prints a table row for each"
   [alfresco]="the Alfresco stand-in under Tomcat, as the zip guide and the playbooks install it"
-  [samples]="the sample files of UWM, Prysm and Profisee on their stand-ins; needs pwsh or micromamba"
+  [samples]="the sample files of UWM, Prysm and Profisee on their stand-ins, with failed migrations; needs pwsh or micromamba"
   [windows]="an agent on Windows, under Wine"
   [packages]="the packages on Debian 11 and 12; with UBUNTU_MIRROR also on Ubuntu 18.04"
 )
@@ -103,7 +103,7 @@ on_postgres() { # VERSION
 
 run_group() {
   case $1 in
-  lint) tests/lint ;;
+  lint) each tests/lint 'tests/windows types' ;;
   simulation)
     # The long group plays these seeds too.
     wants simulation-long || { build_simulation && LOCKKEEPER_SHORT_RUN=1 run_tests simulation simulation; }
@@ -112,7 +112,7 @@ run_group() {
   postgres-versions) each "${postgres_versions[@]/#/on_postgres }" ;;
   mysql) each tests/mysql 'run_tests tests mysql ^tests/' ;;
   installing) each tests/installing 'tests/installing guide' 'tests/installing update 0.1.0' 'tests/installing update 0.3.0' 'tests/existing-sites earlier' ;;
-  windows) each tests/windows 'tests/windows self-test' 'tests/windows products' ;;
+  windows) each 'tests/windows types' tests/windows 'tests/windows self-test' 'tests/windows products' ;;
   # With the program that ships, which is built for old distributions.
   packages) env -u LOCKKEEPER_BIN tests/packages ;;
   sites) each 'tests/sites --self-test' 'tests/sites --jobs 2 --fail 7 12 35 --succeed 27 53' 'tests/writers --engine postgres-15 mariadb --step upgrade-database prove' ;;

@@ -177,6 +177,21 @@ fn the_support_page_says_what_each_current_profile_can_do() {
 }
 
 #[test]
+fn the_four_products_hold_requests_through_an_automatic_rollback() {
+    for name in ["alfresco-v2", "profisee-v2", "prysm-chc-v2", "uwm-v2"] {
+        let sample = Site::of(name);
+        let text = sample.text.replace("# hold ", "hold ");
+        let site = Site { spec: cluster(&text), text, ..sample };
+        let plan = site.plan(Strategy::Offline).unwrap();
+        let holds = |steps: &[lockkeeper_core::plan::Step]| {
+            steps.iter().any(|step| step.action.kind() == ActionKind::MaintenanceOn)
+        };
+        assert!(holds(&plan.steps) && holds(&plan.restore), "{name}");
+        assert!(automatic_rollback(site), "{name}");
+    }
+}
+
+#[test]
 fn an_unchanged_schema_version_is_accepted_only_where_that_was_declared() {
     let may_stay =
         |site: Site| site.plan(Strategy::Offline).unwrap().steps.iter().any(|step| step.schema_may_stay());

@@ -7,7 +7,7 @@
 #![expect(clippy::print_stdout, reason = "a test tool: its data goes to stdout")]
 
 use anyhow::{Context as _, Result, bail};
-use lockkeeper_tests::samples::{profisee, prysm, uwm};
+use lockkeeper_tests::samples::{Course, profisee, prysm, uwm};
 use std::{path::PathBuf, time::Instant};
 
 fn main() -> Result<()> {
@@ -21,8 +21,8 @@ fn main() -> Result<()> {
         let begun = Instant::now();
         match profile.as_str() {
             "uwm" => uwm(Some(&programs)),
-            "prysm-chc" => prysm(Some(&programs)),
-            "profisee" => profisee(Some(&programs)),
+            "prysm-chc" => prysm(Some(&programs), Course::Whole),
+            "profisee" => profisee(Some(&programs), Course::Whole),
             _ => bail!("{profile:?} is none of uwm, prysm-chc, profisee"),
         }
         .with_context(|| profile.clone())?;

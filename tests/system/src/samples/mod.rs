@@ -12,7 +12,7 @@ mod uwm_new_servers;
 
 pub use profisee::profisee;
 pub use prysm::prysm;
-pub use uwm::{uwm, uwm_named_instance};
+pub use uwm::{uwm, uwm_named_instance, uwm_unattended};
 pub use uwm_new_servers::uwm_on_new_servers;
 
 use crate::bed::{
@@ -28,10 +28,18 @@ use crate::bed::{
 };
 use anyhow::{Context as _, Result, bail, ensure};
 use serde_json::Value;
-use std::{collections::BTreeSet, fs, path::Path, time::Duration};
+use std::{
+    collections::BTreeSet,
+    fs,
+    path::Path,
+    time::{Duration, Instant},
+};
 
 /// A whole rollback may pass without a question.
 const WITHIN: Duration = Duration::from_secs(900);
+
+/// An automatic rollback begins with a halt, which lasts until the hosts have counted what was written.
+const POLICY_DECIDES_WITHIN: Duration = Duration::from_secs(90);
 
 /// The share that samples name. It is the bed's shared storage.
 const SHARE: &str = r"\\files\Profisee";
@@ -39,6 +47,15 @@ const SHARE: &str = r"\\files\Profisee";
 /// Runs the Linux client of PostgreSQL with this name. Files that Wine creates are too public for it.
 const POSTGRES_CLIENT: &str =
     "#!/bin/sh\n[ -z \"$PGPASSFILE\" ] || chmod 600 \"$PGPASSFILE\"\nexec \"${0##*/}\" \"$@\"\n";
+
+/// Which rollouts a sample goes through.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Course {
+    /// An upgrade, and the rollback after its completion.
+    Short,
+    /// Before those, an upgrade that fails and its rollback.
+    Whole,
+}
 
 /// What a person is asked for.
 struct Asked<'a> {
@@ -202,9 +219,15 @@ impl<'a> Sampled<'a> {
         let mut answered = BTreeSet::new();
         // Only a new question starts the time anew, and what the person cannot do ends the test at once.
         loop {
+            let mut last_going = Instant::now();
             let rollout = wait_for(&format!("a question, or the rollout to be {state}"), WITHIN, || {
                 let rollout = site.json(self, 0, &["status", "--json"])?["rollout"].take();
-                let is_over = rollout["state"] == state || rollout["state"] == "halted";
+                if rollout["state"] != "halted" {
+                    last_going = Instant::now();
+                }
+                let may_turn =
+                    self.file.contains("on_failure") && last_going.elapsed() < POLICY_DECIDES_WITHIN;
+                let is_over = rollout["state"] == state || (rollout["state"] == "halted" && !may_turn);
                 ensure!(is_over || questions(&rollout, &answered).next().is_some(), "{:#}", rollout["why"]);
                 Ok(Some(rollout))
             })?;

@@ -1,6 +1,6 @@
 //! Profisee: a person removes and makes instances with Configuration Manager, and Lockkeeper says when and where.
 
-use super::{Asked, Sampled};
+use super::{Asked, Course, Sampled};
 use crate::{
     bed::{
         DB,
@@ -72,8 +72,8 @@ fn configuration_manager(asked: &Asked<'_>) -> Result<bool> {
     Ok(true)
 }
 
-/// A failed upgrade and its rollback, then an upgrade and a rollback after its completion.
-pub fn profisee(wine: Option<&Path>) -> Result<()> {
+/// Takes the sample through a course.
+pub fn profisee(wine: Option<&Path>, course: Course) -> Result<()> {
     let bed = MasterData::start()?;
     let store = bed.nodes.store();
     let changes = [
@@ -95,10 +95,12 @@ pub fn profisee(wine: Option<&Path>) -> Result<()> {
     }
     let site = sampled.start_agents()?;
 
-    let since = Nodes::now()?;
-    bed.damage(true)?;
-    sampled.failing_night(&site, &configuration_manager)?;
-    good(bed.judge(since, OLD, 0))?;
+    if course == Course::Whole {
+        let since = Nodes::now()?;
+        bed.damage(true)?;
+        sampled.failing_night(&site, &configuration_manager)?;
+        good(bed.judge(since, OLD, 0))?;
+    }
 
     let since = Nodes::now()?;
     bed.damage(false)?;

@@ -1,6 +1,6 @@
 //! Prysm: Lockkeeper makes room, and a person works the installer on each server.
 
-use super::{Asked, Sampled};
+use super::{Asked, Course, Sampled};
 use crate::{
     bed::{
         nodes::{Nodes, good},
@@ -73,8 +73,8 @@ fn installer(asked: &Asked<'_>) -> Result<bool> {
     server.list_program(PRODUCT, &format!("{NEW}.118")).map(|()| true)
 }
 
-/// An upgrade that fails in the second database and its rollback, then an upgrade and the rollback after it.
-pub fn prysm(wine: Option<&Path>) -> Result<()> {
+/// Takes the sample through a course. The upgrade that fails does so in the second database.
+pub fn prysm(wine: Option<&Path>, course: Course) -> Result<()> {
     let bed = Cloud::with_licensing(OLD)?;
     let pages = "administration = \"http://{member.host}:4433/\"\nsupport =";
     let changes = [
@@ -109,10 +109,12 @@ pub fn prysm(wine: Option<&Path>) -> Result<()> {
         |is: bool| bed.nodes.postgres.ask("licensing", &format!("update product set damaged = {is}"));
     let site = sampled.start_agents()?;
 
-    let since = Nodes::now()?;
-    damage(true)?;
-    sampled.failing_night(&site, &installer)?;
-    judge(since, OLD, 1)?;
+    if course == Course::Whole {
+        let since = Nodes::now()?;
+        damage(true)?;
+        sampled.failing_night(&site, &installer)?;
+        judge(since, OLD, 1)?;
+    }
 
     let since = Nodes::now()?;
     damage(false)?;

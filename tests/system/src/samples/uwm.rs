@@ -14,13 +14,14 @@ use crate::{
     workspace::{BETWEEN, OLD, Workspace},
 };
 use anyhow::{Context as _, Result, ensure};
-use serde_json::json;
+use serde_json::{Value, json};
 use std::path::Path;
 
 const SERVERS: [(&str, &str); 2] = [("Management", "http/*:7751:"), ("Personalization", "http/*:7771:")];
 const SERVICES: [&str; 5] =
     ["Alerts", "Events Dispatcher", "Scheduler", "Deployment", "Personalization Background"];
 const PROPERTY: &str = "ARPCOMMENTS=Managed by IT";
+const BY_HAND: (&str, &str) = ("tool = \"cmdlets\"", "tool = \"hand\"");
 
 /// The bed has PostgreSQL, so a command switches its replication, as in cluster files for release 0.3.0.
 const BY_SCRIPT: &str = r#"
@@ -53,14 +54,18 @@ pub(super) fn prepare(nodes: &Nodes, server: &Server<'_>, instance: &str) -> Res
     server.run(&["mkdir", "-p", "/etc/uwm/files", "/opt/www", "/opt/lockkeeper/replication"])?;
     server.run(&["cp", "-rT", tools::path(&nodes.store().join("media"))?, "/opt/uwm"])?;
     tools::script(&server.host.directory().join("opt/lockkeeper/replication/sqlserver"), REPLICATION)?;
+    standin(server, &["settings", instance])
+}
+
+/// Real PowerShell, with the stand-in's module.
+pub(super) fn offer_powershell(server: &Server<'_>) -> Result<()> {
     let (modules, program) = (tools::standin("uwm", ""), tools::powershell()?);
     let powershell = format!(
         "#!/bin/sh\nunset SystemRoot\nexport POWERSHELL_TELEMETRY_OPTOUT=1 HOME=/var/lib PSModulePath={}\nexec {} \"$@\"\n",
         modules.display(),
         program.display()
     );
-    server.offer("powershell", &powershell)?;
-    standin(server, &["settings", instance])
+    server.offer("powershell", &powershell)
 }
 
 /// Three servers with the old release, patched and configured, and the sample's parameters with these `changes`.
@@ -84,6 +89,9 @@ pub(super) fn installed<'a>(
     standin(&sampled.servers[0], &["media", tools::path(&media)?, if wine.is_some() { "real" } else { "" }])?;
     for server in &sampled.servers {
         prepare(&bed.nodes, server, instance)?;
+        if !sampled.file.contains(BY_HAND.1) {
+            offer_powershell(server)?;
+        }
         let root = if server.wine.is_some() { r"C:\Program Files\AppSense\Web Site" } else { "/opt/www" };
         for (name, bindings) in SERVERS {
             let package = format!("/opt/uwm/{OLD}/Software/Products/{name}Server64");
@@ -202,10 +210,49 @@ pub fn uwm(wine: Option<&Path>) -> Result<()> {
     Ok(())
 }
 
+/// A release whose status pages fail is rolled back unasked, although replication is back and a server runs. Then a good one.
+pub fn uwm_unattended() -> Result<()> {
+    let bed = Workspace::start()?;
+    let mut sampled =
+        installed(&bed, None, "", &[BY_HAND, ("background =", "within = \"30s\"\nbackground =")])?;
+    // On SQL Server the state of replication is in system tables, whose rows do not count.
+    sampled.file = sampled.file.replace("[policy]\n", "[policy]\non_failure = \"rollback\"\n")
+        + "[trial]\nexempt_tables = [\"replication\"]\n";
+    let site = sampled.start_agents()?;
+    let break_release = |release: &str| {
+        let mut files = bed.nodes.members.iter().map(|host| host.directory().join("etc/uwm/broken"));
+        files.try_for_each(|file| std::fs::write(file, release))
+    };
+
+    let since = Nodes::now()?;
+    break_release(BETWEEN)?;
+    sampled.begin(&site)?;
+    let rollout: Value = serde_json::from_str(&sampled.follow(&site, &portal, "restored")?)?;
+    let failed = rollout["steps"].as_array().into_iter().flatten().filter(|step| step["state"] == "failed");
+    ensure!(failed.map(|step| &step["action"]).eq(["prove"]), "it went back for another reason: {rollout}");
+    site.ends(&sampled, WITHIN, "restored")?;
+    good(bed.judge(since, OLD, 4))?;
+    all_serve(&sampled, OLD)?;
+
+    let since = Nodes::now()?;
+    break_release("")?;
+    sampled.good_night(&site, &portal)?;
+    for host in &bed.nodes.members {
+        wait_for("the background service to write", WITHIN, || {
+            Ok(bed.nodes.happened(host, "write", Nodes::now()? - 2.0)?.then_some(()))
+        })?;
+    }
+    good(bed.judge(since, BETWEEN, 4))?;
+    all_serve(&sampled, BETWEEN)?;
+    drop((site, sampled));
+    bed.nodes.passed();
+    Ok(())
+}
+
 /// A named instance beside a default one, with a person in the portal.
 pub fn uwm_named_instance() -> Result<()> {
     let bed = Workspace::start()?;
-    let sampled = installed(&bed, None, "Blue", &[("tool = \"cmdlets\"", "tool = \"hand\"")])?;
+    let sampled = installed(&bed, None, "Blue", &[BY_HAND])?;
     let default = "AppSense Management Server 8.5";
     sampled.servers.iter().try_for_each(|server| server.list_program(default, "8.5.100"))?;
     there_and_back(&bed, &sampled, &portal)?;

@@ -2,7 +2,7 @@
 
 use super::{
     Asked, Sampled,
-    uwm::{all_serve, fail_and_roll_back, installed, prepare, process, served},
+    uwm::{all_serve, fail_and_roll_back, installed, offer_powershell, prepare, process, served},
 };
 use crate::{
     bed::{host::Host, server::Server, tools},
@@ -16,7 +16,8 @@ const PROFILE: &str = "../../deploy/sample/uwm-new-servers-profile.toml";
 /// A failed upgrade and its rollback, then an upgrade and the rollback after it.
 pub fn uwm_on_new_servers() -> Result<()> {
     let bed = Workspace::start()?;
-    let old = installed(&bed, None, "", &[("upgrade = { tool = \"cmdlets\" }", "")])?;
+    let removed = [("upgrade = { tool = \"cmdlets\" }", ""), ("background = { last = true }", "")];
+    let old = installed(&bed, None, "", &removed)?;
     let places = [("m1", 41), ("m2", 42), ("m3", 43)].map(|(name, at)| (name, Ipv4Addr::new(10, 77, 0, at)));
     let hosts = places.iter().map(|place| bed.nodes.plug(*place, &places)).collect::<Result<Vec<Host>>>()?;
     let (mut file, mut servers) = (old.file.replace("\"uwm-v2\"", "\"uwm-new-servers\""), Vec::new());
@@ -35,6 +36,7 @@ pub fn uwm_on_new_servers() -> Result<()> {
         let copy = "mkdir /etc/uwm /var/log/uwm && cp -a $0/opt/uwm /opt && cd $0/etc/uwm && cp answers installed server.json /etc/uwm";
         server.run(&["sh", "-c", copy, tools::path(old.host.directory())?])?;
         prepare(&bed.nodes, &server, "")?;
+        offer_powershell(&server)?;
         servers.push(server);
     }
     let profile = Some(fs::read_to_string(format!("{}/{PROFILE}", env!("CARGO_MANIFEST_DIR")))?);

@@ -7,7 +7,7 @@ use lockkeeper_tests::{
     bed::{
         nodes::{Nodes, good, noticed},
         process::wait_for,
-        site::{OLA, Site, behind_the_guard},
+        site::{BEA, OLA, Site, behind_the_guard},
     },
     repository::{BySample, NEW, OLD, Repository},
 };
@@ -165,6 +165,7 @@ fn alfresco_is_aborted_broken_restored_and_upgraded() -> Result<()> {
 }
 
 /// The cluster file that operators get to start from, with their paths in it and nothing else: nobody has to help.
+/// Afterwards the upgrade is rolled back.
 #[test]
 fn alfresco_is_upgraded_by_the_sample_without_a_person() -> Result<()> {
     let bed = Repository::start()?;
@@ -177,6 +178,12 @@ fn alfresco_is_upgraded_by_the_sample_without_a_person() -> Result<()> {
     site.ends(&ground, WITHIN, "completed")?;
     ensure!(bed.tries()? == 1, "the new release was not tried");
     good(bed.judge(since, NEW, 1, &[]))?;
+
+    let since = Nodes::now()?;
+    site.as_person(&ground, 0, BEA, &["rollback", "--approve"])?.ok()?;
+    site.operator(&ground, &["rollback", "--yes", "--reason", "users report errors"])?;
+    site.ends(&ground, WITHIN, "restored")?;
+    good(bed.judge(since, OLD, 0, &[OLD]))?;
     site.stop_agents()?;
     bed.nodes.passed();
     Ok(())
