@@ -5,7 +5,7 @@ use crate::{
     error::CliError,
     files::{Existing, write_text},
 };
-use lockkeeper_adapters::system::BY_HAND_VARIABLE;
+use lockkeeper_adapters::steps::BY_HAND_VARIABLE;
 use std::{
     fs::{self, File, TryLockError},
     io,

@@ -5,7 +5,7 @@
 
 use super::{layout::Layout, pace::Pace};
 use anyhow::Context as _;
-use lockkeeper_adapters::exec::proc::{self, Identity};
+use lockkeeper_adapters::spawn::proc::{self, Identity};
 use lockkeeper_core::ids::MemberName;
 use rustix::process::{Pid, Signal};
 use serde::Deserialize;

@@ -1,8 +1,9 @@
 //! What a database's adapter needs of this host: its secrets and its programs.
 
 use crate::{
-    exec::{End, Job, direct, priority::Priority},
+    exec::{Job, direct},
     secret,
+    spawn::{End, priority::Priority},
 };
 use async_trait::async_trait;
 use lockkeeper_core::{cluster::SecretRef, time::Millis};

@@ -5,7 +5,8 @@
 
 use crate::{
     code::HostCode,
-    exec::{End, Job, direct},
+    exec::{Job, direct},
+    spawn::End,
 };
 use lockkeeper_agent::host::Failure;
 use lockkeeper_core::{cluster::SecretRef, decode, time::Millis};

@@ -5,6 +5,8 @@
 
 #[path = "architecture/docs.rs"]
 mod docs;
+#[path = "architecture/layers.rs"]
+mod layers;
 #[path = "architecture/packages.rs"]
 mod packages;
 #[path = "architecture/platform.rs"]
@@ -303,27 +305,6 @@ fn generated_types_stop_at_the_wire() {
                 continue;
             }
             assert!(!code(&text).contains("lockkeeper_proto::pb"), "{place} names generated types");
-        }
-    }
-}
-
-#[test]
-fn only_exec_starts_processes() {
-    for folder in [
-        "coordinator/src",
-        "node-agent/src",
-        "node-agent/adapters/src",
-        "node-agent/database/src",
-        "proto/src",
-    ] {
-        for (path, text) in sources(folder) {
-            let place = path.display().to_string();
-            if is_test_file(&path) || place.starts_with("node-agent/adapters/src/exec") {
-                continue;
-            }
-            for word in ["process::Command", "Command::new(", "process_wrap"] {
-                assert!(!code(&text).contains(word), "{place} starts a process ({word})");
-            }
         }
     }
 }

@@ -230,7 +230,7 @@ async fn guarded(scene: &Scene, config: &Path, command: &[OsString]) -> Result<E
         }
         out::say(text);
     };
-    let look = if lockkeeper_adapters::exec::apart::is_inside() {
+    let look = if lockkeeper_adapters::spawn::is_in_sandbox() {
         Look::nobody("this is the sandbox of a trial".to_owned())
     } else if config.exists() {
         match home::settings(scene, config)? {

@@ -7,7 +7,7 @@ use crate::{
     offline, out,
     render::{doctor, moment::Moment},
 };
-use lockkeeper_adapters::system::machine;
+use lockkeeper_adapters::facts::machine;
 use lockkeeper_core::{ids::LogIndex, time::LogTime, view::Stamp};
 use lockkeeper_core::{
     preflight::Looks,

@@ -5,9 +5,9 @@ use super::{guard::host_settings, memory::Memory};
 use crate::offline;
 use lockkeeper_adapters::{
     HostCode,
-    service::ServiceState,
-    system::{
-        before_start,
+    facts::before_start,
+    service::{
+        ServiceState,
         beside::{Beside, booted_ms},
     },
 };

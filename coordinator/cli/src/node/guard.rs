@@ -7,7 +7,7 @@ use super::{
     word::{Word, word},
 };
 use crate::{offline, render::moment::Moment};
-use lockkeeper_adapters::system::before_start;
+use lockkeeper_adapters::facts::before_start;
 use lockkeeper_agent::{
     clock::SystemClock,
     data::{GUARD_OPEN, ISOLATION},

@@ -1,6 +1,6 @@
 //! Watches the holds of the active rollout. Idle while there is none.
 
-use lockkeeper_adapters::system::HoldWatch;
+use lockkeeper_adapters::balancer::HoldWatch;
 use lockkeeper_agent::settings::Settings;
 use lockkeeper_proto::port::Group;
 use std::{collections::BTreeMap, sync::Arc, time::Duration};

@@ -7,7 +7,7 @@ use super::{
     guard::{host_settings, opening},
     place::leads_here,
 };
-use lockkeeper_adapters::system::before_start;
+use lockkeeper_adapters::facts::before_start;
 use lockkeeper_agent::{
     data::GUARD,
     facts::Sight,

@@ -2,7 +2,7 @@
 //! there. A copy has the same address in its settings, and another one on its network card.
 
 use super::memory::Memory;
-use lockkeeper_adapters::system::machine::is_own;
+use lockkeeper_adapters::facts::machine::is_own;
 use lockkeeper_agent::settings::Settings;
 use lockkeeper_core::guard::Place;
 use std::{

@@ -15,11 +15,13 @@ pub mod nlb;
 pub mod program;
 mod reading;
 mod sockets;
+pub(crate) mod steps;
 
 pub use haproxy::Haproxy;
 pub use health::HealthUrls;
 pub use nginx::Nginx;
 pub use reading::{Admin, Away, Health, Reading};
+pub use steps::HoldWatch;
 
 use async_trait::async_trait;
 use lockkeeper_agent::host::{Blocked, Done, Failure, Postcheck, Precheck, Work};

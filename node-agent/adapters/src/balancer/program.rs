@@ -6,7 +6,8 @@
 use super::{Admin, Balancer, Checked, Entries, Reading, all_servers, first_line};
 use crate::{
     code::HostCode,
-    exec::{End, Job, direct},
+    exec::{Job, direct},
+    spawn::End,
 };
 use async_trait::async_trait;
 use lockkeeper_agent::host::Failure;

@@ -12,7 +12,7 @@ mod setting;
 pub use balancer::answer as maintenance;
 pub use database::{holder_out, restore};
 
-use crate::exec::UNIT_MARK;
+use crate::spawn::UNIT_MARK;
 use lockkeeper_core::{
     ids::{RolloutId, StepId},
     plan::{

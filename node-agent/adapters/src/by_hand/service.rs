@@ -1,7 +1,7 @@
 //! The application itself.
 
 use super::shell;
-use crate::service::windows::{Part, parts};
+use crate::windows::application::{Part, parts};
 use lockkeeper_core::plan::{
     Plan,
     action::{CommandSpec, ServiceAction, ServiceSpec},

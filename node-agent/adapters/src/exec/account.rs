@@ -103,12 +103,12 @@ pub(crate) async fn service_account() -> Option<Identity> {
 }
 
 /// [`service_account`] in a step-runner.
-pub(super) fn of_runner() -> Option<Identity> {
+pub(crate) fn of_runner() -> Option<Identity> {
     serde_json::from_slice(std::env::var_os(VARIABLE)?.as_encoded_bytes()).ok()
 }
 
 /// The variable that a step-runner needs.
-pub(super) async fn for_runner() -> Option<(String, String)> {
+pub(crate) async fn for_runner() -> Option<(String, String)> {
     Some((VARIABLE.to_owned(), serde_json::to_string(&service_account().await?).ok()?))
 }
 

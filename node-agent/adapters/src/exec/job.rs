@@ -1,20 +1,19 @@
-//! What a step-runner is told and what it leaves behind.
+//! What a step-runner is told.
 //!
 //! A job travels through the pipe from the agent to the runner and never touches a disk, since its environment may
-//! hold a secret. A result is spooled; secrets are blacked out of its texts before that.
+//! hold a secret.
 
-use super::{TAIL_MAX, UNIT_MARK, account::RunAs};
-use crate::{code::HostCode, systemd::service::Service};
-use lockkeeper_agent::host::Failure;
+use super::account::RunAs;
+use crate::{
+    spawn::{FORM, UNIT_MARK},
+    systemd::service::Service,
+};
 use lockkeeper_core::{
     plan::action::{CommandSpec, OnAgentLoss, Probe, Until},
     time::Millis,
 };
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
-
-/// Version of the job's and the result's form. A runner of another version is refused.
-pub const FORM: u32 = 1;
 
 /// One command to run, all placeholders filled. Not `Debug`: it may hold a secret.
 #[derive(Clone, Serialize, Deserialize)]
@@ -62,47 +61,6 @@ pub enum Output {
     Tail,
     /// To files in the spool: for commands that leave a daemon behind, which a closed pipe would kill.
     Spool,
-}
-
-/// How a command ended.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum End {
-    /// By itself, with this status.
-    Exited(i32),
-    /// By a signal that nobody here sent.
-    Signalled(i32),
-    /// Ended by the runner after its limit.
-    TimedOut,
-    /// Ended by the runner because the agent was gone.
-    AgentLost,
-    /// Ended on request.
-    Killed,
-    /// Never began, and why.
-    NotStarted(String),
-    /// It had done its work, with the proof. The runner ended it, unless it stays.
-    Through(String),
-    /// Ended by itself before it had done its work, and how.
-    Early(String),
-    /// Ended by the runner because it can never prove its work any more.
-    Refuted(Failure),
-}
-
-/// What a runner leaves.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct RunResult {
-    /// [`FORM`].
-    pub form: u32,
-    /// How it ended.
-    pub end: End,
-    /// The last bytes of its standard output.
-    pub stdout: String,
-    /// The last bytes of its standard error.
-    pub stderr: String,
-    /// Wall clock, unix milliseconds.
-    pub began_ms: u64,
-    /// Wall clock, unix milliseconds.
-    pub ended_ms: u64,
 }
 
 impl Job {
@@ -175,7 +133,7 @@ impl Job {
     }
 
     /// Whether it is left running once it has done its work.
-    pub(super) fn stays(&self) -> bool {
+    pub(crate) fn stays(&self) -> bool {
         self.until.as_ref().is_some_and(|until| until.stays)
     }
 
@@ -190,7 +148,7 @@ impl Job {
     }
 
     /// A log probe without a file reads the command's own output. That goes to a file in `spool`, unless it has one.
-    pub(super) fn watching_own_output(mut self, spool: &std::path::Path) -> Self {
+    pub(crate) fn watching_own_output(mut self, spool: &std::path::Path) -> Self {
         let Some(Until { probes, log, .. }) = &mut self.until else { return self };
         for probe in probes {
             if let Probe::Log { file, .. } = probe
@@ -210,77 +168,3 @@ impl Job {
         (UNIT_MARK.to_owned(), spool.display().to_string())
     }
 }
-
-impl RunResult {
-    /// Success by the given exit codes, or the failure with its code and the end of what it said.
-    pub fn judge(&self, what: &str, success: &[i32]) -> Result<(), Failure> {
-        let fail = |code: HostCode, how: String| Err(code.failure(format!("{what} {how}{}", self.said())));
-        match &self.end {
-            End::Exited(0) if success.is_empty() => Ok(()),
-            End::Exited(code) if success.contains(code) => Ok(()),
-            End::Exited(code) if matches!(success, [] | [0]) => {
-                fail(HostCode::CommandFailed, format!("exited with status {code}"))
-            }
-            End::Exited(code) => {
-                fail(HostCode::CommandFailed, format!("exited with status {code}; allowed: {success:?}"))
-            }
-            End::Signalled(signal) => fail(HostCode::CommandFailed, format!("was killed by signal {signal}")),
-            End::TimedOut => fail(
-                HostCode::CommandTimedOut,
-                format!("timed out after {} and was killed", Millis(self.took())),
-            ),
-            End::AgentLost => fail(HostCode::AgentLost, "was killed because its agent had exited".to_owned()),
-            End::Killed => fail(HostCode::UnitKilled, "was cancelled on request".to_owned()),
-            End::NotStarted(why) => fail(HostCode::CommandNotStarted, format!("could not be started: {why}")),
-            End::Through(_) => Ok(()),
-            End::Early(how) => fail(HostCode::EndedEarly, format!("{how} before it was ready")),
-            End::Refuted(failure) => Err(Failure {
-                text: format!("{what} was stopped: {}{}", failure.text, self.said()),
-                ..failure.clone()
-            }),
-        }
-    }
-
-    /// [`RunResult::judge`] by all that the plan says of the command's exit codes. Answers what people have to know of a success.
-    pub fn judge_all(&self, what: &str, command: &CommandSpec) -> Result<String, Failure> {
-        if let End::Exited(status) = &self.end {
-            // Linux gets the last 8 bits of a code, Windows all of it.
-            let arrives = |code: i32| if cfg!(windows) { code } else { code % 256 };
-            let meant = |codes: &[i32]| codes.iter().copied().find(|code| arrives(*code) == *status);
-            if let Some(code) = meant(&command.restart) {
-                return Ok(format!(
-                    "{what} exited with status {code}: it succeeded, and the machine has to be restarted"
-                ));
-            }
-            if let Some(code) = meant(&command.busy) {
-                let text = format!("{what} exited with status {code}: another installation is in progress");
-                return Err(HostCode::Busy.failure(text + &self.said()));
-            }
-        }
-        self.judge(what, &command.success).map(|()| String::new())
-    }
-
-    /// For a trial, whose report has the error lines already.
-    pub(crate) fn without_output(self) -> Self {
-        Self { stdout: String::new(), stderr: String::new(), ..self }
-    }
-
-    fn took(&self) -> u64 {
-        self.ended_ms.saturating_sub(self.began_ms)
-    }
-
-    /// The last lines of its output, for a failure's text.
-    fn said(&self) -> String {
-        /// In characters: failures go through the log and onto every member, the whole tail stays in the spool.
-        const SAID_MAX: usize = 1500;
-        let text = if self.stderr.trim().is_empty() { &self.stdout } else { &self.stderr };
-        let text = text.trim();
-        if text.is_empty() {
-            return String::new();
-        }
-        let skip = text.chars().count().saturating_sub(SAID_MAX);
-        format!("; output: {}", text.chars().skip(skip).collect::<String>())
-    }
-}
-
-const _: () = assert!(TAIL_MAX < 1024 * 1024, "a result must stay small enough to be read whole");

@@ -23,7 +23,7 @@ mod undeclared;
 mod writers;
 
 #[cfg(unix)]
-pub(super) use modes::{as_user, launch};
+pub(crate) use modes::{as_user, launch};
 
 use super::{Job, account::RunAs};
 use crate::systemd::{environment::Environment, service::Service};

@@ -4,15 +4,18 @@
 //! unit, and only then the job through the pipe. Whatever life of the agent ends in between, nothing has begun yet, or
 //! the runner's claim says so.
 
-use super::{
-    GONE_LIMIT, KILL_GRACE, POLL,
-    end::Family,
-    job::{End, FORM, Job, RunResult},
-    proc::{self, Identity},
-    spool::{Claim, Spool},
-    starting::{end_runner, own_session},
+use super::job::Job;
+use crate::{
+    clock,
+    code::HostCode,
+    spawn::{
+        End, FORM, GONE_LIMIT, KILL_GRACE, POLL, RunResult,
+        end::Family,
+        proc::{self, Identity},
+        spool::{Claim, Spool},
+        starting::{end_runner, own_session},
+    },
 };
-use crate::{clock, code::HostCode};
 use lockkeeper_agent::host::{Failure, Unit};
 use lockkeeper_platform::fs::{self as platform, OpenOptionsExt as _};
 use process_wrap::tokio::{ChildWrapper, CommandWrap};

@@ -9,10 +9,9 @@ use super::{
     mirror::{Mirror, Original},
     seal,
     tree::tree_hash,
-    trusted,
     write::{place, sync},
 };
-use crate::code::HostCode;
+use crate::{code::HostCode, trusted};
 use lockkeeper_agent::host::Failure;
 use lockkeeper_core::plan::action::CopyFiles;
 use std::{

@@ -2,7 +2,8 @@
 //!
 //! Beside, so that it is none of the directory's own files.
 
-use super::{failed, trusted};
+use super::failed;
+use crate::trusted;
 use lockkeeper_agent::host::Failure;
 use lockkeeper_platform::fs::MetadataExt as _;
 use std::{
@@ -41,7 +42,7 @@ pub(super) fn read(directory: &Path) -> Result<Option<String>, Failure> {
 }
 
 /// Whether it is the very directory that Lockkeeper made as this.
-pub(super) fn fits(directory: &Path, what: &str) -> Result<bool, Failure> {
+pub(crate) fn fits(directory: &Path, what: &str) -> Result<bool, Failure> {
     let noted = lines(directory)?;
     Ok(noted.is_some_and(|(made, which)| made == what && identity(directory) == Some(which)))
 }
@@ -57,7 +58,7 @@ pub(super) fn follow(from: &Path, to: &Path) -> Result<(), Failure> {
     gone(trusted::rename(&note(from), &note(to)), "renaming", &note(from))
 }
 
-pub(super) fn remove(directory: &Path) -> Result<(), Failure> {
+pub(crate) fn remove(directory: &Path) -> Result<(), Failure> {
     gone(trusted::remove(&note(directory)), "removing", &note(directory))
 }
 

@@ -8,10 +8,9 @@ use super::{
     failed, mark,
     seal::{self, CopiedFile, Cursor, Seal, Writer},
     tree::{Content, inside, metadata, walk},
-    trusted,
     write::{copy_entry, give_away_directories, lead_to, make_private},
 };
-use crate::code::HostCode;
+use crate::{code::HostCode, trusted};
 use lockkeeper_agent::host::Failure;
 use lockkeeper_core::plan::trial::size;
 use lockkeeper_database::backup::space;

@@ -1,20 +1,19 @@
 //! Directories on disk: copying, comparing, removing. Knows nothing about what they contain.
 
-pub mod clean_up;
 pub mod copy;
 pub(crate) mod mark;
 mod mirror;
+pub(crate) mod properties;
 mod seal;
 pub mod shared;
 #[cfg_attr(windows, path = "squashed/windows.rs")]
 pub(crate) mod squashed;
 pub mod tree;
-pub(crate) mod trusted;
 pub(crate) mod web_archive;
 pub(crate) mod wildcard;
 pub(crate) mod write;
 
-use crate::code::HostCode;
+use crate::{code::HostCode, trusted};
 use lockkeeper_agent::host::Failure;
 use std::path::Path;
 
@@ -22,4 +21,21 @@ use std::path::Path;
 pub(crate) fn failed(what: &str, path: &Path) -> impl Fn(std::io::Error) -> Failure {
     let text = format!("{what} {}", trusted::shown(path).display());
     move |error| HostCode::Files.failure(format!("{text}: {error}"))
+}
+
+/// Runs blocking file work. It goes on when the caller stops waiting, which every such work must bear.
+pub(crate) async fn blocking<T: Send + 'static>(
+    work: impl FnOnce() -> Result<T, Failure> + Send + 'static,
+) -> Result<T, Failure> {
+    match tokio::task::spawn_blocking(work).await {
+        Ok(result) => result,
+        Err(error) => Err(HostCode::Files.failure(format!("the file work broke off: {error}"))),
+    }
+}
+
+/// Runs blocking work on files.
+pub(crate) async fn on_files<T: Send + 'static>(
+    work: impl FnOnce() -> std::io::Result<T> + Send + 'static,
+) -> Result<T, Failure> {
+    blocking(move || work().map_err(|error| HostCode::Files.failure(error.to_string()))).await
 }

@@ -7,10 +7,9 @@
 use super::{
     failed,
     tree::{Content, TreeHasher, entries, inside, metadata},
-    trusted,
     write::sync,
 };
-use crate::{clock, code::HostCode};
+use crate::{clock, code::HostCode, trusted};
 use lockkeeper_agent::host::Failure;
 use lockkeeper_platform::fs::{self as platform, MetadataExt as _};
 use serde::{Deserialize, Serialize};

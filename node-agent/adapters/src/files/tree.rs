@@ -4,8 +4,8 @@
 //! own installation is left out too: one member has tried it or was started once, and it is the same release all the same. So is
 //! what each member has for itself, if the cluster file names it.
 
-use super::{failed, trusted, web_archive, wildcard};
-use crate::code::HostCode;
+use super::{failed, web_archive, wildcard};
+use crate::{code::HostCode, trusted};
 use lockkeeper_agent::host::Failure;
 use lockkeeper_platform::{ffi::OsStrExt as _, fs::PermissionsExt as _};
 use std::{

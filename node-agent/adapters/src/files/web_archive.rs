@@ -3,8 +3,8 @@
 //! The tool leaves a record in `…/ID/` for each. It stamps the time and invents names, so no two runs give the same bytes. Such
 //! archives are compared by what is in them.
 
-use super::trusted;
-use crate::probe::settings;
+use super::properties;
+use crate::trusted;
 use std::{
     collections::BTreeSet,
     fs::File,
@@ -61,7 +61,7 @@ pub(super) fn content_hash(path: &Path) -> io::Result<Option<blake3::Hash>> {
         if is_of_module(RECORD) || is_of_module(DESCRIPTION) {
             let mut bytes = Vec::new();
             (&mut file).take(TEXT_MAX).read_to_end(&mut bytes)?;
-            hasher.update(unstamped(&settings::decoded(bytes), is_of_module(RECORD)).as_bytes());
+            hasher.update(unstamped(&properties::decoded(bytes), is_of_module(RECORD)).as_bytes());
         }
         hasher.update_reader(&mut file)?;
         let name = if name.starts_with(&backups) { backups.clone() } else { name };
@@ -76,7 +76,7 @@ fn unstamped(text: &str, is_record: bool) -> String {
         let changes = text.lines().map(|line| Vec::from_iter(line.split('|').take(2)));
         return serde_json::json!(BTreeSet::from_iter(changes)).to_string();
     }
-    let mut values = settings::read(text);
+    let mut values = properties::read(text);
     values.remove(INSTALLED_AT);
     serde_json::json!(values).to_string()
 }

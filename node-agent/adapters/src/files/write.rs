@@ -3,9 +3,11 @@
 use super::{
     failed,
     tree::{entries, inside},
+};
+use crate::{
+    code::HostCode,
     trusted::{self, Pinned},
 };
-use crate::code::HostCode;
 use lockkeeper_agent::host::Failure;
 use lockkeeper_platform::fs as platform;
 use lockkeeper_platform::{

@@ -6,7 +6,8 @@ use super::{
 };
 use crate::{
     code::HostCode,
-    exec::{End, Job, RunResult, direct},
+    exec::{Job, direct},
+    spawn::{End, RunResult},
 };
 use lockkeeper_agent::host::Failure;
 use lockkeeper_core::time::Millis;

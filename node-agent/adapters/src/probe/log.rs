@@ -5,10 +5,7 @@
 //! probe does not pass.
 
 use super::Sight;
-use crate::{
-    code::HostCode,
-    files::{trusted, wildcard},
-};
+use crate::{code::HostCode, files::wildcard, trusted};
 use flate2::read::MultiGzDecoder;
 use lockkeeper_core::ids::Digest;
 use lockkeeper_platform::fs::file_id;

@@ -6,7 +6,7 @@ pub mod log;
 mod mounts;
 pub mod page;
 pub mod release;
-pub(crate) mod settings;
+mod settings;
 pub mod settle;
 pub mod tcp;
 #[cfg_attr(windows, path = "unused/windows.rs")]

@@ -1,6 +1,6 @@
 //! Which release the process that answers a health check belongs to. Only Linux tells; elsewhere the answer is none.
 
-use crate::{exec::proc, http};
+use crate::{http, spawn::proc};
 use lockkeeper_core::{plan::action::Probe, version::Version};
 use std::{
     collections::{BTreeMap, BTreeSet},

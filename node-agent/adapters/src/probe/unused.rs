@@ -7,7 +7,7 @@ use super::{
     Sight,
     mounts::{Mounts, Place},
 };
-use crate::exec::proc;
+use crate::spawn::proc;
 use std::{
     collections::{BTreeMap, btree_map::Entry},
     ffi::OsStr,

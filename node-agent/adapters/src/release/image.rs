@@ -6,11 +6,9 @@ use super::{
     tree::{Root, Writer},
 };
 use crate::{
-    exec::{
-        apart,
-        blocking::{ask, run},
-    },
-    files::trusted,
+    exec::blocking::ask,
+    spawn::{blocking::run, is_in_sandbox},
+    trusted,
 };
 use lockkeeper_core::{
     observe::FileFacts,
@@ -89,7 +87,7 @@ impl Kind for Tagged<'_> {
 
     fn kept(&self) -> io::Result<()> {
         // A sandbox cannot reach the engine. The trial has found both images when it staged the release.
-        if apart::is_inside() {
+        if is_in_sandbox() {
             return Ok(());
         }
         match (self.id(&self.release.version)?, digest(self.release)) {

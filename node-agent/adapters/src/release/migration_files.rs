@@ -6,7 +6,7 @@ use super::{
     store::{Held, SITE_FILES, place_in},
     tree::{Exchange, Root, Scan, Stamps, Writer, name_of},
 };
-use crate::files::{trusted, wildcard};
+use crate::{files::wildcard, trusted};
 use lockkeeper_core::{
     ids::{RolloutId, StepId},
     observe::FileFacts,

@@ -1,15 +1,17 @@
-//! Every kind of release, and the site's files in and around it. All but [`version`] blocks.
+//! Every kind of release, and the site's files in and around it. All but [`version`] and `steps` blocks.
 //!
 //! The agent itself works on [`directories`]. Releases in place, in packages and in images share one interface, and what
 //! changes a host runs as a [`Task`] in a process of its own: it has its own mounts, outlives the agent, and works the same
 //! in a trial's sandbox. A rollback is a switch to the version that staging has kept.
 
+pub mod clean_up;
 pub mod directories;
 mod image;
 mod in_place;
 mod migration_files;
 mod packages;
 pub(crate) mod record;
+pub(crate) mod steps;
 mod store;
 mod task;
 mod tree;
@@ -19,11 +21,11 @@ pub(crate) use in_place::{Installation, is_same_build};
 pub use migration_files::MigrationFiles;
 pub(crate) use store::Held;
 pub use store::discard_store;
-pub use task::{Migration, Task};
+pub use task::{Migration, RoundTrip, Task};
 
 use crate::{
     HostCode,
-    files::trusted::{self, remove},
+    trusted::{self, remove},
 };
 use lockkeeper_agent::host::Failure;
 use lockkeeper_core::{

@@ -1,7 +1,7 @@
 //! Files in which a host records trees and switches. Each appears whole or not at all, and may have any size.
 
 use super::fail;
-use crate::files::trusted;
+use crate::trusted;
 use lockkeeper_platform::fs::{self as platform, DirBuilderExt as _};
 use serde::{Serialize, de::DeserializeOwned};
 use std::{

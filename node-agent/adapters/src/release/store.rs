@@ -1,7 +1,7 @@
 //! Lockkeeper's own directory for releases, with a subdirectory for each version that it keeps.
 
 use super::{Kind, about, fail, record};
-use crate::files::trusted::{self, Pinned};
+use crate::trusted::{self, Pinned};
 use lockkeeper_core::step::release::{Release, ReleaseKind};
 use lockkeeper_platform::fs::MetadataExt as _;
 use std::{
@@ -91,7 +91,7 @@ impl Held {
 /// Makes all that is in the store durable.
 pub(super) fn sync(release: &Release) -> io::Result<()> {
     let store = trusted::shown(Path::new(&release.store));
-    crate::exec::blocking::run(&["sync", "--file-system", &store.to_string_lossy()])
+    crate::spawn::blocking::run(&["sync", "--file-system", &store.to_string_lossy()])
 }
 
 /// Call it once the release is installed.

@@ -1,17 +1,25 @@
 //! What `step-runner --release` is told to do.
 
 use super::{MigrationFiles, fail};
-use crate::exec::{
-    Job,
-    blocking::{replace_process, run},
+use crate::{
+    exec::Job,
+    spawn::blocking::{replace_process, run},
 };
 use lockkeeper_core::{
+    ids::MemberName,
     plan::trial::WrittenFiles,
-    step::{action::OnAgentLoss, release::Release},
+    step::{
+        action::{OnAgentLoss, StageRelease, SwitchRelease},
+        release::Release,
+    },
     time::Millis,
+    version::Version,
 };
 use serde::{Deserialize, Serialize};
-use std::{io, path::Path};
+use std::{
+    io,
+    path::{Path, PathBuf},
+};
 
 /// Above the deadline of any step that stages or switches, which ends it.
 const LIMIT: Millis = Millis::from_secs(24 * 3600);
@@ -29,7 +37,7 @@ pub enum Task {
     /// Become the migration command.
     Migrate(Box<Migration>),
     /// In a trial's sandbox, switch to a release and back.
-    RoundTrip(Box<crate::system::RoundTrip>),
+    RoundTrip(Box<RoundTrip>),
 }
 
 /// See [`Task::Migrate`].
@@ -44,6 +52,23 @@ pub struct Migration {
     pub argv: Vec<String>,
     /// Its working directory.
     pub dir: String,
+}
+
+/// See [`Task::RoundTrip`].
+#[derive(Debug, Serialize, Deserialize)]
+pub struct RoundTrip {
+    /// The agent's data directory, as the sandbox shows it.
+    pub data_dir: PathBuf,
+    /// This member.
+    pub member: MemberName,
+    /// The version in use.
+    pub from: Version,
+    /// A release directory to copy first.
+    pub stage: Option<StageRelease>,
+    /// Made in this order, and undone in the opposite one.
+    pub switches: Vec<SwitchRelease>,
+    /// The files to save for the migration.
+    pub written: WrittenFiles,
 }
 
 impl Task {
@@ -64,13 +89,14 @@ impl Task {
         }
     }
 
-    pub(crate) fn carry_out(json: &str) -> io::Result<()> {
+    /// `round_trip` is the caller's, because it needs a whole host.
+    pub(crate) fn carry_out(json: &str, round_trip: fn(&RoundTrip) -> io::Result<()>) -> io::Result<()> {
         match serde_json::from_str(json)? {
             Self::Stage(release, expected) => super::stage(&release, &expected),
             Self::Switch(release) => super::switch(&release),
             Self::Recover(release) => super::recover(&release),
             Self::Migrate(migration) => migration.run(),
-            Self::RoundTrip(trip) => trip.run(),
+            Self::RoundTrip(trip) => round_trip(&trip),
         }
     }
 }

@@ -4,7 +4,8 @@ use super::directories::link;
 use crate::{
     code::HostCode,
     exec::{Job, direct},
-    files::{failed, trusted},
+    files::failed,
+    trusted,
 };
 use lockkeeper_agent::host::{Failure, VersionQuery};
 use lockkeeper_core::decode;
@@ -37,7 +38,7 @@ pub async fn version(query: &VersionQuery) -> Result<String, Failure> {
         }
         VersionQuery::Release(release) => {
             let release = release.clone();
-            crate::system::blocking(move || crate::release::installed(&release)).await
+            crate::files::blocking(move || crate::release::installed(&release)).await
         }
         VersionQuery::Command(command) => {
             let job = Job::of_application(command, Vec::new());

@@ -3,10 +3,11 @@
 //! one word: systemd ends with 3 also for a unit that it will start again in a moment, and with 0 if one of several is active;
 //! `docker inspect` always ends with 0.
 
-use super::ServiceState;
 use crate::{
     code::HostCode,
-    exec::{End, Job, direct},
+    exec::{Job, direct},
+    service_state::ServiceState,
+    spawn::End,
 };
 
 /// Exit status of the look that means running.

@@ -3,17 +3,17 @@
 //! The record holds process id, start time and boot id, and is written by the process that becomes the application, so
 //! it is right after any crash of the agent. An application that somebody else started is seen, but never touched.
 
-use super::ServiceState;
+use super::detach::{self, About, Application, Record, SERVICE_MARK};
 use crate::{
     code::HostCode,
-    exec::{
-        Job, account,
-        detach::{self, About, Application, Record, SERVICE_MARK},
+    exec::{Job, account},
+    probe::log::Mark,
+    service_state::ServiceState,
+    spawn::{
         end::{Ended, Family},
         proc,
         spool::{SpoolError, read_json},
     },
-    probe::log::Mark,
 };
 use lockkeeper_agent::host::Failure;
 use lockkeeper_core::{

@@ -1,7 +1,7 @@
 //! systemd for the command line, which installs boot guards and restarts the agent. These calls block.
 
 use super::Properties;
-use crate::exec::blocking;
+use crate::spawn::blocking;
 use std::{io, path::PathBuf};
 
 /// The way to systemd.

@@ -21,12 +21,12 @@ const MANAGERS: [&str; 9] =
 
 /// Whether systemd manages this host, and can be reached from here.
 pub(crate) fn is_running() -> bool {
-    cfg!(unix) && Path::new("/run/systemd/system").is_dir() && !crate::exec::apart::is_inside()
+    cfg!(unix) && Path::new("/run/systemd/system").is_dir() && !crate::spawn::is_in_sandbox()
 }
 
 /// Has systemd read its units again, if it runs. Blocks.
 pub(crate) fn reload() -> std::io::Result<()> {
-    if is_running() { crate::exec::blocking::run(&["systemctl", "daemon-reload"]) } else { Ok(()) }
+    if is_running() { crate::spawn::blocking::run(&["systemctl", "daemon-reload"]) } else { Ok(()) }
 }
 
 /// How systemd ends a unit's processes, such as `control-group`.

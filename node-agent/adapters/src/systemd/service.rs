@@ -5,10 +5,7 @@ use super::{
     environment::{self, Environment, assignments},
     is_guard, manager,
 };
-use crate::{
-    HostCode,
-    exec::launch::account::{uid_of, writers_of},
-};
+use crate::HostCode;
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use lockkeeper_agent::host::Failure;
 use serde::{Deserialize, Serialize};
@@ -191,18 +188,8 @@ impl Service {
         Ok(service)
     }
 
-    /// Has `user` run the command, if that is another one. It takes nothing from a file that a third account can write. Returns a
-    /// note about each such file.
-    pub(crate) fn lend(&mut self, user: &str) -> io::Result<Vec<String>> {
-        let own = self.shown.text("User");
-        if user.is_empty() || user == own {
-            return Ok(Vec::new());
-        }
-        let uid = uid_of(user)?;
-        if uid_of(if own.is_empty() { "0" } else { own }).is_ok_and(|own| own == uid) {
-            return Ok(Vec::new());
-        }
-        let is_safe = |file: &str| writers_of(Path::new(file)).iter().all(|writer| *writer == uid);
+    /// Has `user` run the command, without the environment files that are not safe for it. Returns a note about each such file.
+    pub(crate) fn lend(&mut self, user: &str, is_safe: impl Fn(&str) -> bool) -> Vec<String> {
         let (kept, left): (Vec<_>, Vec<_>) =
             self.environment_files().into_iter().partition(|(file, _)| is_safe(file));
         let line = |(file, is_optional)| {
@@ -214,7 +201,7 @@ impl Service {
         self.shown.set("DynamicUser", []);
         (self.is_borrowed, self.prepare) = (true, Vec::new());
         let note = |(file, _)| format!("{file} is not read for {user}, because another account can write it");
-        Ok(left.into_iter().filter(|(file, _)| Path::new(file).exists()).map(note).collect())
+        left.into_iter().filter(|(file, _)| Path::new(file).exists()).map(note).collect()
     }
 
     pub(crate) fn name(&self) -> &str {

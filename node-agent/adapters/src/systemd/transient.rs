@@ -5,11 +5,12 @@ use super::{
     environment::{self, Environment},
     service::{Exec, Service, Source},
 };
-use crate::exec::blocking::ask;
+use crate::spawn::{
+    blocking::{ASK_WITHIN, answer, unit_mark, wait_for},
+    direct,
+    transient::PREFIX,
+};
 use std::{io, path::Path};
-
-/// Begins the name of each.
-const PREFIX: &str = "lockkeeper-command-";
 
 /// The first systemd that appends a transient unit's output to a file.
 pub(crate) const SINCE: u32 = 240;
@@ -34,14 +35,9 @@ const COPIED: [&str; 10] = [
     "BindReadOnlyPaths",
 ];
 
-/// The unit of the job whose processes carry this mark.
-pub(crate) fn name(mark: &str) -> String {
-    format!("{PREFIX}{}.service", &blake3::hash(mark.as_bytes()).to_hex()[..16])
-}
-
-/// Whether systemd has this transient unit.
-pub(crate) fn exists(name: &str) -> bool {
-    Path::new("/run/systemd/transient").join(name).exists()
+fn ask(argv: &[&str]) -> io::Result<String> {
+    let argv: Vec<String> = argv.iter().map(|word| (*word).to_owned()).collect();
+    answer(&argv, ASK_WITHIN, &wait_for(direct::tool(&argv, &unit_mark(), ASK_WITHIN))?)
 }
 
 /// How a unit's command has failed.

@@ -7,8 +7,8 @@ use super::{
 };
 use crate::{
     HostCode,
-    exec::spool::{read_optional, write_json},
-    service::ServiceState,
+    service_state::ServiceState,
+    spawn::spool::{read_optional, write_json},
 };
 use lockkeeper_agent::host::Failure;
 use lockkeeper_core::{ids::RolloutId, step::release::NOTE, time::Millis};

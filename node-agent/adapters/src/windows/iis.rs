@@ -2,7 +2,7 @@
 //! <https://learn.microsoft.com/iis/get-started/getting-started-with-iis/getting-started-with-appcmdexe>.
 
 use super::{run, same, told};
-use crate::{HostCode, exec::End};
+use crate::{HostCode, spawn::End};
 use lockkeeper_agent::host::Failure;
 
 /// A site.

@@ -9,7 +9,8 @@ use super::{
 };
 use crate::{
     HostCode,
-    exec::{End, Job, direct},
+    exec::{Job, direct},
+    spawn::End,
 };
 use lockkeeper_agent::host::Failure;
 use lockkeeper_core::{time::Millis, version::Version};

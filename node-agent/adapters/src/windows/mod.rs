@@ -3,6 +3,7 @@
 //!
 //! On Linux `appcmd.exe`, `sc.exe`, `reg.exe` and `msiexec.exe` are whatever has these names in the search path.
 
+pub mod application;
 pub mod iis;
 pub mod installer;
 pub mod notes;
@@ -19,7 +20,8 @@ pub mod start_types;
 
 use crate::{
     HostCode,
-    exec::{Job, RunResult, TAIL_MAX, direct},
+    exec::{Job, direct},
+    spawn::{RunResult, TAIL_MAX},
 };
 use lockkeeper_agent::host::Failure;
 use lockkeeper_core::time::Millis;

@@ -24,7 +24,7 @@ impl FromStr for Property {
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         let (key, value) = text.split_once('=').ok_or("expected NAME=VALUE or FILE:NAME=VALUE")?;
         let (package, name) = key.rsplit_once(':').map_or((None, key), |(file, name)| (Some(file), name));
-        if !crate::exec::arguments::is_property_name(name) {
+        if !crate::spawn::arguments::is_property_name(name) {
             return Err("a property's name has only letters, digits, _ and .");
         }
         if same(name, "PATCH") {

@@ -1,14 +1,11 @@
 //! The sites, pools and services that an application consists of on this server, found by their names.
 
 use super::{
-    SC, aliases,
+    SC, aliases, application,
     iis::{self, Application},
     same, services,
 };
-use crate::{
-    HostCode,
-    service::{ServiceState, windows},
-};
+use crate::{HostCode, service_state::ServiceState};
 use lockkeeper_agent::host::Failure;
 use lockkeeper_core::{plan::action::WindowsService, time::Millis};
 
@@ -140,12 +137,12 @@ impl Parts {
     /// For people; empty if nothing is there.
     pub fn told(&self) -> String {
         let all = service(&self.sites, &self.pools, &self.services);
-        windows::parts(&all).iter().map(ToString::to_string).collect::<Vec<_>>().join(", ")
+        application::parts(&all).iter().map(ToString::to_string).collect::<Vec<_>>().join(", ")
     }
 
     /// Whether nothing of IIS can run, as after a boot at which the boot guard refused the web server.
     pub async fn is_web_server_stopped(&self) -> bool {
-        self.unknown && matches!(windows::state(&web_server()).await, ServiceState::Stopped { .. })
+        self.unknown && matches!(application::state(&web_server()).await, ServiceState::Stopped { .. })
     }
 
     /// Those that may run.
@@ -159,12 +156,12 @@ impl Parts {
 
     /// Stopped only if all of them are.
     pub async fn state(&self) -> ServiceState {
-        windows::state(&self.live().await).await
+        application::state(&self.live().await).await
     }
 
     /// Sites, then pools, then services.
     pub async fn stop(&self) -> Result<(), Failure> {
-        windows::stop(&self.live().await).await
+        application::stop(&self.live().await).await
     }
 
     /// Without the disabled services.
@@ -182,9 +179,9 @@ impl Parts {
     pub async fn start(&self) -> Result<(), Failure> {
         let enabled = self.enabled().await?;
         if self.is_web_server_stopped().await {
-            windows::start(&web_server()).await?;
+            application::start(&web_server()).await?;
         }
-        windows::start(&service(&self.sites, &self.pools, &enabled.services)).await
+        application::start(&service(&self.sites, &self.pools, &enabled.services)).await
     }
 }
 

@@ -5,7 +5,7 @@ use super::{
     parts::{Names as PartNames, Parts},
     start_types, told,
 };
-use crate::{HostCode, service::ServiceState};
+use crate::{HostCode, service_state::ServiceState};
 use lockkeeper_agent::host::Failure;
 use lockkeeper_database::self_test::{Names, left_behind, unexpected};
 use std::{net::TcpListener, path::Path};

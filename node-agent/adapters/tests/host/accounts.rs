@@ -1,7 +1,11 @@
 //! Which account a command gets. `daemon` stands for the application.
 
 use super::support::{command, program};
-use lockkeeper_adapters::exec::{End, Job, RunResult, apart::Apart, spool::Spool};
+use lockkeeper_adapters::{
+    exec::{End, Job, RunResult},
+    sandbox::Apart,
+    spawn::spool::Spool,
+};
 use lockkeeper_core::{plan::action::CommandSpec, spec::trial::TrialService, step::action::OnAgentLoss};
 use std::{
     io::Write as _,

@@ -1,7 +1,10 @@
 //! A place apart: what runs there reads this host, and reaches and changes nothing of it but through one door.
 
 use super::support::{program, script};
-use lockkeeper_adapters::exec::{End, Job, apart::Apart};
+use lockkeeper_adapters::{
+    exec::{End, Job},
+    sandbox::Apart,
+};
 use std::{
     fs,
     net::TcpListener,

@@ -1,10 +1,12 @@
 //! What the sandbox finds out about a new release that has started.
 
 use super::support::{program, script};
-use lockkeeper_adapters::exec::{
-    End, Job,
-    apart::Apart,
-    examination::{Examination, Examined, FILE},
+use lockkeeper_adapters::{
+    exec::{End, Job},
+    sandbox::{
+        Apart,
+        examination::{Examination, Examined, FILE},
+    },
 };
 use lockkeeper_core::{
     plan::{

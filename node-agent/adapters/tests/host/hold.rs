@@ -6,9 +6,8 @@ use crate::{
     web::Page,
 };
 use lockkeeper_adapters::{
-    balancer::{Admin, Haproxy, Nginx},
+    balancer::{Admin, Haproxy, HoldWatch, Nginx},
     by_hand,
-    system::HoldWatch,
 };
 use lockkeeper_agent::host::{Host as _, Precheck, Work};
 use lockkeeper_core::{

@@ -2,8 +2,9 @@
 
 use crate::support::{command, member, program};
 use lockkeeper_adapters::{
-    exec::{End, Job, RunResult, apart::Apart, direct},
+    exec::{End, Job, RunResult, direct},
     release::Task,
+    sandbox::Apart,
 };
 use serde_json::{Value, from_value, json};
 use std::process::Command;

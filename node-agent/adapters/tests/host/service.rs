@@ -36,7 +36,7 @@ fn stop(action: &ServiceAction) -> Work {
     Work { step: StepId(2), ..work(Action::StopService(action.clone())) }
 }
 
-fn record(root: &Path) -> lockkeeper_adapters::exec::detach::Record {
+fn record(root: &Path) -> lockkeeper_adapters::service::detach::Record {
     let service = ProcessService::new(&program(), root, &super::support::member());
     service.record().unwrap().expect("it was started")
 }
@@ -56,7 +56,7 @@ async fn it_starts_in_a_session_of_its_own_and_stops_for_good() {
     let done = carry_out(&host, &start(&action)).await.unwrap();
     let pid = pid_in(&root.path().join("pid")).await;
     assert!(done.action_ms.is_some() && done.evidence.contains(&pid.to_string()), "{done:?}");
-    let seen = lockkeeper_adapters::exec::proc::process(pid).unwrap();
+    let seen = lockkeeper_adapters::spawn::proc::process(pid).unwrap();
     assert_eq!((seen.session, seen.group), (pid, pid), "it leads its own session");
     assert_eq!(record(root.path()).leader.pid, pid);
     // Again: nothing is started twice.
@@ -226,7 +226,7 @@ async fn one_that_somebody_else_started_is_seen_but_not_touched() {
     let mut stranger = std::process::Command::new("sleep").arg(&seconds).spawn().unwrap();
     wait_for(
         "the stranger",
-        || matches!(lockkeeper_adapters::exec::proc::argv(stranger.id()).first(), Some(a) if a == "sleep"),
+        || matches!(lockkeeper_adapters::spawn::proc::argv(stranger.id()).first(), Some(a) if a == "sleep"),
     )
     .await;
     for work in [start(&action), stop(&action)] {

@@ -161,7 +161,7 @@ pub async fn proven(host: &SystemHost, work: &Work) -> Result<Done, Failure> {
 
 /// Whether a process is there and no zombie.
 pub fn lives(pid: u32) -> bool {
-    lockkeeper_adapters::exec::proc::process(pid).is_some()
+    lockkeeper_adapters::spawn::proc::process(pid).is_some()
 }
 
 /// The process id that a script wrote into a file, once it has.

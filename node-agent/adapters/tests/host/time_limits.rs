@@ -42,7 +42,7 @@ async fn of_a_caller_that_stops_waiting() {
     let job = Job { timeout: Millis::from_secs(120), ..job };
     let detached = async {
         let pid = pid_in(&file).await;
-        wait_for("the child", || lockkeeper_adapters::exec::proc::argv(pid) == ["sleep", "600"]).await;
+        wait_for("the child", || lockkeeper_adapters::spawn::proc::argv(pid) == ["sleep", "600"]).await;
         pid
     };
     let pid = tokio::select! {

@@ -1,10 +1,12 @@
 //! Units: what must hold when agents, runners and commands die in every order.
 
 use super::support::{command, cut_off, host, kill_9, lives, pid_in, program, script, send, wait_for, work};
-use lockkeeper_adapters::exec::{
-    End, Job, proc,
-    spool::Spool,
-    unit::{Known, Units},
+use lockkeeper_adapters::{
+    exec::{
+        End, Job,
+        unit::{Known, Units},
+    },
+    spawn::{proc, spool::Spool},
 };
 use lockkeeper_agent::host::{Host, Precheck, Unit};
 use lockkeeper_core::{

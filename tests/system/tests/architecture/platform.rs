@@ -20,10 +20,10 @@ const CALLS: [(&str, &str); 10] = [
 /// Not built for Windows, like every file named `unix.rs`.
 const LINUX_ONLY: [&str; 6] = [
     "coordinator/demo/",
-    "node-agent/adapters/src/exec/inside.rs",
-    "node-agent/adapters/src/exec/inside/trust.rs",
+    "node-agent/adapters/src/sandbox/inside.rs",
+    "node-agent/adapters/src/sandbox/inside/trust.rs",
     "node-agent/adapters/src/exec/launch/",
-    "node-agent/adapters/src/exec/startable.rs",
+    "node-agent/adapters/src/spawn/startable.rs",
     "node-agent/database/src/sqlite/",
 ];
 

@@ -8,7 +8,7 @@ use crate::{
     progress::{self, Progress},
     render,
 };
-use lockkeeper_adapters::{Settings, system::LocalTrial};
+use lockkeeper_adapters::{Settings, trial::LocalTrial};
 use lockkeeper_core::{
     cluster::{DatabaseSpec, Engine},
     ids::{DatabaseName, MemberName},

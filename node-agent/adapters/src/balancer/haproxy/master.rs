@@ -4,7 +4,8 @@ use super::Haproxy;
 use crate::{
     HostCode,
     balancer::Admin,
-    exec::{End, Job, direct, proc},
+    exec::{Job, direct},
+    spawn::{End, proc},
 };
 use lockkeeper_agent::host::Failure;
 use lockkeeper_core::time::Millis;
@@ -77,7 +78,7 @@ impl<'a> Master<'a> {
             }
             if !sent && self.takes_signal() {
                 #[cfg(unix)]
-                crate::exec::end::send(&self.process, rustix::process::Signal::USR2);
+                crate::spawn::end::send(&self.process, rustix::process::Signal::USR2);
                 sent = true;
             }
             sleep(Duration::from_millis(20)).await;

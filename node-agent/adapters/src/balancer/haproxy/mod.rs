@@ -240,7 +240,7 @@ impl Haproxy {
         }
         // In a container it has other process ids, and other files.
         let pid = self.info("Pid").await.ok()?.parse().ok()?;
-        crate::exec::proc::argv(pid).first().filter(|program| program.contains("haproxy"))?;
+        crate::spawn::proc::argv(pid).first().filter(|program| program.contains("haproxy"))?;
         let files = self.ask("show env HAPROXY_CFGFILES").await.ok()?;
         let read = |file: &str| {
             Some((file.into(), std::fs::read_to_string(file.starts_with('/').then_some(file)?).ok()?))

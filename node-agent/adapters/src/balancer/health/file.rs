@@ -2,7 +2,7 @@
 
 use crate::{
     HostCode,
-    exec::{
+    spawn::{
         background,
         spool::{read_json, read_optional, write_json},
     },

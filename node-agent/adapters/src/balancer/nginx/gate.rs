@@ -3,7 +3,7 @@
 
 use crate::{
     balancer::sockets,
-    exec::{
+    spawn::{
         proc,
         spool::{read_json, write_json},
     },

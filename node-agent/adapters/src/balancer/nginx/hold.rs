@@ -7,7 +7,7 @@ use super::{
 };
 use crate::{
     HostCode,
-    exec::{
+    spawn::{
         background,
         spool::{read_json, write_json},
     },

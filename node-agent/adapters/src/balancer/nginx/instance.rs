@@ -3,7 +3,8 @@
 use super::linger;
 use crate::{
     HostCode,
-    exec::{End, Job, direct, proc},
+    exec::{Job, direct},
+    spawn::{End, proc},
 };
 use lockkeeper_agent::host::Failure;
 use lockkeeper_core::{

@@ -9,7 +9,7 @@ use super::{
 };
 use crate::{
     balancer::members,
-    exec::spool::{read_json, write_json},
+    spawn::spool::{read_json, write_json},
 };
 use axum::{Json, Router, extract, routing::get};
 use lockkeeper_core::{

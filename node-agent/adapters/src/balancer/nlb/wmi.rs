@@ -4,7 +4,8 @@
 use crate::{
     HostCode,
     balancer::first_line,
-    exec::{End, Job, direct},
+    exec::{Job, direct},
+    spawn::End,
 };
 use lockkeeper_agent::host::Failure;
 use lockkeeper_core::time::Millis;

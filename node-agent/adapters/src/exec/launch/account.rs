@@ -5,8 +5,8 @@ use crate::{
     exec::{
         Job,
         account::{RunAs, service_account},
-        blocking, startable,
     },
+    spawn::{blocking, startable},
     systemd::environment::Environment,
 };
 use lockkeeper_core::observe::{AccountQuery, SeenAccount};

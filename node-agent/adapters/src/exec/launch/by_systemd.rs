@@ -2,7 +2,7 @@
 
 use super::{Launch, modes::SCRATCH, streams::Streams};
 use crate::{
-    exec::{UNIT_MARK, blocking, direct::LOOK_MARK, proc},
+    spawn::{self, UNIT_MARK, blocking, direct::LOOK_MARK, proc},
     systemd::{
         service::Service,
         transient::{self, Failed, Transient},
@@ -47,7 +47,7 @@ fn remove_leftovers() {
 }
 
 fn start(mut launch: Launch, service: &Service, private: &str, mark: String) -> io::Result<ExitCode> {
-    let (name, mut replaced) = (transient::name(&mark), launch.copy_files(private)?);
+    let (name, mut replaced) = (spawn::transient::name(&mark), launch.copy_files(private)?);
     if let Some(file) = launch.handed.clone() {
         // Only the unit sees the copy. Others see an empty file in its place.
         let name = Path::new(&file).file_name().unwrap_or_default().display().to_string();

@@ -8,7 +8,8 @@ use super::{
     supply,
 };
 use crate::{
-    exec::{UNIT_MARK, account::RunAs, blocking},
+    exec::account::RunAs,
+    spawn::{UNIT_MARK, blocking},
     systemd::{
         environment::Environment,
         service::{Exec, Service},

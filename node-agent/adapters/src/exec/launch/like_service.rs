@@ -1,10 +1,14 @@
 //! Commands that name a `unit`: health checks, version commands and other steps that run with a service's settings.
 
-use super::{Command, Launch};
+use super::{
+    Command, Launch,
+    account::{uid_of, writers_of},
+};
 use crate::{exec::Job, systemd::service::Service};
 use lockkeeper_agent::host::Failure;
 use lockkeeper_core::plan::action::Probe;
 use std::{
+    io,
     path::{Path, PathBuf},
     sync::OnceLock,
 };
@@ -30,17 +34,17 @@ pub(in crate::exec) fn adopting_orphans(job: &Job) -> Option<Job> {
     let command = Command { adopts_orphans: true, dir: String::new(), ..Command::of(job) };
     let first = command.argv.first()?;
     let path = if first.contains('/') { Path::new(&job.dir).join(first) } else { first.into() };
-    crate::exec::startable(path.to_str()?).ok()?;
+    crate::spawn::startable(path.to_str()?).ok()?;
     let (argv, env) = command.call(program).ok()?;
     Some(Job { argv, env, shell: false, ..job.clone() })
 }
 
-pub(in crate::exec) fn use_services(services: &[Service]) {
+pub(crate) fn use_services(services: &[Service]) {
     SERVICES.get_or_init(|| services.to_vec());
 }
 
 /// The services that the health check of a job names.
-pub(in crate::exec) async fn services_for(job: &Job) -> Result<Vec<Service>, Failure> {
+pub(crate) async fn services_for(job: &Job) -> Result<Vec<Service>, Failure> {
     let mut services = Vec::new();
     for probe in job.until.iter().flat_map(|until| &until.probes) {
         if let Probe::Command { command, .. } = probe
@@ -68,4 +72,19 @@ pub(in crate::exec) fn job(unit: &str, job: Job) -> Job {
     // It must never run with the agent's rights instead.
     let failing = Job { argv: Vec::new(), ..job.clone() };
     launch.job(&program(), job).inspect_err(|why| tracing::warn!(unit, why)).unwrap_or(failing)
+}
+
+/// Has `user` run a service's command, if that is another one. It takes nothing from a file that a third account can write. Returns
+/// a note about each such file.
+pub(crate) fn lend(service: &mut Service, user: &str) -> io::Result<Vec<String>> {
+    let own = service.shown.text("User");
+    if user.is_empty() || user == own {
+        return Ok(Vec::new());
+    }
+    let uid = uid_of(user)?;
+    if uid_of(if own.is_empty() { "0" } else { own }).is_ok_and(|own| own == uid) {
+        return Ok(Vec::new());
+    }
+    let is_safe = |file: &str| writers_of(Path::new(file)).iter().all(|writer| *writer == uid);
+    Ok(service.lend(user, is_safe))
 }

@@ -2,9 +2,10 @@
 
 use super::{Command, Launch, VARIABLE, by_systemd, here};
 use crate::{
-    exec::{account::RunAs, blocking::run, starting::adopt_orphans},
-    files::trusted,
+    exec::account::RunAs,
+    spawn::{blocking::run, starting::adopt_orphans},
     systemd::{self, environment::Environment, service::Service, transient},
+    trusted,
 };
 use nix::unistd::{Gid, Uid, setgid, setgroups, setuid};
 use serde::de::DeserializeOwned;
@@ -36,7 +37,7 @@ pub(super) fn about(path: &str) -> impl Fn(io::Error) -> io::Error {
 }
 
 /// `--launch`: ends as the command does.
-pub(in crate::exec) fn launch() -> io::Result<ExitCode> {
+pub(crate) fn launch() -> io::Result<ExitCode> {
     let mut launch: Launch = order()?;
     if !launch.unit.is_empty() {
         let mut service = launch.service.take().map_or_else(|| read(&launch.unit), Ok)?;
@@ -44,7 +45,7 @@ pub(in crate::exec) fn launch() -> io::Result<ExitCode> {
         service.may_run = true;
         if let RunAs::User(user) = &launch.run_as {
             // Standard output may be the command's answer.
-            let notes = service.lend(user)?;
+            let notes = super::like_service::lend(&mut service, user)?;
             notes.iter().try_for_each(|note| writeln!(io::stderr(), "lockkeeper: {note}"))?;
         }
         launch.service = Some(service);
@@ -66,7 +67,7 @@ fn read(unit: &str) -> io::Result<Service> {
 }
 
 /// `--as-user`: returns only if the command cannot be started.
-pub(in crate::exec) fn as_user() -> io::Result<ExitCode> {
+pub(crate) fn as_user() -> io::Result<ExitCode> {
     order::<Command>()?.replace_process()
 }
 

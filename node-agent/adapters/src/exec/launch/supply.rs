@@ -6,7 +6,7 @@ use super::{
     modes::{SCRATCH, about},
 };
 use crate::{
-    exec::{apart::is_inside, blocking::run},
+    spawn::{blocking::run, is_in_sandbox},
     systemd::{
         environment::Environment,
         service::{Service, Source},
@@ -48,7 +48,7 @@ pub(super) fn in_memory(path: &str, mode: u32) -> io::Result<()> {
 pub(super) fn account(service: &Service) -> io::Result<Account> {
     let (user, group) = (service.shown.text("User"), service.shown.text("Group"));
     if service.is_dynamic() && uid_of(user).is_err() {
-        if !is_inside() {
+        if !is_in_sandbox() {
             return Err(io::Error::other(format!(
                 "{} has a dynamic user, which only systemd can give",
                 service.name()
@@ -91,7 +91,7 @@ pub(super) fn directories(service: &Service, owner: &Identity) -> io::Result<()>
     for directory in service.directories().iter().filter(|_| !service.is_borrowed) {
         let (is_runtime, mut path) = (directory.kind == "Runtime", directory.path());
         if is_runtime
-            && is_inside()
+            && is_in_sandbox()
             && !service.may_run
             && service.shown.text("RuntimeDirectoryPreserve") != "yes"
         {
@@ -99,7 +99,7 @@ pub(super) fn directories(service: &Service, owner: &Identity) -> io::Result<()>
             in_memory(&path, directory.mode)?;
         } else {
             let private = format!("{}/private", directory.root);
-            let is_private = service.is_dynamic() && directory.kind != "Configuration" && is_inside();
+            let is_private = service.is_dynamic() && directory.kind != "Configuration" && is_in_sandbox();
             if is_private {
                 fs::create_dir_all(&private)?;
                 set_mode(&private, 0o755)?;

@@ -5,7 +5,7 @@ use super::{
     account::uid_of,
     writers::{self, Writer},
 };
-use crate::{exec::SEARCH_PATH, files::trusted};
+use crate::{spawn::SEARCH_PATH, trusted};
 use lockkeeper_core::command_line::{Host, Named, Usage, parts};
 use std::{
     collections::BTreeSet,

@@ -4,7 +4,7 @@ use super::{
     Identity,
     account::{gid_of, identity, setpriv},
 };
-use crate::{exec::blocking, files::trusted};
+use crate::{spawn::blocking, trusted};
 use std::{
     fs::Metadata,
     os::unix::fs::MetadataExt as _,

@@ -1,7 +1,7 @@
 //! Tracing with ptrace. Processes stop only at `fork`, `exec` and signals, not at other system calls.
 
 use super::{Call, Skips};
-use crate::exec::blocking;
+use crate::{exec::blocking::ask, spawn::blocking};
 use nix::{
     sys::{
         ptrace::{self, Event, Options},
@@ -90,7 +90,7 @@ fn follow(command: Pid, skips: Skips<'_>) -> io::Result<ExitStatus> {
             ptrace::cont(pid, signal)
         };
         if is_real_time {
-            let _may_have_ended = blocking::ask(&["sh", "-c", &format!("kill -{number} {pid}")]);
+            let _may_have_ended = ask(&["sh", "-c", &format!("kill -{number} {pid}")]);
         }
     }
 }

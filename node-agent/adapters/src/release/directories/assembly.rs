@@ -14,11 +14,11 @@ mod tests;
 use super::link;
 use crate::{
     HostCode,
-    files::{
+    files::{failed, mark},
+    release::{
         clean_up::{self, Found},
-        failed, mark,
+        record,
     },
-    release::record,
 };
 use inputs::Inputs;
 use lockkeeper_agent::host::Failure;

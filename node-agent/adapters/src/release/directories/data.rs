@@ -4,11 +4,12 @@
 //! at every moment. What cannot be renamed, such as a mount, stays where it is.
 
 use crate::{
-    files::{mark, trusted},
+    files::mark,
     release::{
         store::place_in,
         tree::{Root, Writer},
     },
+    trusted,
 };
 use lockkeeper_core::{step::action::SwitchRelease, tree::name};
 use lockkeeper_platform::{fs as platform, handle};
@@ -65,7 +66,7 @@ pub(crate) fn share(switch: &SwitchRelease, directory: &Path) -> io::Result<Vec<
             }
         }
         // A sandbox may be unable to rename it, and keeps the host's.
-        if !is_there || crate::exec::apart::is_inside() {
+        if !is_there || crate::spawn::is_in_sandbox() {
             new.remove(path)?;
         } else if new.root.is_directory(path)? {
             new.remove_if_empty(path)?;

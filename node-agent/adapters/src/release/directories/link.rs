@@ -1,11 +1,13 @@
 //! The link that names the release in use, replaced in one rename; whatever it named before is kept.
 
-use crate::code::HostCode;
-use crate::files::{
-    failed,
-    tree::{metadata, release_entries},
+use crate::{
+    code::HostCode,
+    files::{
+        failed,
+        tree::{metadata, release_entries},
+        write::sync,
+    },
     trusted,
-    write::sync,
 };
 use lockkeeper_agent::host::Failure;
 use lockkeeper_platform::fs::{MetadataExt as _, lchown, remove_link, replace_link, symlink};

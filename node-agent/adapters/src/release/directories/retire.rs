@@ -2,12 +2,13 @@
 
 use super::site_files::{Files, entries, files, inside};
 use crate::{
-    files::{mark, trusted},
+    files::mark,
     release::{
         record,
         store::place_in,
         tree::{Stamp, mount_points},
     },
+    trusted,
 };
 use lockkeeper_platform::fs::MetadataExt as _;
 use std::{

@@ -1,11 +1,9 @@
 //! Finds files of the site that lie in one release directory, and so do not follow a switch.
 
 use crate::{
-    files::{
-        tree::{ENTRIES_MAX, is_written},
-        trusted,
-    },
+    files::tree::{ENTRIES_MAX, is_written},
     release::{fail, record, tree::Stamp},
+    trusted,
 };
 use lockkeeper_core::{observe::FileFacts, step::action::SwitchRelease, tree::name};
 use std::{

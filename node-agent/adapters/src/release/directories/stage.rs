@@ -9,9 +9,9 @@ use crate::{
     files::{
         failed, mark,
         tree::{is_release, release_hash},
-        trusted,
         write::{copy_tree, lead_to, place, sync},
     },
+    trusted,
 };
 use lockkeeper_agent::host::Failure;
 use lockkeeper_core::plan::action::StageRelease;
@@ -154,7 +154,7 @@ fn sweep(parent: &Path, name: &str) {
     for entry in fs::read_dir(parent).into_iter().flatten().flatten() {
         let file_name = entry.file_name().to_string_lossy().into_owned();
         let Some(pid) = file_name.strip_prefix(&prefix).and_then(|p| p.parse::<u32>().ok()) else { continue };
-        if pid == std::process::id() || crate::exec::proc::process(pid).is_none() {
+        if pid == std::process::id() || crate::spawn::proc::process(pid).is_none() {
             let _rest = trusted::remove(&entry.path());
         }
     }

@@ -9,13 +9,13 @@ use super::{
     python,
 };
 use crate::{
-    exec::blocking::run_within,
     files::wildcard,
     release::{
         Kind as _, remove,
         tree::{Root, Scan, Writer, mount_points},
         with,
     },
+    spawn::blocking::run_within,
 };
 use lockkeeper_core::tree::{Baseline, Installed, Name, Tree};
 use lockkeeper_platform::handle::path_of;

@@ -2,13 +2,13 @@
 
 use super::{Installation, shallowest_first, version_dir::Staged};
 use crate::{
-    exec::{apart, blocking::run},
     files::wildcard,
     release::{
         NOTES, UNCERTAIN_FILES, expect_version, fail, store,
         tree::{Root, Scan, Writer},
         with,
     },
+    spawn::{blocking::run, is_in_sandbox},
 };
 use lockkeeper_core::{
     plan::trial::size,
@@ -31,7 +31,7 @@ impl Installation<'_> {
         let (live, mut copy) = (Root::at(&self.spec.path)?, Writer::at(&directory.tree(0))?);
         self.check_space(&live, &data)?;
         fs::write(directory.copying(), "")?;
-        if apart::is_inside() {
+        if is_in_sandbox() {
             fs::write(directory.confined(), "")?;
         }
         let copied = copy_tree(&live, &mut copy, &data)?;

@@ -2,16 +2,13 @@
 
 use super::Installation;
 use crate::{
-    exec::{
-        Job,
-        blocking::{ASK_WITHIN, printed, run},
-        launch::account,
-    },
-    files::trusted::{self, Account},
+    exec::{Job, blocking::printed, launch::account},
     release::{
         about, fail,
         tree::{Root, Writer},
     },
+    spawn::blocking::{ASK_WITHIN, run},
+    trusted::{self, Account},
 };
 use lockkeeper_core::tree::{Name, name};
 use lockkeeper_platform::{

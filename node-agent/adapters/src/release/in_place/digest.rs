@@ -5,8 +5,9 @@
 
 use super::Installation;
 use crate::{
-    files::{tree::tree_hash, trusted, wildcard},
+    files::{tree::tree_hash, wildcard},
     release::{DIGEST, about, fail, note, tree::Root},
+    trusted,
 };
 use lockkeeper_core::tree::{Change, Content, name};
 use lockkeeper_platform::handle::path_of;

@@ -21,7 +21,7 @@ use super::{
     stored,
     tree::{Exchange, Root, Scan},
 };
-use crate::files::trusted;
+use crate::trusted;
 use lockkeeper_core::{
     decode::trimmed,
     observe::FileFacts,

@@ -8,12 +8,12 @@ use super::{
     command::{for_others, mount},
 };
 use crate::{
-    exec::blocking::run,
-    files::trusted,
     release::{
         fail,
         tree::{Root, Writer, name_of},
     },
+    spawn::blocking::run,
+    trusted,
 };
 use lockkeeper_core::tree::name;
 use lockkeeper_platform::{fs::MetadataExt as _, handle::Handle};

@@ -77,7 +77,7 @@ impl VersionDir {
 
     /// The time by the clock of the store's file system.
     pub(super) fn now(&self) -> io::Result<std::time::SystemTime> {
-        crate::files::trusted::write(&self.0.join("clock"), b"")?.metadata()?.modified()
+        crate::trusted::write(&self.0.join("clock"), b"")?.metadata()?.modified()
     }
 
     pub(super) fn is_recorded(&self) -> bool {
@@ -159,7 +159,7 @@ impl VersionDir {
                 record::rename(&tree, &kept)?;
                 note(&format!(
                     "{} keeps replaced files that may be the site's; delete it when nobody needs them",
-                    crate::files::trusted::shown(&kept).display()
+                    crate::trusted::shown(&kept).display()
                 ));
             }
         }

@@ -10,8 +10,9 @@ use super::{
     note,
 };
 use crate::{
-    exec::blocking::{ask, report, run},
+    exec::blocking::{ask, report},
     release::{fail, with},
+    spawn::blocking::run,
 };
 use std::{collections::BTreeSet, io, sync::OnceLock};
 

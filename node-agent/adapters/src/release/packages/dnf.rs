@@ -6,11 +6,9 @@ use super::{
     rpm::{qualified, without_zero_epoch},
 };
 use crate::{
-    exec::{
-        SEARCH_PATH,
-        blocking::{ask, report, run},
-    },
+    exec::blocking::{ask, report},
     release::{fail, with},
+    spawn::{SEARCH_PATH, blocking::run},
 };
 use std::{fs, io, path::Path};
 

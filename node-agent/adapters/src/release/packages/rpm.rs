@@ -187,7 +187,7 @@ fn remove_partial_files(packages: &[String]) -> io::Result<()> {
             && id.len() == 8
             && u32::from_str_radix(id, 16).is_ok()
         {
-            fs::remove_file(crate::files::trusted::entry(&entry.path())?)?;
+            fs::remove_file(crate::trusted::entry(&entry.path())?)?;
         }
     }
     Ok(())

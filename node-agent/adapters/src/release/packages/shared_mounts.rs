@@ -4,7 +4,7 @@
 //! A host cannot tell which mounts others have too, so it locks all that hold such files, except `/`.
 
 use super::note;
-use crate::{files::trusted, release::tree::mount_points};
+use crate::{release::tree::mount_points, trusted};
 use lockkeeper_platform::fs::file_id;
 use std::{
     collections::BTreeSet,

@@ -1,7 +1,7 @@
 //! Recognises the migration among the programs that a package's scripts start. Every member installs the package while the
 //! database is locked, and so does a rollback; the migration is a step of its own.
 
-use crate::exec::{SEARCH_PATH, traced::Call};
+use crate::{exec::traced::Call, spawn::SEARCH_PATH};
 use std::{
     fs,
     io::Read as _,

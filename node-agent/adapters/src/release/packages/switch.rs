@@ -15,8 +15,9 @@ use super::{
     write_record,
 };
 use crate::{
-    exec::{blocking::run, traced},
+    exec::traced,
     release::{remove, stored, with},
+    spawn::blocking::run,
 };
 use lockkeeper_core::{step::release::Release, version::Version};
 use lockkeeper_platform::fs::sync_directory;
@@ -232,7 +233,7 @@ impl Packaged<'_> {
         // dpkg writes through a link.
         let links = paths.iter().map(Path::new).filter(|path| path.is_symlink());
         let linked: Vec<String> = links
-            .filter_map(|link| Some(crate::files::trusted::resolve(link).ok()?.display().to_string()))
+            .filter_map(|link| Some(crate::trusted::resolve(link).ok()?.display().to_string()))
             .collect();
         paths.extend(linked);
         let leftovers: Vec<String> = paths

@@ -5,8 +5,8 @@
 
 use super::{Root, Writer};
 use crate::{
-    files::trusted,
     release::{fail, record},
+    trusted,
 };
 use lockkeeper_core::tree::{Change, Merged, content, inverse, name::listed};
 use serde::{Deserialize, Serialize};

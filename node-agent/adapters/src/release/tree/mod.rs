@@ -12,7 +12,7 @@ pub(super) use read::{Scan, Stamp, Stamps};
 pub(super) use write::Writer;
 
 use super::fail;
-use crate::files::trusted;
+use crate::trusted;
 use lockkeeper_core::tree::{Name, name};
 use lockkeeper_platform::{
     ffi::OsStrExt as _,

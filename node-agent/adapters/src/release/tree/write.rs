@@ -181,7 +181,7 @@ impl Writer {
                 continue;
             }
             if paths.len() > ONE_BY_ONE_MAX && found.is_dir() {
-                crate::exec::blocking::run(&["sync", "--file-system", &self.root.show(path)])?;
+                crate::spawn::blocking::run(&["sync", "--file-system", &self.root.show(path)])?;
                 file_systems.insert(found.dev());
             } else {
                 flush(&handle).map_err(self.root.about(path))?;

@@ -1,7 +1,7 @@
 //! The list of programs, by `reg.exe`: <https://learn.microsoft.com/windows-server/administration/windows-commands/reg-query>.
 
 use super::{LISTS, Program};
-use crate::{exec::End, windows::run};
+use crate::{spawn::End, windows::run};
 use lockkeeper_agent::host::Failure;
 use std::collections::BTreeMap;
 

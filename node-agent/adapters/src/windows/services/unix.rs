@@ -1,8 +1,8 @@
 //! Services by `sc.exe`, whose answers are read by places and numbers.
 
+use super::application;
 use crate::{
     HostCode,
-    service::windows,
     windows::{SC, run, told},
 };
 use lockkeeper_agent::host::Failure;
@@ -30,7 +30,7 @@ pub async fn key(name: &str) -> Result<Option<String>, Failure> {
 
 /// `auto`, `delayed-auto`, `demand` or `disabled`.
 pub async fn start_type(key: &str) -> Result<&'static str, Failure> {
-    windows::start_type(&told(&[SC, "qc", key, "8192"]).await?)
+    application::start_type(&told(&[SC, "qc", key, "8192"]).await?)
         .ok_or_else(|| HostCode::SettingUnread.failure(format!("{SC} names no start type of {key}")))
 }
 

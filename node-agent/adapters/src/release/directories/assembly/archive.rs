@@ -1,7 +1,10 @@
 //! A vendor's zip archive, with its files under the paths that they get in an installation.
 
 use super::not_staged;
-use crate::files::{failed, squashed::reach, tree::ENTRIES_MAX, trusted};
+use crate::{
+    files::{failed, squashed::reach, tree::ENTRIES_MAX},
+    trusted,
+};
 use lockkeeper_agent::host::Failure;
 use lockkeeper_core::step::assembly::Assembly;
 use std::{

@@ -8,9 +8,9 @@ use super::{
 };
 use crate::{
     HostCode,
-    files::{failed, mark, squashed::reach, trusted, write::copy_entry},
-    probe::settings,
+    files::{failed, mark, properties, squashed::reach, write::copy_entry},
     release::{directories::site_files::unversioned, record, store::place_in},
+    trusted,
 };
 use lockkeeper_agent::host::Failure;
 use lockkeeper_core::{step::assembly::Take, tree::name::listed};
@@ -78,10 +78,10 @@ fn merged(path: &str, [old, new, site]: [Vec<u8>; 3]) -> Option<Vec<u8>> {
         diffy::merge_bytes(&old, &site, &new)
     });
     by_lines.ok().or_else(|| {
-        let [old, mut edited] = [old, site].map(|text| settings::read(&settings::decoded(text)));
+        let [old, mut edited] = [old, site].map(|text| properties::read(&properties::decoded(text)));
         let has_removed = old.keys().any(|key| !edited.contains_key(key));
         edited.retain(|key, value| old.get(key) != Some(value));
-        (path.ends_with(".properties") && !has_removed).then(|| settings::with_values(&new, &edited))
+        (path.ends_with(".properties") && !has_removed).then(|| properties::with_values(&new, &edited))
     })
 }
 
@@ -231,7 +231,7 @@ impl Composer<'_> {
         trusted::open(&file)
             .and_then(|mut file| file.read_to_end(&mut text))
             .map_err(failed("reading", &file))?;
-        match settings::with_values(&text, &assembly.values) {
+        match properties::with_values(&text, &assembly.values) {
             changed if changed == text => Ok(()),
             changed => self.output.write(&assembly.settings, changed.as_slice(), false),
         }

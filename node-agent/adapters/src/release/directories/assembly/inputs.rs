@@ -6,9 +6,9 @@ use crate::{
         failed,
         squashed::reach,
         tree::{ENTRIES_MAX, is_written, metadata},
-        trusted,
     },
     release::directories::site_files::inside,
+    trusted,
 };
 use lockkeeper_agent::host::Failure;
 use lockkeeper_core::{

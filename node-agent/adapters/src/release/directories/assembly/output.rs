@@ -1,11 +1,13 @@
 //! The directory that is being assembled. Nobody else gets into it until it is whole.
 
 use super::inputs::Inputs;
-use crate::files::{
-    failed,
-    tree::{inside, metadata},
+use crate::{
+    files::{
+        failed,
+        tree::{inside, metadata},
+        write::{copy_entry, give_away_like, make_private, write_like},
+    },
     trusted,
-    write::{copy_entry, give_away_like, make_private, write_like},
 };
 use lockkeeper_agent::host::Failure;
 use lockkeeper_platform::fs::MetadataExt as _;

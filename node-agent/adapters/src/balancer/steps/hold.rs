@@ -1,0 +1,157 @@
+//! The maintenance steps of a balancer that holds requests.
+
+use super::{answer, hold_watch};
+use crate::{
+    HostCode,
+    balancer::{
+        Admin, Balancer as _, Haproxy, Nginx, admit,
+        hold::{self, Saved},
+        open,
+    },
+    spawn::spool::{read_optional, write_json},
+    steps::{Steps, reading_back},
+};
+use lockkeeper_agent::host::{Failure, Postcheck, Precheck, Work};
+use lockkeeper_core::{
+    plan::action::MaintenanceServer,
+    rollout::hold::{FIGURES, HoldFigures, OPEN},
+    spec::{BalancerSpec, Hold},
+};
+
+/// What is captured of nginx, which has a gate only during a rollout.
+const NO_GATE: &str = "no gate";
+
+pub(super) enum Holder {
+    Haproxy(Haproxy),
+    Nginx(Nginx),
+}
+
+impl Holder {
+    pub(super) fn of(spec: &BalancerSpec) -> Result<(Self, Hold), Failure> {
+        let balancer = open(&spec.kind)?;
+        match (balancer.as_kind::<Haproxy>(), balancer.as_kind::<Nginx>(), spec.hold) {
+            (Some(haproxy), _, Some(hold)) => Ok((Self::Haproxy(haproxy.clone()), hold)),
+            (_, Some(nginx), Some(hold)) => Ok((Self::Nginx(nginx.clone()), hold)),
+            _ => Err(HostCode::HoldSetup.failure("this balancer cannot hold requests")),
+        }
+    }
+}
+
+/// The balancer of a maintenance step, if it holds requests.
+pub(crate) fn spec<'a>(work: &'a Work, server: &MaintenanceServer) -> Option<&'a BalancerSpec> {
+    work.targets.balancers.get(&server.balancer).filter(|spec| spec.hold.is_some())
+}
+
+fn id(work: &Work) -> &str {
+    work.inputs.get(OPEN).map_or("", String::as_str)
+}
+
+pub(crate) async fn look_on(
+    work: &Work,
+    server: &MaintenanceServer,
+    spec: &BalancerSpec,
+) -> Result<Precheck, Failure> {
+    let (Holder::Haproxy(haproxy), hold) = Holder::of(spec)? else {
+        return Ok(Precheck::Ready { captured: NO_GATE.to_owned() });
+    };
+    match hold::setup::check(&haproxy, spec, hold).await {
+        Err(failure) if failure.code == HostCode::HoldSetup.as_str() => {
+            return Ok(Precheck::Refused(failure));
+        }
+        checked => checked?,
+    };
+    Ok(match answer::look_on(work, server).await? {
+        Precheck::Ready { .. } => Precheck::Ready { captured: Saved::of(&haproxy, spec).await?.to_string() },
+        other => other,
+    })
+}
+
+/// What is to be restored. Without a captured value: both servers off, the limits as they are.
+async fn before(work: &Work, haproxy: &Haproxy, spec: &BalancerSpec) -> Result<Saved, Failure> {
+    if let Some(captured) = &work.captured {
+        return Saved::parse(captured);
+    }
+    let mut saved = Saved::of(haproxy, spec).await?;
+    saved.states.iter_mut().for_each(|(_, state)| *state = Admin::Maint);
+    Ok(saved)
+}
+
+pub(super) async fn switch_on(haproxy: &Haproxy, spec: &BalancerSpec) -> Result<(), Failure> {
+    admit::admit_at_once(haproxy, Hold::SERVER).await?;
+    if let Some(server) = &spec.maintenance {
+        haproxy.admit(server, Admin::Ready).await?;
+    }
+    Ok(())
+}
+
+impl Steps {
+    pub(crate) async fn hold_on(&self, work: &Work, spec: &BalancerSpec) -> Result<String, Failure> {
+        match Holder::of(spec)? {
+            (Holder::Nginx(nginx), hold) => {
+                nginx.open_gate(&self.settings.program, id(work), work.token, hold).await?
+            }
+            (Holder::Haproxy(haproxy), _) => switch_on(&haproxy, spec).await?,
+        }
+        Ok(String::new())
+    }
+
+    pub(crate) async fn prove_hold_on(&self, work: &Work, spec: &BalancerSpec) -> Result<Postcheck, Failure> {
+        let (holder, hold) = Holder::of(spec)?;
+        let holds = match holder {
+            Holder::Nginx(nginx) => nginx.has_gate().await?,
+            Holder::Haproxy(haproxy) => haproxy.read(Hold::SERVER).await?.serves(),
+        };
+        if !holds {
+            return Ok(Postcheck::Refuted(
+                HostCode::BalancerReadBack.failure("the hold was switched on, but is off"),
+            ));
+        }
+        Ok(Postcheck::Proven(
+            self.attempt(work).done(format!("requests will wait for up to {}", hold.budget))?,
+        ))
+    }
+
+    pub(crate) async fn hold_off(
+        &self,
+        work: &Work,
+        server: &MaintenanceServer,
+        spec: &BalancerSpec,
+    ) -> Result<String, Failure> {
+        let figures = match Holder::of(spec)? {
+            (Holder::Nginx(nginx), _) => nginx.close_gate().await?,
+            (Holder::Haproxy(haproxy), hold) => {
+                let saved = before(work, &haproxy, spec).await?;
+                hold::release(&haproxy, &saved, hold).await?;
+                for (server, state) in &saved.states {
+                    haproxy.set(server, *state).await?;
+                }
+                let file = hold_watch::file(&self.settings.data_dir, &server.balancer);
+                hold_watch::figures(&file, id(work), &haproxy, spec).await
+            }
+        };
+        write_json(&self.attempt(work).file("hold.json"), &figures)?;
+        Ok(figures.map_or_else(
+            || "the held requests were not counted".to_owned(),
+            |figures| format!("requests: {figures}"),
+        ))
+    }
+
+    pub(crate) async fn prove_hold_off(
+        &self,
+        work: &Work,
+        spec: &BalancerSpec,
+    ) -> Result<Postcheck, Failure> {
+        let now = match Holder::of(spec)?.0 {
+            Holder::Nginx(nginx) => if nginx.has_gate().await? { "gate" } else { NO_GATE }.to_owned(),
+            Holder::Haproxy(haproxy) => {
+                before(work, &haproxy, spec).await?.read_again(&haproxy).await?.to_string()
+            }
+        };
+        let attempt = self.attempt(work);
+        let figures: Option<HoldFigures> = read_optional(&attempt.file("hold.json"))?.flatten();
+        let mut done = reading_back(work, attempt.done(now.clone())?, &now);
+        done.outputs
+            .insert(format!("{FIGURES}{}", work.step.0), serde_json::to_string(&figures).unwrap_or_default());
+        Ok(Postcheck::Proven(done))
+    }
+}

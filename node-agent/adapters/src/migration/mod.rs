@@ -1,0 +1,178 @@
+//! Makes a migration command run as the application does: on the new release, with its unit's settings or in its container, and
+//! with the temporary login in its configuration.
+
+mod fingerprint;
+pub(crate) mod image;
+mod judge;
+pub(crate) mod login_file;
+pub(crate) mod pooler;
+pub(crate) mod steps;
+mod watch;
+
+use crate::{
+    HostCode,
+    exec::{
+        Job,
+        account::{RunAs, service_account},
+        direct,
+        launch::{Command, Launch, Login, like_service::lend},
+    },
+    release::{Migration, MigrationFiles, Task},
+    service::container::Container,
+    systemd::service::Service,
+};
+use image::UnpackedImage;
+use lockkeeper_agent::host::{Failure, Proof};
+use lockkeeper_core::{
+    observe::APPLICATION,
+    plan::{Targets, trial::WrittenFiles},
+    step::{
+        action::{CommandSpec, CredentialDelivery, UpgradeDatabase},
+        release::{Image, ReleaseKind},
+    },
+    time::Millis,
+    version::Version,
+};
+use std::path::{Path, PathBuf};
+use steps::write_credential;
+
+/// Where a migration runs.
+pub(crate) struct Place<'a> {
+    pub program: &'a Path,
+    pub targets: &'a Targets,
+    /// The file for its login, which only root reads and which is removed after it.
+    pub credential: PathBuf,
+    /// See [`Migration::saves`].
+    pub saves: Option<(MigrationFiles, WrittenFiles)>,
+    /// In a trial, what stands in for the container.
+    pub image: Option<&'a UnpackedImage>,
+}
+
+/// Has systemd start an empty command with the settings of each service, as it would a migration. A trial does without systemd, and
+/// so cannot show that a policy such as SELinux's forbids it.
+pub(crate) async fn try_launches(units: &[String]) -> Vec<Proof> {
+    let mut proofs = Vec::new();
+    for unit in units {
+        let empty = CommandSpec::plain(vec!["/bin/true".to_owned()], Millis::from_secs(30));
+        let job = Job::of_site(&CommandSpec { unit: unit.clone(), ..empty }, Vec::new());
+        let what = format!("an empty command with the settings of {unit}");
+        let ended = direct::run(&job).await.and_then(|result| result.judge(&what, &[]));
+        let seen = ended.map(|()| format!("{what} has run"));
+        let seen = seen.map_err(|failure| HostCode::CommandNotStarted.failure(failure.text));
+        proofs.push(crate::steps::proof(APPLICATION, "start a migration", seen));
+    }
+    proofs
+}
+
+impl Place<'_> {
+    /// `job` is the command as the plan has it.
+    pub(crate) async fn prepared(&self, step: &UpgradeDatabase, job: Job) -> Result<Job, Failure> {
+        self.wrapped(step, job).await.map_err(|why| HostCode::CommandNotStarted.failure(why))
+    }
+
+    async fn wrapped(&self, step: &UpgradeDatabase, mut job: Job) -> Result<Job, String> {
+        let (unit, user, files) = match &step.credential {
+            CredentialDelivery::Application { unit, user, files, .. } => {
+                (unit.as_str(), user.as_str(), files.clone())
+            }
+            _ => ("", "", Vec::new()),
+        };
+        let unit = if step.command.unit.is_empty() { unit } else { &step.command.unit };
+        let user = if user.is_empty() { &step.command.user } else { user };
+        let login = self.login(step, &mut job);
+        let mut launch = Launch { command: Command::of(&job), files, ..Launch::default() };
+        launch.command.login =
+            matches!(step.credential, CredentialDelivery::Application { .. }).then_some(login);
+        let mut installs = step.installs.clone();
+        if let Some(ReleaseKind::Deb(_) | ReleaseKind::Rpm(_)) =
+            installs.as_deref().map(|release| &release.kind)
+        {
+            // The command may be a package's script.
+            launch.command.env.insert("SYSTEMD_OFFLINE".to_owned(), "1".to_owned());
+            job.env.insert("SYSTEMD_OFFLINE".to_owned(), "1".to_owned());
+        }
+        if !unit.is_empty() {
+            let mut service = Service::read(unit).await.map_err(|failure| failure.text)?;
+            match step.installs.as_deref().map(|release| (&release.kind, &release.version)) {
+                Some((ReleaseKind::Image(image), version)) => {
+                    installs = installs.filter(|_| self.image.is_none());
+                    self.in_container(&mut launch, service, user, (image, version), &mut job).await?;
+                }
+                _ => {
+                    let notes = lend(&mut service, user).map_err(|error| error.to_string())?;
+                    launch.notes = notes.into_iter().map(|note| note + "; use upgrade.environment").collect();
+                    launch.service = Some(service);
+                }
+            }
+        }
+        launch.handed = matches!(step.credential, CredentialDelivery::FileTemplate { .. })
+            .then(|| self.credential.display().to_string());
+        if unit.is_empty() {
+            (launch.run_as, launch.service_account) = (RunAs::of(user, true), service_account().await);
+        }
+        if unit.is_empty() && launch.files.is_empty() && installs.is_none() {
+            (job.run_as, job.handed) = (launch.run_as, launch.handed);
+        } else {
+            job = launch.job(self.program, job)?;
+        }
+        if installs.is_none() {
+            return Ok(job);
+        }
+        let Command { argv, dir, .. } = Command::of(&job);
+        let task = Task::Migrate(Box::new(Migration { installs, saves: self.saves.clone(), argv, dir }));
+        Ok(Job { argv: task.argv(self.program), dir: String::new(), shell: false, ..job })
+    }
+
+    /// Takes it out of the job's variables.
+    fn login(&self, step: &UpgradeDatabase, job: &mut Job) -> Login {
+        let spec = self.targets.databases.get(&step.database);
+        let [user, password, server] = Login::VARIABLES.map(|name| job.env.remove(name).unwrap_or_default());
+        let server =
+            if spec.is_some_and(|spec| !spec.access.poolers.is_empty()) { server } else { String::new() };
+        Login { database: spec.map(|spec| spec.name.clone()).unwrap_or_default(), user, password, server }
+    }
+
+    /// Turns the launch's command into that of the engine, or of what stands in for it.
+    async fn in_container(
+        &self,
+        launch: &mut Launch,
+        service: Service,
+        user: &str,
+        (image, version): (&Image, &Version),
+        job: &mut Job,
+    ) -> Result<(), String> {
+        if image.engine == "docker" && !launch.files.is_empty() {
+            return Err("docker's daemon would mount the original of upgrade.files; use upgrade.environment"
+                .to_owned());
+        }
+        let (container, command) = (Container::of(&service)?, launch.command.clone());
+        if let Some(unpacked) = self.image {
+            let login = command.login.clone();
+            launch.command = Command {
+                login,
+                ..unpacked.command(&container, user, command, self.program, &mut job.until).await?
+            };
+            return Ok(());
+        }
+        // The container chooses these names, so they must not become variables of the engine, which is root.
+        let mut login =
+            command.login.clone().unwrap_or_default().substitute().in_environment(&container.variables);
+        login.retain(|name, _| !command.env.contains_key(name));
+        let lines: String = login.iter().map(|(name, value)| format!("{name}={value}\n")).collect();
+        write_credential(&self.credential, lines.as_bytes()).map_err(|failure| failure.text)?;
+        let passed: Vec<&str> = login.keys().chain(command.env.keys()).map(String::as_str).collect();
+        let mut argv = container.run.once(&passed, &self.credential.to_string_lossy());
+        argv.extend(command.env.keys().map(|name| format!("--env={name}")));
+        let chosen =
+            [("user", user), ("workdir", &command.dir)].into_iter().filter(|(_, value)| !value.is_empty());
+        argv.extend(chosen.map(|(option, value)| format!("--{option}={value}")));
+        argv.push(format!("{}:{version}", image.name));
+        launch.command = Command { argv: [argv, command.argv].concat(), dir: String::new(), ..command };
+        (launch.service, launch.stays_here) = (Some(service), true);
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+#[cfg(target_os = "linux")]
+mod tests;

@@ -1,0 +1,7 @@
+//! The steps that stage, switch and remove releases. Unlike the rest of `release`, they do not block.
+
+mod clean_up;
+pub(crate) mod directories;
+pub(crate) mod install;
+mod old_processes;
+pub(crate) mod site_files;

@@ -1,0 +1,39 @@
+//! Windows makes no place apart.
+
+use super::Apart;
+use std::{io, path::Path};
+
+/// Refuses.
+pub fn enter(_dir: &Path) -> io::Result<Apart> {
+    Err(io::ErrorKind::Unsupported.into())
+}
+
+/// There are none.
+pub enum Doors {}
+
+impl Doors {
+    /// Never comes to this.
+    pub fn cut(&self) {
+        match *self {}
+    }
+}
+
+/// Never comes to this.
+pub async fn serve(_dir: &Path, _apart: &Apart) -> io::Result<Doors> {
+    Err(io::ErrorKind::Unsupported.into())
+}
+
+/// There are none.
+pub enum Services {}
+
+impl Services {
+    /// Refuses.
+    pub async fn start(_apart: &Apart) -> io::Result<Self> {
+        Err(io::ErrorKind::Unsupported.into())
+    }
+
+    /// Never comes to this.
+    pub async fn alone(&self) {
+        match *self {}
+    }
+}

@@ -1,0 +1,125 @@
+//! How a command ended, and what it printed. A result is spooled; secrets are blacked out of its texts before that.
+
+use super::TAIL_MAX;
+use crate::code::HostCode;
+use lockkeeper_agent::host::Failure;
+use lockkeeper_core::{plan::action::CommandSpec, time::Millis};
+use serde::{Deserialize, Serialize};
+
+/// Version of the job's and the result's form. A runner of another version is refused.
+pub const FORM: u32 = 1;
+
+/// How a command ended.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum End {
+    /// By itself, with this status.
+    Exited(i32),
+    /// By a signal that nobody here sent.
+    Signalled(i32),
+    /// Ended by the runner after its limit.
+    TimedOut,
+    /// Ended by the runner because the agent was gone.
+    AgentLost,
+    /// Ended on request.
+    Killed,
+    /// Never began, and why.
+    NotStarted(String),
+    /// It had done its work, with the proof. The runner ended it, unless it stays.
+    Through(String),
+    /// Ended by itself before it had done its work, and how.
+    Early(String),
+    /// Ended by the runner because it can never prove its work any more.
+    Refuted(Failure),
+}
+
+/// What a runner leaves.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RunResult {
+    /// [`FORM`].
+    pub form: u32,
+    /// How it ended.
+    pub end: End,
+    /// The last bytes of its standard output.
+    pub stdout: String,
+    /// The last bytes of its standard error.
+    pub stderr: String,
+    /// Wall clock, unix milliseconds.
+    pub began_ms: u64,
+    /// Wall clock, unix milliseconds.
+    pub ended_ms: u64,
+}
+
+impl RunResult {
+    /// Success by the given exit codes, or the failure with its code and the end of what it said.
+    pub fn judge(&self, what: &str, success: &[i32]) -> Result<(), Failure> {
+        let fail = |code: HostCode, how: String| Err(code.failure(format!("{what} {how}{}", self.said())));
+        match &self.end {
+            End::Exited(0) if success.is_empty() => Ok(()),
+            End::Exited(code) if success.contains(code) => Ok(()),
+            End::Exited(code) if matches!(success, [] | [0]) => {
+                fail(HostCode::CommandFailed, format!("exited with status {code}"))
+            }
+            End::Exited(code) => {
+                fail(HostCode::CommandFailed, format!("exited with status {code}; allowed: {success:?}"))
+            }
+            End::Signalled(signal) => fail(HostCode::CommandFailed, format!("was killed by signal {signal}")),
+            End::TimedOut => fail(
+                HostCode::CommandTimedOut,
+                format!("timed out after {} and was killed", Millis(self.took())),
+            ),
+            End::AgentLost => fail(HostCode::AgentLost, "was killed because its agent had exited".to_owned()),
+            End::Killed => fail(HostCode::UnitKilled, "was cancelled on request".to_owned()),
+            End::NotStarted(why) => fail(HostCode::CommandNotStarted, format!("could not be started: {why}")),
+            End::Through(_) => Ok(()),
+            End::Early(how) => fail(HostCode::EndedEarly, format!("{how} before it was ready")),
+            End::Refuted(failure) => Err(Failure {
+                text: format!("{what} was stopped: {}{}", failure.text, self.said()),
+                ..failure.clone()
+            }),
+        }
+    }
+
+    /// [`RunResult::judge`] by all that the plan says of the command's exit codes. Answers what people have to know of a success.
+    pub fn judge_all(&self, what: &str, command: &CommandSpec) -> Result<String, Failure> {
+        if let End::Exited(status) = &self.end {
+            // Linux gets the last 8 bits of a code, Windows all of it.
+            let arrives = |code: i32| if cfg!(windows) { code } else { code % 256 };
+            let meant = |codes: &[i32]| codes.iter().copied().find(|code| arrives(*code) == *status);
+            if let Some(code) = meant(&command.restart) {
+                return Ok(format!(
+                    "{what} exited with status {code}: it succeeded, and the machine has to be restarted"
+                ));
+            }
+            if let Some(code) = meant(&command.busy) {
+                let text = format!("{what} exited with status {code}: another installation is in progress");
+                return Err(HostCode::Busy.failure(text + &self.said()));
+            }
+        }
+        self.judge(what, &command.success).map(|()| String::new())
+    }
+
+    /// For a trial, whose report has the error lines already.
+    pub(crate) fn without_output(self) -> Self {
+        Self { stdout: String::new(), stderr: String::new(), ..self }
+    }
+
+    fn took(&self) -> u64 {
+        self.ended_ms.saturating_sub(self.began_ms)
+    }
+
+    /// The last lines of its output, for a failure's text.
+    fn said(&self) -> String {
+        /// In characters: failures go through the log and onto every member, the whole tail stays in the spool.
+        const SAID_MAX: usize = 1500;
+        let text = if self.stderr.trim().is_empty() { &self.stdout } else { &self.stderr };
+        let text = text.trim();
+        if text.is_empty() {
+            return String::new();
+        }
+        let skip = text.chars().count().saturating_sub(SAID_MAX);
+        format!("; output: {}", text.chars().skip(skip).collect::<String>())
+    }
+}
+
+const _: () = assert!(TAIL_MAX < 1024 * 1024, "a result must stay small enough to be read whole");

@@ -1,0 +1,176 @@
+//! Brings the new release into a trial's sandbox.
+
+use super::{
+    changes::Layers,
+    open,
+    run::{Outcome, Run, append},
+};
+use crate::{
+    HostCode,
+    exec::direct,
+    files::{blocking, on_files, tree::release_hash},
+    migration::image::{self, UnpackedImage},
+    release::{self, Held, Installation, Task, directories::stage, steps::site_files::warnings},
+    sandbox::Apart,
+    spawn::transcript,
+};
+use lockkeeper_core::{
+    plan::{
+        action::{OnAgentLoss, StageRelease},
+        trial::TrialVerdict,
+    },
+    step::release::{Release, ReleaseKind},
+    tree::name::listed,
+};
+use std::path::{Path, PathBuf};
+
+impl Run<'_> {
+    /// Stages the release, unless the operator has.
+    pub(super) async fn stage(&self, sandbox: &mut Apart) -> Outcome<()> {
+        let Some(step) = self.order.release.clone() else { return Ok(()) };
+        match &step.release {
+            Some(new) => self.fetch(new, sandbox).await?,
+            None if step.assembly.is_some() => self.assemble(step.clone()).await?,
+            None => return self.copy_directory(step, sandbox).await,
+        }
+        let conflicts = blocking(move || Ok(warnings(&step, None))).await.map_err(open)?;
+        self.report(|report| report.notes.extend(conflicts));
+        Ok(())
+    }
+
+    /// A directory that the rollout will copy is copied beside now, and only the sandbox sees it in its place.
+    async fn copy_directory(&self, step: StageRelease, sandbox: &mut Apart) -> Outcome<()> {
+        let (at, beside) = (PathBuf::from(&step.directory), self.tries.place.join("release"));
+        if stage::content(&step) == at {
+            return Ok(());
+        }
+        let step = StageRelease { directory: beside.display().to_string(), ..step };
+        let staged =
+            move || stage::stage(&step).and_then(|()| release_hash(Path::new(&step.directory), &step.own));
+        let hash = blocking(staged).await.map_err(open)?;
+        self.report(|report| report.release = hash);
+        sandbox.seen_at.push((beside, at));
+        Ok(())
+    }
+
+    /// Builds the directory in its place, where the rollout finds it.
+    async fn assemble(&self, step: StageRelease) -> Outcome<()> {
+        let step = StageRelease { tree: String::new(), ..step };
+        let staged =
+            move || stage::stage(&step).and_then(|()| release_hash(Path::new(&step.directory), &step.own));
+        let hash = blocking(staged).await.map_err(open)?;
+        self.report(|report| report.release = hash);
+        Ok(())
+    }
+
+    /// Stages a release of another kind as the rollout would, which then finds it there.
+    async fn fetch(&self, new: &Release, sandbox: &mut Apart) -> Outcome<()> {
+        let mut job = Task::Stage(Box::new(new.clone()), String::new()).job(&self.tries.program);
+        let result = if matches!(new.kind, ReleaseKind::InPlace(_)) {
+            // The install command may download, but of the host's files it changes only its copy.
+            let (release, dir) = (new.clone(), self.directory("staging", "staging")?);
+            on_files(move || Held::lock(&release).map(drop)).await.map_err(open)?;
+            let store = (PathBuf::from(&new.store), PathBuf::from(&new.store));
+            let confined =
+                Apart { online: true, seen_at: vec![store], layers: Some(self.layers()), ..Apart::default() };
+            job.on_agent_loss = OnAgentLoss::Kill;
+            confined.run(&self.tries.program, &dir.path, &job).await.map_err(open)?
+        } else {
+            let result = direct::run(&job).await.map_err(open)?;
+            let output = transcript::masked(format!("{}{}", result.stdout, result.stderr).as_bytes());
+            append(&self.tries.output(), &format!("== staging\n{output}\n"));
+            result
+        };
+        result.judge("staging", &[]).map_err(|failure| {
+            (TrialVerdict::Failed, HostCode::NotStaged.failure(transcript::masked(failure.text.as_bytes())))
+        })?;
+        self.report(|report| {
+            report.release = release::digest(new).unwrap_or_default();
+            report.notes.extend(release::notes_in(&result.stdout));
+        });
+        match &new.kind {
+            ReleaseKind::InPlace(spec) => {
+                let (release, spec, layers) = (new.clone(), spec.clone(), self.layers());
+                let (outside, shown) = on_files(move || {
+                    let release = Held::open(&release);
+                    let (installation, outside) =
+                        (Installation { release: &release, spec: &spec }, Layers::read(&layers).installed());
+                    if outside.is_empty() {
+                        installation.accept_trial_build()?;
+                    }
+                    // A switch in the sandbox would copy every file that it renames.
+                    Ok((
+                        outside,
+                        if Path::new(&spec.path).is_dir() { installation.as_switched()? } else { Vec::new() },
+                    ))
+                })
+                .await
+                .map_err(open)?;
+                sandbox.copies.extend(shown);
+                if !outside.is_empty() {
+                    let note = format!(
+                        "in the upgrade, the install command will also write these paths, which no rollback restores: {}",
+                        listed(&outside)
+                    );
+                    self.report(|report| report.notes.push(note));
+                }
+            }
+            ReleaseKind::Image(spec) => {
+                let unpacked =
+                    UnpackedImage::unpack(spec, &new.version, self.tries.place.join("image")).await;
+                let unpacked = unpacked.map_err(|why| open(HostCode::NotApart.failure(why)))?;
+                sandbox
+                    .seen_at
+                    .push((self.image.get_or_init(|| unpacked).directory.clone(), image::ROOT.into()));
+                self.report(|report| {
+                    report.notes.push(format!(
+                        "the image ran without {}, so its network and limits were not tested",
+                        spec.engine
+                    ))
+                });
+            }
+            ReleaseKind::Deb(_) | ReleaseKind::Rpm(_) => {}
+        }
+        Ok(())
+    }
+
+    /// Switches to the new release before the migration would, so that what the migration writes can be told apart.
+    pub(super) async fn install(&self, sandbox: &Apart) -> Outcome<()> {
+        match self.order.release.as_ref().and_then(|stage| stage.release.as_deref()) {
+            Some(new) if self.image.get().is_none() => self.switch(sandbox, new).await,
+            _ => Ok(()),
+        }
+    }
+
+    async fn switch(&self, sandbox: &Apart, release: &Release) -> Outcome<()> {
+        let title = format!("the switch from {} to {}", release.replaces, release.version);
+        let (dir, mut job) = (
+            self.directory("install", &title)?,
+            Task::Switch(Box::new(release.clone())).job(&self.tries.program),
+        );
+        job.on_agent_loss = OnAgentLoss::Kill;
+        let result = self.run(sandbox.clone(), &dir, &job).await?.without_output();
+        self.judged(
+            &dir,
+            result.judge(&title, &[]).map_err(|failure| HostCode::NotInstalled.failure(failure.text)),
+        )
+    }
+
+    /// Paths that only the new release uses, or that the sandbox makes for itself. A rollback need not put them back.
+    pub(super) fn not_the_sites(&self, sandbox: &Apart) -> Vec<PathBuf> {
+        let setup = &self.order.setup;
+        let new = setup
+            .copies
+            .iter()
+            .map(|(_, to)| to)
+            .chain(setup.directory.iter().flat_map(|switch| [&switch.link, &switch.directory]));
+        let sockets = sandbox
+            .servers
+            .iter()
+            .map(|(directory, port)| Path::new(directory).join(format!(".s.PGSQL.{port}")));
+        let own =
+            sandbox.seen_at.iter().map(|(_, at)| at.clone()).chain(sockets).chain([self.tries.place.clone()]);
+        let real = |path: &Path| Some(path.parent()?.canonicalize().ok()?.join(path.file_name()?));
+        new.map(PathBuf::from).chain(own).map(|path| real(&path).unwrap_or(path)).collect()
+    }
+}

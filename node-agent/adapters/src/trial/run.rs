@@ -1,0 +1,343 @@
+//! What runs in the sandbox once the copy is there: the migration, then the new release. Each command finds the files that those
+//! before it have written.
+
+use super::{Tries, changes::Layers, open, written};
+use crate::{
+    HostCode, clock,
+    exec::Job,
+    files::blocking,
+    migration::{
+        Place,
+        image::UnpackedImage,
+        steps::{add_login, credential_name, tool_job},
+    },
+    sandbox::{Apart, HIDDEN, REFUSED},
+    spawn::{End, RunResult, transcript},
+    steps::run::what,
+    template::Values,
+};
+use lockkeeper_agent::host::Failure;
+use lockkeeper_core::{
+    ids::{DatabaseName, MemberName},
+    plan::{
+        action::{OnAgentLoss, Probe, Until, UpgradeDatabase},
+        trial::{StartState, TrialOrder, TrialPart, TrialReport, TrialVerdict, WrittenFiles},
+    },
+    step::endpoint,
+};
+use lockkeeper_database::{
+    Arrivals, TrialCopy,
+    backup::durable::make_private_dir,
+    door::judge::{Judgement, judge, same},
+};
+use lockkeeper_platform::fs::OpenOptionsExt as _;
+use std::{
+    fs,
+    io::Write as _,
+    path::{Path, PathBuf},
+};
+
+/// Where golang-migrate and Flyway remember a failed migration.
+const FAILURE_MARKS: [(&str, &str); 2] =
+    [("schema_migrations", "dirty"), ("flyway_schema_history", "not success")];
+
+pub(super) type Outcome<T> = Result<T, (TrialVerdict, Failure)>;
+
+pub(super) struct Run<'a> {
+    pub tries: &'a Tries,
+    pub order: &'a TrialOrder,
+    pub database: &'a DatabaseName,
+    pub copy: &'a dyn TrialCopy,
+    /// The files of the new image, once they are unpacked.
+    pub image: std::sync::OnceLock<UnpackedImage>,
+}
+
+/// The directory of one command. Its output is kept when this is dropped, also by a trial that is broken off.
+pub(super) struct CommandDir {
+    pub path: PathBuf,
+    title: String,
+    kept: PathBuf,
+}
+
+impl CommandDir {
+    fn read(&self, file: &str) -> String {
+        String::from_utf8_lossy(&fs::read(self.path.join(file)).unwrap_or_default()).into_owned()
+    }
+
+    fn lines(&self, file: &str) -> Vec<String> {
+        self.read(file).lines().map(str::to_owned).collect()
+    }
+}
+
+impl Drop for CommandDir {
+    fn drop(&mut self) {
+        append(&self.kept, &format!("== {}\n{}\n", self.title, self.read(transcript::FILE)));
+    }
+}
+
+pub(super) fn append(file: &Path, text: &str) {
+    if let Err(error) = fs::File::options()
+        .create(true)
+        .append(true)
+        .mode(0o600)
+        .open(file)
+        .and_then(|mut file| file.write_all(text.as_bytes()))
+    {
+        tracing::warn!(%error, "cannot save the output of a trial");
+    }
+}
+
+impl Run<'_> {
+    /// Answers what was seen of the schema.
+    pub(super) async fn all(&self) -> Outcome<String> {
+        self.report(|report| (report.notes, report.staging) = (self.copy.differences(), true));
+        let mut sandbox = self.sandbox();
+        self.stage(&mut sandbox).await?;
+        let before = self.outline().await?;
+        let mut catalog = None;
+        if self.order.setup.local {
+            self.copy.admit_application();
+            catalog = self.catalog().await;
+        }
+        let (began, mut told) = (clock::boot(), Vec::new());
+        self.install(&sandbox).await?;
+        self.report(|report| report.staging = false);
+        let layers = self.layers();
+        let installed = blocking(move || Ok(Layers::read(&layers))).await.map_err(open)?;
+        for (nth, step) in
+            self.order.upgrades.iter().filter(|step| step.database == *self.database).enumerate()
+        {
+            told.push(self.migrate(&sandbox, step, nth).await?);
+        }
+        if let Some(trial) = self.tries.known().get_mut(self.database) {
+            trial.took.insert(TrialPart::UpgradeDatabase, clock::boot().since(began));
+        }
+        self.compare_tables(&before).await?;
+        let layers = self.layers();
+        let ignored = self.not_the_sites(&sandbox);
+        let read = move || {
+            let files = Layers::read(&layers).written_since(&installed, &ignored);
+            Ok((written::owned_by_root(&layers), written::on_local_disks(&files), files))
+        };
+        let (of_root, local, files) = blocking(read).await.map_err(open)?;
+        self.report(|report| {
+            (report.written, report.local_files) = (Some(WrittenFiles::of(files)), local);
+            report.notes.extend(of_root.iter().map(|file| {
+                format!(
+                    "the migration leaves {} owned by root, in a directory of another user",
+                    file.display()
+                )
+            }));
+        });
+        // No health check follows that would show a command to have migrated some other database, or none.
+        if catalog.is_some()
+            && self.report(|report| report.changes.is_empty()) == Some(true)
+            && catalog == self.catalog().await
+        {
+            return Err(open(HostCode::NotApart.failure("the command reported success, but no change was seen in the copy; check that it belongs to the new release and uses this database")));
+        }
+        self.switch_and_back(&sandbox).await?;
+        match &self.order.setup.start {
+            Some(Ok(start)) => self.start(Apart { shares_data: None, ..sandbox }, start).await?,
+            Some(Err(why)) => self.not_started(why),
+            None => {}
+        }
+        if !self.order.setup.settings.smoke.is_empty() && self.report(|report| report.smoke) == Some(None) {
+            return Err(open(
+                HostCode::NotApart
+                    .failure("trial.smoke could not run, because the new release was not started"),
+            ));
+        }
+        self.accept_unchanged_schema()?;
+        Ok(told.join("; "))
+    }
+
+    /// The fingerprint of the copy's catalog.
+    async fn catalog(&self) -> Option<String> {
+        let engine = self.order.targets.databases.get(self.database)?.engine;
+        self.copy.value(lockkeeper_database::fingerprint::or_default(engine, "")).await.ok()
+    }
+
+    pub(super) fn report<T>(&self, change: impl FnOnce(&mut TrialReport) -> T) -> Option<T> {
+        let mut known = self.tries.known();
+        let report = &mut known.get_mut(self.database)?.report;
+        let answer = change(report);
+        report.shorten();
+        Some(answer)
+    }
+
+    pub(super) fn not_started(&self, why: &str) {
+        self.report(|report| report.notes.insert(0, format!("the new release was not started: {why}")));
+    }
+
+    pub(super) fn layers(&self) -> PathBuf {
+        self.tries.place.join("layers")
+    }
+
+    pub(super) fn sandbox(&self) -> Apart {
+        let (setup, mut servers) = (&self.order.setup, self.copy.servers());
+        servers.extend(setup.settings.database_ports.iter().map(|port| ("127.0.0.1".to_owned(), *port)));
+        Apart {
+            servers,
+            shares_data: setup.directory.clone(),
+            copies: setup.copies.iter().map(|(from, to)| (from.into(), to.into())).collect(),
+            layers: Some(self.layers()),
+            switches: setup.switches.clone(),
+            hosts: setup.settings.hosts.clone(),
+            services: setup.settings.services.clone(),
+            ..Apart::default()
+        }
+    }
+
+    /// A release may bring no migration. That is believed only if nothing has changed and it runs. A migration that changes
+    /// something must raise the version, unless the plan says that it may stay.
+    fn accept_unchanged_schema(&self) -> Outcome<()> {
+        let steps = || self.order.upgrades.iter().filter(|step| step.database == *self.database);
+        let has_query = steps().any(|step| !step.schema.by_fingerprint());
+        let may_stay = steps().all(|step| step.schema.may_stay);
+        let verdict = self.report(|report| match &report.schema {
+            _ if may_stay && !report.changes.is_empty() => Ok(()),
+            Some((before, after)) if has_query && same(after, before) => {
+                if !report.changes.is_empty() {
+                    return Err((
+                        TrialVerdict::Failed,
+                        HostCode::CommandFailed.failure(format!(
+                            "the migration changed the copy, but schema.query still answers {before}"
+                        )),
+                    ));
+                }
+                if report.start != Some(StartState::Healthy) {
+                    return Err(open(
+                        HostCode::NotApart
+                            .failure("the migration changed nothing, and the new release was not started"),
+                    ));
+                }
+                report
+                    .notes
+                    .insert(0, "the migration changed nothing, so the upgrade will not run it".to_owned());
+                Ok(())
+            }
+            _ => Ok(()),
+        });
+        verdict.unwrap_or(Ok(()))
+    }
+
+    pub(super) fn directory(&self, name: &str, title: &str) -> Outcome<CommandDir> {
+        let path = self.tries.place.join(name);
+        make_private_dir(&path)
+            .map_err(|error| open(HostCode::Files.failure(format!("{}: {error}", path.display()))))?;
+        Ok(CommandDir { path, title: format!("{}: {title}", self.database), kept: self.tries.output() })
+    }
+
+    pub(super) async fn run(&self, mut sandbox: Apart, dir: &CommandDir, job: &Job) -> Outcome<RunResult> {
+        for (host, port) in
+            job.until.iter().flat_map(|until| &until.probes).filter_map(Probe::address).map(endpoint)
+        {
+            sandbox.hosts.push(host.to_owned());
+            sandbox.own_ports.push(port);
+        }
+        let no_relay = |why: &str| open(HostCode::NotApart.failure(format!("the copy's relay: {why}")));
+        self.offer_tls(&mut sandbox, job).map_err(|refusal| no_relay(&refusal.text))?;
+        let arrivals =
+            Arrivals::bind(Apart::socket(&dir.path)).map_err(|error| no_relay(&error.to_string()))?;
+        tokio::select! {
+            result = sandbox.run(&self.tries.program, &dir.path, job) => result.map_err(open),
+            () = self.copy.relay(arrivals) => Err(no_relay("it exited")),
+        }
+    }
+
+    /// Gives a command's failure its verdict.
+    pub(super) fn judged<T>(&self, dir: &CommandDir, result: Result<T, Failure>) -> Outcome<T> {
+        let mut refused: Vec<String> = self.copy.refused().into_iter().chain(dir.lines(REFUSED)).collect();
+        let failure = match result {
+            Ok(passed) => {
+                self.report(|report| report.refused.extend(refused));
+                return Ok(passed);
+            }
+            Err(failure) => failure,
+        };
+        refused.extend(self.order.setup.omitted.iter().cloned());
+        let (output, hidden) = (dir.read(transcript::FILE), dir.lines(HIDDEN));
+        // It may follow from what the copy itself has refused.
+        let sql_error = self.copy.last_error().filter(|_| self.copy.refused().is_none());
+        Err(match self.report(|report| report.blame(&output, refused, &hidden, sql_error.as_deref())) {
+            Some(TrialVerdict::Failed) => (TrialVerdict::Failed, failure),
+            _ => open(HostCode::NotApart.failure(format!("the sandbox may be the cause: {}", failure.text))),
+        })
+    }
+
+    async fn migrate(&self, sandbox: &Apart, step: &UpgradeDatabase, nth: usize) -> Outcome<String> {
+        let dir = self.directory(&nth.to_string(), "migration")?;
+        let job = job(step, self.copy, &dir.path, &self.tries.member)
+            .map_err(|failure| (TrialVerdict::Failed, failure))?;
+        let place = Place {
+            program: &self.tries.program,
+            targets: &self.order.targets,
+            credential: dir.path.join(credential_name(step)),
+            saves: None,
+            image: self.image.get(),
+        };
+        let job = place.prepared(step, job).await.map_err(|failure| (TrialVerdict::Failed, failure))?;
+        let result = self.run(sandbox.clone(), &dir, &job).await?;
+        let seen = self.judged(&dir, self.migrated(step, result.without_output()).await)?;
+        let (output, sql_error) = (dir.read(transcript::FILE), self.copy.last_error());
+        self.report(|report| report.keep_errors(&output, sql_error.as_deref()));
+        Ok(seen)
+    }
+
+    /// As the rollout judges it.
+    async fn migrated(&self, step: &UpgradeDatabase, result: RunResult) -> Result<String, Failure> {
+        let tool = what(&step.command);
+        result.judge_all(&tool, &step.command)?;
+        let query = step.schema.query.as_str();
+        let spec = self.order.targets.databases.get(self.database);
+        let query =
+            spec.map_or(query, |spec| lockkeeper_database::fingerprint::or_default(spec.engine, query));
+        let value = self.copy.value(query).await?;
+        for (table, failed) in FAILURE_MARKS {
+            // Most databases have no such table.
+            if self
+                .copy
+                .value(&format!("select count(*) from {table} where {failed}"))
+                .await
+                .is_ok_and(|count| count.trim() != "0")
+            {
+                return Err(HostCode::CommandFailed.failure(format!(
+                    "{tool} reported success, but recorded a failed migration in {table}"
+                )));
+            }
+        }
+        let before = if step.schema.before.is_empty() { "unknown" } else { &step.schema.before };
+        let finds_schema = self.order.setup.finds_schema && step.schema.after.is_empty();
+        if finds_schema {
+            self.report(|report| report.schema = Some((step.schema.before.clone(), value.trim().to_owned())));
+        }
+        let seen = format!("schema {before} -> {}", value.trim());
+        match (judge(&step.schema, &value, true), &result.end) {
+            (Judgement::Finished, End::Through(proof)) => Ok(format!("{seen}, and ready: {proof}")),
+            (Judgement::Finished, _) => Ok(seen),
+            (Judgement::AsBefore, _) if same(&value, &step.schema.after) || finds_schema => Ok(seen),
+            (Judgement::AsBefore, _) => Err(HostCode::CommandFailed
+                .failure(format!("{tool} reported success, but schema.query still answers {before}"))),
+            (Judgement::Touched, _) => Err(HostCode::CommandFailed.failure(format!(
+                "{tool} reported success, but {seen}; schema.after is {:?}",
+                step.schema.after
+            ))),
+        }
+    }
+}
+
+/// The tool as at night, but for a login of the copy. It ends with its agent.
+fn job(
+    step: &UpgradeDatabase,
+    copy: &dyn TrialCopy,
+    place: &Path,
+    member: &MemberName,
+) -> Result<Job, Failure> {
+    let mut values = Values::default();
+    values.plain("token", "trial");
+    add_login(&mut values, copy.values());
+    let job = tool_job(step, step.command.clone(), values, member, &place.join(credential_name(step)))?;
+    let until = job.until.clone().map(|until| Until { stays: false, ..until });
+    Ok(Job { on_agent_loss: OnAgentLoss::Kill, until, ..job })
+}
