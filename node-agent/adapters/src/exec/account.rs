@@ -84,15 +84,10 @@ pub(crate) async fn service_account() -> Option<Identity> {
         return of_runner();
     };
     let (user, service) = source()?;
-    let units = match service {
-        ServiceSpec::Systemd { units, .. } => {
-            units.into_iter().filter(|unit| unit.ends_with(".service")).collect()
-        }
-        ServiceSpec::Command { start, .. } => {
-            systemd::started_by(&start).and_then(Result::ok).unwrap_or_default()
-        }
-        ServiceSpec::Process { .. } | ServiceSpec::Windows(_) => Vec::new(),
-    };
+    let mut units = systemd::units_of(&service);
+    if matches!(service, ServiceSpec::Systemd { .. }) {
+        units.retain(|unit| unit.ends_with(".service"));
+    }
     let of_unit = match units.first() {
         Some(unit) => unit_account(unit).await,
         None => None,

@@ -14,7 +14,6 @@ use lockkeeper_core::{
     cluster::BalancerSpec,
     ids::MemberName,
     observe::{Drift, DriftQuery, SiteChange},
-    plan::action::ServiceSpec,
     time::{BootTime, Millis},
 };
 use std::{
@@ -86,13 +85,7 @@ fn change(subject: &str, code: &str, text: String, remedy: String) -> SiteChange
 }
 
 async fn check(query: &DriftQuery, engines: &Engines, me: &MemberName, drift: &mut Drift) {
-    let units = match &query.service {
-        Some(ServiceSpec::Systemd { units, .. }) => units.clone(),
-        Some(ServiceSpec::Command { start, .. }) => {
-            systemd::started_by(start).and_then(Result::ok).unwrap_or_default()
-        }
-        Some(ServiceSpec::Process { .. } | ServiceSpec::Windows(_)) | None => Vec::new(),
-    };
+    let units = query.service.as_ref().map(systemd::units_of).unwrap_or_default();
     if !units.is_empty() && systemd::is_running() {
         let look = move || Ok(units.iter().filter_map(|unit| Manager::default().lacks_guard(unit)).collect());
         let bare: Vec<String> = blocking(look).await.unwrap_or_default();

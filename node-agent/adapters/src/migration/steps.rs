@@ -6,7 +6,7 @@
 use super::{fingerprint::at_backup, login_file, watch};
 use crate::{
     HostCode,
-    exec::{Job, unit::Known},
+    exec::Job,
     spawn::{End, RunResult, spool::private_dirs},
     steps::{
         Steps,
@@ -62,8 +62,8 @@ impl Steps {
         work: &Work,
         step: &UpgradeDatabase,
     ) -> Result<Precheck, Failure> {
-        if let Known::Begun(unit) = self.units.known(&self.attempt(work).name)? {
-            return Ok(Precheck::Running(unit));
+        if let Some(running) = self.unit_of(work)? {
+            return Ok(running);
         }
         let step = &at_backup(work, step);
         let (judgement, value) =

@@ -3,7 +3,7 @@
 use super::{Steps, attempt::logs};
 use crate::{
     HostCode,
-    exec::{Job, unit::Known},
+    exec::Job,
     probe::{
         Surroundings,
         settle::{Finding, Pace, Progress, pursue},
@@ -31,8 +31,8 @@ pub(crate) fn what(command: &CommandSpec) -> String {
 
 impl Steps {
     pub(crate) async fn look_run(&self, work: &Work, step: &RunCommand) -> Result<Precheck, Failure> {
-        if let Known::Begun(unit) = self.units.known(&self.attempt(work).name)? {
-            return Ok(Precheck::Running(unit));
+        if let Some(running) = self.unit_of(work)? {
+            return Ok(running);
         }
         // One round: what is there already holds by itself. Logs have no mark yet and so prove nothing here.
         let seen = self.one_round(work, &step.done, &BTreeMap::new(), &mut Progress::default()).await;

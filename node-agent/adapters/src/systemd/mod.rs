@@ -12,7 +12,7 @@ pub use ask::Properties;
 pub use manager::{Manager, Refusal, UnitFacts};
 pub use units::{Units, state};
 
-use lockkeeper_core::plan::action::CommandSpec;
+use lockkeeper_core::plan::action::{CommandSpec, ServiceSpec};
 use std::path::Path;
 
 /// They have a daemon start the application.
@@ -72,6 +72,15 @@ pub(crate) fn started_by(start: &CommandSpec) -> Option<Result<Vec<String>, &str
         ("service", [unit, "start" | "restart"]) => Ok(vec![(*unit).to_owned()]),
         (manager, _) => Err(manager),
     })
+}
+
+/// The units behind a service, as far as the cluster file tells.
+pub(crate) fn units_of(service: &ServiceSpec) -> Vec<String> {
+    match service {
+        ServiceSpec::Systemd { units, .. } => units.clone(),
+        ServiceSpec::Command { start, .. } => started_by(start).and_then(Result::ok).unwrap_or_default(),
+        ServiceSpec::Process { .. } | ServiceSpec::Windows(_) => Vec::new(),
+    }
 }
 
 /// Whether a unit, file or command line is the boot guard's, of this release or an earlier one.

@@ -30,7 +30,10 @@ impl Run<'_> {
         let Some(step) = self.order.release.clone() else { return Ok(()) };
         match &step.release {
             Some(new) => self.fetch(new, sandbox).await?,
-            None if step.assembly.is_some() => self.assemble(step.clone()).await?,
+            // An assembly is built in its place, where the rollout finds it.
+            None if step.assembly.is_some() => {
+                self.build(StageRelease { tree: String::new(), ..step.clone() }).await?
+            }
             None => return self.copy_directory(step, sandbox).await,
         }
         let conflicts = blocking(move || Ok(warnings(&step, None))).await.map_err(open)?;
@@ -44,18 +47,13 @@ impl Run<'_> {
         if stage::content(&step) == at {
             return Ok(());
         }
-        let step = StageRelease { directory: beside.display().to_string(), ..step };
-        let staged =
-            move || stage::stage(&step).and_then(|()| release_hash(Path::new(&step.directory), &step.own));
-        let hash = blocking(staged).await.map_err(open)?;
-        self.report(|report| report.release = hash);
+        self.build(StageRelease { directory: beside.display().to_string(), ..step }).await?;
         sandbox.seen_at.push((beside, at));
         Ok(())
     }
 
-    /// Builds the directory in its place, where the rollout finds it.
-    async fn assemble(&self, step: StageRelease) -> Outcome<()> {
-        let step = StageRelease { tree: String::new(), ..step };
+    /// Stages a directory, and reports its hash.
+    async fn build(&self, step: StageRelease) -> Outcome<()> {
         let staged =
             move || stage::stage(&step).and_then(|()| release_hash(Path::new(&step.directory), &step.own));
         let hash = blocking(staged).await.map_err(open)?;
