@@ -34,6 +34,24 @@ use toml::de::DeTable;
 
 /// The largest file read, in bytes. A thousand members with labels and values take about 200 KiB.
 pub const FILE_MAX: usize = 1 << 20;
+/// The most entries of a table, such as members, and of a list.
+const TABLE_MAX: usize = 2_500;
+const LIST_MAX: usize = 25_000;
+
+/// The place of a table or list with too many entries, their number, and the limit.
+fn too_long(value: &toml::Spanned<toml::de::DeValue<'_>>) -> Option<(Range<usize>, usize, usize)> {
+    let over =
+        |count, most| (count > most).then(|| (value.span().start..value.span().start + 1, count, most));
+    match value.get_ref() {
+        toml::de::DeValue::Table(table) => {
+            over(table.len(), TABLE_MAX).or_else(|| table.values().find_map(too_long))
+        }
+        toml::de::DeValue::Array(list) => {
+            over(list.len(), LIST_MAX).or_else(|| list.iter().find_map(too_long))
+        }
+        _ => None,
+    }
+}
 
 /// The most errors kept of one file, and the most warnings: nobody reads further, and a file of another kind could make one a byte.
 const FAULTS_MAX: usize = 200;
@@ -73,6 +91,12 @@ impl<'t> Document<'t> {
             return (document, DeTable::new());
         }
         let (root, errors) = DeTable::parse_recoverable(text);
+        if let Some((span, count, most)) = root.get_ref().values().find_map(too_long) {
+            let fault = Fault::new(FaultCode::FileTooLarge, "this has too many entries");
+            let fault = fault.found(count.to_string()).allowed(format!("up to {most}"));
+            document.at(span, fault.help("check that this is the right file"));
+            return (document, DeTable::new());
+        }
         let broken: Vec<usize> = errors.iter().filter_map(|error| Some(error.span()?.start)).collect();
         if let Some(fence) = fence(text, &broken) {
             document.fenced.set(true);

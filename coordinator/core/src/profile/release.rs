@@ -131,7 +131,8 @@ impl Scope<'_> {
     pub(crate) fn data(&self) -> Result<Vec<String>, Unfilled> {
         let paths = self.list(&self.profile.release.data)?.into_iter().map(relative);
         let paths = paths.collect::<Result<std::collections::BTreeSet<_>, _>>()?;
-        let is_outermost = |path: &&String| !paths.iter().any(|top| path.starts_with(&format!("{top}/")));
+        let is_outermost =
+            |path: &&String| !path.match_indices('/').any(|(at, _)| paths.contains(&path[..at]));
         Ok(paths.iter().filter(is_outermost).cloned().collect())
     }
 

@@ -10,7 +10,10 @@ use crate::{
     ids::{ActorName, ClusterName, MemberName},
 };
 use core::net::{IpAddr, SocketAddr};
-use std::{collections::BTreeMap, ops::Range};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    ops::Range,
+};
 
 /// A host with the places of its name and its address.
 struct Placed {
@@ -119,8 +122,9 @@ fn agents(
         Some(Placed { host: Host { ssh: ssh?, units, ..host }, name_at, address_at, ssh_at })
     };
     let mut all: Vec<Placed> = table.iter().flat_map(Section::entries).filter_map(one).collect();
+    let listed = BTreeSet::from_iter(all.iter().map(|placed| placed.host.name.clone()));
     for (name, agent) in given.into_iter().flatten() {
-        if all.iter().all(|placed| placed.host.name != *name) {
+        if !listed.contains(name) {
             all.extend(usual(name.clone(), agent.address.clone()).map(|host| Placed {
                 host,
                 name_at: 0..0,
@@ -243,22 +247,21 @@ fn secrets(top: &Section<'_>) -> BTreeMap<String, SecretRef> {
 
 /// Two hosts under one name, address or login are one host, and would be set up twice.
 fn told_once(document: &Document<'_>, all: &[Placed]) {
-    for (nth, placed) in all.iter().enumerate() {
-        let before = all.get(..nth).unwrap_or_default();
+    let (mut names, mut addresses, mut targets) = (BTreeSet::new(), BTreeMap::new(), BTreeMap::new());
+    for placed in all {
         let host = &placed.host;
-        if before.iter().any(|other| other.host.name == host.name) {
+        if !names.insert(&host.name) {
             let fault =
                 Fault::new(FaultCode::DuplicateMember, format!("{:?} is defined twice", host.name.as_str()));
             document.at(placed.name_at.clone(), fault.help("a host is a member or a witness, not both"));
         }
-        let spelled = |address: &str| split_address(address).map(|(host, port)| (canonical_host(host), port));
-        if let Some(other) =
-            before.iter().find(|other| spelled(&other.host.address) == spelled(&host.address))
-        {
+        let spelled = split_address(&host.address).map(|(host, port)| (canonical_host(host), port));
+        let same_target = targets.insert(&host.ssh, placed);
+        if let Some(other) = addresses.insert(spelled, placed) {
             let text = format!("{} has the address of {}", host.name, other.host.name);
             let fault = Fault::new(FaultCode::DuplicateAddress, text).found(format!("{:?}", host.address));
             document.at(placed.address_at.clone(), fault.help("give every agent an address of its own"));
-        } else if let Some(other) = before.iter().find(|other| other.host.ssh == host.ssh) {
+        } else if let Some(other) = same_target {
             let text = format!("{} has the same ssh destination as {}", host.name, other.host.name);
             let fault = Fault::new(FaultCode::DuplicateAddress, text).found(format!("{:?}", host.ssh));
             document.at(
@@ -287,14 +290,15 @@ fn same_cluster(
     let agents = || spec.members.iter().chain(&spec.witnesses);
     for placed in all {
         let host = &placed.host;
-        match agents().find(|(name, _)| **name == host.name) {
+        match spec.members.get(&host.name).or(spec.witnesses.get(&host.name)) {
+            None if document.is_full(crate::fault::Severity::Error) => {}
             None => {
                 let known: Vec<&str> = agents().map(|(name, _)| name.as_str()).collect();
                 let text = format!("the cluster file has no {:?}", host.name.as_str());
                 let fault = Fault::new(FaultCode::UnknownReference, text).allowed(known.join(", "));
                 document.at(placed.name_at.clone(), fault.help("add it there, or delete it here"));
             }
-            Some((_, agent)) if agent.address != host.address => {
+            Some(agent) if agent.address != host.address => {
                 let text = format!("the cluster file has a different address for {}", host.name);
                 let fault = Fault::new(FaultCode::BadAddress, text).found(format!("{:?}", host.address));
                 let fault =
@@ -304,7 +308,8 @@ fn same_cluster(
             Some(_) => {}
         }
     }
-    for (name, _) in agents().filter(|(name, _)| all.iter().all(|placed| placed.host.name != **name)) {
+    let listed = BTreeSet::from_iter(all.iter().map(|placed| &placed.host.name));
+    for (name, _) in agents().filter(|(name, _)| !listed.contains(name)) {
         top.fault(
             Fault::new(FaultCode::MissingKey, format!("the cluster file has {name}, and this file does not"))
                 .help("add it, or it gets no agent"),
