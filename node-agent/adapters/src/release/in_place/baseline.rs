@@ -6,7 +6,7 @@
 use super::{
     Installation,
     build::{copy_tree, written},
-    python,
+    npm, python,
 };
 use crate::{
     files::wildcard,
@@ -60,12 +60,9 @@ impl Installation<'_> {
                     Baseline::from_old_run(shipped, succeeded, first, new)
                 }
             };
-        python::complete(
-            &mut baseline,
-            new,
-            &Root::at(&self.spec.path)?,
-            &Root::at(self.new_version().tree(0))?,
-        );
+        let live = Root::at(&self.spec.path)?;
+        python::complete(&mut baseline, new, &live, &Root::at(self.new_version().tree(0))?);
+        npm::complete(&mut baseline, new, &live);
         Ok(baseline)
     }
 
@@ -100,7 +97,10 @@ impl Installation<'_> {
             .map(for_old)
             .collect();
         let has_sources = sources.iter().any(|source| Path::new(source).exists());
-        if command == self.spec.install || (!sources.is_empty() && !has_sources) {
+        // npm would need the network, and its lock file tells as much.
+        let is_npm =
+            self.words().any(|word| Path::new(word).ends_with("npm")) && npm::has_packages(new.before);
+        if (is_npm && !has_sources) || command == self.spec.install || (!sources.is_empty() && !has_sources) {
             return Ok(None);
         }
         // Without sources on this host, it may be waiting for the network.

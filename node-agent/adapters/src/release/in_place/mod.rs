@@ -9,6 +9,7 @@ mod build;
 mod command;
 mod digest;
 mod legacy;
+mod npm;
 mod python;
 mod single_file;
 mod version_dir;

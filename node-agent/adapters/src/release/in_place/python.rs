@@ -25,7 +25,7 @@ fn package(record: &[u8]) -> Option<(&[u8], Vec<u8>)> {
     Some((directory, name.iter().filter(|c| c.is_ascii_alphanumeric()).map(u8::to_ascii_lowercase).collect()))
 }
 
-fn open(root: &Root, path: &[u8], limit: u64) -> Option<fs::File> {
+pub(super) fn open(root: &Root, path: &[u8], limit: u64) -> Option<fs::File> {
     let file = root.open(path).ok()??;
     file.metadata().ok().filter(|found| found.is_file() && found.len() <= limit)?;
     fs::File::open(file.path()).ok()
