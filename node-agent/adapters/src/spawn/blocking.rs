@@ -2,7 +2,7 @@
 
 use super::{End, POLL, RunResult, UNIT_MARK, command, direct, end::Family, proc};
 use lockkeeper_agent::host::Failure;
-use lockkeeper_core::time::Millis;
+use lockkeeper_core::{output::SEPARATOR, time::Millis};
 use std::{
     collections::BTreeMap,
     io,
@@ -43,7 +43,7 @@ pub(crate) fn failed(argv: &[String], limit: Millis, result: &RunResult) -> io::
         _ => format!("timed out after {limit}"),
     };
     let output = [result.stdout.trim(), result.stderr.trim()].join("\n");
-    io::Error::other(format!("{} failed ({how}): {}", argv.join(" "), output.trim()))
+    io::Error::other(format!("{} failed ({how}){SEPARATOR}{}", argv.join(" "), output.trim()))
 }
 
 /// What a command has printed, if it has succeeded.
