@@ -204,6 +204,10 @@ pub enum Command {
         #[command(subcommand)]
         part: lockkeeper_demo::part::Part,
     },
+    /// Answers the requests of `discover` and `setup`, which start it over ssh.
+    #[cfg(unix)]
+    #[command(hide = true)]
+    Host,
     /// Stands between an agent and a command it runs.
     #[command(hide = true, disable_help_flag = true)]
     StepRunner {

@@ -9,6 +9,7 @@ mod error;
 mod exit;
 mod expiry;
 mod files;
+mod host;
 mod node;
 mod offline;
 mod out;

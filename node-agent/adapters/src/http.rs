@@ -45,6 +45,8 @@ pub struct Ask<'a> {
     pub unverified: bool,
     /// The proxy to use. One in the environment is ignored: a health check must reach the member itself.
     pub proxy: Option<&'a Url>,
+    /// The Unix socket to connect to, instead of the URL's host.
+    pub socket: Option<&'a str>,
     /// Further headers. One of them may be `Host`; the request still goes to the URL's host.
     pub headers: &'a [(&'a str, &'a str)],
     /// A long body is cut short, instead of being an error.
@@ -128,6 +130,10 @@ async fn client(url: &Url, ask: Ask<'_>) -> Result<ClientBuilder, String> {
         .retry(retry::never())
         .pool_max_idle_per_host(0)
         .no_proxy();
+    #[cfg(unix)]
+    if let Some(socket) = ask.socket {
+        builder = builder.unix_socket(socket);
+    }
     if let Some(proxy) = ask.proxy {
         builder = builder.proxy(Proxy::all(proxy.clone()).map_err(describe)?);
     }

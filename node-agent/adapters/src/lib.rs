@@ -30,6 +30,7 @@ pub mod service;
 mod service_state;
 pub mod spawn;
 pub mod steps;
+#[cfg_attr(windows, path = "survey/windows.rs")]
 pub mod survey;
 pub mod system;
 #[cfg_attr(windows, expect(dead_code, reason = "Windows has no systemd"))]

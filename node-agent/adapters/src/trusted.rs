@@ -246,6 +246,15 @@ pub(crate) fn exposed_parts(path: &Path) -> Vec<(PathBuf, Metadata)> {
     if is_privileged() { walk.exposed } else { Vec::new() }
 }
 
+/// Whether a path exists, and only root can change where it leads.
+#[cfg(unix)]
+pub(crate) fn only_root_directs(path: &Path) -> bool {
+    let Ok(walk) = Walk::to(path) else { return false };
+    // In a sticky directory, a file's owner can still put a link in its place.
+    let is_closed = walk.parts.iter().rev().nth(1).is_none_or(|above| above.found.mode() & 0o022 == 0);
+    walk.exposed.iter().all(|(_, found)| found.is_file() && is_closed)
+}
+
 /// Opens a regular file for reading. Any link may lead to one that everybody can read.
 pub(crate) fn open(path: &Path) -> io::Result<File> {
     if !is_privileged() {

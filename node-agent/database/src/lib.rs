@@ -26,6 +26,7 @@ mod purpose;
 pub mod refusal;
 #[cfg(unix)]
 mod relay;
+pub mod removal;
 pub mod self_test;
 mod settings;
 #[cfg(unix)]

@@ -17,17 +17,20 @@ STATE = """find /etc /usr/local ! -name group- ! -name gshadow- \\( -printf '%p 
     find /opt -printf '%p\\n'
     systemctl list-unit-files --no-legend --state=enabled,disabled,static,masked,bad | tr -s ' '
     systemctl list-units --all --plain --no-legend 'lockkeeper*'
-    pgrep -lx lockkeeper || true"""
+    pgrep -ax lockkeeper | grep -v step-runner || true"""
 ROLES = """select * from pg_authid; select roleid::regrole, member::regrole from pg_auth_members;
     select datdba::regrole, datistemplate, datconnlimit, a.*
     from pg_database, aclexplode(coalesce(datacl, acldefault('d', datdba))) a where datname = 'shop'"""
-# The fourth call to w2 comes after one round of the removal. Runs take turns to end there by Ctrl-C and by a lost connection.
-BREAKING_SSH = """#!/bin/sh
-case " $* " in *" w2 "*) echo >>calls ;; *) exec {ssh} "$@" ;; esac
-[ "$(wc -l <calls)" -ge 4 ] || exec {ssh} "$@"
-[ "$BREAK" = interrupt ] || exit 255
-kill -INT $PPID
-exec sleep 60
+# The second look at w2 comes after one round of the removal. Runs take turns to end there by Ctrl-C and by a lost connection.
+BREAKING_SSH = """#!/bin/bash
+case " $* " in *" w2 "*) ;; *) exec {ssh} "$@" ;; esac
+while IFS= read -r line; do
+  if [[ $line == '{{"Traces"'* ]] && ((++looks == 2)); then
+    [ "$BREAK" != interrupt ] || {{ kill -INT $PPID; sleep 5; }}
+    break
+  fi
+  printf '%s\\n' "$line"
+done | {ssh} "$@"
 """
 
 
@@ -130,7 +133,7 @@ def remove_in_pieces(site: Site) -> dict[str, Any]:
     (site.run / "breaking/ssh").write_text(BREAKING_SSH.format(ssh=site.run / "bin/ssh"))
     (site.run / "breaking/ssh").chmod(0o755)
     for how, status in [("interrupt", 130), ("disconnect", 1)] * 3:
-        site.type(f"rm -f calls; BREAK={how} PATH={site.run}/breaking:$PATH {REMOVE} --yes", status)
+        site.type(f"BREAK={how} PATH={site.run}/breaking:$PATH {REMOVE} --yes", status)
     result: dict[str, Any] = json.loads(site.type(f"{REMOVE} --yes --json"))
     return result
 

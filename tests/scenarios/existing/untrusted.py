@@ -113,7 +113,8 @@ def untrusted(site: Site) -> None:
     db.run("truncate -s 0 /var/log/postgresql/*.log")
     commands = site.discover("shop", packaging.IN_PLACE)
     site.edit(r"^query = .*", 'query = "select version from schema_migrations"')
-    site.edit(r"^\[parameters.ready\]", f"[trial]\nsmoke = {WRAPPED}\n[parameters.ready]\ncommand = {WRAPPED}")
+    site.edit(r"^\[trial\]", f"[trial]\nsmoke = {WRAPPED}")
+    site.edit(r"^\[parameters.ready\]", f"[parameters.ready]\ncommand = {WRAPPED}")
     look("discover")
     for command in commands:
         site.type(command)

@@ -9,7 +9,5 @@ case " $* " in
 esac
 while [ "$1" != -- ]; do shift; done
 [ -e "$here/$2" ] || { echo "ssh: Could not resolve hostname $2: Name or service not known" >&2; exit 255; }
-# While the file `silent` is there, no host answers a new call.
-[ ! -e "$here/silent" ] || exec sleep 300
 exec nsenter --target "$(cat "$here/$2")" --net --mount --pid --uts --ipc -- \
   env -i HOME=/var/lib/admin LANG=C.UTF-8 PATH=/usr/bin:/bin sh -c "$3"

@@ -20,7 +20,11 @@ stop() {
 case "$*" in
 daemon-reload) ;;
 "cat "*) cat "$units/$2" && { cat "$units/$2".d/*.conf 2>/dev/null || :; } ;;
-"enable lockkeeper") touch $units/lockkeeper.enabled ;;
+"enable lockkeeper")
+  touch $units/lockkeeper.enabled
+  # For as long as a test wants.
+  while [ -e /run/slow ]; do sleep 0.1; done
+  ;;
 "is-enabled --quiet lockkeeper") [ -e $units/lockkeeper.enabled ] ;;
 "is-active --quiet lockkeeper") active ;;
 "start lockkeeper") start ;;
@@ -31,8 +35,5 @@ daemon-reload) ;;
   printf 'Id=%s\nLoadState=%s\nType=simple\nRestart=no\nActiveState=inactive\nNeedDaemonReload=no\n' "$3" $state
   grep -hs '^EnvironmentFile' "$units/$3".d/*.conf || :
   ;;
-"show -p LoadState "*) if [ -e "$units/$4" ]; then echo LoadState=loaded; else echo LoadState=not-found; fi ;;
-"show -p EnvironmentFiles "*) grep -hs '^EnvironmentFile' "$units/$4".d/*.conf || : ;;
-"show -p Exec"*) grep -hs "^$3=" "$units/$4".d/*.conf || : ;;
 *) echo "systemctl $*: not known here" >&2; exit 1 ;;
 esac

@@ -8,6 +8,7 @@ use crate::{
     error::CliError,
     exit::Exit,
     files::{Existing, read_text, write_text},
+    host::Remotes,
     out,
     render::visible,
 };
@@ -54,6 +55,9 @@ pub struct Args {
     /// Ask nothing, even in a terminal.
     #[arg(long)]
     no_questions: bool,
+    /// Lockkeeper's package for the hosts, if this program does not run there. Nothing is installed.
+    #[arg(long, value_name = "FILE.deb|.rpm")]
+    package: Option<PathBuf>,
     /// Where to write the files.
     #[arg(short, long, value_name = "DIRECTORY", default_value = ".")]
     output: PathBuf,
@@ -66,7 +70,7 @@ pub struct Args {
 }
 
 const HELP: &str = "\
-Changes: nothing on any host. Here cluster.toml, hosts.toml and pg_hba.sh, and with mode 0600 database.password and login.sql.
+Changes: nothing on any host; a temporary copy of this program runs there. Here cluster.toml, hosts.toml and pg_hba.sh, and with mode 0600 database.password and login.sql.
 Needs: ssh to every host without a prompt, as root or with passwordless sudo.
 Ctrl-C: ends this command only; the files are written last.
 Exit codes: 0 written; 1 error; 2 written, and you must confirm or fill in something.
@@ -100,18 +104,23 @@ pub async fn run(args: Args) -> Result<Exit, CliError> {
         .transpose()
         .map_err(|fault| refused(format!("--database: {fault}")))?;
     let products = if args.no_products { Vec::new() } else { products::load(args.products.as_deref())? };
+    let remotes = Remotes::new(args.package.as_deref())?;
     out::say(&format!("reading {}", visible::line(&args.hosts.join(", "))));
     let given = Given { unit: args.unit.clone(), database, products };
-    let mut proposal = read::proposal(&args.hosts, given.clone(), &args.config).await?;
+    let mut proposal = read::proposal(&remotes, &args.hosts, given.clone(), &args.config).await?;
     take_answers(&args, &mut proposal, |key| DATABASE_KEYS.contains(&key))?;
     if let Some(database) = proposal.settled_database() {
         out::say("reading again with that database");
         let given = Given { database: Some(database), ..given };
-        let first = std::mem::replace(&mut proposal, read::proposal(&args.hosts, given, &args.config).await?);
+        let first = std::mem::replace(
+            &mut proposal,
+            read::proposal(&remotes, &args.hosts, given, &args.config).await?,
+        );
         for value in first.values().filter(|value| DATABASE_KEYS.contains(&value.key.as_str())) {
             proposal.answer(&value.key, &value.value).map_err(refused)?;
         }
     }
+    remotes.close().await;
     take_answers(&args, &mut proposal, |key| !DATABASE_KEYS.contains(&key))?;
     write(&args, &proposal)?;
     let place = (args.output.as_os_str() != ".").then(|| format!("# in {}:", args.output.display()));

@@ -4,6 +4,8 @@ use super::nginx::{on_files, outcome};
 use crate::{error::CliError, exit::Exit};
 use lockkeeper_adapters::balancer::{Haproxy, Nginx};
 use lockkeeper_agent::host::Failure;
+use lockkeeper_core::setup::Holder;
+use std::path::PathBuf;
 
 /// Prepare this host's HAProxy or nginx for `hold = "auto"`, as setup does.
 #[derive(Debug, clap::Args)]
@@ -43,12 +45,20 @@ pub async fn run(args: Args) -> Result<Exit, CliError> {
 async fn carry_out(
     Args { action, name, haproxy, check, command, .. }: Args,
 ) -> Result<(String, Exit), Failure> {
-    let enables = action == "enable";
-    let files = match (haproxy, enables) {
-        (Some(socket), true) => Haproxy::new(&socket, &name)?.enable_hold(check).await?,
-        (Some(socket), false) => Haproxy::new(&socket, &name)?.disable_hold(check).await?,
-        (None, true) => Nginx::new(&name, &command)?.enable_hold(check).await?,
-        (None, false) => Nginx::new(&name, &command)?.disable_hold(check).await?,
+    let holder = match haproxy {
+        Some(socket) => Holder::Haproxy(name.clone(), socket),
+        None => Holder::Nginx(name.clone(), command),
     };
+    let files = set(&holder, action == "enable", check).await?;
     Ok(outcome(&format!("holding for {name}"), &format!("{action}d"), check, &files))
+}
+
+/// Adds or removes the lines. Returns the files that change; with `dry`, that would.
+pub async fn set(holder: &Holder, enables: bool, dry: bool) -> Result<Vec<PathBuf>, Failure> {
+    match (holder, enables) {
+        (Holder::Haproxy(name, socket), true) => Haproxy::new(socket, name)?.enable_hold(dry).await,
+        (Holder::Haproxy(name, socket), false) => Haproxy::new(socket, name)?.disable_hold(dry).await,
+        (Holder::Nginx(name, command), true) => Nginx::new(name, command)?.enable_hold(dry).await,
+        (Holder::Nginx(name, command), false) => Nginx::new(name, command)?.disable_hold(dry).await,
+    }
 }

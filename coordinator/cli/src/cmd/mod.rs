@@ -182,6 +182,8 @@ async fn dispatch(scene: &Scene, command: Command) -> Result<Exit, CliError> {
         Command::Guard(args) => guard::run(scene, args).await,
         Command::Windows(args) => windows::run(scene, args).await,
         Command::ByHand(args) => by_hand::run(scene, args).await,
+        #[cfg(unix)]
+        Command::Host => crate::host::serve().await,
         Command::Version => {
             out::data(&format!("lockkeeper {VERSION}"))?;
             Ok(Exit::Done)

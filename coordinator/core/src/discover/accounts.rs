@@ -12,29 +12,24 @@ impl Site<'_> {
         if self.application.container.is_some() {
             return;
         }
-        if unit.get("DynamicUser") == "yes" {
+        if unit.has_dynamic_user {
             if draft.get("profile").is_some_and(|profile| profile.value == literal("linux")) {
                 draft.table("parameters.ready");
-                draft.observed(
-                    "unit",
-                    literal(unit.get("Id")),
-                    "only systemd can give a command its dynamic user",
-                );
+                draft.observed("unit", literal(&unit.id), "only systemd can give a command its dynamic user");
             }
             return;
         }
-        let user = unit.get("User");
-        if self.members().filter_map(|host| host.unit(unit.get("Id"))).any(|other| other.get("User") != user)
-        {
+        let user = unit.user.as_str();
+        if self.members().filter_map(|host| host.unit(&unit.id)).any(|other| other.user != user) {
             draft.notes.push(format!(
                 "{} has different users on the members, so accounts.service was not set",
-                unit.get("Id")
+                unit.id
             ));
             return;
         }
         let is_root = |user| ["", "root", "0"].contains(&user);
         draft.table("accounts");
-        match if is_root(user) { self.first().text("account") } else { user } {
+        match if is_root(user) { self.first().installation.account.as_str() } else { user } {
             account if is_root(account) => {
                 draft.suggest(
                     "service",

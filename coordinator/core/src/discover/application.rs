@@ -7,7 +7,6 @@ use crate::{
     login::{self, Login},
     path::lies_in,
 };
-use std::collections::BTreeSet;
 
 /// Programs that many applications share.
 const INTERPRETERS: [&str; 21] = [
@@ -25,7 +24,7 @@ pub(super) fn is_interpreter(path: &str) -> bool {
 
 pub(super) struct Application<'a> {
     pub host: &'a Survey,
-    pub unit: Unit<'a>,
+    pub unit: &'a Unit,
     /// Its command, with variables as they are written.
     pub words: Vec<String>,
     pub container: Option<ContainerRun>,
@@ -50,8 +49,8 @@ impl<'a> Origin<'a> {
 }
 
 impl<'a> Application<'a> {
-    pub(super) fn new(host: &'a Survey, unit: Unit<'a>) -> Self {
-        let words = unit.words();
+    pub(super) fn new(host: &'a Survey, unit: &'a Unit) -> Self {
+        let words = unit.words.clone();
         Self { host, unit, container: ContainerRun::parse(&words), words }
     }
 
@@ -71,12 +70,17 @@ impl<'a> Application<'a> {
 
     /// The words of its processes' command lines.
     pub(super) fn arguments(&self) -> impl Iterator<Item = &'a str> {
-        self.host.all("process").flat_map(|(_, line)| line.split('\0'))
+        self.host.installation.arguments.iter().map(String::as_str)
+    }
+
+    /// Its virtualenv.
+    pub(super) fn venv(&self) -> Option<&'a str> {
+        self.host.installation.virtualenv.as_deref()
     }
 
     /// Its command as systemd passes it on, without the part that starts a container. None if a secret is in it.
     pub(super) fn start(&self) -> Option<Vec<String>> {
-        let (environment, mut words) = (self.unit.environment(), Vec::new());
+        let (environment, mut words) = (&self.unit.environment, Vec::new());
         let value = |name: &str| {
             Some(environment.get(name).cloned().unwrap_or_default())
                 .filter(|value| !looks_secret(name, value))
@@ -107,16 +111,18 @@ impl<'a> Application<'a> {
 
     /// The link that leads to its release, and the target. Java and Tomcat are often installed behind such a link too.
     pub(super) fn link(&self) -> Option<(&'a str, &'a str)> {
-        self.host.all("link").find(|(link, target)| {
+        let mut links =
+            self.host.installation.links.iter().map(|(link, target)| (link.as_str(), target.as_str()));
+        links.find(|(link, target)| {
             let name = file_name(target).to_ascii_lowercase();
             let is_runtime = ["tomcat", "jdk", "jre", "java-", "node-v", "jetty", "wildfly"]
                 .iter()
                 .any(|word| name.contains(word));
             let has_only_interpreter = is_interpreter(self.program())
                 && self.program().strip_prefix(link).is_some_and(|rest| rest.matches('/').count() <= 2)
-                && !lies_in(self.unit.directory(), link)
+                && !lies_in(&self.unit.directory, link)
                 && !self.words.iter().skip(1).any(|word| word.contains(link))
-                && self.host.named("venv", link).is_none();
+                && self.venv() != Some(link);
             !is_runtime && !has_only_interpreter
         })
     }
@@ -130,40 +136,36 @@ impl<'a> Application<'a> {
 
     /// The name and version of each distribution in its virtualenv.
     pub(super) fn distributions(&self) -> impl Iterator<Item = (&'a str, &'a str)> {
-        let all = self
-            .host
-            .text("venv")
-            .lines()
-            .filter_map(|line| line.strip_suffix(".dist-info")?.split_once('-'));
+        let all = self.host.installation.distributions.iter();
+        let all = all.map(|(name, version)| (name.as_str(), version.as_str()));
         all.filter(|(name, _)| name.chars().all(|c| c.is_ascii_alphanumeric() || c == '_'))
     }
 
     /// Its database logins, the most likely first.
     pub(super) fn logins(&self) -> Vec<(Login, Origin<'a>)> {
         let option = |name| self.container.iter().flat_map(move |run| run.values(name));
-        let environment = self.unit.environment();
+        let environment = &self.unit.environment;
         let mut variables: Vec<String> =
             environment.iter().map(|(name, value)| format!("{name}={value}")).collect();
         variables.extend(
             option("--env-file")
-                .filter_map(|file| self.host.named("file", file))
+                .filter_map(|file| self.host.installation.file(file))
                 .chain(option("--env"))
                 .map(str::to_owned),
         );
         let mut found = login::find(&variables.join("\n"));
         if found.is_empty() {
-            // An old systemd cannot be asked, and a process that sets its title overwrites its environment.
-            let texts = self.unit.environment_files().filter_map(|file| self.host.named("file", file));
+            // systemd may not have answered.
+            let texts =
+                self.unit.environment_files.iter().filter_map(|file| self.host.installation.file(file));
             found = login::find(&texts.collect::<Vec<_>>().join("\n"));
         }
         let mut all: Vec<_> = found.into_iter().map(|login| (login, Origin::Environment)).collect();
         let stage = environment.get("RAILS_ENV").or_else(|| environment.get("RACK_ENV"));
         let section = format!("\n{}:", stage.map_or("production", String::as_str));
-        let mut seen = BTreeSet::new();
-        for (file, text) in self.host.all("file").filter(|(file, _)| seen.insert(*file)) {
-            if !self.unit.environment_files().any(|own| own == file)
-                && !option("--env-file").any(|own| own == file)
-            {
+        for (file, text) in &self.host.installation.files {
+            let text = text.trim();
+            if !self.unit.environment_files.contains(file) && !option("--env-file").any(|own| own == file) {
                 // Rails lists its other environments too, and often first.
                 let own = text.strip_prefix(&section[1..]).or(text.split_once(&section).map(|(_, own)| own));
                 let text = own.unwrap_or(text);

@@ -5,7 +5,7 @@ use super::{
     draft::{Basis, Draft, list, literal, table},
     kernel::{end, is_local},
     pools::{Kind, Pool, admin_socket, manager_path, pools},
-    survey::Survey,
+    survey::{ProxyKind, Survey},
 };
 use crate::{nginx::Configuration, step::endpoint};
 
@@ -52,14 +52,14 @@ impl Site<'_> {
                 .filter(|(_, unit)| units.contains(unit))
                 .map(|(path, _)| Entrance::Socket(path.to_owned())),
         );
-        all.extend(own().flat_map(|unit| unit.listens()).map(|address| {
+        all.extend(own().flat_map(|unit| &unit.listens).map(|address| {
             if address.starts_with('/') {
                 Entrance::Socket(address.to_owned())
             } else {
                 Entrance::of(end(address))
             }
         }));
-        let runs = own().filter_map(|unit| crate::container::ContainerRun::parse(&unit.words()));
+        let runs = own().filter_map(|unit| crate::container::ContainerRun::parse(&unit.words));
         all.extend(
             runs.flat_map(|run| run.ports().map(|(port, _)| Entrance::Port(port)).collect::<Vec<_>>()),
         );
@@ -94,7 +94,7 @@ impl Site<'_> {
     pub(super) fn behind(&self, from: &Survey, address: &str) -> Option<(&Survey, Entrance)> {
         self.members().find_map(|member| {
             let (host, port) = endpoint(address);
-            let is_proxy = |program: &str| ["nginx", "haproxy", "apache2", "httpd"].contains(&program);
+            let is_proxy = |program: &str| ProxyKind::of_program(program).is_some();
             let through_proxy = || {
                 let has_proxy =
                     member.listeners().any(|socket| socket.local.1 == port && is_proxy(socket.program));
@@ -161,11 +161,7 @@ impl Site<'_> {
                     format!("{} on {} leads to {address}, where no unit of the application was seen to listen; it is not drained", pool.title(), self.name(host))
                 }));
             }
-            let is_unread = |program: &&str| {
-                UNREAD.contains(program)
-                    || (["nginx", "haproxy"].contains(program)
-                        && host.items.iter().all(|[kind, ..]| kind != program))
-            };
+            let is_unread = |program: &&str| UNREAD.contains(program);
             draft.notes.extend(host.listeners().map(|socket| socket.program).find(is_unread).map(
                 |program| {
                     format!("{program} runs on {}, and its configuration was not read", self.name(host))
@@ -200,7 +196,7 @@ impl Site<'_> {
             Kind::Haproxy => {
                 draft.observed("kind", literal("haproxy"), &source);
                 draft.observed("backend", literal(&pool.name), &source);
-                match admin_socket(pool.host) {
+                match admin_socket(pool.proxy) {
                     Some(socket) => draft.observed("socket", literal(socket), "its stats socket"),
                     None => draft.ask(
                         "socket",
@@ -221,7 +217,7 @@ impl Site<'_> {
             Kind::Apache | Kind::PlainApache => {
                 draft.observed("kind", literal("apache"), &source);
                 draft.observed("balancer", literal(&pool.name), &source);
-                let path = manager_path(pool.host);
+                let path = manager_path(pool.proxy);
                 let url = literal(format!("http://127.0.0.1{}", path.unwrap_or("/balancer-manager")));
                 let basis = if path.is_some() { Basis::Guessed } else { Basis::Missing };
                 draft.put(
@@ -231,6 +227,9 @@ impl Site<'_> {
                     "the URL of the balancer manager, in the virtual host that serves users",
                 );
             }
+        }
+        if !pool.proxy.command.is_empty() {
+            draft.observed("command", list(&pool.proxy.command), "its master process");
         }
         draft.observed("servers", table(known), &source);
         draft.chosen("executors", list([host]), "the balancer's host");
@@ -248,10 +247,9 @@ impl Site<'_> {
 fn cannot_hold(pool: &Pool<'_>) -> Option<String> {
     match pool.kind {
         Kind::Haproxy => {
-            let files: Vec<String> = pool.host.all("haproxy").map(|(_, text)| text.to_owned()).collect();
-            crate::haproxy::edit::add(&files, &pool.name, "").err()
+            crate::haproxy::edit::add(std::slice::from_ref(&pool.proxy.text), &pool.name, "").err()
         }
-        Kind::Nginx => (!Configuration::read(pool.host.text("nginx")).passes_http_to(&pool.name))
+        Kind::Nginx => (!Configuration::read(&pool.proxy.text).passes_http_to(&pool.name))
             .then(|| "no location passes requests to it".to_owned()),
         Kind::PlainNginx => None,
         Kind::Apache | Kind::PlainApache => Some("only HAProxy and nginx can".to_owned()),

@@ -4,30 +4,13 @@ use super::{
     application::{Application, Origin},
     draft::Basis,
     kernel::{Socket, end, is_local},
-    survey::Survey,
+    survey::{Subject, Survey},
 };
-use crate::{login::Login, spec::Engine, step::endpoint};
+use crate::{login::Login, setup::Family, spec::Engine, step::endpoint};
 use percent_encoding::percent_decode_str;
 use std::{collections::BTreeMap, str::FromStr};
 
-/// The protocol that a server speaks.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Family {
-    /// PostgreSQL.
-    Postgres,
-    /// MariaDB and MySQL.
-    Mysql,
-}
-
 impl Family {
-    /// As in a hosts file.
-    pub const fn word(self) -> &'static str {
-        match self {
-            Family::Postgres => "postgres",
-            Family::Mysql => "mysql",
-        }
-    }
-
     fn of_program(program: &str) -> Option<Self> {
         match program {
             "postgres" | "postmaster" => Some(Family::Postgres),
@@ -158,10 +141,9 @@ impl Survey {
 
     /// The client's address or name, its port, and the session, for the server at a port.
     fn sessions(&self, port: u16) -> impl Iterator<Item = (&str, u16, Session<'_>)> {
-        self.named("sessions", &port.to_string()).unwrap_or_default().lines().filter_map(|line| {
-            let [client, user, database] = line.split('\t').collect::<Vec<_>>().try_into().ok()?;
-            let (host, port) = end(client);
-            Some((host, port, (user, database)))
+        self.sessions.get(&port).into_iter().flatten().map(|session| {
+            let (host, port) = end(&session.client);
+            (host, port, (session.user.as_str(), session.database.as_str()))
         })
     }
 }
@@ -266,7 +248,7 @@ impl Search<'_> {
 
     fn by_session(&self) -> Option<Target> {
         let own = logged_in(self.hosts, self.application.host).into_iter();
-        let own = own.filter(|(socket, _)| socket.unit == self.application.unit.get("Id"));
+        let own = own.filter(|(socket, _)| socket.unit == self.application.unit.id);
         let ((peer, (user, name)), distinct) =
             commonest(own.map(|(socket, session)| (socket.peer, session)))?;
         let source = if distinct == 1 {
@@ -292,11 +274,8 @@ impl Search<'_> {
             };
             self.logins.iter().filter(|(login, _)| fits(login)).collect()
         };
-        let own = self
-            .application
-            .host
-            .connections()
-            .filter(|socket| socket.unit == self.application.unit.get("Id"));
+        let own =
+            self.application.host.connections().filter(|socket| socket.unit == self.application.unit.id);
         let is_database = |peer: &(&str, u16)| {
             self.family_at(peer.0, peer.1).or(Family::of_port(peer.1)).is_some()
                 || !configured(*peer).is_empty()
@@ -323,7 +302,9 @@ impl Search<'_> {
         self.hosts.iter().find(|server| server.is_reached(self.application.host, host)).is_some_and(
             |server| {
                 let is_open = server.listeners().any(|socket| socket.local.1 == port);
-                !is_open && server.database_servers().is_empty() && !server.text("sockets").is_empty()
+                !is_open
+                    && server.database_servers().is_empty()
+                    && !server.is_unknown(|subject| *subject == Subject::Sockets)
             },
         )
     }

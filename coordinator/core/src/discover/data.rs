@@ -18,27 +18,20 @@ impl Site<'_> {
         let Some(root) = text("path").or(text("current").and(link)).map(|root| format!("{root}/")) else {
             return;
         };
-        let host = self.first();
-        let mounts: Vec<&str> = host
-            .text("mounts")
-            .lines()
-            .filter_map(|path| path.strip_prefix(&root))
-            .filter(|path| !path.contains('\\'))
-            .collect();
-        let listing = host.named("listing", root.trim_end_matches('/')).unwrap_or_default();
-        let exists = |path: &&str| listing.lines().any(|name| Some(name) == path.split('/').next());
+        let seen = &self.first().installation;
+        let mounts: Vec<&str> = seen.mounts.iter().filter_map(|path| path.strip_prefix(&root)).collect();
+        let listing = || seen.listing(root.trim_end_matches('/'));
+        let exists = |path: &&str| listing().any(|name| Some(name) == path.split('/').next());
         let documented =
             self.products.iter().flat_map(|product| &product.data).map(String::as_str).filter(exists);
         let mut data: Vec<&str> = mounts.iter().copied().chain(documented).collect();
         data.sort_unstable();
         data.dedup();
-        let written = host.all("written").flat_map(|(_, files)| files.split('\0'));
+        let written = seen.written.iter();
         let mut written: Vec<&str> =
             written.filter_map(|file| Some(file.strip_prefix(&root)?.rsplit_once('/')?.0)).collect();
         written.extend(
-            listing
-                .lines()
-                .filter(|name| ["media", "uploads", "data", "storage", "attachments"].contains(name)),
+            listing().filter(|name| ["media", "uploads", "data", "storage", "attachments"].contains(name)),
         );
         written.retain(|path| !data.iter().any(|known| crate::path::lies_in(path, known)));
         written.sort_unstable();

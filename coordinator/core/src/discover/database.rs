@@ -13,12 +13,62 @@ use crate::{
     provider::{self, Provider},
     spec::Engine,
 };
+use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 
 const NOT_RECOGNISED: &str =
     "neither a connection nor a login was recognised; --database or --config fills this gap";
 
+/// Questions to the application's database. Not `Debug`: they may come with a password.
+#[derive(Clone, Serialize, Deserialize)]
+pub struct Questions {
+    /// The server's protocol.
+    pub family: Family,
+    /// Its port.
+    pub port: u16,
+    /// The database.
+    pub name: String,
+    /// Statements that only read.
+    pub sql: String,
+    /// None asks as the server's administrator, on its host.
+    pub login: Option<ApplicationLogin>,
+}
+
+/// How the application logs in.
+#[derive(Clone, Serialize, Deserialize)]
+pub struct ApplicationLogin {
+    /// Its service.
+    pub unit: String,
+    /// The server, as it names it.
+    pub host: String,
+    /// Its login.
+    pub user: String,
+    /// Its password.
+    pub password: String,
+}
+
 impl Site<'_> {
+    /// The ways to ask the database, the best first, each with its host. The password goes only to the host that it came from.
+    pub fn questions(&self) -> Vec<(&Survey, Questions)> {
+        let Some((target, family)) = self.target.as_ref().zip(self.family()) else { return Vec::new() };
+        let with = |login| Questions {
+            family,
+            port: target.port,
+            name: target.name.clone(),
+            sql: self.statements(),
+            login,
+        };
+        // Without a name, the server would answer for another database.
+        let server = self.database_host().filter(|_| !target.name.is_empty()).map(|host| (host, with(None)));
+        let own = target.login.iter().map(|login| ApplicationLogin {
+            unit: self.application.unit.id.clone(),
+            host: target.host.clone(),
+            user: login.user.clone(),
+            password: login.password.clone(),
+        });
+        server.into_iter().chain(own.map(|login| (self.first(), with(Some(login))))).collect()
+    }
+
     pub(super) fn family(&self) -> Option<Family> {
         self.target.as_ref()?.family
     }
@@ -70,7 +120,7 @@ impl Site<'_> {
     ///
     /// The application may have defined operators and functions, so only the catalog's are in reach. It may also have put line
     /// ends into names, which would pass for further answers.
-    pub fn questions(&self) -> String {
+    fn statements(&self) -> String {
         let tables =
             TOOLS.iter().map(|tool| &tool.table).chain(self.given.products.iter().flat_map(Product::tables));
         let tables =
@@ -109,8 +159,8 @@ impl Site<'_> {
 
     /// The database's answers of one kind.
     pub(super) fn answers(&self, word: &str) -> Vec<&str> {
-        let lines = self.hosts.iter().flat_map(|host| host.text("database").lines());
-        lines.filter_map(|line| line.strip_prefix(word)?.strip_prefix(' ')).collect()
+        let rows = self.hosts.iter().flat_map(|host| &host.database).flat_map(|answers| &answers.rows);
+        rows.filter_map(|line| line.strip_prefix(word)?.strip_prefix(' ')).collect()
     }
 
     /// What the database has answered is as certain as that it is the application's.
@@ -327,28 +377,19 @@ impl Site<'_> {
     /// What must be done before an upgrade can work.
     fn obstacles(&self, draft: &mut Draft, target: &Target) {
         let Some(family) = target.family else { return };
-        let (client, dump): (&[&str], &[&str]) = match family {
-            Family::Postgres => (&["psql"], &["pg_dump"]),
-            Family::Mysql => (&["mariadb", "mysql"], &["mariadb-dump", "mysqldump"]),
+        let dump: &[&str] = match family {
+            Family::Postgres => &["pg_dump"],
+            Family::Mysql => &["mariadb-dump", "mysqldump"],
         };
-        let has = |host: &Survey, programs: &[&str]| programs.iter().any(|program| host.has_program(program));
-        if self.answers("server").is_empty() && !target.name.is_empty() {
-            let server = match self.database_host() {
-                Some(host) => format!(
-                    "{} may have no database {}, since its administrator got no answer",
-                    self.name(host),
-                    target.name
-                ),
-                None => "its host was not named".to_owned(),
-            };
-            let member = match target.login {
-                None => "the application's login was not recognised, for which there is --config".to_owned(),
-                Some(_) if !has(self.first(), client) => {
-                    format!("{} has no {}", self.name(self.first()), client.join(" or "))
-                }
-                Some(_) => "the application's login got no answer".to_owned(),
-            };
-            draft.notes.push(format!("the database was not read: {server}, and {member}"));
+        let has = |host: &Survey, programs: &[&str]| {
+            programs.iter().any(|program| host.programs.contains(*program))
+        };
+        // Where a login was tried, the host's observations say why it failed.
+        if self.answers("server").is_empty() && !target.name.is_empty() && target.login.is_none() {
+            let server = if self.database_host().is_some() { "" } else { "its host was not named, and " };
+            draft.notes.push(format!(
+                "the database was not read: {server}the application's login was not recognised, for which there is --config"
+            ));
         }
         if let Some(plugin) = self.answers("validation").first() {
             draft.notes.push(format!(

@@ -2,8 +2,10 @@
 
 use super::{
     application::{Application, file_name, is_interpreter},
-    survey::Survey,
+    pools::lines,
+    survey::{Packages, ProxyKind, Survey},
 };
+use crate::nginx::Configuration;
 
 /// How the names of application servers' packages and programs begin.
 const SERVERS: [&str; 11] = [
@@ -39,36 +41,55 @@ pub(super) struct Deployed<'a> {
     pub is_war: bool,
 }
 
-/// The packages of one source and version.
-#[derive(Clone, Copy)]
-pub(super) struct Packages<'a> {
-    /// `deb` or `rpm`.
-    pub kind: &'static str,
-    /// The file by which they were found.
-    pub file: &'a str,
-    lines: &'a str,
-}
-
-impl<'a> Packages<'a> {
-    /// Name and version of each.
-    pub(super) fn each(self) -> impl Iterator<Item = (&'a str, &'a str)> {
-        self.lines.lines().filter_map(|line| line.split_once(' '))
-    }
-}
-
-fn packages(host: &Survey) -> impl Iterator<Item = Packages<'_>> {
-    ["deb", "rpm"]
-        .into_iter()
-        .flat_map(|kind| host.all(kind).map(move |(file, lines)| Packages { kind, file, lines }))
-}
-
 /// The directories with an `index.php` that a web server of the host serves.
 fn pages(host: &Survey) -> impl Iterator<Item = Deployed<'_>> {
-    host.all("php").map(|(path, prefix)| Deployed {
+    host.pages.iter().map(|(path, prefix)| Deployed {
         path,
         prefix: prefix.trim_end_matches('/').to_owned(),
         is_war: false,
     })
+}
+
+impl Survey {
+    /// The directories that its Apache or nginx serves, each with its URL prefix.
+    pub fn document_roots(&self) -> Vec<(String, String)> {
+        let mut all: Vec<(String, String)> = Vec::new();
+        let mut add = |directory: &str, prefix: &str| {
+            let directory = directory.trim_end_matches('/');
+            if directory.starts_with('/')
+                && prefix.starts_with('/')
+                && all.iter().all(|(known, _)| known != directory)
+            {
+                all.push((directory.to_owned(), prefix.to_owned()));
+            }
+        };
+        for words in self.proxies(ProxyKind::Apache).flat_map(lines) {
+            match words.as_slice() {
+                [name, directory, ..] if name.eq_ignore_ascii_case("documentroot") => add(directory, "/"),
+                [name, prefix, directory, ..] if name.eq_ignore_ascii_case("alias") => add(directory, prefix),
+                _ => {}
+            }
+        }
+        for configuration in self.proxies(ProxyKind::Nginx).map(|proxy| Configuration::read(&proxy.text)) {
+            let mut location = "";
+            for (_, directive) in configuration.directives() {
+                match directive.word(0) {
+                    "location" => location = directive.word(directive.words.len() - 1),
+                    "root" => add(directive.word(1), "/"),
+                    "alias" => add(directive.word(1), location),
+                    _ => {}
+                }
+            }
+        }
+        all
+    }
+}
+
+impl super::Unit {
+    /// Whether it is Apache or php-fpm.
+    pub fn runs_php(&self) -> bool {
+        self.words.first().is_some_and(|program| runs_php(file_name(program)))
+    }
 }
 
 fn runs_php(program: &str) -> bool {
@@ -79,12 +100,12 @@ fn runs_php(program: &str) -> bool {
 impl<'a> Application<'a> {
     /// `catalina.base` of its Java process.
     pub(super) fn tomcat(&self) -> Option<&'a str> {
-        self.host.all("tomcat").next().map(|(base, _)| base)
+        self.host.installation.tomcat.as_deref()
     }
 
     /// Whether the unit is Apache or php-fpm.
     pub(super) fn runs_php(&self) -> bool {
-        runs_php(file_name(self.program()))
+        self.unit.runs_php()
     }
 
     /// Whether the unit runs a server for other people's applications.
@@ -94,11 +115,17 @@ impl<'a> Application<'a> {
         self.tomcat().is_some() || self.runs_php() || self.arguments().any(is_java_server)
     }
 
+    /// Name and path of each war that does not come with Tomcat.
+    fn wars(&self) -> impl Iterator<Item = (&'a str, &'a str)> {
+        let all = self.host.installation.wars.iter().map(|(name, path)| (name.as_str(), path.as_str()));
+        all.filter(|(name, _)| !STOCK.contains(name))
+    }
+
     pub(super) fn deployed(&self) -> Vec<Deployed<'a>> {
         if self.runs_php() {
             return pages(self.host).collect();
         }
-        let wars = self.host.all("war").filter(|(name, _)| !STOCK.contains(name)).map(|(name, path)| {
+        let wars = self.wars().map(|(name, path)| {
             let prefix = if name == "ROOT" { String::new() } else { format!("/{}", name.replace('#', "/")) };
             Deployed { path, prefix, is_war: true }
         });
@@ -107,42 +134,42 @@ impl<'a> Application<'a> {
     }
 
     /// The packages that own the product, as against its interpreter or its server.
-    pub(super) fn packages(&self) -> Option<Packages<'a>> {
+    pub(super) fn packages(&self) -> Option<&'a Packages> {
         let is_ours = |file: &str| {
-            [self.program(), self.unit.get("FragmentPath")].contains(&file)
-                || self.host.all("war").any(|(name, path)| path == file && !STOCK.contains(&name))
+            [self.program(), &self.unit.file].contains(&file)
+                || self.wars().any(|(_, path)| path == file)
                 || (self.runs_php() && file.ends_with("/index.php"))
         };
-        packages(self.host).find(|found| {
-            is_ours(found.file)
-                && !is_interpreter(found.file)
-                && !found.each().any(|(name, _)| is_server(name))
+        self.host.packages.iter().find(|found| {
+            is_ours(&found.file)
+                && !is_interpreter(&found.file)
+                && !found.each.iter().any(|(name, _)| is_server(name))
         })
     }
 
     /// The services that those packages install.
     pub(super) fn packaged_units(&self) -> impl Iterator<Item = &'a str> {
-        let listed = self.packages().and_then(|found| self.host.named("packaged", found.file));
-        listed.unwrap_or_default().lines().map(file_name)
+        self.packages().into_iter().flat_map(|found| &found.units).map(String::as_str)
     }
 
     fn has_packaged(&self, host: &Survey, page: &Deployed<'_>) -> bool {
         let index = format!("{}/index.php", page.path);
-        let mut owners = packages(host).filter(|found| found.file == index).flat_map(Packages::each);
-        self.packages().is_some_and(|own| owners.any(|(name, _)| own.each().any(|(ours, _)| ours == name)))
+        let mut owners =
+            host.packages.iter().filter(|found| found.file == index).flat_map(|found| &found.each);
+        self.packages()
+            .is_some_and(|own| owners.any(|(name, _)| own.each.iter().any(|(ours, _)| ours == name)))
     }
 
     /// The services of a host that run its PHP pages.
     pub(super) fn servers_of_its_pages<'h>(&self, host: &'h Survey) -> Vec<&'h str> {
         let is_served = pages(host).any(|page| self.has_packaged(host, &page));
-        let runs = |words: Vec<String>| words.first().is_some_and(|program| runs_php(file_name(program)));
-        host.units().filter(|unit| is_served && runs(unit.words())).map(|unit| unit.get("Id")).collect()
+        host.units.iter().filter(|unit| is_served && unit.runs_php()).map(|unit| unit.id.as_str()).collect()
     }
 
     /// If the unit is a web server, and the packages of its pages have a service of their own that runs: that service.
     pub(super) fn own_service(&self) -> Option<&'a str> {
         let connects = |unit: &&str| self.host.connections().any(|socket| socket.unit == *unit);
-        let running = |unit: &&str| self.host.unit(unit).is_some_and(|unit| unit.is_active());
+        let running = |unit: &&str| self.host.unit(unit).is_some_and(|unit| unit.is_active);
         self.packaged_units().filter(running).find(connects).filter(|_| self.runs_php())
     }
 }

@@ -22,9 +22,9 @@ const VERSIONS: [&str; 3] = ["/version", "/api/version", "/api/v1/version"];
 const NO_PAGE: &str = "/no-such-page";
 
 /// A GET request to make on the first member.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub struct Request {
-    /// Its answer is expected as the item `http` of this name: the body, and then the status on a line of its own.
+    /// Its answer is expected in the host's `responses`, by this name.
     pub url: String,
     /// The `Host` header; may be empty.
     pub host: String,
@@ -63,7 +63,7 @@ impl Site<'_> {
         });
         let is_main = |entrance: &Entrance| {
             first.listeners().any(|socket| {
-                Some(socket.local.1) == entrance.port() && socket.unit == self.application.unit.get("Id")
+                Some(socket.local.1) == entrance.port() && socket.unit == self.application.unit.id
             })
         };
         let used = balanced.min_by_key(|(entrance, check)| (!is_main(entrance), check.path.is_empty()));
@@ -151,9 +151,7 @@ impl Health<'_> {
 
     /// Status and body.
     fn answer(&self, path: &str) -> Option<(u16, &str)> {
-        let text = self.site.first().named("http", &self.asked(path))?;
-        let (body, status) = text.rsplit_once('\n').unwrap_or(("", text));
-        Some((status.parse().ok()?, body))
+        self.site.first().responses.get(&self.asked(path)).map(|(status, body)| (*status, body.trim()))
     }
 
     fn body(&self, path: &str) -> Option<&str> {

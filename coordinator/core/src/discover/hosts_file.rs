@@ -4,7 +4,7 @@ use super::{
     PASSWORD_FILE, SQL_FILE, Site,
     draft::{Draft, list, literal},
 };
-use core::net::{IpAddr, SocketAddr};
+use core::net::SocketAddr;
 use std::collections::BTreeSet;
 
 impl Site<'_> {
@@ -13,17 +13,10 @@ impl Site<'_> {
         let mut draft = Draft::default();
         draft.chosen("cluster_file", literal("cluster.toml"), "it has the name, the hosts and their units");
         if names_unit {
-            draft.chosen(
-                "unit",
-                literal(self.application.unit.get("Id").trim_end_matches(".service")),
-                "--unit",
-            );
+            draft.chosen("unit", literal(self.application.unit.id.trim_end_matches(".service")), "--unit");
         }
         draft.table("isolation");
-        let clients = self
-            .hosts
-            .iter()
-            .filter_map(|host| host.text("connection").split(' ').next()?.parse::<IpAddr>().ok());
+        let clients = self.hosts.iter().filter_map(|host| host.arrival.from);
         let clients: BTreeSet<String> =
             clients.filter(|client| !client.is_loopback()).map(|client| client.to_string()).collect();
         // A clone that may talk to a host of the site is not isolated.
@@ -54,7 +47,7 @@ impl Site<'_> {
             draft.table("database");
             draft.observed("host", literal(self.name(host)), "the server runs there");
             draft.observed("port", literal(target.port), "its port");
-            draft.observed("engine", literal(family.word()), "its protocol");
+            draft.observed("engine", literal(family.as_str()), "its protocol");
             draft.chosen("login", literal(SQL_FILE), "setup shows it and asks, before it creates the login");
             if let Some(rules) = self.rules().filter(|rules| !rules.is_empty()) {
                 draft.observed("rules", list(rules), "pg_hba.conf lacks them");

@@ -30,7 +30,7 @@ pub(super) static TOOLS: LazyLock<Vec<Tool>> = LazyLock::new(|| {
 impl Application<'_> {
     /// The call in the package's script that looks like a migration.
     fn scripted(&self) -> Option<Vec<String>> {
-        let (script, own) = (self.host.named("script", self.packages()?.file)?, file_name(self.program()));
+        let (script, own) = (&self.packages()?.script, file_name(self.program()));
         script.lines().filter(|line| line.contains("migrat") && !line.contains("echo ")).find_map(|line| {
             let words = shlex::split(line.split(['|', '&', ';', '>']).next()?)?;
             let is_own = |word: &String| word.rsplit('/').next().is_some_and(|name| name.starts_with(own));
@@ -80,14 +80,14 @@ impl Site<'_> {
         let is_postgres = self.family() == Some(Family::Postgres);
         let url = self.target.as_ref().and_then(|target| target.url()).unwrap_or_default();
         let new = |path: &str| application.in_new_release(path);
-        let root = format!("{}/", application.unit.directory());
-        let bin = self.first().all("venv").next().map(|(path, _)| format!("{path}/bin/")).unwrap_or_default();
+        let root = format!("{}/", application.unit.directory);
+        let bin = application.venv().map(|path| format!("{path}/bin/")).unwrap_or_default();
         let usual = |tool: &Tool| {
             list(tool.command.iter().map(|word| {
                 new(&word.replace("{root}", &root).replace("{bin}", &bin).replace("{url}", &url))
             }))
         };
-        let listing = self.first().named("listing", application.unit.directory()).unwrap_or_default();
+        let listing = || self.first().installation.listing(&application.unit.directory);
         let mut variables = None;
         match (application.scripted(), tool) {
             (Some(call), _) => draft.observed(
@@ -95,7 +95,7 @@ impl Site<'_> {
                 list(call),
                 "the package's script; Lockkeeper skips that call and runs it once",
             ),
-            (None, Some(tool)) if listing.lines().any(|file| file == tool.file) => {
+            (None, Some(tool)) if listing().any(|file| file == tool.file) => {
                 draft.guess(
                     "command",
                     usual(tool),
@@ -123,7 +123,7 @@ impl Site<'_> {
                 variables = is_postgres.then(|| ["PGUSER", "PGPASSWORD"].map(str::to_owned));
             }
         }
-        let account = self.first().text("account");
+        let account = self.first().installation.account.as_str();
         if application.runs_php() && application.scripted().is_none() && !["", "root"].contains(&account) {
             draft.observed(
                 "user",
@@ -134,7 +134,7 @@ impl Site<'_> {
         if new(&root) != root {
             draft.observed(
                 "dir",
-                literal(new(application.unit.directory())),
+                literal(new(&application.unit.directory)),
                 "WorkingDirectory, in the new release",
             );
         }

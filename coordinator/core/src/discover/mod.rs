@@ -16,6 +16,7 @@ mod health;
 mod hosts_file;
 mod kernel;
 mod migration;
+mod npm;
 mod placeholders;
 mod pools;
 mod preparation;
@@ -29,13 +30,19 @@ mod typed;
 mod unexplained;
 mod units;
 
-pub use connection::{Family, NamedDatabase, Target};
+pub use crate::setup::Family;
+pub use connection::{NamedDatabase, Target};
+pub use database::{ApplicationLogin, Questions};
 pub use draft::{Basis, Value};
 pub use health::Request;
+pub use kernel::{HeldSocket, SocketRole};
 pub use product::Product;
 pub use proposal::{DATABASE_KEYS, Proposal};
 pub use site::{Given, Site};
-pub use survey::Survey;
+pub use survey::{
+    Arrival, DatabaseAnswers, Installation, PackageKind, Packages, Proxy, ProxyKind, Session, Subject,
+    Survey, Unit, Unknown,
+};
 pub use unexplained::{names_to_compare, unexplained};
 
 /// The file that holds the password of Lockkeeper's database login.

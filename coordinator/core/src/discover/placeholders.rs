@@ -79,7 +79,7 @@ impl<'a> Placeholders<'a> {
 
     /// No password gets into the cluster file this way.
     fn setting(&self, key: &str) -> Option<String> {
-        let lines = self.site.first().named("file", self.config()?)?.lines().rev();
+        let lines = self.site.first().installation.file(self.config()?)?.lines().rev();
         let value =
             lines.filter_map(|line| line.split_once('=')).find(|(found, _)| found.trim() == key)?.1.trim();
         let has_password = self.site.logins.iter().any(|(login, _)| {
@@ -91,7 +91,7 @@ impl<'a> Placeholders<'a> {
 
     /// The deepest directory that holds both the working directory and the virtualenv.
     fn project(&self, venv: Option<&str>) -> Option<String> {
-        let mut directory = self.site.application.unit.directory();
+        let mut directory = self.site.application.unit.directory.as_str();
         while venv.is_some_and(|venv| !lies_in(venv, directory)) {
             directory = directory.rsplit_once('/')?.0;
         }
@@ -102,7 +102,7 @@ impl<'a> Placeholders<'a> {
 
     fn text(&self, name: &str) -> Option<String> {
         let (site, application) = (self.site, &self.site.application);
-        let venv = site.first().all("venv").next().map(|(path, _)| path);
+        let venv = application.venv();
         let deployed = |is_war: bool| {
             application.deployed().into_iter().filter(move |one| one.is_war == is_war).map(|one| one.path)
         };
@@ -111,7 +111,7 @@ impl<'a> Placeholders<'a> {
                 Some(run) => run.command.first().map(String::as_str),
                 None => Some(application.program()),
             },
-            "dir" => Some(application.unit.directory()),
+            "dir" => Some(application.unit.directory.as_str()),
             "root" => application.root().map(|(root, _)| root),
             "venv" => venv,
             "distribution" => application
@@ -124,11 +124,11 @@ impl<'a> Placeholders<'a> {
             "tomcat" => application.tomcat(),
             "war" => deployed(true).find(|path| self.product.is_war(path)),
             "pages" => deployed(false).next(),
-            "unit" => Some(application.unit.get("Id").trim_end_matches(".service")),
-            "user" => Some(application.unit.get("User")).filter(|user| !user.is_empty()).or(Some("root")),
+            "unit" => Some(application.unit.id.trim_end_matches(".service")),
+            "user" => Some(application.unit.user.as_str()).filter(|user| !user.is_empty()).or(Some("root")),
             "releases" => application.link().and_then(|(_, target)| Some(target.rsplit_once('/')?.0)),
             "link" => application.link().map(|(link, _)| link),
-            "settings" => return application.unit.environment().remove("DJANGO_SETTINGS_MODULE"),
+            "settings" => return application.unit.environment.get("DJANGO_SETTINGS_MODULE").cloned(),
             "project" => return self.project(venv),
             "python" => return Some(format!("{}/bin/python", venv?)),
             "webapps" => return Some(format!("{}/webapps", application.tomcat()?)),

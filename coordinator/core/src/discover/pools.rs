@@ -1,6 +1,6 @@
 //! Where the balancers and proxies of a host send requests, and how they check their servers.
 
-use super::survey::Survey;
+use super::survey::{Proxy, ProxyKind, Survey};
 use crate::{
     nginx::{Configuration, passes_to, with_port},
     step::endpoint,
@@ -34,6 +34,7 @@ pub(super) enum Kind {
 #[derive(Clone)]
 pub(super) struct Pool<'a> {
     pub host: &'a Survey,
+    pub proxy: &'a Proxy,
     pub kind: Kind,
     /// Empty for the plain kinds.
     pub name: String,
@@ -55,14 +56,14 @@ impl Pool<'_> {
     }
 }
 
-fn lines<'a>(host: &'a Survey, kind: &'static str) -> impl Iterator<Item = Vec<&'a str>> {
+pub(super) fn lines<'a>(proxy: &'a Proxy) -> impl Iterator<Item = Vec<&'a str>> {
     let words = |line: &'a str| {
         line.split_whitespace()
             .take_while(|word| !word.starts_with('#'))
             .map(|word| word.trim_matches('"'))
             .collect()
     };
-    host.all(kind).flat_map(|(_, text)| text.lines()).map(words)
+    proxy.text.lines().map(words)
 }
 
 fn after<'a>(words: &[&'a str], word: &str) -> Option<&'a str> {
@@ -103,14 +104,15 @@ impl Check {
     }
 }
 
-fn haproxy(host: &Survey) -> Vec<Pool<'_>> {
+fn haproxy<'a>(host: &'a Survey, proxy: &'a Proxy) -> Vec<Pool<'a>> {
     let (mut all, mut defaults, mut section) = (Vec::<Pool<'_>>::new(), Check::default(), "");
-    for words in lines(host, "haproxy") {
+    for words in lines(proxy) {
         match (words.as_slice(), section, all.last_mut()) {
             (["backend" | "listen", name, ..], ..) => {
                 section = "backend";
                 all.push(Pool {
                     host,
+                    proxy,
                     kind: Kind::Haproxy,
                     name: (*name).to_owned(),
                     servers: Vec::new(),
@@ -137,11 +139,17 @@ fn haproxy(host: &Survey) -> Vec<Pool<'_>> {
     all
 }
 
-fn plain<'a>(host: &'a Survey, kind: Kind, mut addresses: Vec<String>) -> impl Iterator<Item = Pool<'a>> {
+fn plain<'a>(
+    host: &'a Survey,
+    proxy: &'a Proxy,
+    kind: Kind,
+    mut addresses: Vec<String>,
+) -> impl Iterator<Item = Pool<'a>> {
     addresses.sort();
     addresses.dedup();
     let pool = move |address: String| Pool {
         host,
+        proxy,
         kind,
         name: String::new(),
         servers: vec![(address.clone(), address)],
@@ -150,8 +158,8 @@ fn plain<'a>(host: &'a Survey, kind: Kind, mut addresses: Vec<String>) -> impl I
     addresses.into_iter().map(pool)
 }
 
-fn nginx(host: &Survey) -> Vec<Pool<'_>> {
-    let configuration = Configuration::read(host.text("nginx"));
+fn nginx<'a>(host: &'a Survey, proxy: &'a Proxy) -> Vec<Pool<'a>> {
+    let configuration = Configuration::read(&proxy.text);
     let upstreams = configuration.upstreams();
     let passed =
         configuration.directives().into_iter().filter_map(|(_, directive)| match passes_to(directive)? {
@@ -162,21 +170,21 @@ fn nginx(host: &Survey) -> Vec<Pool<'_>> {
             }
             target => Some(with_port(target)),
         });
-    let mut all: Vec<Pool<'_>> = plain(host, Kind::PlainNginx, passed.collect()).collect();
+    let mut all: Vec<Pool<'_>> = plain(host, proxy, Kind::PlainNginx, passed.collect()).collect();
     all.splice(
         0..0,
         upstreams.into_iter().map(|upstream| {
             let servers =
                 upstream.servers.into_iter().map(|server| (server.address.clone(), server.address)).collect();
-            Pool { host, kind: Kind::Nginx, name: upstream.name, servers, check: Check::default() }
+            Pool { host, proxy, kind: Kind::Nginx, name: upstream.name, servers, check: Check::default() }
         }),
     );
     all
 }
 
-fn apache(host: &Survey) -> Vec<Pool<'_>> {
+fn apache<'a>(host: &'a Survey, proxy: &'a Proxy) -> Vec<Pool<'a>> {
     let (mut all, mut passed) = (Vec::<Pool<'_>>::new(), Vec::new());
-    for words in lines(host, "apache") {
+    for words in lines(proxy) {
         let directive = words.first().map(|word| word.to_ascii_lowercase()).unwrap_or_default();
         let url = words
             .iter()
@@ -186,6 +194,7 @@ fn apache(host: &Survey) -> Vec<Pool<'_>> {
             ("<proxy", Some(name), _) => {
                 all.push(Pool {
                     host,
+                    proxy,
                     kind: Kind::Apache,
                     name: name.to_owned(),
                     servers: Vec::new(),
@@ -204,23 +213,28 @@ fn apache(host: &Survey) -> Vec<Pool<'_>> {
             _ => {}
         }
     }
-    all.extend(plain(host, Kind::PlainApache, passed));
+    all.extend(plain(host, proxy, Kind::PlainApache, passed));
     all
 }
 
 pub(super) fn pools(host: &Survey) -> Vec<Pool<'_>> {
-    [haproxy(host), nginx(host), apache(host)].concat()
+    let each = host.proxies.iter().flat_map(|proxy| match proxy.kind {
+        ProxyKind::Haproxy => haproxy(host, proxy),
+        ProxyKind::Nginx => nginx(host, proxy),
+        ProxyKind::Apache => apache(host, proxy),
+    });
+    each.collect()
 }
 
-/// The paths below which a host's proxies pass requests to a pool, without a slash at their end.
+/// The paths below which its proxy passes requests to a pool, without a slash at their end.
 pub(super) fn paths(pool: &Pool<'_>) -> Vec<String> {
     let is_ours = |target: &str| {
         target == pool.name || pool.servers.iter().any(|(_, address)| *address == with_port(target))
     };
-    let configuration = Configuration::read(pool.host.text("nginx"));
+    let configuration = Configuration::read(&pool.proxy.text);
     let of_nginx =
         configuration.locations().into_iter().filter(|(_, target)| is_ours(target)).map(|(path, _)| path);
-    let of_apache = lines(pool.host, "apache").filter_map(|words| {
+    let of_apache = lines(pool.proxy).filter_map(|words| {
         let url = words
             .iter()
             .find(|word| word.contains("://"))
@@ -243,8 +257,8 @@ pub(super) fn server_names(host: &Survey) -> BTreeSet<String> {
 }
 
 /// HAProxy's socket that may change servers.
-pub(super) fn admin_socket(host: &Survey) -> Option<String> {
-    lines(host, "haproxy").find_map(|words| match words.as_slice() {
+pub(super) fn admin_socket(proxy: &Proxy) -> Option<String> {
+    lines(proxy).find_map(|words| match words.as_slice() {
         ["stats", "socket", place, options @ ..] if after(options, "level") == Some("admin") => {
             Some(match place.rsplit('@').next()? {
                 path if path.starts_with('/') => format!("unix:{path}"),
@@ -259,9 +273,9 @@ pub(super) fn admin_socket(host: &Survey) -> Option<String> {
 }
 
 /// The path of Apache's balancer manager.
-pub(super) fn manager_path(host: &Survey) -> Option<&str> {
+pub(super) fn manager_path(proxy: &Proxy) -> Option<&str> {
     let mut location = None;
-    lines(host, "apache").find_map(|words| {
+    lines(proxy).find_map(|words| {
         location = after(&words, "<location").map(|path| path.trim_end_matches(['>', '"'])).or(location);
         location.filter(|_| after(&words, "sethandler") == Some("balancer-manager"))
     })

@@ -12,7 +12,9 @@ fn quoted(word: &str) -> String {
 impl Site<'_> {
     /// The server, if its administrator answered on one of the hosts.
     pub(super) fn administered(&self) -> Option<(&Survey, &Target, Family)> {
-        let host = self.database_host().filter(|host| host.named("database", "server").is_some())?;
+        let host = self
+            .database_host()
+            .filter(|host| host.database.as_ref().is_some_and(|answers| answers.by_administrator))?;
         Some((host, self.target.as_ref()?, self.family()?))
     }
 
@@ -50,7 +52,7 @@ impl Site<'_> {
                 "# run {SQL_FILE} on the database server, and admit that login from the members"
             )];
         };
-        let sudo = if host.named("connection", "sudo").is_some() { "sudo " } else { "" };
+        let sudo = if host.arrival.by_sudo { "sudo " } else { "" };
         let there =
             |command: String| format!("ssh {} {}", quoted(&host.ssh), quoted(&format!("{sudo}{command}")));
         let mut commands = Vec::new();
@@ -63,7 +65,7 @@ impl Site<'_> {
             Family::Postgres => {
                 format!("runuser -u postgres -- env -C / psql -p {} -v ON_ERROR_STOP=1", target.port)
             }
-            Family::Mysql if host.has_program("mariadb") => "mariadb".to_owned(),
+            Family::Mysql if host.programs.contains("mariadb") => "mariadb".to_owned(),
             Family::Mysql => "mysql".to_owned(),
         };
         let create = format!("{} < {SQL_FILE}", there(client));

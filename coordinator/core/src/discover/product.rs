@@ -138,10 +138,8 @@ impl Product {
         let any = |patterns: &[String], mut texts: &mut dyn Iterator<Item = &str>| {
             !patterns.is_empty() && Iterator::any(&mut texts, |text| matches(patterns, text))
         };
-        let own = host
-            .listeners()
-            .chain(host.connections())
-            .filter(|socket| socket.unit == application.unit.get("Id"));
+        let own =
+            host.listeners().chain(host.connections()).filter(|socket| socket.unit == application.unit.id);
         // The first argument may be a script. A later one is more often the name of an account or a database.
         let script = application.words.iter().skip(1).filter(|word| word.contains('/') || word.contains('.'));
         let words = application
@@ -150,8 +148,7 @@ impl Product {
             .into_iter()
             .chain(script)
             .flat_map(|word| [word.as_str(), file_name(word)]);
-        let manifest = host.named("file", &format!("{}/package.json", application.unit.directory()));
-        let manifest: Value = manifest.and_then(|text| serde_json::from_str(text).ok()).unwrap_or_default();
+        let manifest = application.manifest();
         let needed =
             manifest["dependencies"].as_object().into_iter().flat_map(|all| all.keys().map(String::as_str));
         let images =
@@ -165,11 +162,15 @@ impl Product {
             || any(&signs.node, &mut needed.chain(manifest["name"].as_str()))
             || any(
                 &signs.package,
-                &mut application.packages().into_iter().flat_map(|found| found.each()).map(|(name, _)| name),
+                &mut application
+                    .packages()
+                    .into_iter()
+                    .flat_map(|found| &found.each)
+                    .map(|(name, _)| name.as_str()),
             )
             || any(&signs.image, &mut { images })
             || application.deployed().iter().any(|one| one.is_war && self.is_war(one.path))
-            || any(&signs.file, &mut host.all("listing").flat_map(|(_, text)| text.lines()))
+            || any(&signs.file, &mut host.installation.listings.values().flatten().map(String::as_str))
             || any(&signs.config, &mut files)
             || any(
                 &signs.table,

@@ -3,7 +3,7 @@
 use super::{
     application::{Application, file_name, is_interpreter},
     draft::{Basis, Draft, list, literal},
-    survey::Survey,
+    survey::{Subject, Survey},
 };
 use crate::{container::ContainerRun, path::lies_in, step::release::shared_version};
 use std::collections::BTreeSet;
@@ -25,14 +25,19 @@ impl Application<'_> {
             return directories(draft, link, target);
         }
         if let Some(packages) = self.packages() {
-            let (names, versions): (Vec<_>, Vec<_>) = packages.each().unzip();
-            draft.observed("kind", literal(packages.kind), format!("a package owns {}", packages.file));
+            let each = packages.each.iter().map(|(name, version)| (name, version.as_str()));
+            let (names, versions): (Vec<_>, Vec<_>) = each.unzip();
+            draft.observed(
+                "kind",
+                literal(packages.kind.word()),
+                format!("a package owns {}", packages.file),
+            );
             draft.observed(
                 "packages",
                 list(names),
                 "that package, and others of the same source and version",
             );
-            if self.host.named("offered", packages.file).is_none() {
+            if !packages.is_offered {
                 draft.ask(
                     "source",
                     literal("/srv/packages"),
@@ -41,12 +46,23 @@ impl Application<'_> {
             }
             return shared_version(versions).unwrap_or_default();
         }
-        draft.observed("kind", literal("in-place"), "no link, package or image holds the application");
-        self.virtualenv(draft).unwrap_or_else(|| self.tree(draft))
+        let unread = self.host.is_unknown(|subject| matches!(subject, Subject::Package(_) | Subject::Files));
+        let (basis, why) = match self.root() {
+            _ if unread => {
+                (Basis::Guessed, "it is unknown whether a link or a package holds the application")
+            }
+            Some((_, true)) => {
+                (Basis::Observed, "its code runs from a path that no link, package or image holds")
+            }
+            _ => (Basis::Chosen, "no link, package or image was found, and this kind fits any installation"),
+        };
+        draft.put(basis, "kind", literal("in-place"), why);
+        let version = self.virtualenv(draft).or_else(|| self.npm_project(draft).map(|()| String::new()));
+        version.unwrap_or_else(|| self.tree(draft))
     }
 
     fn image(&self, draft: &mut Draft, run: &ContainerRun, members: &[&Survey]) -> String {
-        let environment = self.unit.environment();
+        let environment = &self.unit.environment;
         let variable =
             |word: &str| environment.get_key_value(word.strip_prefix('$')?.trim_matches(['{', '}']));
         let image = variable(&run.image).map_or(&run.image, |(_, value)| value);
@@ -58,23 +74,14 @@ impl Application<'_> {
             draft.observed("image", literal(name), "ExecStart");
         }
         let written = variable(tag).map_or(format!("{name}:{tag}"), |(variable, _)| format!("{variable}="));
-        let mut files: BTreeSet<&str> = self
-            .host
-            .all("file")
-            .filter(|(file, text)| {
-                text.contains(&written) && self.unit.environment_files().any(|own| own == *file)
-            })
-            .map(|(file, _)| file)
-            .collect();
-        files.extend(
-            members
-                .iter()
-                .flat_map(|host| host.all("unit-file"))
-                .filter(|(_, text)| text.contains(&written) && text.contains(name))
-                .map(|(file, _)| file),
-        );
+        let own = self.host.installation.files.iter();
+        let own =
+            own.filter(|(file, text)| text.contains(&written) && self.unit.environment_files.contains(file));
+        let units = members.iter().flat_map(|host| &host.unit_files);
+        let units = units.filter(|(_, text)| text.contains(&written) && text.contains(name));
+        let files: BTreeSet<&String> = own.chain(units).map(|(file, _)| file).collect();
         if files.is_empty() {
-            draft.ask("files", list([self.unit.get("FragmentPath")]), "the files that hold the tag");
+            draft.ask("files", list([&self.unit.file]), "the files that hold the tag");
         } else {
             draft.observed("files", list(files), "they hold the tag");
         }
@@ -87,7 +94,7 @@ impl Application<'_> {
     fn distribution(&self) -> Option<(&str, &str, Basis)> {
         let normal = |name: &str| name.to_ascii_lowercase().replace('-', "_");
         let words = self.words.iter().map(|word| (word.as_str(), Basis::Observed)).take(4);
-        words.chain([(self.unit.get("Id"), Basis::Guessed)]).find_map(|(word, basis)| {
+        words.chain([(self.unit.id.as_str(), Basis::Guessed)]).find_map(|(word, basis)| {
             let name = normal(file_name(word).split(['.', ':']).next()?);
             let is_tool = is_interpreter(&name)
                 || ["celery", "hypercorn", "gevent", "eventlet"].contains(&name.as_str());
@@ -99,7 +106,7 @@ impl Application<'_> {
 
     /// A virtualenv that has the application as a distribution.
     fn virtualenv(&self, draft: &mut Draft) -> Option<String> {
-        let ((path, _), (name, version, basis)) = (self.host.all("venv").next()?, self.distribution()?);
+        let (path, (name, version, basis)) = (self.venv()?, self.distribution()?);
         let (python, wanted) = (format!("{path}/bin/python"), format!("{name}=={{version}}"));
         draft.observed("path", literal(path), "the virtualenv of ExecStart");
         if self.distributions().any(|(name, _)| name == "pip") {
@@ -131,10 +138,13 @@ impl Application<'_> {
                 deployed.len() == 1 && above.is_none() && !deployed.first()?.is_war,
             ));
         }
-        if let Some(((venv, _), _)) = self.host.all("venv").next().zip(self.distribution()) {
+        if let Some((venv, _)) = self.venv().zip(self.distribution()) {
             return Some((venv, true));
         }
-        let (program, directory) = (self.program(), self.unit.directory());
+        let (program, directory) = (self.program(), self.unit.directory.as_str());
+        if self.dependency().is_some() {
+            return Some((directory, true));
+        }
         let runs_there = lies_in(program, directory)
             || self.script().is_some_and(|script| !script.starts_with('/') || lies_in(script, directory));
         if is_interpreter(program)
@@ -149,7 +159,7 @@ impl Application<'_> {
         let is_shared = |root: &&str| ["", "/usr", "/usr/local", "/opt"].contains(root);
         match program.rsplit_once("/bin/").map(|(root, _)| root).filter(|root| !is_shared(root)) {
             // An interpreter's own directory is the application's only as a virtualenv.
-            Some(root) if is_interpreter(program) => self.host.named("venv", root).map(|_| (root, false)),
+            Some(root) if is_interpreter(program) => (self.venv() == Some(root)).then_some((root, false)),
             Some(root) => Some((root, true)),
             // A start script stands for a program that is elsewhere.
             None => (!is_interpreter(program)).then_some((
@@ -164,7 +174,7 @@ impl Application<'_> {
     fn root_of_script(&self) -> Option<(&str, bool)> {
         let script = self.script()?;
         // Java keeps every archive open that it has loaded code from.
-        if self.host.text("archives").split_terminator('\0').eq([script]) {
+        if self.host.installation.archives == [script] {
             return Some((script, true));
         }
         let (above, _) = script.rsplit_once('/')?;
@@ -190,7 +200,7 @@ impl Application<'_> {
         draft.ask("install", example, "the command that upgrades this path to {version}");
         draft.table("parameters.version");
         for file in ["VERSION", "version.txt"].map(|name| format!("{path}/{name}")) {
-            if let Some(text) = self.host.named("file", &file) {
+            if let Some(text) = self.host.installation.file(&file) {
                 draft.observed("file", literal(file), "it exists");
                 return crate::step::release::version_in(text.lines().next().unwrap_or_default()).to_owned();
             }

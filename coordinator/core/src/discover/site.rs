@@ -4,11 +4,11 @@ use super::{
     NamedDatabase, Product, Proposal, Target,
     application::{Application, Origin, file_name},
     connection::{self, logged_in},
-    draft::{Draft, list, literal, name, table},
+    draft::{Basis, Draft, list, literal, name, table},
     gateway::gateways,
     kernel::is_local,
     pools::server_names,
-    survey::Survey,
+    survey::{Subject, Survey, Unit},
     units::may_be_application,
 };
 use crate::login::Login;
@@ -48,11 +48,18 @@ pub struct Site<'a> {
 fn names(hosts: &[Survey]) -> Result<BTreeMap<&str, String>, String> {
     let (mut addresses, mut names, mut taken) = (BTreeMap::new(), BTreeMap::new(), BTreeSet::new());
     for (nth, host) in hosts.iter().enumerate() {
-        let address = host.address().ok_or_else(|| format!("{} has no network address", host.ssh))?;
+        let address = host.address().ok_or_else(|| {
+            let unread = host.unknown.iter().find(|unknown| unknown.subject == Subject::Addresses);
+            format!(
+                "{}: {}",
+                host.ssh,
+                unread.map_or("it has no network address".into(), ToString::to_string)
+            )
+        })?;
         if let Some(other) = addresses.insert(address, &host.ssh) {
             return Err(format!("{other} and {} are the same host", host.ssh));
         }
-        let own = name(host.text("hostname").split('.').next().unwrap_or_default());
+        let own = name(host.hostname.split('.').next().unwrap_or_default());
         names.insert(
             host.ssh.as_str(),
             if taken.insert(own.clone()) { own } else { format!("{own}-{}", nth + 1) },
@@ -67,17 +74,18 @@ impl<'a> Site<'a> {
         let unit = given.unit.as_str();
         let running = hosts
             .iter()
-            .find_map(|host| Some(Application::new(host, host.unit(unit).filter(|unit| unit.is_active())?)));
+            .find_map(|host| Some(Application::new(host, host.unit(unit).filter(|unit| unit.is_active)?)));
         let application = running.ok_or_else(|| {
-            let known = hosts
-                .iter()
-                .flat_map(Survey::units)
-                .map(|unit| unit.get("Id"))
-                .filter(|other| *other != unit);
+            let known = hosts.iter().flat_map(|host| &host.units).map(|unit| unit.id.as_str());
+            let known = known.filter(|other| *other != unit);
             let hint = crate::document::closest(unit, known)
                 .map(|other| format!("; did you mean {other}?"))
                 .unwrap_or_default();
-            format!("{unit} is not running on any of these hosts{hint}")
+            let unread = hosts.iter().flat_map(|host| {
+                let own = host.unknown.iter().filter(|unknown| unknown.subject == Subject::Units);
+                own.map(|unknown| format!("; on {} {unknown}", host.ssh))
+            });
+            format!("{unit} was not seen running on any of these hosts{hint}{}", String::from_iter(unread))
         })?;
         let target = connection::find(hosts, &application, given.database.as_ref());
         let units_on = |host: &'a Survey| {
@@ -161,7 +169,7 @@ impl<'a> Site<'a> {
             (!["html", "www", "ROOT"].contains(&own)).then_some(own)
         };
         let better = self.products.first().map(|product| product.name.as_str()).or_else(deployed);
-        let unit = self.application.unit.get("Id").trim_end_matches(".service");
+        let unit = self.application.unit.id.trim_end_matches(".service");
         name(better.filter(|_| self.application.is_server()).unwrap_or(unit))
     }
 
@@ -172,9 +180,7 @@ impl<'a> Site<'a> {
         let own_profile =
             self.products.first().and_then(|product| Some((product.profile.as_ref()?, &product.name)));
         match own_profile {
-            Some((profile, product)) => {
-                draft.put(super::Basis::Documented, "profile", literal(profile), product)
-            }
+            Some((profile, product)) => draft.put(Basis::Documented, "profile", literal(profile), product),
             None => draft.chosen("profile", literal("linux"), "it takes a site as it is installed"),
         }
         let roles = self.agents(&mut draft);
@@ -184,7 +190,9 @@ impl<'a> Site<'a> {
         if own_profile.is_none() {
             draft.table("parameters.service");
             let why = "--unit, and active units that start or serve it, use its database login, or share its files or packages";
-            draft.observed("units", list(self.units_of(self.first())), why);
+            // A worker may be known only by its connections.
+            let is_whole = !self.first().is_unknown(|subject| *subject == Subject::Sockets);
+            draft.put(Basis::observed_if(is_whole), "units", list(self.units_of(self.first())), why);
             if !roles.is_empty() {
                 draft.observed(
                     "roles",
@@ -230,7 +238,7 @@ impl<'a> Site<'a> {
 
     /// Writes members and witnesses, and returns the role of each set of units that differs from the first member's.
     fn agents(&self, draft: &mut Draft) -> BTreeMap<&[&str], String> {
-        let (mut roles, main) = (BTreeMap::new(), self.application.unit.get("Id"));
+        let (mut roles, main) = (BTreeMap::new(), self.application.unit.id.as_str());
         for host in self.hosts {
             draft.table(&self.table_of(host));
             let address = host.address().map(|address| SocketAddr::new(address, AGENT_PORT).to_string());
@@ -249,8 +257,7 @@ impl<'a> Site<'a> {
                     "its units differ",
                 );
             }
-            let differs =
-                |unit: super::survey::Unit<'_>| unit.words().first() != self.application.words.first();
+            let differs = |unit: &Unit| unit.words.first() != self.application.words.first();
             if units.contains(&main) && host.unit(main).is_some_and(differs) {
                 draft.notes.push(format!(
                     "{main} runs another program on {} than on {}; members need the same paths",
@@ -264,20 +271,15 @@ impl<'a> Site<'a> {
                     self.name(host)
                 ));
             }
-            if !host.has_program("nft") {
+            if !host.programs.contains("nft") {
                 draft.notes.push(format!(
                     "install nftables on {}, so that a clone of it can be isolated",
                     self.name(host)
                 ));
             }
-            if host.text("sockets").is_empty() {
-                draft
-                    .notes
-                    .push(format!("no socket was seen on {}; install ss, from iproute2", self.name(host)));
-            }
-        }
-        if !self.first().has_program("curl") {
-            draft.notes.push(format!("no URL was tried, because {} has no curl", self.name(self.first())));
+            draft
+                .notes
+                .extend(host.unknown.iter().map(|unknown| format!("on {}, {unknown}", self.name(host))));
         }
         if self.hosts.len() < 3 {
             draft.notes.push("with fewer than three hosts, losing one stops an upgrade: name a third, such as the database's".to_owned());

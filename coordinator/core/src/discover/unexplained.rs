@@ -20,15 +20,14 @@ pub fn names_to_compare(host: &Survey, file: &SiteQuery) -> BTreeSet<String> {
     all
 }
 
-/// A sentence for each unit and each balancer that an upgrade would overlook.
+/// A sentence for each unit and each balancer that an upgrade would overlook, and for what could not be observed.
 pub fn unexplained(host: &Survey, file: &SiteQuery) -> Vec<String> {
-    let mut found = Vec::new();
+    let mut found: Vec<String> = host.unknown.iter().map(ToString::to_string).collect();
     // systemd's own relations stop these with the application.
     let is_known = |name: &str| {
-        let tied = host.unit(name).into_iter().flat_map(|unit| {
-            ["Triggers", "Requires", "BindsTo", "PartOf"].into_iter().flat_map(move |key| unit.related(key))
-        });
-        tied.chain([name]).any(|name| {
+        let tied = host.unit(name).into_iter();
+        let tied = tied.flat_map(|unit| unit.triggers.iter().chain(&unit.needs).chain(&unit.part_of));
+        tied.map(String::as_str).chain([name]).any(|name| {
             file.units.iter().any(|own| own == name || name.strip_suffix(".service") == Some(own))
         })
     };

@@ -32,47 +32,42 @@ pub(super) fn may_be_application(unit: &str, program: &str) -> bool {
 
 impl Application<'_> {
     /// Whether another unit has its environment file, directory, program or image, or is part of the same whole.
-    fn shares(&self, other: Unit<'_>) -> bool {
-        let words = other.words();
-        let roots = self.host.all("venv").map(|(path, _)| path).chain(self.link().map(|(path, _)| path));
-        let roots: Vec<&str> = roots.collect();
+    fn shares(&self, other: &Unit) -> bool {
+        let (own, words) = (self.unit, &other.words);
+        let virtualenv = self.host.installation.virtualenv.as_deref();
+        let roots: Vec<&str> = virtualenv.into_iter().chain(self.link().map(|(path, _)| path)).collect();
         // A word may be a script for a shell.
         let mut named = words.iter().flat_map(|word| word.split([' ', '"', '\'', ';', '&']));
         let general = |file: &str| ["/etc/environment", "/etc/default/locale"].contains(&file);
-        let wholes = || self.unit.related("PartOf").chain([self.unit.get("Id")]);
-        other
-            .environment_files()
-            .any(|file| !general(file) && self.unit.environment_files().any(|own| own == file))
-            || (other.directory().matches('/').count() > 1 && other.directory() == self.unit.directory())
+        other.environment_files.iter().any(|file| !general(file) && own.environment_files.contains(file))
+            || (other.directory.matches('/').count() > 1 && other.directory == own.directory)
             || named.any(|path| roots.iter().any(|root| lies_in(path, root)))
             || (!is_interpreter(self.program()) && words.first() == self.words.first())
             || self.container.as_ref().is_some_and(|run| words.contains(&run.image))
-            || other.related("PartOf").any(|whole| wholes().any(|own| own == whole))
+            || other.part_of.iter().any(|whole| *whole == own.id || own.part_of.contains(whole))
     }
 
     /// A host's active units that belong to it: this unit first, then other services, then what starts them.
     ///
     /// `clients`: the host's services that are logged in to its database with its login.
     pub(super) fn units_on<'h>(&self, host: &'h Survey, clients: &[&str]) -> Vec<&'h str> {
-        let main = self.unit.get("Id");
+        let main = self.unit.id.as_str();
         let mut others: BTreeSet<&str> = clients.iter().copied().collect();
         others.extend(self.packaged_units());
         others.extend(self.servers_of_its_pages(host));
-        let starts_main = |unit: &Unit<'_>| unit.is_active() && unit.get("Triggers") == main;
-        let belongs = |unit: &Unit<'_>| {
-            if unit.get("Id") == main {
-                return unit.is_active()
-                    || unit.get("UnitFileState") == "enabled"
-                    || host.units().any(|other| starts_main(&other));
+        let starts_main = |unit: &Unit| unit.is_active && unit.triggers.as_deref() == Some(main);
+        let belongs = |unit: &&Unit| {
+            if unit.id == main {
+                return unit.is_active || unit.is_enabled || host.units.iter().any(starts_main);
             }
-            let service = || host.unit(unit.get("Triggers")).unwrap_or(*unit);
+            let service = || unit.triggers.as_deref().and_then(|name| host.unit(name)).unwrap_or(unit);
             starts_main(unit)
-                || (unit.is_active()
-                    && !unit.get("Id").starts_with("lockkeeper")
-                    && !unit.get("TriggeredBy").contains(".timer")
-                    && (others.contains(unit.get("Id")) || self.shares(service())))
+                || (unit.is_active
+                    && !unit.id.starts_with("lockkeeper")
+                    && !unit.triggered_by.iter().any(|by| by.ends_with(".timer"))
+                    && (others.contains(unit.id.as_str()) || self.shares(service())))
         };
-        let mut units: Vec<&str> = host.units().filter(belongs).map(|unit| unit.get("Id")).collect();
+        let mut units: Vec<&str> = host.units.iter().filter(belongs).map(|unit| unit.id.as_str()).collect();
         units.sort_by_key(|unit| (*unit != main, !unit.ends_with(".service"), *unit));
         units.dedup();
         units

@@ -9,6 +9,7 @@ use crate::{
     identity::Role,
     ids::{ActorName, ClusterName, MemberName},
 };
+use serde::{Deserialize, Serialize};
 use std::{
     collections::{BTreeMap, BTreeSet},
     fmt,
@@ -26,7 +27,7 @@ pub struct Wanted {
 }
 
 /// What was found on a host.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct HostSeen {
     /// The build that is installed.
     pub program: Option<String>,
@@ -61,7 +62,7 @@ pub struct HostSeen {
 }
 
 /// The application's unit on a host.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Application {
     /// There is no such unit.
     Missing,

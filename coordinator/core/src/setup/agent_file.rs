@@ -21,6 +21,18 @@ pub fn agent_file(hosts: &Hosts, host: &Host) -> String {
     )
 }
 
+/// A text at the top of such a file, also if the rest has mistakes.
+fn setting(text: &str, key: &'static str) -> Option<String> {
+    let (document, root) = Document::parse("agent.toml", text);
+    let top = document.section(String::new(), &root, 0..0);
+    top.get(key).and_then(|item| item.value().as_str().map(str::to_owned))
+}
+
+/// The data directory, if the file names one.
+pub fn data_directory(text: &str) -> Option<String> {
+    setting(text, "data").filter(|path| path.starts_with('/'))
+}
+
 /// What is to be done about the file that was found.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Verdict {
@@ -40,11 +52,8 @@ pub(super) fn judge(found: Option<&str>, hosts: &Hosts, host: &Host) -> Verdict 
     if found.starts_with(MARK) {
         return Verdict::Write;
     }
-    let (document, root) = Document::parse("agent.toml", found);
-    let top = document.section(String::new(), &root, 0..0);
-    let says = |key| top.get(key).and_then(|item| item.value().as_str().map(str::to_owned));
     for (key, wanted) in [("name", host.name.as_str()), ("advertise", &host.address)] {
-        if let Some(other) = says(key).filter(|said| said != wanted) {
+        if let Some(other) = setting(found, key).filter(|said| said != wanted) {
             return Verdict::Foreign(format!(
                 "its agent.toml says {key} = \"{other}\", and not \"{wanted}\""
             ));

@@ -6,17 +6,18 @@ use crate::{
     fault::{Fault, FaultCode},
     ids::MemberName,
 };
+use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 
 /// The server that setup prepares.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Database {
     /// The host on which it runs.
     pub host: MemberName,
     /// Its port.
     pub port: u16,
     /// Which client reaches it.
-    pub dialect: Dialect,
+    pub dialect: Family,
     /// The file with the statements that create the login `lockkeeper`, relative to `hosts.toml`.
     pub login: String,
     /// Lines that `pg_hba.conf` needs.
@@ -24,26 +25,26 @@ pub struct Database {
 }
 
 /// The kind of server.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Dialect {
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum Family {
     /// PostgreSQL.
     Postgres,
     /// MySQL or MariaDB.
     Mysql,
 }
 
-impl Dialect {
+impl Family {
     /// As `hosts.toml` names it.
     pub const fn as_str(self) -> &'static str {
         match self {
-            Dialect::Postgres => "postgres",
-            Dialect::Mysql => "mysql",
+            Family::Postgres => "postgres",
+            Family::Mysql => "mysql",
         }
     }
 }
 
 /// What the server has already.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DatabaseSeen {
     /// Whether a login `lockkeeper` exists.
     pub login: bool,
@@ -58,7 +59,7 @@ pub(super) fn read(top: &Section<'_>, hosts: &[&Host]) -> Option<Database> {
     let port = table.need("port", "write the server's port, such as port = 5432");
     let port = port.and_then(|item| u16::try_from(item.number(1..=65535)?).ok());
     let dialect = table.need("engine", "write engine = \"postgres\" or \"mysql\"").and_then(|item| {
-        item.word(&[("postgres", Dialect::Postgres), ("mysql", Dialect::Mysql), ("mariadb", Dialect::Mysql)])
+        item.word(&[("postgres", Family::Postgres), ("mysql", Family::Mysql), ("mariadb", Family::Mysql)])
     });
     let login = table.need("login", "write login = \"login.sql\": the statements that create the login");
     let login = login.and_then(|item| item.filled().map(str::to_owned));
@@ -81,9 +82,9 @@ fn known_host(item: &Item<'_>, hosts: &[&Host]) -> Option<MemberName> {
     Some(name)
 }
 
-fn rule(item: &Item<'_>, dialect: Option<Dialect>) -> Option<String> {
+fn rule(item: &Item<'_>, dialect: Option<Family>) -> Option<String> {
     let text = item.filled()?;
-    let fault = if dialect == Some(Dialect::Mysql) {
+    let fault = if dialect == Some(Family::Mysql) {
         Fault::new(FaultCode::BadText, "only PostgreSQL has access rules").help("delete `rules`")
     } else if !text.starts_with("host") || text.contains(|c: char| c.is_control() && c != '\t') {
         Fault::new(FaultCode::BadText, format!("{:?} is not one line of pg_hba.conf", item.path()))

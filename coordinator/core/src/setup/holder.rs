@@ -30,16 +30,6 @@ impl Holder {
         }
     }
 
-    /// The arguments of `lockkeeper hold enable` and `disable`.
-    pub fn arguments(&self) -> Vec<&str> {
-        match self {
-            Self::Haproxy(backend, socket) => vec![backend, "--haproxy", socket],
-            Self::Nginx(upstream, command) => {
-                [upstream, "--nginx", "--"].into_iter().chain(command.iter().map(String::as_str)).collect()
-            }
-        }
-    }
-
     /// What it gets, unless it has sufficient values.
     pub fn lines(&self) -> Vec<String> {
         match self {

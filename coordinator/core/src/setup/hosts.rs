@@ -10,6 +10,7 @@ use crate::{
     profile::Profile,
     spec::{BalancerKind, ClusterSpec},
 };
+use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
 /// The hosts of a cluster and how they are reached.
@@ -34,7 +35,7 @@ pub struct Hosts {
 }
 
 /// One host.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Host {
     /// Its agent's name in the cluster file.
     pub name: MemberName,
@@ -53,7 +54,7 @@ pub struct Host {
 }
 
 /// An upstream of nginx that the cluster file names.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Upstream {
     /// Its name.
     pub name: String,

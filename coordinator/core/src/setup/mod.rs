@@ -13,8 +13,8 @@ pub mod removal;
 mod service_name;
 
 pub use acts::{Act, Application, Deed, Group, HostSeen, Person, Seen, Unfit, Wanted, next, notes, unfit};
-pub use agent_file::agent_file;
-pub use database::{Database, DatabaseSeen, Dialect, without_hashes};
+pub use agent_file::{agent_file, data_directory};
+pub use database::{Database, DatabaseSeen, Family, without_hashes};
 pub(crate) use guesses::{GUESS_MARK, MISSING_MARK};
 pub use guesses::{unconfirmed_guesses, unfilled_values};
 pub use holder::Holder;

@@ -3,24 +3,21 @@
 #![allow(clippy::disallowed_methods, reason = "the built-in product files are read from the repository")]
 
 mod commands;
+mod host;
 mod observed;
 mod products;
+mod unknown;
 
 use crate::common::{catalog, cluster};
+use host::host;
 use lockkeeper_core::{
     cluster::{Parameter, read_cluster},
-    discover::{Basis, Given, Product, Proposal, Site, Survey},
+    discover::{Basis, Given, Product, Proposal, Site},
     fault::FaultCode,
     setup::read_hosts,
 };
 
 const PROGRAM: &str = "/opt/shop/current/bin/shop";
-
-fn host(name: &str, number: u8, more: &[[&str; 3]]) -> Survey {
-    let (address, connection) = (format!("10.0.0.{number}"), format!("10.0.0.99 4000 10.0.0.{number} 22"));
-    let usual = [["hostname", "", name], ["addresses", "", &address], ["connection", "", &connection]];
-    Survey { ssh: name.into(), items: usual.iter().chain(more).map(|item| item.map(str::to_owned)).collect() }
-}
 
 /// With the built-in product files of these names.
 fn given(unit: &str, products: &[&str]) -> Given {
@@ -41,7 +38,7 @@ fn confirmed(mut proposal: Proposal) -> Proposal {
 fn proposal(program: &str, listing: &str, column: &str) -> Proposal {
     let unit = format!(
         "Id=shop.service\nLoadState=loaded\nActiveState=active\nWorkingDirectory=/opt/shop/current\n\
-        EnvironmentFiles=/etc/shop (ignore_errors=no)\nExecStart={{ path={program} ; argv[]={program} start ; ignore_errors=no }}"
+        EnvironmentFile=/etc/shop\nExecStart={program} start"
     );
     let member = [
         ["units", "", &unit],
@@ -169,18 +166,10 @@ fn value<'a>(proposal: &'a Proposal, key: &str) -> &'a str {
 }
 
 #[test]
-fn command_and_variables_are_taken_as_systemd_answers_them() {
+fn a_command_and_a_variable_may_have_spaces() {
     let proposal = small(
-        "ExecStart={ path=/opt/my shop/bin/shop ; argv[]=/opt/my shop/bin/shop ; ignore_errors=no }",
-        &[
-            [
-                "command",
-                "shop.service",
-                r#"{"data":[["/opt/my shop/bin/shop",["/opt/my shop/bin/shop"],false]]}"#,
-            ],
-            ["variables", "shop.service", r#"{"data":["DB_HOST=db","DB_NAME=early"]}"#],
-            ["environment", "shop.service", "DB_USER=shop\0DB_PASSWORD=x\0DB_PORT=5432\0\0DB_NAME=Shop DB\0"],
-        ],
+        "ExecStart='/opt/my shop/bin/shop'",
+        &[["environment", "", "DB_HOST=db\nDB_USER=shop\nDB_PASSWORD=x\nDB_PORT=5432\nDB_NAME=Shop DB"]],
         "",
     );
     assert_eq!(value(&proposal, "parameters.release.path"), r#""/opt/my shop""#);
@@ -193,7 +182,7 @@ fn what_starts_the_application_is_among_its_units() {
     let trigger =
         |name, state, service| format!("\n\nId={name}\nActiveState={state}\nTriggers={service}.service");
     let units = [
-        "ExecStart={ path=/opt/shop ; argv[]=/opt/shop ; ignore_errors=no }".to_owned(),
+        "ExecStart=/opt/shop".to_owned(),
         trigger("shop.socket", "active", "shop"),
         trigger("inbox.path", "active", "shop"),
         trigger("spare.socket", "inactive", "shop"),

@@ -310,3 +310,14 @@ fn expired_people_of_the_file_and_the_admin_may_renew() {
     let deeds: Vec<Deed> = rounds(&wanted, &mut seen).concat().into_iter().map(|act| act.deed).collect();
     assert_eq!(deeds, ["admin", "rita"].map(|name| Deed::Renew(name.parse().unwrap())));
 }
+
+#[test]
+fn too_many_hosts_are_refused_before_any_is_read() {
+    let faults = |count| {
+        let members: String = (0..count).map(|nth| format!("n{nth}.address = 'same:7440'\n")).collect();
+        let text = format!("cluster = 'shop'\n[isolation]\nallow = ['10.0.0.1']\n[members]\n{members}");
+        let report = read_hosts("", &text, None).unwrap_err();
+        [FaultCode::FileTooLarge, FaultCode::DuplicateAddress].map(|code| report.has(code))
+    };
+    assert_eq!((faults(2500), faults(2501)), ([false, true], [true, false]));
+}

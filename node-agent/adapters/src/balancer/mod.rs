@@ -14,7 +14,9 @@ pub mod nginx;
 pub mod nlb;
 pub mod program;
 mod reading;
-mod sockets;
+#[cfg(unix)]
+pub(crate) mod running;
+pub(crate) mod sockets;
 pub(crate) mod steps;
 
 pub use haproxy::Haproxy;

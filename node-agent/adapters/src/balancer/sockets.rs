@@ -5,7 +5,7 @@ use tokio::net::TcpStream;
 
 /// One socket. IPv4 addresses are never in their IPv6 form.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Socket {
+pub(crate) struct Socket {
     pub local: SocketAddr,
     pub remote: SocketAddr,
     pub listens: bool,
@@ -16,7 +16,7 @@ pub(super) struct Socket {
 
 /// All sockets in this process's network namespace.
 #[cfg(unix)]
-pub(super) fn all() -> io::Result<Vec<Socket>> {
+pub(crate) fn all() -> io::Result<Vec<Socket>> {
     use procfs_core::{
         ExplicitSystemInfo, FromReadSI as _,
         net::{TcpNetEntries, TcpState},
@@ -47,7 +47,7 @@ pub(super) fn all() -> io::Result<Vec<Socket>> {
 }
 
 #[cfg(windows)]
-pub(super) fn all() -> io::Result<Vec<Socket>> {
+pub(crate) fn all() -> io::Result<Vec<Socket>> {
     Err(io::Error::new(io::ErrorKind::Unsupported, "counting connections needs Linux"))
 }
 

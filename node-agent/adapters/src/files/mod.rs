@@ -13,6 +13,8 @@ pub(crate) mod web_archive;
 pub(crate) mod wildcard;
 pub(crate) mod write;
 
+pub use wildcard::matching;
+
 use crate::{code::HostCode, trusted};
 use lockkeeper_agent::host::Failure;
 use std::path::Path;

@@ -21,6 +21,17 @@ pub fn is_pattern(path: &Path) -> bool {
     path.to_string_lossy().contains('*')
 }
 
+/// The first thousand files and directories that match below a directory. As in a shell, `*` passes over hidden ones.
+pub fn matching(directory: &Path, pattern: &str) -> Vec<PathBuf> {
+    let whole = format!("{}/{}", Pattern::escape(&directory.to_string_lossy()), escaped(pattern));
+    // The library's own option for this would also hide a name that the pattern spells out.
+    let is_shown = |path: &PathBuf| {
+        let mut parts = path.iter().rev().zip(pattern.rsplit('/'));
+        parts.all(|(name, wanted)| wanted.starts_with('.') || !name.as_encoded_bytes().starts_with(b"."))
+    };
+    glob::glob(&whole).into_iter().flatten().flatten().filter(is_shown).take(1000).collect()
+}
+
 /// The files that match, in order.
 pub fn files(pattern: &Path) -> io::Result<Vec<PathBuf>> {
     let options = MatchOptions { case_sensitive: !cfg!(windows), ..OPTIONS };

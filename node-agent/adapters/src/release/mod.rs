@@ -9,7 +9,7 @@ pub mod directories;
 mod image;
 mod in_place;
 mod migration_files;
-mod packages;
+pub(crate) mod packages;
 pub(crate) mod record;
 pub(crate) mod steps;
 mod store;

@@ -7,6 +7,8 @@
 pub(crate) mod arguments;
 pub mod background;
 pub(crate) mod blocking;
+#[cfg(unix)]
+pub(crate) mod census;
 pub(crate) mod direct;
 pub mod end;
 #[cfg(windows)]
@@ -19,11 +21,13 @@ pub mod spool;
 mod startable;
 pub(crate) mod starting;
 pub(crate) mod tail;
+mod tool;
 pub(crate) mod transcript;
 pub(crate) mod transient;
 
 pub use result::{End, FORM, RunResult};
 pub use startable::startable;
+pub use tool::Tool;
 
 use std::{
     collections::BTreeMap,

@@ -1,48 +1,117 @@
-//! Observes a host's units, sockets and balancers. `discover` sends the script over ssh, and an agent runs it for `check`.
+//! Observes a host, for `discover` and `check`. It needs root, writes no file and starts no program of the application. Each
+//! observation is a value, or else the reason why it is unknown.
+
+mod application;
+mod files;
+mod network;
+mod reader;
+pub mod sql;
+
+pub use network::{probe, resolve};
 
 use crate::{
-    exec::{Job, direct},
-    systemd,
+    balancer::running,
+    files::matching,
+    release::packages::owner,
+    spawn::{Tool, census},
+    systemd::{self, inventory},
 };
-use base64::{Engine as _, engine::general_purpose::STANDARD};
-use lockkeeper_agent::host::Failure;
 use lockkeeper_core::{
-    discover::{Survey, names_to_compare, unexplained},
+    discover::{Subject, Survey, names_to_compare, unexplained},
     observe::SiteQuery,
     time::Millis,
 };
+use std::{fs, path::Path};
 
-/// Shell functions that print lines for [`item`].
-pub const FUNCTIONS: &str = include_str!("observe.sh");
-
+/// For all that `check` observes.
 const WITHIN: Millis = Millis::from_secs(10);
 
-/// Kind, name and text, from what follows the word `item` on a line.
-pub fn item(line: &str) -> Option<[String; 3]> {
-    let mut words = line.split(' ');
-    let kind = words.next()?.to_owned();
-    let mut next = || Some(String::from_utf8_lossy(&STANDARD.decode(words.next()?).ok()?).into_owned());
-    Some([kind, next()?, next()?])
-}
+/// The tools of which `discover` says that they are missing.
+const PROGRAMS: [&str; 5] = ["pg_dump", "mariadb", "mariadb-dump", "mysqldump", "nft"];
 
-async fn call(function: &str) -> Result<Vec<[String; 3]>, Failure> {
-    let job =
-        Job::look(["/bin/sh", "-c", &format!("{FUNCTIONS}{function}")].map(str::to_owned).into(), WITHIN);
-    let mut result = direct::whole(&job).await?;
-    // Its output has the balancers' configuration, which stays out of a message.
-    let items = std::mem::take(&mut result.stdout);
-    result.judge("the observation", &[])?;
-    Ok(items.lines().filter_map(|line| item(line.strip_prefix("item ")?)).collect())
-}
-
-async fn observe(file: &SiteQuery) -> Result<Survey, Failure> {
-    let mut host = Survey { ssh: String::new(), items: call("observe").await? };
-    let names: String =
-        names_to_compare(&host, file).iter().map(|name| STANDARD.encode(name) + "\n").collect();
-    if !names.is_empty() {
-        host.items.extend(call(&format!("resolve <<END\n{names}END\n")).await?);
+/// Units, sockets and balancers, and the processes behind them. `also` is a unit that systemd may not have loaded.
+async fn host(also: Option<&str>) -> (Survey, Vec<census::Running>) {
+    let hostname = rustix::system::uname().nodename().to_string_lossy().into_owned();
+    let mut survey = Survey { hostname, ..Survey::default() };
+    survey.addresses = survey.take(Subject::Addresses, network::addresses().await).unwrap_or_default();
+    let units = inventory::units(also).await.map_err(|failure| failure.text);
+    survey.units = survey.take(Subject::Units, units).unwrap_or_default();
+    // On a thread, because a host may have very many processes.
+    let seen = tokio::task::spawn_blocking(|| {
+        let processes = census::all()?;
+        Ok((network::sockets(&processes)?, processes))
+    });
+    let seen = seen.await.unwrap_or_else(|error| Err(std::io::Error::other(error)));
+    let (sockets, processes) =
+        survey.take(Subject::Sockets, seen.map_err(|error| error.to_string())).unwrap_or_default();
+    survey.sockets = sockets;
+    for (kind, proxy) in running::proxies(&processes).await {
+        let proxy = survey.take(Subject::Proxy(kind), proxy);
+        survey.proxies.extend(proxy);
     }
-    Ok(host)
+    (survey, processes)
+}
+
+/// The host, and the application if `unit` runs there. `configs` are files that a person has named.
+pub async fn site(unit: &str, configs: &[String]) -> Survey {
+    let (mut survey, processes) = host(Some(unit)).await;
+    survey.programs.extend(PROGRAMS.into_iter().filter(|name| Tool::find(name).is_some()).map(str::to_owned));
+    survey.unit_files = container_units();
+    survey.pages = pages(survey.document_roots());
+    for (directory, _) in survey.pages.clone() {
+        package(&mut survey, &format!("{directory}/index.php")).await;
+    }
+    if let Some(unit) = survey.unit(unit).filter(|unit| unit.is_active).cloned() {
+        application::observe(&mut survey, unit, &processes, configs).await;
+    }
+    survey
+}
+
+/// Adds the packages behind a file, and returns the configuration files of its owner.
+async fn package(survey: &mut Survey, file: &str) -> Vec<String> {
+    let Some(owner) = survey.take(Subject::Package(file.to_owned()), owner::of(file).await).flatten() else {
+        return Vec::new();
+    };
+    survey.packages.push(owner.packages);
+    owner.configuration
+}
+
+/// Path and text of the unit files that may name an image.
+fn container_units() -> Vec<(String, String)> {
+    let all = ["/etc/systemd/system", "/etc/containers/systemd"].into_iter().flat_map(walkdir::WalkDir::new);
+    let files = all.flatten().filter(|entry| entry.file_type().is_file()).map(walkdir::DirEntry::into_path);
+    let is_unit = |file: &std::path::PathBuf| {
+        file.extension().is_some_and(|end| ["service", "conf", "container"].iter().any(|known| end == *known))
+    };
+    let texts = files
+        .filter(is_unit)
+        .filter_map(|file| Some((file.display().to_string(), fs::read_to_string(file).ok()?)));
+    texts
+        .filter(|(_, text)| ["\nImage=", "podman ", "docker "].iter().any(|sign| text.contains(sign)))
+        .collect()
+}
+
+/// The served directories that have an `index.php`, or else those of their subdirectories that do.
+fn pages(roots: Vec<(String, String)>) -> Vec<(String, String)> {
+    let mut all: Vec<(String, String)> = Vec::new();
+    for (root, prefix) in roots {
+        let below = |index: &Path| {
+            let name = index.parent()?.file_name()?.to_str()?;
+            Some((format!("{root}/{name}"), format!("{}/{name}", prefix.trim_end_matches('/'))))
+        };
+        let found = match Path::new(&root).join("index.php").is_file() {
+            true => vec![(root.clone(), prefix.clone())],
+            false => {
+                matching(Path::new(&root), "*/index.php").iter().filter_map(|index| below(index)).collect()
+            }
+        };
+        for page in found {
+            if all.len() < 20 && all.iter().all(|(known, _)| *known != page.0) {
+                all.push(page);
+            }
+        }
+    }
+    all
 }
 
 /// What this host shows that the cluster file does not explain. Only root sees other accounts' sockets.
@@ -50,20 +119,13 @@ pub(crate) async fn compare(file: &SiteQuery) -> Vec<String> {
     if !systemd::is_running() || !lockkeeper_platform::process::is_root() {
         return Vec::new();
     }
-    match observe(file).await {
-        Ok(host) => unexplained(&host, file),
-        Err(failure) => vec![format!("it is unknown what else runs here: {}", failure.text)],
-    }
-}
-
-#[cfg(all(test, unix))]
-mod tests {
-    use super::call;
-
-    #[tokio::test]
-    async fn an_observation_that_breaks_off_is_not_an_empty_one() {
-        assert_eq!(call("echo a | item kind name").await.unwrap(), [["kind", "name", "a\n"]]);
-        let failure = call("echo a | item kind name; exit 3").await.unwrap_err();
-        assert!(!failure.text.contains("item kind"), "{}", failure.text);
-    }
+    let observed = async {
+        let (mut survey, _) = host(None).await;
+        let names = names_to_compare(&survey, file);
+        survey.absorb(resolve(names).await);
+        unexplained(&survey, file)
+    };
+    let late =
+        |_| vec![format!("it is unknown what else runs here: the observation took more than {WITHIN}")];
+    tokio::time::timeout(WITHIN.into(), Box::pin(observed)).await.unwrap_or_else(late)
 }

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 pub(crate) type Environment = BTreeMap<String, String>;
 
 /// `NAME=VALUE` words as variables.
-pub(super) fn assignments(words: Vec<String>) -> Environment {
+pub(crate) fn assignments(words: Vec<String>) -> Environment {
     let split = words.iter().filter_map(|word| word.split_once('='));
     split.map(|(name, value)| (name.to_owned(), value.to_owned())).collect()
 }

@@ -3,6 +3,8 @@
 mod ask;
 pub(crate) mod environment;
 mod graph;
+#[cfg(unix)]
+pub(crate) mod inventory;
 mod manager;
 pub(crate) mod service;
 pub(crate) mod transient;

@@ -91,6 +91,13 @@ pub struct Service {
     pub(crate) asked_as: String,
 }
 
+/// The application may have written the file. No command can be given more than its beginning.
+fn variables_in(file: &Path) -> io::Result<Vec<u8>> {
+    let mut text = Vec::new();
+    io::Read::read_to_end(&mut io::Read::take(fs::File::open(file)?, 8 * crate::spawn::JOB_MAX), &mut text)?;
+    Ok(text)
+}
+
 /// The elements of an array on the bus.
 fn array<I: Iterator<Item = String>, T>(
     words: &mut I,
@@ -262,7 +269,7 @@ impl Service {
         for (pattern, is_optional) in self.environment_files() {
             let files = glob::glob(&pattern).into_iter().flatten().flatten();
             let texts: Vec<Vec<u8>> =
-                files.filter(|file| file.is_file()).filter_map(|file| fs::read(file).ok()).collect();
+                files.filter(|file| file.is_file()).filter_map(|file| variables_in(&file).ok()).collect();
             if texts.is_empty() && !is_optional {
                 return Err(io::Error::other(format!(
                     "{} needs {pattern}, which cannot be read",

@@ -32,6 +32,7 @@ mod programs;
 mod references;
 #[cfg(unix)]
 mod relay;
+pub(crate) mod removal;
 mod restore;
 mod self_test;
 mod session;

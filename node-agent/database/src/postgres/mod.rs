@@ -40,6 +40,7 @@ mod recent;
 mod refused;
 #[cfg(unix)]
 mod relay;
+pub(crate) mod removal;
 mod restore;
 mod restore_point;
 mod rights;

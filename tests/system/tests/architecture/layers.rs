@@ -15,7 +15,7 @@ const ORDER: &str = "
     systemd exec secret notify mail database_means isolation windows files probe
     steps service release balancer by_hand
     sandbox migration trial
-    survey facts setup
+    survey facts
     system runner";
 
 fn rank(module: &str) -> Option<usize> {

@@ -70,6 +70,20 @@ impl Desk {
         Ok(fs::write(self.home.join("hosts.toml"), text)?)
     }
 
+    /// One that holds only the program.
+    fn package(&self) -> Result<PathBuf> {
+        let (tree, file) = (self.home.join("tree"), self.home.join("lockkeeper.deb"));
+        fs::create_dir_all(tree.join("DEBIAN"))?;
+        fs::create_dir_all(tree.join("usr/bin"))?;
+        let control =
+            "Package: lockkeeper\nVersion: 1\nArchitecture: all\nMaintainer: none\nDescription: none\n";
+        fs::write(tree.join("DEBIAN/control"), control)?;
+        fs::copy(binary()?, tree.join("usr/bin/lockkeeper"))?;
+        run(SOON, &["dpkg-deb", "--nocheck", "-Znone", "--build", tools::path(&tree)?, tools::path(&file)?])?
+            .ok()?;
+        Ok(file)
+    }
+
     fn command(&self, words: &[&str]) -> Result<Command> {
         let mut command = Command::new(binary()?);
         let path = format!("{}:/usr/sbin:/usr/bin:/sbin:/bin", self.home.join("bin").display());
@@ -122,19 +136,36 @@ fn bare_hosts_become_a_cluster_by_one_command_however_often_it_breaks_off() -> R
     ensure!(ran.stdout.matches("would join").count() == 3, "{ran:?}");
     ensure!(!first.join("etc/lockkeeper").exists(), "a dry run installs something");
 
-    // Ctrl-C as soon as the first host is a node. From then on no host answers, or the others might join before it comes.
-    let (identity, silent) = (first.join("lib/lockkeeper/identity"), desk.home.join("bin/silent"));
-    std::os::unix::fs::symlink(&identity, &silent)?;
+    // The program of another processor comes from its package, also where temporary files cannot be run.
+    let other = desk.hosts.members[2].directory().join("local/bin/uname");
+    tools::script(&other, "#!/bin/sh\necho s390x\n")?;
+    desk.hosts.members[2].run(SOON, &["mount", "-t", "tmpfs", "-o", "noexec", "tmpfs", "/var/tmp"])?.ok()?;
+    let ran = desk.setup(&["--dry-run"])?;
+    ensure!(ran.code == 1 && ran.stderr.contains("error[LK7305] n3: "), "{ran:?}");
+    let ran = desk.setup(&["--dry-run", "--package", tools::path(&desk.package()?)?])?;
+    ensure!(ran.code == 2, "{ran:?}");
+    fs::remove_file(other)?;
+    for host in desk.all() {
+        let left = host
+            .run(SOON, &["find", "/var/tmp", "/var/lib", "-maxdepth", "1", "-name", ".lockkeeper*"])?
+            .ok()?;
+        ensure!(left.is_empty(), "{} keeps {left}", host.name());
+    }
+
+    // Ctrl-C while the first agent is being started. That goes on, and the next run waits for it.
+    let (slow, begun) = (first.join("run/slow"), first.join("etc/systemd/system/lockkeeper.enabled"));
+    fs::write(&slow, "")?;
     let mut running =
         desk.command(&["setup", "hosts.toml"])?.stdout(Stdio::null()).stderr(Stdio::piped()).spawn()?;
-    wait_for("the founding", SOON, || Ok(identity.exists().then_some(())))?;
+    wait_for("the first start", SOON, || Ok(begun.exists().then_some(())))?;
     run(SOON, &["kill", "-s", "INT", &running.id().to_string()])?.ok()?;
     let status = wait_for("its end", SOON, || Ok(running.try_wait()?))?;
     ensure!(status.code() == Some(130), "{status}");
-    fs::remove_file(silent)?;
+    fs::remove_file(slow)?;
 
     let done = desk.done()?;
     ensure!(!done.iter().any(|one| one.contains("create the cluster")), "founded twice: {done:?}");
+    ensure!(!done.contains(&"n1 start the agent".to_owned()), "the first start broke off: {done:?}");
     ensure!(done.iter().filter(|one| one.ends_with("join the cluster")).count() == 3, "{done:?}");
     ensure!(done.contains(&"n1 issue a certificate for olga, operator".to_owned()), "{done:?}");
     for file in ["library-root.pem", ".config/lockkeeper/library.toml", "olga/library.toml"] {

@@ -56,17 +56,19 @@ pub(super) fn ask(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use lockkeeper_core::discover::{Given, Site, Survey};
+    use lockkeeper_core::discover::{Given, HeldSocket, Site, SocketRole, Survey, Unit};
 
     #[test]
     fn enter_confirms_a_guess_and_leaves_a_gap_open() {
-        let unit = "Id=shop.service\nLoadState=loaded\nActiveState=active\nExecStart={ path=/opt/shop ; argv[]=/opt/shop }";
-        let items = [
-            ["addresses", "", "10.0.0.1"],
-            ["units", "", unit],
-            ["sockets", "", "listen *:80 - shop.service shop"],
-        ];
-        let hosts = [Survey { ssh: "web".into(), items: items.map(|item| item.map(str::to_owned)).into() }];
+        let (id, words) = ("shop.service".to_owned(), vec!["/opt/shop".to_owned()]);
+        let role = SocketRole::Listens(("0.0.0.0".into(), 80));
+        let hosts = [Survey {
+            ssh: "web".into(),
+            addresses: vec![[10, 0, 0, 1].into()],
+            sockets: vec![HeldSocket { role, unit: id.clone(), program: "shop".into() }],
+            units: vec![Unit { id, is_loaded: true, is_active: true, words, ..Unit::default() }],
+            ..Survey::default()
+        }];
         let given = Given { unit: "shop.service".into(), ..Given::default() };
         let mut proposal = Site::new(&hosts, &given).unwrap().proposal();
         let open =

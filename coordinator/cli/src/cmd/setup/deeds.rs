@@ -1,167 +1,91 @@
-//! Each deed as calls of `host.sh`, and what becomes of the answers.
+//! Each deed as requests to its host, and what becomes of the answers.
 
-use super::{
-    SetupError, World,
-    local::{Local, Release},
-    look::{self, Found},
-    ssh::{Answer, Calls, words},
-};
-use crate::error::CliError;
-use lockkeeper_core::preflight::doctor::DoctorView;
+use super::local::Local;
+use crate::host::{Change, HostError, Request, Waiting};
+use base64::{Engine as _, engine::general_purpose::STANDARD};
 use lockkeeper_core::{
     ids::MemberName,
-    setup::{Act, Deed, Host, removal::Entry},
+    setup::{Act, Deed, Host, Seen},
 };
-use std::{collections::BTreeMap, fs};
+use std::collections::BTreeMap;
 
-const SERVICE: &str = include_str!("../../../../../deploy/sample/lockkeeper.service");
-const GUARD: &str = include_str!("../../../../../deploy/sample/app.service.d/lockkeeper.conf");
-const GUARD_UNIT: &str = include_str!("../../../../../deploy/sample/lockkeeper-guard-app.service");
-const RULES_SCRIPT: &str = include_str!("../discover/pg_hba.sh");
-
-/// Does the acts of one host in their order.
-pub async fn on_host(
-    local: &Local,
+/// Name and text of the files that wait on a host. It decides about its own files only.
+async fn fetch(
+    local: &Local<'_>,
     host: &Host,
-    found: &Found,
-    acts: &[&Act],
+    waiting: &Waiting,
+    doing: &str,
+) -> Result<Vec<(String, String)>, HostError> {
+    let mut files: Vec<(String, String)> =
+        local.remotes.ask(host, Request::Fetch(waiting.clone()), doing).await?;
+    let is_plain = |c: char| c.is_ascii_alphanumeric() || matches!(c, '.' | '-' | '_');
+    files.retain(|(name, _)| name.chars().all(is_plain) && !name.starts_with('.'));
+    Ok(files)
+}
+
+/// Does one deed. `token` lets the host join.
+pub async fn on_host(
+    local: &Local<'_>,
+    host: &Host,
+    deed: &Deed,
     token: Option<&String>,
-) -> Result<(), SetupError> {
-    let mut calls = Calls::default();
-    for Act { deed, .. } in acts {
-        match deed {
-            // A long file ends the input of a connection.
-            Deed::Install => install(local, host, found).await?,
-            Deed::Secret(name) => {
-                calls.add(&format!("secret '{name}'"), deed);
-                calls.file(format!("{}\n", local.secrets.get(name).map_or("", String::as_str)).as_bytes());
-            }
-            Deed::Settings(text) => {
-                calls.add("settings", deed);
-                calls.file(text.as_bytes());
-            }
-            Deed::Guard(unit) => {
-                calls.add(&format!("guard '{unit}'"), deed);
-                calls.file(GUARD_UNIT.as_bytes());
-                calls.file(GUARD.as_bytes());
-            }
-            Deed::Upstream(upstream) => {
-                calls.add(
-                    &format!("enable_upstream {} -- {}", words([&upstream.name]), look::nginx(upstream)),
-                    deed,
-                );
-            }
-            Deed::NewUpstream(upstream, _) => {
-                let arguments =
-                    [&upstream.name, "--server", upstream.only_server.as_deref().unwrap_or_default()];
-                calls
-                    .add(&format!("enable_upstream {} -- {}", words(arguments), look::nginx(upstream)), deed);
-            }
-            Deed::Hold(holder) => {
-                calls.add(&format!("lockkeeper hold enable {}", words(holder.arguments())), deed);
-                calls.add(&format!("record {}", words([Entry::Hold(holder.clone()).line()])), deed);
-            }
-            Deed::Rules(database, lines) => {
-                calls.add(&format!("add_rules {} {}", database.port, words(lines)), deed);
-                calls.file(RULES_SCRIPT.as_bytes());
-            }
-            Deed::Login(database) => {
-                calls.add(&format!("create_login {} {}", database.dialect.as_str(), database.port), deed);
-                calls.file(local.login()?.as_bytes());
-            }
-            Deed::Start => calls.add("start", deed),
-            Deed::Renew(name) => calls.add(&format!("renew {name}"), deed),
-            Deed::Restart => calls.add("restart", deed),
-            Deed::Found(cluster) => {
-                local.free().map_err(|error| {
-                    SetupError::new(host, &deed.to_string(), &error.to_string()).code("LK7009")
-                })?;
-                calls.add(&format!("found {cluster} {}", host.name), deed);
-            }
-            Deed::Fetch => {
-                let answer = alone(host, "fetch founding", deed).await?;
-                local.keep_founding(host, &answer.files())?;
-                calls.add("fetched founding", "remove the root key there");
-            }
-            Deed::ClusterFile => {
-                calls
-                    .add(if local.profile.is_some() { "cluster_file profile" } else { "cluster_file" }, deed);
-                calls.file(local.wanted.cluster_file.as_deref().unwrap_or_default().as_bytes());
-                if let Some(profile) = &local.profile {
-                    calls.file(profile.as_bytes());
-                }
-            }
-            Deed::Join => {
-                calls.add("join", deed);
-                calls.line(token.map_or("", String::as_str));
-            }
-            Deed::Person(name, role) => {
-                local.free_for(host, name)?;
-                let answer = alone(host, &format!("person {name} {role}"), deed).await?;
-                local.keep_person(host, name, &answer.files())?;
-                calls.add(&format!("fetched people/{name}"), format!("remove the key of {name} there"));
-            }
+) -> Result<(), HostError> {
+    let doing = &deed.to_string();
+    let make = async |change| local.remotes.ask::<()>(host, Request::Change(change), doing).await;
+    let change = match deed {
+        Deed::Install => match &local.remotes.package {
+            Some(package) => Change::Package(package.kind, STANDARD.encode(&package.bytes)),
+            None => Change::Program,
+        },
+        Deed::Secret(name) => {
+            Change::Secret { name: name.clone(), text: local.secrets.get(name).cloned().unwrap_or_default() }
         }
-    }
-    if !calls.is_empty() {
-        calls.run(host).await?;
-    }
-    Ok(())
-}
-
-async fn alone(host: &Host, call: &str, does: impl ToString) -> Result<Answer, SetupError> {
-    let mut calls = Calls::default();
-    calls.add(call, does);
-    calls.run(host).await
-}
-
-async fn install(local: &Local, host: &Host, found: &Found) -> Result<(), SetupError> {
-    let mut calls = Calls::default();
-    match &local.release {
-        Release::Package(kind, bytes) => {
-            calls.add(&format!("package {kind} {}", bytes.len()), "install the package");
-            calls.rest(bytes);
+        Deed::Settings(text) => Change::Settings(text.clone()),
+        Deed::Guard(unit) => Change::Guard(unit.clone()),
+        Deed::Upstream(upstream) => Change::Upstream { upstream: upstream.clone(), create: false },
+        Deed::NewUpstream(upstream, _) => Change::Upstream { upstream: upstream.clone(), create: true },
+        Deed::Hold(holder) => Change::Hold(holder.clone()),
+        Deed::Rules(database, lines) => Change::Rules(database.port, lines.clone()),
+        Deed::Login(database) => Change::Login(database.dialect, database.port, local.login()?.to_owned()),
+        Deed::Start => Change::Start,
+        Deed::Renew(name) => Change::Renew(name.to_string()),
+        Deed::Restart => Change::Restart,
+        Deed::Found(cluster) => {
+            local.free().map_err(|error| HostError::new(host, doing, &error.to_string()).code("LK7009"))?;
+            Change::Found { cluster: cluster.to_string(), member: host.name.to_string() }
         }
-        Release::Program(path) => {
-            let bytes = fs::read(path).map_err(|error| {
-                SetupError::new(host, &format!("read {}", path.display()), &error.to_string())
-            })?;
-            calls.add(
-                &format!("program {}", bytes.len()),
-                format!("install this program on {}", found.machine),
-            );
-            calls.file(SERVICE.as_bytes());
-            calls.rest(&bytes);
+        Deed::Fetch => {
+            local.keep_founding(host, &fetch(local, host, &Waiting::Founding, doing).await?)?;
+            Change::Fetched(Waiting::Founding)
         }
-    }
-    calls.run(host).await.map(drop)
+        Deed::ClusterFile => Change::ClusterFile {
+            text: local.wanted.cluster_file.clone().unwrap_or_default(),
+            profile: local.profile.clone(),
+        },
+        Deed::Join => Change::Join(token.cloned().unwrap_or_default()),
+        Deed::Person(name, role) => {
+            local.free_for(host, name)?;
+            make(Change::Person { name: name.to_string(), role: role.to_string() }).await?;
+            let waiting = Waiting::Person(name.to_string());
+            local.keep_person(host, name, &fetch(local, host, &waiting, doing).await?)?;
+            Change::Fetched(waiting)
+        }
+    };
+    make(change).await
 }
 
 /// Lets the group make a token for everybody who is to join. They go from one connection into another, and into no file.
 pub async fn tokens(
-    local: &Local,
-    world: &World,
+    local: &Local<'_>,
+    seen: &Seen,
     acts: &[Act],
-) -> Result<BTreeMap<MemberName, String>, CliError> {
-    let mut calls = Calls::default();
-    for act in acts.iter().filter(|act| act.deed == Deed::Join) {
-        calls.add(&format!("token {}", act.on), format!("make a token for {}", act.on));
+) -> Result<BTreeMap<MemberName, String>, HostError> {
+    let mut all = BTreeMap::new();
+    if let Some(home) = seen.home(&local.wanted.hosts) {
+        for Act { on, .. } in acts.iter().filter(|act| act.deed == Deed::Join) {
+            let doing = format!("make a token for {on}");
+            all.insert(on.clone(), local.remotes.ask(home, Request::Token(on.to_string()), &doing).await?);
+        }
     }
-    let Some(home) = world.seen.home(&local.wanted.hosts).filter(|_| !calls.is_empty()) else {
-        return Ok(BTreeMap::new());
-    };
-    let answer = calls.run(home).await?;
-    let token = |value: &str| {
-        let (name, token) = value.split_once(' ')?;
-        Some((name.parse().ok()?, token.to_owned()))
-    };
-    Ok(answer.all("token").filter_map(token).collect())
-}
-
-/// Waits until the group hears all of its agents, and asks what is wrong.
-pub async fn check(home: &Host, agents: usize) -> Result<DoctorView, SetupError> {
-    let mut calls = Calls::default();
-    calls.add(&format!("gathered {agents}"), "reach every agent");
-    calls.add("diagnosis", "ask for a diagnosis");
-    look::view(home, &calls.run(home).await?, "doctor")
+    Ok(all)
 }

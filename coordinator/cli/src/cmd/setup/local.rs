@@ -1,11 +1,11 @@
-//! What setting up needs of this machine: secrets, the program or package that is installed, and
-//! places for keys and contexts.
+//! What setting up needs of this machine: secrets, and places for keys and contexts.
 
-use super::{SetupError, files::Files, look::Found};
+use super::files::Files;
 use crate::{
     cmd::{Scene, operator::cluster_of},
     error::CliError,
     files::{Existing, read_text, write_text},
+    host::{Found, HostError, Remotes, checksum},
     out,
 };
 use lockkeeper_adapters::secret;
@@ -16,7 +16,6 @@ use lockkeeper_core::{
     setup::{Host, Wanted},
 };
 use secrecy::ExposeSecret as _;
-use sha2::{Digest as _, Sha256};
 use std::{
     collections::BTreeMap,
     fs,
@@ -24,15 +23,15 @@ use std::{
 };
 
 /// This machine's part.
-pub struct Local {
+pub struct Local<'r> {
     /// What shall be.
     pub wanted: Wanted,
     /// The text of a profile that is not built in.
     pub profile: Option<String>,
     /// The secrets by their names on the hosts.
     pub secrets: BTreeMap<String, String>,
-    /// What is installed.
-    pub release: Release,
+    /// The way to the hosts, and the package that is installed there.
+    pub remotes: &'r Remotes,
     /// The statements that create the database login, or why they could not be read. They matter only while it is missing.
     login: Result<String, String>,
     /// Where the root key goes.
@@ -40,20 +39,12 @@ pub struct Local {
     contexts: PathBuf,
 }
 
-/// What is installed where nothing is.
-pub enum Release {
-    /// A package: its kind and its bytes.
-    Package(&'static str, Vec<u8>),
-    /// This program.
-    Program(PathBuf),
-}
-
-impl Local {
+impl<'r> Local<'r> {
     /// Reads what the files refer to.
     pub async fn read(
         scene: &Scene,
         files: Files,
-        package: Option<&Path>,
+        remotes: &'r Remotes,
         ca_out: Option<PathBuf>,
     ) -> Result<Self, CliError> {
         let Files { hosts, directory, cluster_text, profile_text, .. } = files;
@@ -67,14 +58,7 @@ impl Local {
             let secret = secret::resolve(&SecretRef(reference)).await.map_err(CliError::Host)?;
             secrets.insert(name.clone(), secret.expose_secret().to_owned());
         }
-        let sums = secrets.iter().map(|(name, secret)| (name.clone(), sum(secret))).collect();
-        let release = match package {
-            Some(path) => read_package(path)?,
-            None => Release::Program(
-                std::env::current_exe()
-                    .map_err(|source| CliError::Start { action: "find this program", source })?,
-            ),
-        };
+        let sums = secrets.iter().map(|(name, secret)| (name.clone(), checksum(secret.as_bytes()))).collect();
         let login = hosts.database.as_ref().map(|database| read_text(&beside(&database.login)));
         Ok(Self {
             login: login.transpose().map(Option::unwrap_or_default).map_err(|error| error.to_string()),
@@ -83,13 +67,13 @@ impl Local {
             wanted: Wanted { hosts, cluster_file: cluster_text, secrets: sums },
             profile: profile_text,
             secrets,
-            release,
+            remotes,
         })
     }
 
     /// The statements that create the database login.
-    pub fn login(&self) -> Result<&str, SetupError> {
-        let failed = |said: &str| SetupError::on("[database]", "create the login", said).code("LK7305");
+    pub fn login(&self) -> Result<&str, HostError> {
+        let failed = |said: &str| HostError::on("[database]", "create the login", said).code("LK7305");
         match &self.login {
             Ok(sql) if sql.trim().is_empty() => Err(failed("the file that `login` names is empty")),
             Ok(sql) => Ok(sql),
@@ -105,16 +89,17 @@ impl Local {
         if found.seen.program.is_some() && found.seen.service {
             return None;
         }
-        match &self.release {
-            Release::Package(kind, _) if !found.takes.iter().any(|takes| takes == kind) => {
-                Some(format!("it cannot install .{kind} packages: pass a suitable one with --package"))
-            }
-            Release::Program(_) if found.machine != std::env::consts::ARCH => Some(format!(
+        match &self.remotes.package {
+            Some(package) if !found.takes.contains(&package.kind) => Some(format!(
+                "it cannot install .{} packages: pass a suitable one with --package",
+                package.kind.word()
+            )),
+            None if found.machine != std::env::consts::ARCH => Some(format!(
                 "it is {}, and this program is for {}: pass a suitable package with --package",
                 found.machine,
                 std::env::consts::ARCH
             )),
-            Release::Package(..) | Release::Program(_) => None,
+            Some(_) | None => None,
         }
     }
 
@@ -128,7 +113,7 @@ impl Local {
     }
 
     /// Keeps the root key and the first admin's context. What an earlier run kept already is the same.
-    pub fn keep_founding(&self, host: &Host, files: &[(String, Vec<u8>)]) -> Result<(), SetupError> {
+    pub fn keep_founding(&self, host: &Host, files: &[(String, String)]) -> Result<(), HostError> {
         let root = format!("{}-root.pem", self.wanted.hosts.cluster);
         keep(host, &self.contexts, files.iter().filter(|(name, _)| *name != root), Existing::Keep)?;
         for (_, content) in files.iter().filter(|(name, _)| *name == root) {
@@ -139,12 +124,12 @@ impl Local {
     }
 
     /// Refuses where somebody else's certificate lies in a person's directory.
-    pub fn free_for(&self, host: &Host, person: &ActorName) -> Result<(), SetupError> {
+    pub fn free_for(&self, host: &Host, person: &ActorName) -> Result<(), HostError> {
         let path = OperatorContext::path(Path::new(person.as_str()), &self.wanted.hosts.cluster);
         if path.exists() && cluster_of(&path, person).is_none() {
             let said = format!("{} already exists with different content", path.display());
             return Err(
-                SetupError::new(host, &format!("fetch the certificate of {person}"), &said).code("LK7009")
+                HostError::new(host, &format!("fetch the certificate of {person}"), &said).code("LK7009")
             );
         }
         Ok(())
@@ -155,8 +140,8 @@ impl Local {
         &self,
         host: &Host,
         person: &ActorName,
-        files: &[(String, Vec<u8>)],
-    ) -> Result<(), SetupError> {
+        files: &[(String, String)],
+    ) -> Result<(), HostError> {
         keep(host, Path::new(person.as_str()), files.iter(), Existing::Replace)?;
         out::say(&format!("give the files in {person} to {person}, for ~/.config/lockkeeper"));
         Ok(())
@@ -180,32 +165,14 @@ impl Local {
     }
 }
 
-/// As `sha256sum` prints it.
-fn sum(secret: &str) -> String {
-    Sha256::digest(secret.as_bytes()).iter().map(|byte| format!("{byte:02x}")).collect()
-}
-
-fn read_package(path: &Path) -> Result<Release, CliError> {
-    let kind = match path.extension().and_then(|end| end.to_str()) {
-        Some("deb") => "deb",
-        Some("rpm") => "rpm",
-        _ => {
-            let text = format!("{}: the package must be a .deb or .rpm file", path.display());
-            return Err(CliError::Setup { code: "LK7305", text });
-        }
-    };
-    let bytes = fs::read(path).map_err(|source| CliError::Read { path: path.to_owned(), source })?;
-    Ok(Release::Package(kind, bytes))
-}
-
 fn keep<'f>(
     host: &Host,
     directory: &Path,
-    files: impl Iterator<Item = &'f (String, Vec<u8>)>,
+    files: impl Iterator<Item = &'f (String, String)>,
     existing: Existing,
-) -> Result<(), SetupError> {
+) -> Result<(), HostError> {
     let failed = |error: std::io::Error| {
-        SetupError::new(host, &format!("make {}", directory.display()), &error.to_string())
+        HostError::new(host, &format!("make {}", directory.display()), &error.to_string())
     };
     fs::create_dir_all(directory).map_err(failed)?;
     // The context is called .toml and names the others: it comes last.
@@ -214,9 +181,8 @@ fn keep<'f>(
     files.into_iter().try_for_each(|(name, content)| put(host, &directory.join(name), content, existing))
 }
 
-fn put(host: &Host, path: &Path, content: &[u8], existing: Existing) -> Result<(), SetupError> {
+fn put(host: &Host, path: &Path, text: &str, existing: Existing) -> Result<(), HostError> {
     let doing = format!("keep what it sent as {}", path.display());
-    let failed = |said: String| SetupError::new(host, &doing, &said);
-    let text = std::str::from_utf8(content).map_err(|error| failed(error.to_string()))?;
+    let failed = |said: String| HostError::new(host, &doing, &said);
     write_text(path, text, 0o600, existing).map_err(|error| failed(error.to_string()).code("LK7009"))
 }

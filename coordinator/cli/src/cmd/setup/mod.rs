@@ -6,20 +6,20 @@ mod files;
 mod local;
 mod look;
 mod remove;
-pub(super) mod ssh;
-#[cfg(unix)]
-#[cfg(test)]
-mod tests;
 mod told;
 
 use super::Scene;
-use crate::{error::CliError, exit::Exit, out};
+use crate::{
+    error::CliError,
+    exit::Exit,
+    host::{Remotes, together},
+    out,
+};
 use files::Files;
 use futures::future::join_all;
 use local::Local;
-use lockkeeper_core::setup::{Act, Deed, Host, Seen, next, unfit};
-use look::Found;
-use std::{collections::BTreeMap, path::PathBuf};
+use lockkeeper_core::setup::{Act, Deed, Seen, next, unfit};
+use std::path::PathBuf;
 use told::Told;
 
 /// Install Lockkeeper on all hosts over ssh and form a cluster.
@@ -39,7 +39,8 @@ pub struct Args {
     /// The hosts (deploy/sample/hosts.toml is one to start from).
     #[arg(value_name = "HOSTS.TOML")]
     file: PathBuf,
-    /// Install this package (default: copy this program and write a systemd unit).
+    /// Install this package (default: copy this program and write a systemd unit). Its program also works on
+    /// hosts on which this one does not run.
     #[arg(long, value_name = "FILE.deb|.rpm")]
     package: Option<PathBuf>,
     /// Where to put the root certificate with its key (default: CLUSTER-root.pem, here). Move it off this
@@ -47,7 +48,7 @@ pub struct Args {
     #[arg(long, value_name = "FILE")]
     ca_out: Option<PathBuf>,
     /// Undo the setup, on all hosts.
-    #[arg(long, conflicts_with = "package")]
+    #[arg(long)]
     remove: bool,
     /// With --remove: leave the database server as it is, as when another cluster uses the same login.
     #[arg(long, requires = "remove")]
@@ -78,67 +79,14 @@ Example:
   lockkeeper check
   lockkeeper setup hosts.toml --remove";
 
-/// Something that went wrong on one host.
-#[derive(Debug)]
-pub struct SetupError {
-    code: &'static str,
-    text: String,
-}
-
-impl SetupError {
-    fn new(host: &Host, doing: &str, said: &str) -> Self {
-        Self::on(host.name.as_str(), doing, said)
-    }
-
-    fn on(host: &str, doing: &str, said: &str) -> Self {
-        let said = match said.trim() {
-            "" => "no output",
-            said => said,
-        };
-        // What programs say has lines; below each other they stay readable.
-        let said = said.replace('\n', "\n    ");
-        Self { code: "LK7302", text: format!("{host}: cannot {doing}: {said}") }
-    }
-
-    fn code(self, code: &'static str) -> Self {
-        Self { code, ..self }
-    }
-}
-
-impl From<SetupError> for CliError {
-    fn from(error: SetupError) -> Self {
-        CliError::Setup { code: error.code, text: error.text }
-    }
-}
-
-/// Gives every answer, or all that went wrong: four hosts with one fault each are no four runs.
-pub(super) fn together<T>(answers: Vec<Result<T, SetupError>>) -> Result<Vec<T>, SetupError> {
-    let (mut good, mut bad) = (Vec::new(), Vec::new());
-    for answer in answers {
-        match answer {
-            Ok(answer) => good.push(answer),
-            Err(error) => bad.push(error),
-        }
-    }
-    let Some(first) = bad.first() else { return Ok(good) };
-    let text = bad.iter().map(|error| error.text.as_str()).collect::<Vec<_>>().join("\n  ");
-    Err(SetupError { code: first.code, text })
-}
-
-/// Everything that was found.
-#[derive(Default)]
-struct World {
-    found: BTreeMap<String, Found>,
-    seen: Seen,
-}
-
 pub async fn run(scene: &Scene, args: Args) -> Result<Exit, CliError> {
     let Some(files) = Files::read(scene, &args.file, args.remove)? else { return Ok(Exit::Error) };
+    let remotes = Remotes::new(args.package.as_deref())?;
     let work = async {
         if args.remove {
-            return remove::run(scene, &args, files).await;
+            return remove::run(scene, &args, files, &remotes).await;
         }
-        let local = Local::read(scene, files, args.package.as_deref(), args.ca_out.clone()).await?;
+        let local = Local::read(scene, files, &remotes, args.ca_out.clone()).await?;
         let mut told = Told::new(args.json, &local.wanted);
         let exit = if args.dry_run {
             foresee(&local, &mut told).await
@@ -154,12 +102,15 @@ pub async fn run(scene: &Scene, args: Args) -> Result<Exit, CliError> {
             out::say("interrupted: an action already started on a host finishes there; run the same command again to continue");
             Ok(Exit::Interrupted)
         }
-        done = work => done,
+        done = work => {
+            remotes.close().await;
+            done
+        }
     }
 }
 
 /// The acts of all rounds, supposing that each succeeds. Leaves `seen` as it would be after them.
-fn all_rounds(local: &Local, seen: &mut Seen) -> Vec<Vec<Act>> {
+fn all_rounds(local: &Local<'_>, seen: &mut Seen) -> Vec<Vec<Act>> {
     let round = || {
         let acts = Some(next(&local.wanted, seen)).filter(|acts| !acts.is_empty())?;
         seen.after(&local.wanted, &acts);
@@ -169,29 +120,29 @@ fn all_rounds(local: &Local, seen: &mut Seen) -> Vec<Vec<Act>> {
 }
 
 /// Finds out before any change whether a new cluster's files would take the place of others.
-fn refuse_taken_names(local: &Local, rounds: &[Vec<Act>]) -> Result<(), CliError> {
+fn refuse_taken_names(local: &Local<'_>, rounds: &[Vec<Act>]) -> Result<(), CliError> {
     let founds = rounds.iter().flatten().any(|act| matches!(act.deed, Deed::Found(_)));
     if founds { local.free() } else { Ok(()) }
 }
 
 /// Says what would be done.
-async fn foresee(local: &Local, told: &mut Told<'_>) -> Result<Exit, CliError> {
-    let mut world = look(local).await?;
-    told.standing(&world.seen);
-    let rounds = all_rounds(local, &mut world.seen);
+async fn foresee(local: &Local<'_>, told: &mut Told<'_>) -> Result<Exit, CliError> {
+    let mut seen = look(local).await?;
+    told.standing(&seen);
+    let rounds = all_rounds(local, &mut seen);
     refuse_taken_names(local, &rounds)?;
     told.needs_consent(local, &rounds)?;
     for acts in &rounds {
         told.acts(acts, "would ");
     }
-    told.left(&world.seen);
+    told.left(&seen);
     Ok(if rounds.is_empty() { Exit::Done } else { Exit::Changes })
 }
 
-async fn set_up(local: &Local, told: &mut Told<'_>, yes: bool) -> Result<Exit, CliError> {
-    let mut world = look(local).await?;
-    told.standing(&world.seen);
-    let rounds = all_rounds(local, &mut world.seen.clone());
+async fn set_up(local: &Local<'_>, told: &mut Told<'_>, yes: bool) -> Result<Exit, CliError> {
+    let mut seen = look(local).await?;
+    told.standing(&seen);
+    let rounds = all_rounds(local, &mut seen.clone());
     refuse_taken_names(local, &rounds)?;
     if told.needs_consent(local, &rounds)? {
         if !yes && out::require_terminal().is_err() {
@@ -201,31 +152,33 @@ async fn set_up(local: &Local, told: &mut Told<'_>, yes: bool) -> Result<Exit, C
     }
     let mut changed = false;
     loop {
-        let acts = next(&local.wanted, &world.seen);
+        let acts = next(&local.wanted, &seen);
         if acts.is_empty() {
             break;
         }
         changed = true;
-        let knew = world.seen.home(&local.wanted.hosts).is_some();
-        do_all(local, &world, &acts, told).await?;
-        world.seen.after(&local.wanted, &acts);
+        let knew = seen.home(&local.wanted.hosts).is_some();
+        do_all(local, &seen, &acts, told).await?;
+        seen.after(&local.wanted, &acts);
         if !knew {
             // An agent was started that may have been a node before: it knows more than the files here.
-            group(local, &mut world.seen).await?;
+            group(local, &mut seen).await?;
         }
     }
     if changed {
         // What was done is believed when it is seen.
-        world = look(local).await?;
-        let left = next(&local.wanted, &world.seen);
+        seen = look(local).await?;
+        let left = next(&local.wanted, &seen);
         if let Some(Act { on, deed }) = left.first() {
             let text = format!("{on}: this action reported success but had no effect: {deed}");
             return Err(CliError::Setup { code: "LK7306", text });
         }
     }
-    told.left(&world.seen);
-    let exit = match world.seen.home(&local.wanted.hosts) {
-        Some(home) => told.diagnosis(&deeds::check(home, local.wanted.hosts.hosts.len()).await?),
+    told.left(&seen);
+    let exit = match seen.home(&local.wanted.hosts) {
+        Some(home) => {
+            told.diagnosis(&look::diagnosis(local.remotes, home, local.wanted.hosts.hosts.len()).await?)
+        }
         None => Exit::Done,
     };
     local.remember();
@@ -233,27 +186,22 @@ async fn set_up(local: &Local, told: &mut Told<'_>, yes: bool) -> Result<Exit, C
 }
 
 /// Looks at every host, and at the group if there is one; an error if something must not be got over.
-async fn look(local: &Local) -> Result<World, CliError> {
-    let hosts = &local.wanted.hosts.hosts;
-    let database = local.wanted.hosts.database.as_ref();
-    let looks = join_all(hosts.iter().map(async |host| Ok((host, look::host(host, database).await?)))).await;
-    let mut world = World::default();
-    for (host, found) in together(looks)? {
-        world.seen.hosts.insert(host.name.clone(), found.seen.clone());
-        world.found.insert(host.name.to_string(), found);
+async fn look(local: &Local<'_>) -> Result<Seen, CliError> {
+    let (hosts, database) = (&local.wanted.hosts.hosts, local.wanted.hosts.database.as_ref());
+    let looks = join_all(hosts.iter().map(|host| look::host(local.remotes, host, database))).await;
+    let (mut seen, mut cannot) = (Seen::default(), Vec::new());
+    for (host, found) in hosts.iter().zip(together(looks)?) {
+        cannot.extend(local.cannot_install(&found).map(|why| format!("{}: {why}", host.name)));
+        seen.hosts.insert(host.name.clone(), found.seen);
     }
-    let cannot = hosts.iter().filter_map(|host| {
-        let found = world.found.get(host.name.as_str())?;
-        Some(format!("{}: {}", host.name, local.cannot_install(found)?))
-    });
-    refuse(cannot.collect())?;
-    group(local, &mut world.seen).await?;
-    Ok(world)
+    refuse(cannot)?;
+    group(local, &mut seen).await?;
+    Ok(seen)
 }
 
-async fn group(local: &Local, seen: &mut Seen) -> Result<(), CliError> {
+async fn group(local: &Local<'_>, seen: &mut Seen) -> Result<(), CliError> {
     if let Some(home) = seen.home(&local.wanted.hosts) {
-        seen.group = look::group(home).await?;
+        seen.group = look::group(local.remotes, home).await?;
     }
     let all = unfit(&local.wanted, seen);
     refuse(all.iter().map(|unfit| format!("{}: {}: {}", unfit.on, unfit.found, unfit.then)).collect())
@@ -264,17 +212,14 @@ fn refuse(all: Vec<String>) -> Result<(), CliError> {
 }
 
 /// Does the acts of one round: each host's in their order, the hosts at the same time.
-async fn do_all(local: &Local, world: &World, acts: &[Act], told: &mut Told<'_>) -> Result<(), CliError> {
-    let tokens = deeds::tokens(local, world, acts).await?;
+async fn do_all(local: &Local<'_>, seen: &Seen, acts: &[Act], told: &mut Told<'_>) -> Result<(), CliError> {
+    let tokens = deeds::tokens(local, seen, acts).await?;
     let told = std::cell::RefCell::new(told);
     let work = local.wanted.hosts.hosts.iter().map(async |host| {
-        let own: Vec<&Act> = acts.iter().filter(|act| act.on == host.name).collect();
-        if own.is_empty() {
-            return Ok(());
+        for act in acts.iter().filter(|act| act.on == host.name) {
+            deeds::on_host(local, host, &act.deed, tokens.get(&host.name)).await?;
+            told.borrow_mut().acts([act], "");
         }
-        let found = world.found.get(host.name.as_str()).cloned().unwrap_or_default();
-        deeds::on_host(local, host, &found, &own, tokens.get(&host.name)).await?;
-        told.borrow_mut().acts(own, "");
         Ok(())
     });
     together(join_all(work).await)?;

@@ -71,7 +71,7 @@ impl<'w> Told<'w> {
     }
 
     /// Shows what these acts change on the database server and in balancers. Returns whether they change anything there.
-    pub fn needs_consent(&mut self, local: &Local, rounds: &[Vec<Act>]) -> Result<bool, CliError> {
+    pub fn needs_consent(&mut self, local: &Local<'_>, rounds: &[Vec<Act>]) -> Result<bool, CliError> {
         let mut text = String::new();
         for Act { on, deed } in rounds.iter().flatten() {
             let (title, lines) = match deed {

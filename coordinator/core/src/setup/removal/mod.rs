@@ -13,14 +13,14 @@ pub use record::Entry;
 
 use super::{Hosts, agent_file::MARK};
 use crate::ids::MemberName;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use std::{
     collections::{BTreeMap, BTreeSet},
     fmt,
 };
 
 /// What Lockkeeper has on one host.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Traces {
     /// Its record.
     pub record: BTreeSet<Entry>,
@@ -59,6 +59,21 @@ pub struct ServerSeen {
     pub locked: Vec<String>,
 }
 
+/// What a database server answers about that.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ServerTraces {
+    /// The statements that remove it and run in the fencing table's database.
+    pub inside: Vec<String>,
+    /// Those that run elsewhere.
+    pub outside: Vec<String>,
+    /// What stays, for people.
+    pub kept: Vec<String>,
+    /// Other clusters' databases in the fencing table.
+    pub shared: Vec<String>,
+    /// Databases of this cluster whose lockout has not ended.
+    pub locked: Vec<String>,
+}
+
 /// Everything that was seen.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Site {
@@ -69,7 +84,7 @@ pub struct Site {
 }
 
 /// Why something stays.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Why {
     /// It is a backup.

@@ -10,10 +10,11 @@ use crate::{
     },
     spec::{BalancerKind, ClusterSpec},
 };
+use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 
 /// What the agent of one host says. An agent that is stopped says nothing but what its guard would decide.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AgentSeen {
     /// The cluster that it belongs to.
     pub cluster: Option<String>,

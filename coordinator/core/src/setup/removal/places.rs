@@ -9,10 +9,11 @@ use crate::{
     spec::{ClusterSpec, DatabaseSpec, Engine},
     version::Version,
 };
+use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 
 /// Directories of one host.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Places {
     /// Lockkeeper's own directory for staged and replaced releases.
     pub store: Option<String>,
@@ -49,7 +50,7 @@ impl Places {
 }
 
 /// A database server that holds a fencing table.
-#[derive(Debug, Clone, PartialEq)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Server {
     /// The first of its databases, which says how it is reached.
     pub access: DatabaseSpec,

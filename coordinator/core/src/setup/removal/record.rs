@@ -1,9 +1,10 @@
 //! The lines of `/etc/lockkeeper/setup-changes`: what setup changed on a host, and how far a removal has come.
 
-use crate::setup::{Dialect, Holder};
+use crate::setup::{Family, Holder};
+use serde::{Deserialize, Serialize};
 
-/// One line of the record. A host names what it has now in the same words.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+/// One line of the record, or the same thing as a host has it now.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Entry {
     /// The record began before anything was set up, so what it lacks is not setup's.
     Complete,
@@ -27,8 +28,10 @@ pub enum Entry {
     Hold(Holder),
     /// A line in `pg_hba.conf` of the server with this port.
     Rule(u16, String),
+    /// The last line of that file had no end before setup added to it.
+    LineEnd(u16),
     /// The login `lockkeeper` on the server with this port.
-    Login(Dialect, u16),
+    Login(Family, u16),
     /// A removal has begun.
     RemovalBegun,
     /// It needs the database no more, so the login may be gone.
@@ -59,10 +62,11 @@ impl Entry {
                 let (port, rule) = rest.split_once(' ')?;
                 Self::Rule(port.parse().ok()?, rule.to_owned())
             }
+            "line-end" => Self::LineEnd(rest.parse().ok()?),
             "login" => {
                 let (engine, port) = rest.split_once(' ')?;
                 let dialect =
-                    [Dialect::Postgres, Dialect::Mysql].into_iter().find(|one| one.as_str() == engine)?;
+                    [Family::Postgres, Family::Mysql].into_iter().find(|one| one.as_str() == engine)?;
                 Self::Login(dialect, port.parse().ok()?)
             }
             "removal-begun" => Self::RemovalBegun,
@@ -87,6 +91,7 @@ impl Entry {
             Self::Upstream(name) => format!("upstream {name}"),
             Self::Hold(holder) => format!("hold {}", serde_json::json!(holder)),
             Self::Rule(port, rule) => format!("rule {port} {rule}"),
+            Self::LineEnd(port) => format!("line-end {port}"),
             Self::Login(dialect, port) => format!("login {} {port}", dialect.as_str()),
             Self::RemovalBegun => "removal-begun".to_owned(),
             Self::DatabaseDone => "removal-database-done".to_owned(),
@@ -110,7 +115,11 @@ impl Entry {
             Self::Rule(_, rule) => format!("the line `{rule}` of pg_hba.conf"),
             Self::Login(..) => "the database login lockkeeper".to_owned(),
             Self::Kept(text) => text.clone(),
-            Self::Complete | Self::RemovalBegun | Self::DatabaseDone | Self::LoginStays => self.line(),
+            Self::Complete
+            | Self::LineEnd(_)
+            | Self::RemovalBegun
+            | Self::DatabaseDone
+            | Self::LoginStays => self.line(),
         }
     }
 

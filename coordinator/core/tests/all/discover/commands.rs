@@ -6,7 +6,7 @@ use lockkeeper_core::discover::{Basis, Proposal};
 const MIGRATION: &str = "parameters.upgrade.command";
 
 fn shop(settings: &str, account: &str) -> Proposal {
-    let unit = format!("ExecStart={{ path=/opt/shop ; argv[]=/opt/shop }}\n{settings}");
+    let unit = format!("ExecStart=/opt/shop\n{settings}");
     small(&unit, &[["account", "", account], ["sockets", "", "listen *:80 - shop.service shop"]], "")
 }
 

@@ -7,8 +7,8 @@ use lockkeeper_core::{
 };
 
 pub fn service(name: &str, command: &str, more: &str) -> String {
-    let program = command.split(' ').next().unwrap();
-    format!("Id={name}.service\nLoadState=loaded\nActiveState=active\n{more}\nExecStart={{ path={program} ; argv[]={command} ; ignore_errors=no }}").replace("\n\n", "\n")
+    format!("Id={name}.service\nLoadState=loaded\nActiveState=active\n{more}\nExecStart={command}")
+        .replace("\n\n", "\n")
 }
 
 pub fn found(hosts: &[Survey], given: &Given) -> Proposal {
@@ -41,7 +41,7 @@ fn the_servers_sessions_outweigh_the_configuration() {
         service("stats", "/opt/stats", ""),
     ]
     .join("\n\n");
-    let sockets = "connect [::ffff:10.0.0.1]:41 [::ffff:10.0.0.3]:5433 shop.service shop\nconnect 10.0.0.1:42 10.0.0.3:5433 stats.service stats";
+    let sockets = "connect 10.0.0.1:41 10.0.0.3:5433 shop.service shop\nconnect 10.0.0.1:42 10.0.0.3:5433 stats.service stats";
     let sessions = "10.0.0.1:41\tshop\torders\n10.0.0.1:42\tviewer\torders\n10.0.0.2:41\tshop\torders\n10.0.0.9:41\tblog\tblog";
     let hosts = [
         host(
@@ -188,10 +188,9 @@ fn a_managed_server_gets_a_login_that_its_provider_permits() {
 fn health(answers: &[(&str, &str)], line: &str) -> (Basis, String) {
     let mut member =
         shop(&[["sockets", "", "listen *:80 - shop.service shop\nlisten *:9000 - shop.service shop"]]);
-    let answer = |(path, body): &(&str, &str)| {
-        ["http".to_owned(), format!("http://10.0.0.1:{path}"), format!("{body}\n200")]
-    };
-    member.items.extend(answers.iter().map(answer));
+    for (path, body) in answers {
+        member.responses.insert(format!("http://10.0.0.1:{path}"), (200, (*body).to_owned()));
+    }
     let haproxy = format!("defaults\n {line}\nbackend app\n server a web:80 check");
     let proposal = found(&[member, host("lb", 4, &[["haproxy", "", &haproxy]])], &given("shop", &[]));
     let (basis, url) = told(&proposal, HTTP);
@@ -238,10 +237,9 @@ fn pages_and_the_health_check_are_found_below_the_proxys_location() {
         ("/ { proxy_pass http://web:80; }", &[("/", 404), ("/health", 200)], None, "/health"),
     ] {
         let mut member = shop(&[["sockets", "", "listen *:80 - shop.service shop"]]);
-        let answer = |(path, status): &(&str, u16)| {
-            ["http".to_owned(), format!("http://10.0.0.1:80{path}"), format!("{path}\n{status}")]
-        };
-        member.items.extend(answers.iter().map(answer));
+        for (path, status) in answers {
+            member.responses.insert(format!("http://10.0.0.1:80{path}"), (*status, (*path).to_owned()));
+        }
         let nginx = format!(
             "# configuration file /etc/nginx/nginx.conf:\nhttp {{ server {{ location {location} }} }}"
         );
@@ -312,7 +310,7 @@ fn every_way_to_the_application_is_a_balancer() {
 #[test]
 fn behind_a_members_own_proxy_the_application_is_asked_as_the_balancer_asks() {
     let units = format!(
-        "{}\n\nId=shop.socket\nLoadState=loaded\nActiveState=active\nTriggers=shop.service\nListen=/run/shop.sock (Stream)",
+        "{}\n\nId=shop.socket\nLoadState=loaded\nActiveState=active\nTriggers=shop.service\nListenStream=/run/shop.sock",
         service("shop", "/usr/bin/shop", "")
     );
     let nginx =
@@ -375,7 +373,7 @@ fn an_application_server_is_not_the_product() {
     let packages = [
         ["deb", "/srv/shop/index.php", both],
         ["deb", "/usr/sbin/shop_server", both],
-        ["packaged", "/srv/shop/index.php", "/lib/systemd/system/shop-server.service"],
+        ["packaged", "/srv/shop/index.php", "shop-server.service"],
         ["sockets", "", "connect 10.0.0.1:41 10.0.0.3:3306 shop-server.service shop_server"],
     ];
     let hosts = [host("web", 1, &[&apache[..], &packages].concat())];
@@ -425,14 +423,14 @@ fn a_jar_is_the_installation_if_java_has_no_other_open() {
     let unit = service("shop", "/usr/bin/java -Xmx1g -jar /opt/shop/shop.jar server", "");
     let proposal =
         |open| found(&[host("web", 1, &[["units", "", &unit], ["archives", "", open]])], &given("shop", &[]));
-    let (alone, path) = (proposal("/opt/shop/shop.jar\0"), "parameters.release.path");
+    let (alone, path) = (proposal("/opt/shop/shop.jar"), "parameters.release.path");
     assert_eq!(told(&alone, path), (Basis::Observed, r#""/opt/shop/shop.jar""#));
     assert_eq!(
         told(&alone, "parameters.version.command").1,
         r#"["/usr/bin/java", "-jar", "/opt/shop/shop.jar", "--version"]"#
     );
     assert_eq!(
-        told(&proposal("/opt/shop/lib/a.jar\0/opt/shop/shop.jar\0"), path),
+        told(&proposal("/opt/shop/lib/a.jar\n/opt/shop/shop.jar"), path),
         (Basis::Guessed, r#""/opt/shop""#)
     );
 }

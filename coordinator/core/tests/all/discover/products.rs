@@ -76,6 +76,37 @@ fn a_product_comes_before_its_framework_and_takes_only_what_was_observed() {
 }
 
 #[test]
+fn an_npm_project_gets_its_commands_from_its_manifest() {
+    let manifest =
+        r#"{"scripts": {"start": "cms start"}, "dependencies": {"ajv": "8", "cms": "11.13.4", "-g": "1"}}"#;
+    let proposal = |command: &str, lock: &str| {
+        let unit = service("cms", command, "WorkingDirectory=/srv/cms");
+        let member = [
+            ["units", "", &unit],
+            ["file", "/srv/cms/package.json", manifest],
+            ["listing", "/srv/cms", lock],
+        ];
+        found(&[host("web", 1, &member)], &given("cms", &[]))
+    };
+    let install = "parameters.release.install";
+    for command in ["/usr/bin/npx cms start", "/usr/bin/npm start", "/usr/bin/node node_modules/cms/cli.js"] {
+        let npm = proposal(command, "package-lock.json");
+        assert_eq!(
+            told(&npm, install),
+            (Basis::Observed, r#"["/usr/bin/npm", "install", "--save-exact", "cms@{version}"]"#)
+        );
+        assert_eq!(
+            told(&npm, "parameters.version.command").1,
+            r#"["/usr/bin/node", "-p", "require(\"/srv/cms/node_modules/cms/package.json\").version"]"#
+        );
+    }
+    assert!(told(&proposal("/usr/bin/yarn start", "yarn.lock"), install).1.starts_with(r#"["yarn", "add""#));
+    assert_eq!(told(&proposal("/usr/bin/npx cms", ""), install).0, Basis::Guessed);
+    // The project is the application, and its dependencies are only libraries.
+    assert_eq!(told(&proposal("/usr/bin/node -g server.js", "package-lock.json"), install).0, Basis::Missing);
+}
+
+#[test]
 fn the_vendors_health_check_comes_before_the_balancers() {
     let unit = service("shop", "/usr/bin/shop", "");
     let member = [

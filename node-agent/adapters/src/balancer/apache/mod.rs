@@ -219,3 +219,14 @@ impl Balancer for Apache {
         vec![self.set_by_hand(entry, server, Admin::Maint), until]
     }
 }
+
+/// The configuration files of the Apache whose program has this name, where distributions keep them.
+#[cfg(unix)]
+pub(super) fn files(program: &str) -> Vec<std::path::PathBuf> {
+    let (top, main, others) = match program {
+        "apache2" => ("/etc/apache2", "apache2.conf", "*-enabled/*.conf"),
+        _ => ("/etc/httpd", "conf/httpd.conf", "conf.d/*.conf"),
+    };
+    let top = std::path::Path::new(top);
+    [top.join(main)].into_iter().chain(crate::files::matching(top, others)).collect()
+}

@@ -7,6 +7,8 @@ mod admit;
 pub mod answer;
 mod lines;
 mod master;
+#[cfg(unix)]
+pub(super) mod running;
 mod steps;
 
 use super::{Admin, Reading, first_line};

@@ -6,6 +6,8 @@ pub(crate) mod gate;
 mod hold;
 mod instance;
 mod linger;
+#[cfg(unix)]
+pub(super) mod running;
 mod setup;
 mod steps;
 

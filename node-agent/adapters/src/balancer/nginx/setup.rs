@@ -188,6 +188,33 @@ impl Nginx {
         .await
     }
 
+    /// [`Self::disable`], and removes what else Lockkeeper has left of the upstream.
+    pub async fn remove(&self) -> Result<(), Failure> {
+        self.disable(false).await?;
+        let directory = &self.instance().await?.directory;
+        for end in ["gate", "report", "log"] {
+            files::remove(&directory.join(format!(".{}.{end}", self.upstream)))?;
+        }
+        let mut left = fs::read_dir(directory).into_iter().flatten().flatten();
+        if left.all(|entry| entry.file_name() == ".lock") {
+            files::remove(&directory.join(".lock"))?;
+            let _used_again = fs::remove_dir(directory);
+        }
+        Ok(())
+    }
+
+    /// The configuration of the nginx with this command, and the upstreams that include Lockkeeper's files.
+    pub async fn inspect(command: &[String]) -> Result<(Configuration, Vec<String>), Failure> {
+        let instance = Instance::locate(command).await?;
+        let configuration = instance.tested().await?;
+        let name = |file: &File| {
+            let name = Path::new(&file.path).strip_prefix(&instance.directory).ok()?.to_str()?;
+            name.strip_suffix(".servers").map(str::to_owned)
+        };
+        let enabled = configuration.files.iter().filter_map(name).collect();
+        Ok((configuration, enabled))
+    }
+
     /// Raises the read time-outs that would end `hold = "auto"` early. They take effect with the reload of the first drain.
     pub async fn enable_hold(&self, dry: bool) -> Result<Vec<PathBuf>, Failure> {
         self.rewrite(dry, |_, configuration| {

@@ -165,7 +165,7 @@ pub(crate) fn writer_of_code(argv: &[String], directory: &Path) -> Option<u32> {
 }
 
 /// The words that run what follows them as this account. Only for a command with the agent's clean environment.
-pub(super) fn setpriv(account: &Identity) -> Vec<String> {
+pub(crate) fn setpriv(account: &Identity) -> Vec<String> {
     let groups: Vec<String> = account.groups.iter().chain([&account.gid]).map(u32::to_string).collect();
     vec![
         "setpriv".to_owned(),

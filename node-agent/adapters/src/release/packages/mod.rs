@@ -12,6 +12,8 @@ mod apt;
 mod deb;
 mod dnf;
 mod manager;
+#[cfg(unix)]
+pub(crate) mod owner;
 mod restore;
 mod rpm;
 mod shared_mounts;

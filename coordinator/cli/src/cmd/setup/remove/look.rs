@@ -1,158 +1,73 @@
 //! What Lockkeeper has on the hosts and on the database servers.
 
-use super::{Cluster, run_on};
-use crate::cmd::setup::{
-    SetupError,
-    ssh::{Answer, Calls, words},
-    together,
+use super::Cluster;
+use crate::{
+    cmd::setup::look::diagnosis,
+    host::{HostError, Left, Remotes, Request, together},
 };
 use futures::future::join_all;
 use lockkeeper_core::{
     cluster::Engine,
-    preflight::doctor::DoctorView,
+    ids::MemberName,
     setup::{
         Host,
-        removal::{AgentSeen, Entry, Server, ServerSeen, Site, Traces, Why},
+        removal::{Entry, Server, ServerSeen, ServerTraces, Site},
     },
-    view::StatusView,
 };
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 /// A look at everything.
 #[derive(Default)]
 pub struct Found {
     /// For the decisions.
     pub site: Site,
-    /// By host and upstream, the command of its nginx as words of a call.
-    pub nginx: BTreeMap<(String, String), String>,
+    /// By host and upstream, the command of its nginx.
+    pub nginx: BTreeMap<MemberName, BTreeMap<String, Vec<String>>>,
 }
 
 /// The answer of `cluster show --json`, from the first host that has one.
-pub async fn applied(hosts: &[Host]) -> Result<Option<String>, SetupError> {
-    let answers =
-        join_all(hosts.iter().map(|host| one(host, "applied", "read the applied cluster file"))).await;
-    Ok(together(answers)?.iter().find_map(|answer| answer.decoded("cluster")))
+pub async fn applied(remotes: &Remotes, hosts: &[Host]) -> Result<Option<String>, HostError> {
+    let ask = |host| remotes.ask::<Option<String>>(host, Request::Applied, "read the applied cluster file");
+    Ok(together(join_all(hosts.iter().map(ask)).await)?.into_iter().flatten().next())
 }
 
-async fn one(host: &Host, call: &str, does: &str) -> Result<Answer, SetupError> {
-    let mut calls = Calls::default();
-    calls.add(call, does);
-    run_on(host, calls).await
-}
-
-/// `ask_agents`: also what may forbid a removal, which takes longer.
-pub async fn all(cluster: &Cluster, ask_agents: bool, keep_database: bool) -> Result<Found, SetupError> {
-    let hosts = &cluster.hosts.hosts;
-    let mut found = Found::default();
-    let looks = join_all(hosts.iter().map(|host| traces(cluster, host, ask_agents))).await;
-    for (host, (traces, nginx)) in hosts.iter().zip(together(looks)?) {
-        found.nginx.extend(nginx.into_iter().map(|(name, command)| ((host.name.to_string(), name), command)));
+/// `ask_agent`: also what may forbid a removal, which takes longer.
+pub async fn all(cluster: &Cluster<'_>, ask_agent: bool, keep_database: bool) -> Result<Found, HostError> {
+    let (hosts, mut found) = (&cluster.hosts.hosts, Found::default());
+    let looks = hosts.iter().map(|host| {
+        let nginx = host.upstreams.iter().map(|upstream| upstream.command.clone()).collect();
+        cluster.remotes.ask(
+            host,
+            Request::Traces { places: cluster.places(host), nginx, ask_agent },
+            "inspect it",
+        )
+    });
+    for (host, Left { traces, nginx }) in hosts.iter().zip(together(join_all(looks).await)?) {
+        found.nginx.insert(host.name.clone(), nginx);
         found.site.hosts.insert(host.name.clone(), traces);
     }
     let answers =
         |host: &&Host| found.site.hosts.get(&host.name).is_some_and(|traces| traces.agent.cluster.is_some());
     if let Some(home) = hosts.iter().find(answers) {
-        let answer = one(home, "diagnosis", "ask for a diagnosis").await?;
-        let view: DoctorView = crate::cmd::setup::look::view(home, &answer, "doctor")?;
+        let view = diagnosis(cluster.remotes, home, 0).await?;
         found.site.hosts.entry(home.name.clone()).or_default().agent.findings = view.findings;
     }
     if found.site.needs_database() {
         for server in cluster.servers() {
-            let seen = self::server(hosts, &found.site, &server, keep_database).await;
+            let seen = self::server(cluster, &found.site, &server, keep_database).await;
             found.site.servers.push(seen);
         }
     }
     Ok(found)
 }
 
-async fn traces(
-    cluster: &Cluster,
-    host: &Host,
-    ask_agent: bool,
-) -> Result<(Traces, Vec<(String, String)>), SetupError> {
-    let (mut calls, places) = (Calls::default(), cluster.places(host));
-    calls.add(&format!("traces {}", words(&places.backups)), "inspect it");
-    // The usual nginx may have an upstream that the cluster file names no more.
-    let mut commands = BTreeMap::from([("nginx".to_owned(), "optional")]);
-    commands
-        .extend(host.upstreams.iter().map(|upstream| (crate::cmd::setup::look::nginx(upstream), "required")));
-    for (nth, (command, need)) in commands.iter().enumerate() {
-        calls.add(&format!("nginx_traces {nth} {need} {command}"), "inspect nginx");
-    }
-    for (call, directory) in [("store_traces", &places.store), ("releases_traces", &places.releases)] {
-        directory
-            .iter()
-            .for_each(|path| calls.add(&format!("{call} {}", words([path])), "inspect the releases"));
-    }
-    if ask_agent {
-        calls.add("agent_view", "ask its agent");
-    }
-    let answer = run_on(host, calls).await?;
-
-    let upstream = |value: &str| {
-        let (nth, name) = value.split_once(' ')?;
-        Some((name.to_owned(), commands.keys().nth(nth.parse().ok()?)?.clone()))
-    };
-    let nginx: Vec<(String, String)> = answer.all("upstream").filter_map(upstream).collect();
-    let kept = |value: &str| match value.split_once(' ')? {
-        ("backup", path) => Some((Why::Backup, path.to_owned())),
-        ("site-files", path) => Some((Why::SiteFiles, path.to_owned())),
-        (_, path) => Some((Why::NotFromSetup, path.to_owned())),
-    };
-    let upstreams = nginx.iter().map(|(name, _)| Entry::Upstream(name.clone()));
-    let traces = Traces {
-        record: answer.all("record").filter_map(Entry::parse).collect(),
-        present: answer.all("has").filter_map(Entry::parse).chain(upstreams).collect(),
-        settings: answer.decoded("settings"),
-        agent_enabled: answer.one("agent").is_some(),
-        data: answer.one("data").is_some(),
-        releases: Vec::from_iter(answer.all("releases").map(str::to_owned).collect::<BTreeSet<_>>()),
-        kept: answer.all("kept").filter_map(kept).collect(),
-        agent: agent(host, &answer)?,
-    };
-    Ok((traces, nginx))
-}
-
-fn agent(host: &Host, answer: &Answer) -> Result<AgentSeen, SetupError> {
-    let needed = answer.decoded("needed").map(|text| text.trim().replace('\n', "\n    "));
-    let mut seen = AgentSeen { trial: answer.one("trial").is_some(), needed, ..AgentSeen::default() };
-    if answer.one("status").is_some() {
-        let status: StatusView = crate::cmd::setup::look::view(host, answer, "status")?;
-        seen.agents = status.members.into_iter().filter(|one| one.enrolled).map(|one| one.name).collect();
-        seen.rollout = status.rollout.filter(|rollout| rollout.ended.is_none()).map(|rollout| rollout.id);
-        seen.cluster = Some(status.cluster).filter(|name| !name.is_empty());
-    }
-    Ok(seen)
-}
-
-/// The arguments of `connect` in `database.sh`. None if it cannot reach this server.
-pub fn connection(server: &Server) -> Option<String> {
-    let database = &server.access;
-    let engine = match database.engine {
-        Engine::Postgres => "postgres",
-        Engine::Mariadb => "mariadb",
-        Engine::Mysql => "mysql",
-        Engine::Sqlserver | Engine::Sqlite => return None,
-    };
-    let admin = database.admin.as_ref()?;
-    let hex =
-        |name: &String| format!("'{}'", name.bytes().map(|byte| format!("{byte:02X}")).collect::<String>());
-    let names = server.databases.iter().map(hex).collect::<Vec<_>>().join(", ");
-    let ca = database.tls.as_ref().map_or("", |tls| &tls.ca);
-    let verify = if database.tls.as_ref().is_some_and(|tls| tls.any_name) { "ca" } else { "full" };
-    let instances = database.instances.iter().filter_map(|instance| instance.rsplit_once(':'));
-    let instances = instances.flat_map(|(host, port)| [host.trim_matches(['[', ']']), port]);
-    Some(words(
-        [engine, &admin.user, admin.password.0.strip_prefix("file:")?, ca, verify, &names]
-            .into_iter()
-            .chain(instances),
-    ))
-}
-
 /// Asks from one executor after another, until one gets an answer.
-async fn server(hosts: &[Host], site: &Site, server: &Server, keep_database: bool) -> ServerSeen {
+async fn server(cluster: &Cluster<'_>, site: &Site, server: &Server, keep_database: bool) -> ServerSeen {
     let mut seen = ServerSeen { name: server.name(), ..ServerSeen::default() };
-    let Some(connection) = connection(server).filter(|_| !keep_database) else {
+    // Only the agent has the variables that another kind of password may come from.
+    let has_password =
+        server.access.admin.as_ref().is_some_and(|admin| admin.password.0.starts_with("file:"));
+    if keep_database || !has_password || server.access.engine == Engine::Sqlserver {
         seen.kept.push(
             "everything of Lockkeeper, such as the database lockkeeper: the server was not inspected"
                 .to_owned(),
@@ -160,22 +75,25 @@ async fn server(hosts: &[Host], site: &Site, server: &Server, keep_database: boo
         // The login is needed to remove that by hand.
         seen.shared = true;
         return seen;
-    };
+    }
     let executors = &server.access.executors;
-    for host in hosts.iter().filter(|host| executors.is_empty() || executors.contains(&host.name)) {
-        let answer = match one(host, &format!("server_traces {connection}"), "log in").await {
-            Ok(answer) => answer,
-            Err(error) => {
-                seen.error.get_or_insert(error.text);
-                continue;
-            }
-        };
-        let all = |word| answer.all(word).map(str::to_owned).collect::<Vec<_>>();
-        let (mut kept, others) = (all("keep"), all("shared"));
+    for host in
+        cluster.hosts.hosts.iter().filter(|host| executors.is_empty() || executors.contains(&host.name))
+    {
+        let request = Request::Server { server: Box::new(server.clone()), clean: false };
+        let ServerTraces { inside, outside, kept, shared: others, locked } =
+            match cluster.remotes.ask(host, request, "log in").await {
+                Ok(traces) => traces,
+                Err(error) => {
+                    seen.error.get_or_insert(error.text);
+                    continue;
+                }
+            };
+        let mut kept = Vec::from_iter(kept.iter().map(|what| what.replace(char::is_control, "?")));
         if !others.is_empty() {
             kept.push(format!(
                 "the database lockkeeper and temporary logins: it also serves {}",
-                others.join(", ")
+                others.join(", ").replace(char::is_control, "?")
             ));
         }
         let records = site.hosts.values().flat_map(|traces| &traces.record);
@@ -191,9 +109,9 @@ async fn server(hosts: &[Host], site: &Site, server: &Server, keep_database: boo
         return ServerSeen {
             asked_on: Some(host.name.clone()),
             error: None,
-            statements: [all("run"), all("inside")].concat(),
+            statements: [inside, outside].concat(),
             shared: !others.is_empty(),
-            locked: all("locked"),
+            locked,
             kept,
             ..seen
         };

@@ -3,13 +3,14 @@
 mod look;
 mod report;
 
-use super::{
-    Args, SetupError, consent,
-    files::Files,
-    ssh::{Answer, Calls, words},
-    together,
+use super::{Args, consent, files::Files};
+use crate::{
+    cmd::Scene,
+    error::CliError,
+    exit::Exit,
+    host::{self, HostError, Remotes, Request, together},
+    out,
 };
-use crate::{cmd::Scene, error::CliError, exit::Exit, out};
 use futures::future::join_all;
 use lockkeeper_coordinator::pki::OperatorContext;
 use lockkeeper_core::{
@@ -18,7 +19,7 @@ use lockkeeper_core::{
     profile::ProfileCatalog,
     setup::{
         Host, Hosts,
-        removal::{Entry, Left, Places, Round, Server, Undo, Why, obstacles},
+        removal::{Entry, Left, Places, Round, Server, ServerTraces, Undo, Why, obstacles},
     },
 };
 use look::Found;
@@ -26,22 +27,12 @@ use report::Report;
 use serde::Deserialize;
 use std::{collections::BTreeSet, path::PathBuf};
 
-const FUNCTIONS: &str = concat!(
-    include_str!("../host.sh"),
-    include_str!("../database.sh"),
-    include_str!("host.sh"),
-    include_str!("database.sh")
-);
-
 const QUESTION: &str =
     "Remove Lockkeeper? Its history is deleted, and no upgrade can be rolled back afterwards.";
 
-async fn run_on(host: &Host, calls: Calls) -> Result<Answer, SetupError> {
-    calls.run_with(FUNCTIONS, host.name.as_str(), &host.ssh).await
-}
-
 /// The hosts, and the cluster file that their agents use.
-struct Cluster {
+struct Cluster<'r> {
+    remotes: &'r Remotes,
     hosts: Hosts,
     spec: Option<ClusterSpec>,
     catalog: ProfileCatalog,
@@ -56,11 +47,11 @@ struct Applied {
     profile_text: String,
 }
 
-impl Cluster {
+impl<'r> Cluster<'r> {
     /// The applied cluster file counts, since it says where upgrades have been. The local one stands in for it.
-    async fn read(files: Files) -> Result<Self, CliError> {
+    async fn read(files: Files, remotes: &'r Remotes) -> Result<Self, CliError> {
         let Files { mut hosts, mut spec, mut catalog, .. } = files;
-        let applied = look::applied(&hosts.hosts).await?;
+        let applied = look::applied(remotes, &hosts.hosts).await?;
         let texts = applied
             .as_deref()
             .map(|json| crate::cmd::parse::<Applied>("the cluster file", json))
@@ -79,7 +70,7 @@ impl Cluster {
         {
             hosts.complete(spec, profile);
         }
-        Ok(Self { hosts, spec, catalog, applied })
+        Ok(Self { remotes, hosts, spec, catalog, applied })
     }
 
     fn places(&self, host: &Host) -> Places {
@@ -93,8 +84,8 @@ impl Cluster {
     }
 }
 
-pub async fn run(scene: &Scene, args: &Args, files: Files) -> Result<Exit, CliError> {
-    let (cluster, keep) = (Cluster::read(files).await?, args.keep_database);
+pub async fn run(scene: &Scene, args: &Args, files: Files, remotes: &Remotes) -> Result<Exit, CliError> {
+    let (cluster, keep) = (Cluster::read(files, remotes).await?, args.keep_database);
     let (hosts, mut report) = (&cluster.hosts, Report::new(args.json, cluster.hosts.cluster.to_string()));
     let local = local_files(scene, args, hosts);
     let left = |found: &Found| -> BTreeSet<Left> {
@@ -159,24 +150,16 @@ fn local_files(scene: &Scene, args: &Args, hosts: &Hosts) -> Vec<Left> {
 
 /// Does one round: each host's part in its order, the hosts at the same time.
 async fn carry_out(
-    cluster: &Cluster,
+    cluster: &Cluster<'_>,
     found: &Found,
     round: &Round,
     report: &mut Report,
 ) -> Result<(), CliError> {
     let report = std::cell::RefCell::new(report);
     let work = cluster.hosts.hosts.iter().map(async |host| {
-        let (own, mut calls) = (round.iter().filter(|(name, _)| *name == host.name), Calls::default());
-        for (_, undo) in own.clone() {
-            calls.add(&call(cluster, found, host, undo), undo);
-            if let (Undo::Note(_), Some(applied)) = (undo, &cluster.applied) {
-                calls.add("keep_applied", undo);
-                calls.file(applied.as_bytes());
-            }
-        }
-        if !calls.is_empty() {
-            run_on(host, calls).await?;
-            report.borrow_mut().done(own, "");
+        for step in round.iter().filter(|(name, _)| *name == host.name) {
+            on_host(cluster, found, host, &step.1).await?;
+            report.borrow_mut().done([step], "");
         }
         Ok(())
     });
@@ -184,50 +167,29 @@ async fn carry_out(
     Ok(())
 }
 
-/// The call of `host.sh` or `database.sh` that does it.
-fn call(cluster: &Cluster, found: &Found, host: &Host, undo: &Undo) -> String {
-    match undo {
-        Undo::Note(entries) => format!("note {}", words(entries.iter().map(Entry::line))),
-        Undo::StopAgent => "stop_agent".to_owned(),
+async fn on_host(cluster: &Cluster<'_>, found: &Found, host: &Host, undo: &Undo) -> Result<(), HostError> {
+    let doing = &undo.to_string();
+    let request = match undo {
+        Undo::Note(entries) => host::Undo::Note(entries.clone(), cluster.applied.clone()),
+        Undo::StopAgent => host::Undo::StopAgent,
         Undo::CleanServer(name, _) => {
-            let connection =
-                cluster.servers().iter().find(|server| server.name() == *name).and_then(look::connection);
-            format!("clean_server {}", connection.unwrap_or_default())
+            for server in cluster.servers().into_iter().filter(|server| server.name() == *name) {
+                let request = Request::Server { server: Box::new(server), clean: true };
+                cluster.remotes.ask::<ServerTraces>(host, request, doing).await?;
+            }
+            return Ok(());
         }
         Undo::Releases(path) if cluster.places(host).store.as_ref() == Some(path) => {
-            format!("remove_store {}", words([path]))
+            host::Undo::Store(path.clone())
         }
-        Undo::Releases(path) => format!("remove_release_notes {}", words([path])),
-        Undo::Data => "remove_data".to_owned(),
-        Undo::Record => "remove_record".to_owned(),
-        Undo::Remove(entry) => match entry {
-            Entry::Guard(unit) => format!("remove_guard {}", words([unit])),
-            Entry::Upstream(name) => {
-                let nginx = found.nginx.get(&(host.name.to_string(), name.clone()));
-                format!("remove_upstream {} {}", words([name]), nginx.map_or("nginx", String::as_str))
-            }
-            Entry::Hold(holder) => {
-                format!(
-                    "lockkeeper hold disable {}; forget {}",
-                    words(holder.arguments()),
-                    words([entry.line()])
-                )
-            }
-            Entry::Login(dialect, port) => format!("remove_login {} {port}", dialect.as_str()),
-            Entry::Rule(port, line) => format!("remove_rule {port} {}", words([line])),
-            Entry::Package(kind) => format!("remove_package {}", words([kind])),
-            Entry::Group => "remove_group".to_owned(),
-            // These are described by their paths.
-            Entry::Secret(_) | Entry::Settings | Entry::Unit | Entry::Program => {
-                format!("remove_file {}", words([entry.describe()]))
-            }
-            Entry::Complete
-            | Entry::RemovalBegun
-            | Entry::DatabaseDone
-            | Entry::LoginStays
-            | Entry::Kept(_) => {
-                format!("forget {}", words([entry.line()]))
-            }
-        },
-    }
+        Undo::Releases(path) => host::Undo::ReleaseNotes(path.clone()),
+        Undo::Data => host::Undo::Data,
+        Undo::Record => host::Undo::Record,
+        Undo::Remove(Entry::Upstream(name)) => {
+            let command = found.nginx.get(&host.name).and_then(|commands| commands.get(name));
+            host::Undo::Upstream(name.clone(), command.cloned().unwrap_or_default())
+        }
+        Undo::Remove(entry) => host::Undo::Entry(entry.clone()),
+    };
+    cluster.remotes.ask(host, Request::Undo(request), doing).await
 }

@@ -1,0 +1,157 @@
+//! Asks a database server through its own client program: as its administrator on its host, or with the application's login.
+//!
+//! Only those programs know a distribution's sockets and the administrator's option files.
+
+use super::application::account;
+use crate::{
+    exec::launch::account::setpriv,
+    spawn::{Tool, census},
+    systemd::inventory,
+};
+use lockkeeper_core::discover::{
+    ApplicationLogin, DatabaseAnswers, Family, Questions, Session, Subject, Survey,
+};
+
+const READ_ONLY: &str = "-c default_transaction_read_only=on";
+
+fn mysql() -> &'static str {
+    if Tool::find("mariadb").is_some() { "mariadb" } else { "mysql" }
+}
+
+/// The administrator of the server on this host that has this port.
+#[derive(Debug, Clone)]
+pub struct Administrator {
+    /// Its protocol.
+    pub family: Family,
+    /// Its port.
+    pub port: u16,
+    /// Its socket, or of PostgreSQL the directory of that, if it is not the client's usual one.
+    pub socket: Option<String>,
+}
+
+impl Administrator {
+    /// With the socket that root's environment names for the client.
+    pub fn new(family: Family, port: u16) -> Self {
+        let variable = if family == Family::Postgres { "PGHOST" } else { "MYSQL_UNIX_PORT" };
+        Self { family, port, socket: std::env::var_os(variable).and_then(|path| path.into_string().ok()) }
+    }
+
+    /// Its client with these options; in its usual database if `database` is empty.
+    async fn client(&self, database: &str, options: &[&str]) -> Result<Tool, String> {
+        if self.family == Family::Postgres {
+            let psql = Tool::new(
+                ["runuser", "-u", "postgres", "--", "psql", "-XAtqw"].iter().chain(options).copied(),
+            );
+            let database = if database.is_empty() { "postgres" } else { database };
+            let psql = psql.env("PGHOST", self.socket.clone().unwrap_or_default());
+            return Ok(psql.env("PGPORT", self.port.to_string()).env("PGDATABASE", database));
+        }
+        let home = nix::unistd::User::from_uid(nix::unistd::Uid::effective()).ok().flatten();
+        let home = home.map(|user| user.dir.display().to_string()).unwrap_or_default();
+        let socket = self.socket.as_ref().map(|path| format!("--socket={path}"));
+        let usual = Vec::from_iter([mysql(), "-BN"].into_iter().chain(socket.as_deref()));
+        let client = |more: &[&str]| Tool::new([&usual, more].concat()).env("HOME", &home);
+        // The client's usual socket may be that of another server on this host.
+        let found = client(&["-e", "select @@port"]).printed().await?;
+        if found.trim() != self.port.to_string() {
+            return Err(format!(
+                "{} reaches the server of port {}, not {}",
+                mysql(),
+                found.trim(),
+                self.port
+            ));
+        }
+        let chosen = (!database.is_empty()).then(|| format!("--database={database}"));
+        Ok(client(&Vec::from_iter(options.iter().copied().chain(chosen.as_deref()))))
+    }
+
+    /// Runs statements up to the first error, on PostgreSQL in one transaction. Returns their rows.
+    pub async fn run(&self, database: &str, sql: &str) -> Result<Vec<String>, String> {
+        let options: &[&str] = match self.family {
+            Family::Postgres => {
+                &["-v", "ON_ERROR_STOP=1", "-v", "VERBOSITY=terse", "--single-transaction", "-f", "-"]
+            }
+            Family::Mysql => &[],
+        };
+        let client = self.client(database, options).await?.env("PGOPTIONS", "-c search_path=pg_catalog");
+        Ok(client.input(sql).printed().await?.lines().map(str::to_owned).collect())
+    }
+
+    async fn ask(&self, database: &str, sql: &str) -> Result<Vec<String>, String> {
+        rows(self.client(database, if self.family == Family::Mysql { &["--force"] } else { &[] }).await?, sql)
+            .await
+    }
+
+    /// Who is logged in.
+    pub async fn sessions(&self) -> Survey {
+        let session = |row: &String| {
+            let [client, user, database] =
+                Vec::from_iter(row.split('\t').map(str::to_owned)).try_into().ok()?;
+            Some(Session { client, user, database })
+        };
+        let mut survey = Survey::default();
+        if let Some(rows) =
+            survey.take(Subject::Sessions(self.port), self.ask("", self.family.sessions_question()).await)
+        {
+            survey.sessions.insert(self.port, rows.iter().filter_map(session).collect());
+        }
+        survey
+    }
+}
+
+/// The rows of questions, of which some may fail for want of a privilege.
+async fn rows(client: Tool, sql: &str) -> Result<Vec<String>, String> {
+    let client = client.env("PGOPTIONS", READ_ONLY).input(sql);
+    let result = client.result().await?;
+    let has_answered =
+        !result.stdout.is_empty() || (result.end == crate::spawn::End::Exited(0) && result.stderr.is_empty());
+    if has_answered {
+        Ok(result.stdout.lines().map(str::to_owned).collect())
+    } else {
+        Err(client.failure(&result))
+    }
+}
+
+/// The application's configuration chooses the server, so its client gets none of root's files and passwords.
+async fn as_application(questions: &Questions, login: &ApplicationLogin) -> Result<Vec<String>, String> {
+    let (ApplicationLogin { unit, host, user, password }, name) = (login, &questions.name);
+    let shown = inventory::running(unit).await.map_err(|failure| failure.text)?;
+    let processes = census::all().map_err(|error| error.to_string())?;
+    let own = Vec::from_iter(processes.iter().filter(|process| process.unit == *unit));
+    let port = &questions.port.to_string();
+    let (words, variables) = match questions.family {
+        Family::Postgres => (
+            vec!["psql".to_owned(), "-XAtqw".to_owned()],
+            vec![
+                ("PGHOST", host),
+                ("PGPORT", port),
+                ("PGDATABASE", name),
+                ("PGUSER", user),
+                ("PGPASSWORD", password),
+            ],
+        ),
+        Family::Mysql => {
+            let options = [("host", host), ("port", port), ("user", user), ("database", name)];
+            let options = options.map(|(option, value)| format!("--{option}={value}"));
+            let words = [mysql(), "--no-defaults", "-BNf"].map(str::to_owned).into_iter().chain(options);
+            (words.collect(), vec![("MYSQL_PWD", password)])
+        }
+    };
+    Tool::find(&words[0]).ok_or_else(|| format!("{} is not installed", words[0]))?;
+    let client = Tool::new([setpriv(&account(&shown, &own)), words].concat()).env("HOME", "/nonexistent");
+    rows(variables.into_iter().fold(client, |client, (name, value)| client.env(name, value)), &questions.sql)
+        .await
+}
+
+/// Asks the application's database.
+pub async fn ask(questions: &Questions) -> Survey {
+    let Questions { family, port, name, sql, login } = questions;
+    let rows = match login {
+        Some(login) => as_application(questions, login).await,
+        None => Administrator::new(*family, *port).ask(name, sql).await,
+    };
+    let (mut survey, by_administrator) = (Survey::default(), login.is_none());
+    survey.database =
+        survey.take(Subject::Database, rows).map(|rows| DatabaseAnswers { by_administrator, rows });
+    survey
+}

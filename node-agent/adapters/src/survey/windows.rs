@@ -1,0 +1,7 @@
+//! Windows has no systemd, so nothing is observed there.
+
+use lockkeeper_core::observe::SiteQuery;
+
+pub(crate) async fn compare(_file: &SiteQuery) -> Vec<String> {
+    Vec::new()
+}
