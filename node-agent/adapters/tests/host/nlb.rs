@@ -71,6 +71,9 @@ impl Farm {
         let agent = self.agents[nth].take().unwrap();
         agent.abort();
         agent.await.unwrap_err();
+        // Another test's child process holds the socket until it has started, and would pass for the next agent.
+        let address = (self.settings[nth].server.as_str(), self.settings[nth].port);
+        wait_for("the port to close", || std::net::TcpStream::connect(address).is_err()).await;
     }
 
     fn step(&self, action: fn(BalancerServer) -> Action) -> Work {
