@@ -69,15 +69,16 @@ pub(super) fn sockets(processes: &[Running]) -> io::Result<Vec<HeldSocket>> {
     Ok(all.into_iter().collect())
 }
 
+async fn address_of(name: String) -> (String, Result<Option<String>, String>) {
+    let found = timeout(RESOLVE_WITHIN, tokio::net::lookup_host((name.clone(), 0))).await;
+    let address = found.map(|found| Some(found.ok()?.next()?.ip().to_string()));
+    (name, address.map_err(|_| format!("no answer within {} s", RESOLVE_WITHIN.as_secs())))
+}
+
 /// The address of each name. One that this host does not know has none.
 pub async fn resolve(names: BTreeSet<String>) -> Survey {
-    let ask = async |name: String| {
-        let found = timeout(RESOLVE_WITHIN, tokio::net::lookup_host((name.clone(), 0))).await;
-        let address = found.map(|found| Some(found.ok()?.next()?.ip().to_string()));
-        (name, address.map_err(|_| format!("no answer within {} s", RESOLVE_WITHIN.as_secs())))
-    };
     let mut survey = Survey::default();
-    for (name, address) in join_all(names.into_iter().map(ask)).await {
+    for (name, address) in join_all(names.into_iter().map(address_of)).await {
         let address = survey.take(Subject::Name(name.clone()), address).flatten();
         survey.resolved.extend(address.map(|address| (name, address)));
     }
