@@ -10,6 +10,7 @@ use crate::{
     systemd::{Systemd, drop_in::PREFIX},
 };
 use lockkeeper_adapters::{balancer::Nginx, spawn::Tool, survey::sql::Administrator};
+use lockkeeper_agent::settings::{DATA, SOCKET};
 use lockkeeper_core::{
     discover::PackageKind,
     setup::{Application, Database, Host, HostSeen, Upstream, data_directory as named_directory},
@@ -19,12 +20,10 @@ use std::{
     path::{Path, PathBuf},
 };
 
-const SOCKET: &str = "/run/lockkeeper/agent.sock";
-
 /// The agent's.
 pub fn data_directory() -> PathBuf {
     let named = record::read(SETTINGS).ok().flatten().and_then(|text| named_directory(&text));
-    named.as_deref().unwrap_or("/var/lib/lockkeeper").into()
+    named.as_deref().unwrap_or(DATA).into()
 }
 
 /// The unit itself, or the service that it starts.
@@ -85,7 +84,7 @@ async fn upstream(
 
 async fn installation() -> Result<HostSeen, String> {
     let mut secrets = std::collections::BTreeMap::new();
-    for name in record::names(SECRETS)?.into_iter().filter(|name| Path::new(SECRETS).join(name).is_file()) {
+    for name in record::secrets()? {
         // As agents read it: without the line end.
         let text = record::read(Path::new(SECRETS).join(&name))?.unwrap_or_default();
         secrets.insert(name, checksum(text.trim_end_matches('\n').as_bytes()));

@@ -9,7 +9,7 @@ use std::{
 };
 
 pub const DIRECTORY: &str = "/etc/lockkeeper";
-pub const SETTINGS: &str = "/etc/lockkeeper/agent.toml";
+pub const SETTINGS: &str = lockkeeper_agent::settings::FILE;
 pub const SECRETS: &str = "/etc/lockkeeper/secrets";
 /// The applied cluster file, for a removal that continues after the agents were stopped.
 pub const APPLIED: &str = "/etc/lockkeeper/removal-cluster.json";
@@ -54,6 +54,11 @@ pub fn names(directory: impl AsRef<Path>) -> Result<Vec<String>, String> {
     let mut all = Vec::from_iter(all.map(|entry| entry.file_name().to_string_lossy().into_owned()));
     all.sort_unstable();
     Ok(all)
+}
+
+/// The names of the secrets' files.
+pub fn secrets() -> Result<Vec<String>, String> {
+    Ok(names(SECRETS)?.into_iter().filter(|name| Path::new(SECRETS).join(name).is_file()).collect())
 }
 
 /// Makes a directory and those above it. One that exists keeps its mode.

@@ -46,12 +46,7 @@ async fn present() -> Result<BTreeSet<Entry>, String> {
     let mut all = BTreeSet::from_iter(
         files.into_iter().filter(|(_, path)| Path::new(path).is_file()).map(|(entry, _)| entry),
     );
-    all.extend(
-        record::names(SECRETS)?
-            .into_iter()
-            .filter(|name| Path::new(SECRETS).join(name).is_file())
-            .map(Entry::Secret),
-    );
+    all.extend(record::secrets()?.into_iter().map(Entry::Secret));
     all.extend(has_group().await?.then_some(Entry::Group));
     if Tool::find("dpkg-query").is_some() {
         let status =

@@ -104,7 +104,7 @@ pub async fn make(undo: Undo) -> Result<(), String> {
             remove_trees(&[WAITING, "/run/lockkeeper-commands"]).await?;
             let files = matching(Path::new("/run"), "lockkeeper-guard-*.allowed").into_iter();
             files.chain([APPLIED.into(), record.0.clone()]).try_for_each(record::remove)?;
-            record::remove_empty([SECRETS, DIRECTORY, "/var/lib/lockkeeper"]);
+            record::remove_empty([SECRETS, DIRECTORY, lockkeeper_agent::settings::DATA]);
             Ok(())
         }
     }

@@ -39,11 +39,13 @@ pub(crate) fn not_started(name: &str) -> impl Fn(std::io::Error) -> Failure {
 pub(crate) async fn tool(
     argv: &[String],
     env: &BTreeMap<String, String>,
+    input: &str,
     timeout: Millis,
 ) -> Result<RunResult, Failure> {
     let name = argv.first().map(String::as_str).unwrap_or_default();
     let command = command(argv, false, env, "").map_err(not_started(name))?;
-    Box::pin(Call { name, command, timeout, secrets: &[] }.run(None, "", Priority::Usual, DATA_MAX)).await
+    let stdin = (!input.is_empty()).then(Stdio::piped);
+    Box::pin(Call { name, command, timeout, secrets: &[] }.run(stdin, input, Priority::Usual, DATA_MAX)).await
 }
 
 /// Kills all processes of a command if its caller stops waiting, as at a time limit of the caller's own.

@@ -1,7 +1,7 @@
 //! Whether the system would start a program, told without starting it. What works when a person types it can fail here: a shell
 //! also runs scripts that have no first line, and forgives much.
 
-use super::SEARCH_PATH;
+use super::{SEARCH_PATH, Tool};
 use std::{
     fs::File,
     io::Read,
@@ -14,13 +14,11 @@ const HEAD: u64 = 256;
 
 /// Why the system would refuse it. One that cannot be read may be in order.
 pub fn startable(program: &str) -> Result<(), String> {
-    let searched =
-        || SEARCH_PATH.split(':').map(|place| Path::new(place).join(program)).find(|file| file.is_file());
     let path = if program.contains('/') {
         // Commands begin in this directory.
         Path::new("/").join(program)
     } else {
-        searched().ok_or_else(|| format!("{program} was not found in {SEARCH_PATH}"))?
+        Tool::find(program).ok_or_else(|| format!("{program} was not found in {SEARCH_PATH}"))?
     };
     let told = path.display();
     let meta = path.metadata().map_err(|error| format!("{told}: {error}"))?;

@@ -1,15 +1,10 @@
 //! Asks one of the system's tools, in the C locale.
 
-use super::{
-    End, RunResult, SEARCH_PATH, command,
-    direct::{Call, DATA_MAX},
-    priority::Priority,
-};
+use super::{End, RunResult, SEARCH_PATH, direct};
 use lockkeeper_core::{output::SEPARATOR, time::Millis};
 use std::{
     collections::BTreeMap,
     path::{Path, PathBuf},
-    process::Stdio,
 };
 
 /// A command with a clean environment. Not `Debug`: it may hold a secret.
@@ -50,13 +45,7 @@ impl Tool {
 
     /// The error is only that it could not be run.
     pub async fn result(&self) -> Result<RunResult, String> {
-        let name = self.argv.first().map(String::as_str).unwrap_or_default();
-        let command =
-            command(&self.argv, false, &self.env, "").map_err(|error| format!("{name}: {error}"))?;
-        let (call, stdin) = (Call { name, command, timeout: self.limit, secrets: &[] }, Stdio::piped());
-        Box::pin(call.run(Some(stdin), &self.input, Priority::Usual, DATA_MAX))
-            .await
-            .map_err(|failure| failure.text)
+        direct::tool(&self.argv, &self.env, &self.input, self.limit).await.map_err(|failure| failure.text)
     }
 
     /// How it failed, with its last error lines. Standard output is data, and stays out of this.

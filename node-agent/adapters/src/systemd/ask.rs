@@ -9,7 +9,7 @@ pub(super) const ASK_WITHIN: Millis = Millis::from_secs(20);
 
 async fn printed(argv: Vec<String>, limit: Millis) -> Result<String, Failure> {
     let what = argv.join(" ");
-    let result = direct::tool(&argv, &[].into(), limit).await?;
+    let result = direct::tool(&argv, &[].into(), "", limit).await?;
     result.judge(&what, &[]).map(|()| result.stdout)
 }
 
@@ -90,7 +90,7 @@ pub(super) async fn on_bus(service: &str, property: &str) -> Result<Option<Vec<S
         "org.freedesktop.systemd1.Service",
         property,
     ];
-    let result = direct::tool(&argv.map(str::to_owned), &[].into(), ASK_WITHIN).await?;
+    let result = direct::tool(&argv.map(str::to_owned), &[].into(), "", ASK_WITHIN).await?;
     match result.judge(&argv.join(" "), &[]) {
         // The first word is its type.
         Ok(()) => Ok(Some(words(&result.stdout).into_iter().skip(1).collect())),
