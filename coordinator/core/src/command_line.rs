@@ -17,9 +17,10 @@ const FILE_TOOLS: &str = "[ basename cat cd chgrp chmod chown cmp cp curl dirnam
 /// In a script, a command follows them.
 const KEYWORDS: [&str; 10] = ["if", "then", "elif", "else", "do", "while", "until", "!", "{", "exec"];
 
-const SHELLS: [&str; 4] = ["sh", "bash", "dash", "zsh"];
+const SHELLS: [&str; 5] = ["sh", "bash", "dash", "ksh", "zsh"];
 
-const INTERPRETERS: [&str; 9] = ["python", "php", "node", "ruby", "perl", "java", "dotnet", "pwsh", "deno"];
+const INTERPRETERS: [&str; 11] =
+    ["python", "platform-python", "bun", "php", "node", "ruby", "perl", "java", "dotnet", "pwsh", "deno"];
 
 /// How deep scripts inside scripts are split into commands. Deeper ones are only searched for paths.
 const DEPTH_MAX: u8 = 4;

@@ -9,9 +9,10 @@ use crate::{
 };
 
 /// Programs that many applications share.
-const INTERPRETERS: [&str; 21] = [
-    "uvicorn", "uwsgi", "daphne", "npx", "yarn", "puma", "python", "node", "npm", "java", "ruby", "bundle",
-    "php", "perl", "dotnet", "sh", "bash", "env", "gunicorn", "podman", "docker",
+/// Besides interpreters, these run an application that is not part of them.
+const RUNNERS: [&str; 12] = [
+    "uvicorn", "uwsgi", "daphne", "gunicorn", "npm", "npx", "yarn", "puma", "bundle", "env", "podman",
+    "docker",
 ];
 
 pub(super) fn file_name(path: &str) -> &str {
@@ -19,7 +20,8 @@ pub(super) fn file_name(path: &str) -> &str {
 }
 
 pub(super) fn is_interpreter(path: &str) -> bool {
-    INTERPRETERS.contains(&file_name(path).trim_end_matches(|c: char| c.is_ascii_digit() || c == '.'))
+    crate::command_line::is_interpreter(path)
+        || RUNNERS.contains(&file_name(path).trim_end_matches(|c: char| c.is_ascii_digit() || c == '.'))
 }
 
 pub(super) struct Application<'a> {

@@ -105,38 +105,18 @@ impl Check {
 }
 
 fn haproxy<'a>(host: &'a Survey, proxy: &'a Proxy) -> Vec<Pool<'a>> {
-    let (mut all, mut defaults, mut section) = (Vec::<Pool<'_>>::new(), Check::default(), "");
-    for words in lines(proxy) {
-        match (words.as_slice(), section, all.last_mut()) {
-            (["backend" | "listen", name, ..], ..) => {
-                section = "backend";
-                all.push(Pool {
-                    host,
-                    proxy,
-                    kind: Kind::Haproxy,
-                    name: (*name).to_owned(),
-                    servers: Vec::new(),
-                    check: defaults.clone(),
-                });
+    let pool = |backend: crate::haproxy::Backend| {
+        let (mut check, mut servers) = (Check::default(), Vec::new());
+        for words in backend.lines() {
+            check.read(&words);
+            if let ["server", name, address, ..] = words[..] {
+                let address = address.trim_start_matches("ipv4@").trim_start_matches("ipv6@");
+                servers.push((name.to_owned(), address.to_owned()));
             }
-            (["defaults", ..], ..) => (section, defaults) = ("defaults", Check::default()),
-            (["global" | "frontend" | "peers" | "ring" | "resolvers" | "cache" | "userlist", ..], ..) => {
-                section = ""
-            }
-            (words, "defaults", _) => defaults.read(words),
-            (words, "backend", Some(pool)) => {
-                pool.check.read(words);
-                if let ["server", name, address, ..] = words {
-                    pool.servers.push((
-                        (*name).to_owned(),
-                        address.trim_start_matches("ipv4@").trim_start_matches("ipv6@").to_owned(),
-                    ));
-                }
-            }
-            _ => {}
         }
-    }
-    all
+        Pool { host, proxy, kind: Kind::Haproxy, name: backend.name().to_owned(), servers, check }
+    };
+    crate::haproxy::Backend::all(std::slice::from_ref(&proxy.text)).map(pool).collect()
 }
 
 fn plain<'a>(

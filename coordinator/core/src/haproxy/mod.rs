@@ -69,6 +69,24 @@ pub struct Backend {
 impl Backend {
     /// `files` are the texts of the configuration, in the order in which HAProxy reads them.
     pub fn of(files: &[String], name: &str) -> Option<Self> {
+        Self::all(files).find(|backend| backend.name() == name)
+    }
+
+    /// Its name.
+    pub fn name(&self) -> &str {
+        self.own.first().map_or("", |head| head.word(1))
+    }
+
+    /// The words of each line that applies, those of `defaults` first.
+    pub fn lines(&self) -> impl Iterator<Item = Vec<&str>> {
+        self.defaults
+            .iter()
+            .chain(&self.own)
+            .map(|line| line.words().map(|word| word.trim_matches('"')).collect())
+    }
+
+    /// All backends of a configuration.
+    pub fn all(files: &[String]) -> impl Iterator<Item = Self> {
         let mut sections: Vec<(Line, Self)> = Vec::new();
         for line in lines(files) {
             if SECTIONS.split(' ').any(|word| word == line.word(0)) {
@@ -86,8 +104,10 @@ impl Backend {
                 section.own.push(line);
             }
         }
-        let is_ours = |head: &Line| matches!(head.word(0), "backend" | "listen") && head.word(1) == name;
-        sections.into_iter().find(|(head, _)| is_ours(head)).map(|(_, backend)| backend)
+        sections
+            .into_iter()
+            .filter(|(head, _)| matches!(head.word(0), "backend" | "listen"))
+            .map(|(_, backend)| backend)
     }
 
     fn last(&self, key: &str) -> Option<&Line> {

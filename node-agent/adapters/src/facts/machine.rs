@@ -41,7 +41,7 @@ pub fn is_own(ip: IpAddr) -> bool {
 
 /// How systemd ends this agent's unit, if that ends what the agent started too. None without systemd.
 async fn ends_steps() -> Option<String> {
-    let unit = proc::units(std::process::id()).into_iter().next()?;
+    let unit = proc::service_of(std::process::id())?;
     let mode = systemd::kill_mode(&unit).await?;
     matches!(mode.as_str(), "control-group" | "mixed").then(|| format!("{unit}: KillMode={mode}"))
 }

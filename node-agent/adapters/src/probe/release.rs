@@ -36,7 +36,10 @@ pub fn running(probes: &[Probe], releases: &BTreeMap<String, Version>) -> Option
 /// The services of systemd that listen on each port that these probes ask. Blocks.
 pub fn services_behind(probes: &[Probe]) -> Vec<(u16, Vec<String>)> {
     let served = probes.iter().filter_map(address).filter_map(|addresses| {
-        Some((addresses.first()?.port(), listeners(&addresses).into_iter().flat_map(proc::units).collect()))
+        Some((
+            addresses.first()?.port(),
+            listeners(&addresses).into_iter().filter_map(proc::service_of).collect(),
+        ))
     });
     served.collect()
 }

@@ -15,28 +15,14 @@ pub(crate) struct Running {
     pub program: PathBuf,
 }
 
-/// The path in the hierarchy that systemd keeps, from the text of `/proc/PID/cgroup`.
-fn group(text: &str) -> &str {
-    let of =
-        |controller: &str| text.lines().find_map(|line| line.split_once(':')?.1.strip_prefix(controller));
-    of("name=systemd:").or_else(|| of(":")).unwrap_or_default()
-}
-
-/// In a container, paths may begin with the service that runs the container. That part is also the path of process 1.
-fn service<'a>(group: &'a str, first: &str) -> &'a str {
-    let own = group.strip_prefix(first.trim_end_matches("init.scope")).unwrap_or(group);
-    own.split('/').find(|part| part.ends_with(".service")).unwrap_or_default()
-}
-
 /// In the order of their ids. Kernel threads are left out, and so are processes that end meanwhile.
 pub(crate) fn all() -> io::Result<Vec<Running>> {
-    let first = fs::read_to_string("/proc/1/cgroup")?;
     let read = |pid: u32| {
         let text =
             |file| Some(String::from_utf8_lossy(&fs::read(format!("/proc/{pid}/{file}")).ok()?).into_owned());
         let program = fs::read_link(format!("/proc/{pid}/exe")).ok()?.display().to_string();
         let uid = text("status")?.split_once("\nUid:")?.1.split_whitespace().next()?.parse().ok()?;
-        let unit = service(group(&text("cgroup")?), group(&first)).to_owned();
+        let unit = proc::service_of(pid).unwrap_or_default();
         Some(Running { pid, uid, unit, program: program.trim_end_matches(" (deleted)").into() })
     };
     let pids = fs::read_dir("/proc")?.flatten().filter_map(|entry| entry.file_name().to_str()?.parse().ok());
@@ -82,26 +68,5 @@ impl Running {
             .flatten()
             .filter_map(one)
             .collect()
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_service_is_found_in_any_slice_and_in_a_container() {
-        for (text, first, wanted) in [
-            ("0::/system.slice/shop.service\n", "/init.scope", "shop.service"),
-            (
-                "3:cpu:/\n1:name=systemd:/shop.slice/shop.service/payload\n0::/\n",
-                "/init.scope",
-                "shop.service",
-            ),
-            ("0::/lxc.service/a/system.slice/shop.service\n", "/lxc.service/a/init.scope", "shop.service"),
-            ("0::/lxc.service/a/user.slice/session-4.scope\n", "/lxc.service/a/init.scope", ""),
-        ] {
-            assert_eq!(service(group(text), first), wanted, "{text}");
-        }
     }
 }

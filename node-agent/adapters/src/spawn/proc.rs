@@ -86,17 +86,24 @@ fn has_mark(pid: u32, mark: &(String, String)) -> bool {
         .is_ok_and(|env| env.split(|b| *b == 0).any(|variable| variable == wanted.as_bytes()))
 }
 
-/// The services of systemd in whose control groups a process is.
-pub fn units(pid: u32) -> Vec<String> {
-    units_in(&std::fs::read_to_string(format!("/proc/{pid}/cgroup")).unwrap_or_default())
+/// From the texts of `/proc/PID/cgroup` of a process and of process 1. systemd keeps one of two hierarchies, or both.
+fn service<'a>(groups: &'a str, of_first: &str) -> Option<&'a str> {
+    fn path<'t>(text: &'t str, hierarchy: &str) -> Option<&'t str> {
+        text.lines().find_map(|line| line.split_once(':')?.1.strip_prefix(hierarchy))
+    }
+    ["name=systemd:", ":"].into_iter().find_map(|hierarchy| {
+        // In a container, paths may begin with the service that runs the container.
+        let outer = path(of_first, hierarchy).unwrap_or_default().trim_end_matches("init.scope");
+        let group = path(groups, hierarchy)?;
+        group.strip_prefix(outer).unwrap_or(group).split('/').find(|part| part.ends_with(".service"))
+    })
 }
 
-fn units_in(groups: &str) -> Vec<String> {
-    let of_system = groups.lines().filter_map(|line| line.rsplit_once("/system.slice/"));
-    of_system
-        .filter_map(|(_, path)| path.split('/').find(|part| part.ends_with(".service")))
-        .map(str::to_owned)
-        .collect()
+/// The service of systemd to which a process belongs.
+pub fn service_of(pid: u32) -> Option<String> {
+    let [own, first] =
+        [pid, 1].map(|pid| std::fs::read_to_string(format!("/proc/{pid}/cgroup")).unwrap_or_default());
+    service(&own, &first).map(str::to_owned)
 }
 
 fn with_descendants(mut found: Vec<Process>, others: Vec<Process>) -> Vec<Process> {
@@ -161,7 +168,7 @@ impl Identity {
             let kin = kin || in_job.contains(&p.pid);
             kin || known.contains(&(p.pid, p.started))
                 || has_mark(p.pid, mark)
-                || transient.as_ref().is_some_and(|name| units(p.pid).contains(name))
+                || (transient.is_some() && service_of(p.pid) == transient)
         });
         Ok(with_descendants(found, others))
     }
@@ -172,10 +179,20 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_service_is_found_in_both_versions_of_control_groups() {
-        assert_eq!(units_in("0::/system.slice/lockkeeper.service\n"), ["lockkeeper.service"]);
-        assert_eq!(units_in("1:name=systemd:/system.slice/lk.service\n0::/\n"), ["lk.service"]);
-        assert_eq!(units_in("0::/user.slice/user-0.slice/session-4.scope\n"), [""; 0]);
+    fn a_service_is_found_in_any_slice_and_in_a_container() {
+        for (text, first, wanted) in [
+            ("0::/system.slice/shop.service\n", "/init.scope", "shop.service"),
+            ("9:name=systemd:/\n0::/system.slice/shop.service\n", "/init.scope", "shop.service"),
+            (
+                "3:cpu:/\n1:name=systemd:/shop.slice/shop.service/payload\n0::/\n",
+                "/init.scope",
+                "shop.service",
+            ),
+            ("0::/lxc.service/a/system.slice/shop.service\n", "/lxc.service/a/init.scope", "shop.service"),
+            ("0::/lxc.service/a/user.slice/session-4.scope\n", "/lxc.service/a/init.scope", ""),
+        ] {
+            assert_eq!(service(text, &format!("0::{first}")).unwrap_or_default(), wanted, "{text}");
+        }
     }
 
     #[test]

@@ -1,36 +1,41 @@
-//! Splits what SHOW CREATE prints, without being misled by what stands in quotes, parentheses or comments.
+//! Splits statements, without being misled by what stands in quotes, parentheses or comments.
 
-/// The parts of `text` between separators that stand outside of all those; none is empty.
-pub(super) fn split(text: &str, is_separator: impl Fn(u8) -> bool) -> Vec<&str> {
-    let bytes = text.as_bytes();
-    let (mut parts, mut begin, mut depth, mut at) = (Vec::new(), 0, 0_usize, 0);
-    while let Some(&byte) = bytes.get(at) {
-        match byte {
-            b'\'' | b'"' | b'`' => at = closing_quote(bytes, at),
-            b'/' if bytes.get(at + 1) == Some(&b'*') => {
-                at = text[at..].find("*/").map_or(bytes.len(), |end| at + end + 1);
-            }
-            b'(' => depth += 1,
-            b')' => depth = depth.saturating_sub(1),
-            _ if depth == 0 && is_separator(byte) => {
-                parts.push(&text[begin..at]);
-                begin = at + 1;
-            }
-            _ => {}
-        }
-        at += 1;
-    }
-    parts.push(&text[begin..]);
-    parts.into_iter().map(str::trim).filter(|part| !part.is_empty()).collect()
+use regex::bytes::{Match, Regex};
+use std::sync::LazyLock;
+
+/// Comments, strings, quoted names, words, and any other character. What an executable comment holds is code.
+static TOKEN: LazyLock<Option<Regex>> = LazyLock::new(|| {
+    Regex::new(
+        r#"(?xs-u) /\*M?!\d* | /\*.*?\*/ | (?:--[\ \t]|\#)[^\n]* | '(?:[^'\\]|\\.|'')*' | "(?:[^"\\]|\\.|"")*" | `(?:[^`]|``)*`
+           | [\w$@\x80-\xff]+ | \S"#,
+    )
+    .ok()
+});
+
+pub(super) fn all(text: &[u8]) -> impl Iterator<Item = Match<'_>> {
+    TOKEN.iter().flat_map(|token| token.find_iter(text))
 }
 
-/// A doubled quote reads as two quoted texts in a row, which comes to the same.
-fn closing_quote(bytes: &[u8], opening: usize) -> usize {
-    let (quote, mut at) = (bytes[opening], opening + 1);
-    while bytes.get(at).is_some_and(|byte| *byte != quote) {
-        at += if quote == b'\'' && bytes[at] == b'\\' { 2 } else { 1 };
+/// The parts of `text` between separators that stand outside of quotes, parentheses and comments; none is empty.
+pub(super) fn split(text: &str, is_separator: impl Fn(u8) -> bool) -> Vec<&str> {
+    let (mut outside, mut depth, mut next) = (Vec::new(), 0_usize, 0);
+    for token in all(text.as_bytes()) {
+        let (before, is_outside) = (next..token.start(), depth == 0);
+        outside.extend(before.filter(|_| is_outside));
+        next = token.end();
+        match token.as_bytes() {
+            b"(" => depth += 1,
+            b")" => depth = depth.saturating_sub(1),
+            b"*" if text[next..].starts_with('/') => depth = depth.saturating_sub(1),
+            // An executable comment begins.
+            [b'/', b'*', ..] if !token.as_bytes().ends_with(b"*/") => depth += 1,
+            [b'\'' | b'"' | b'`' | b'/' | b'-' | b'#', ..] => {}
+            _ => outside.extend(token.range().filter(|_| is_outside)),
+        }
     }
-    at
+    let ends = outside.into_iter().filter(|at| is_separator(text.as_bytes()[*at])).chain([text.len()]);
+    let parts = ends.scan(0, |begin, end| Some(&text[std::mem::replace(begin, end + 1)..end]));
+    parts.map(str::trim).filter(|part| !part.is_empty()).collect()
 }
 
 /// Words, each with the quotes and parentheses that touch it. Comments that the server would not execute are its own notes,
@@ -67,7 +72,7 @@ mod tests {
         ];
         assert_eq!(words(column), expected);
         assert_eq!(unquoted(expected[0]), "a `b");
-        for unfinished in ["a 'b", "a (b", "a /* b", r"a '\"] {
+        for unfinished in ["a 'b", "a (b", "a /*! b", r"a '\"] {
             assert_eq!(split(unfinished, |byte| byte == b' ').len(), 2, "{unfinished}");
         }
     }

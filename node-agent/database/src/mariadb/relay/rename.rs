@@ -4,17 +4,7 @@
 //! Production does not depend on this: the trial's login has no rights there, so a name that is missed is denied.
 
 use super::super::sql;
-use regex::bytes::{Match, Regex};
-use std::sync::LazyLock;
-
-/// Comments, strings, quoted names, words, and any other character. What an executable comment holds is code.
-static TOKEN: LazyLock<Option<Regex>> = LazyLock::new(|| {
-    Regex::new(
-        r#"(?xs-u) /\*M?!\d* | /\*.*?\*/ | (?:--[\ \t]|\#)[^\n]* | '(?:[^'\\]|\\.|'')*' | "(?:[^"\\]|\\.|"")*" | `(?:[^`]|``)*`
-           | [\w$@\x80-\xff]+ | \S"#,
-    )
-    .ok()
-});
+use regex::bytes::Match;
 
 /// Whether `text` holds `word`, in any case.
 pub fn mentions(text: &[u8], word: &str) -> bool {
@@ -87,7 +77,7 @@ fn tokens(text: &[u8]) -> impl Iterator<Item = Match<'_>> {
     let is_comment = |token: &Match<'_>| {
         ["/*", "--", "#"].iter().any(|mark| token.as_bytes().starts_with(mark.as_bytes()))
     };
-    TOKEN.iter().flat_map(|token| token.find_iter(text)).filter(move |token| !is_comment(token))
+    super::super::tokens::all(text).filter(move |token| !is_comment(token))
 }
 
 fn is(token: &Match<'_>, words: &[&str]) -> bool {
