@@ -85,6 +85,6 @@ impl AgentCode {
 
     /// A failure with this code.
     pub fn failure(self, text: impl std::fmt::Display) -> Failure {
-        Failure { code: self.as_str().to_owned(), text: format!("{}: {text}", self.word()) }
+        Failure::new(self.as_str(), &format!("{}: {text}", self.word()))
     }
 }

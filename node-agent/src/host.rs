@@ -8,6 +8,7 @@ pub use lockkeeper_core::observe::{DatabaseFacts, DatabaseQuery, FactsQuery, Hos
 pub use lockkeeper_core::profile::VersionQuery;
 use lockkeeper_core::{
     ids::{Attempt, ClusterId, DatabaseName, MemberName, RolloutId, StepId, Token},
+    output,
     plan::{Action, OwedKey, Targets, action::Setting},
     rollout::{ClientAddress, Marks},
 };
@@ -142,12 +143,40 @@ pub const REACHED_END: &str = "was ready and was stopped";
 
 /// An attempt that failed.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
-#[error("{code}: {text}")]
+#[error("{code}: {}", self.message())]
 pub struct Failure {
     /// A code with a page in `deploy/errors/`.
     pub code: String,
     /// What was attempted, what was expected, what was found; never a secret.
     pub text: String,
+    /// The last lines that the failed program printed. Only operators may read them.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub output: String,
+}
+
+impl Failure {
+    /// The output of a failure whose [`Failure::message`] is part of this one gets its own field again.
+    pub fn new(code: impl Into<String>, message: &str) -> Self {
+        let (text, output) = output::separated(message);
+        Self { code: code.into(), text, output }
+    }
+
+    /// With the end of what its program printed.
+    pub fn with_output(self, output: &str) -> Self {
+        /// In characters: failures go through the log and onto every member, the whole output stays in the spool.
+        const OUTPUT_MAX: usize = 1500;
+        let output = output.trim();
+        let (lost, end) =
+            output.split_at(output.char_indices().nth_back(OUTPUT_MAX - 1).map_or(0, |(at, _)| at));
+        let is_cut = !lost.is_empty() && !lost.ends_with('\n');
+        let whole_lines = end.split_once('\n').filter(|(cut, _)| is_cut && cut.len() < OUTPUT_MAX / 4);
+        Self { output: whole_lines.map_or(end, |(_, lines)| lines).to_owned(), ..self }
+    }
+
+    /// Text and output as one string, in which the output is [marked](output).
+    pub fn message(&self) -> String {
+        output::joined(&self.text, &self.output)
+    }
 }
 
 /// The means of acting on the outside. Every call may be repeated; every call has a deadline set by the caller.

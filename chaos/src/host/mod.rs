@@ -51,7 +51,7 @@ pub struct FakeHost {
 type Acted = Result<(), Failure>;
 
 fn failure(code: &str, text: impl Into<String>) -> Failure {
-    Failure { code: code.to_owned(), text: text.into() }
+    Failure::new(code, &text.into())
 }
 
 fn unreachable() -> Failure {

@@ -14,11 +14,11 @@ pub use whose::{Asked, Heard, PATIENCE, Place, Whose, whose};
 
 use crate::{
     ids::DatabaseName,
-    plan::Action,
+    plan::{Action, ActionKind},
     rollout::{Rollout, State},
     time::Millis,
     version::Version,
-    view::{RolloutView, StepView},
+    view::{RolloutState, RolloutView, StepState, StepView},
 };
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -287,21 +287,20 @@ pub const fn age(now: u64, word: u64) -> Knowledge {
 /// What a rollout means for the application of `me`: the last thing that was done with its service. Over a view,
 /// because that is what an agent answers; the state on a disk is made one first.
 pub fn standing(rollout: Option<&RolloutView>, me: &str) -> Standing {
-    let Some(rollout) = rollout.filter(|r| !["completed", "aborted", "restored"].contains(&r.state.as_str()))
-    else {
+    let Some(rollout) = rollout.filter(|r| !r.state.is_final()) else {
         return Standing::Idle;
     };
     let of_mine = |step: &&StepView| {
-        step.target == me && matches!(step.action.as_str(), "stop-service" | "start-service")
+        step.target == me && matches!(step.kind(), Some(ActionKind::StopService | ActionKind::StartService))
     };
     let when = |step: &StepView| step.began.or(step.ended);
     let begun = rollout.steps.iter().filter(of_mine).filter_map(|step| Some((when(step)?, step.id, step)));
     let Some((_, _, last)) = begun.max_by_key(|(when, id, _)| (*when, *id)) else {
         return Standing::Untouched;
     };
-    match (last.action.as_str(), last.state.as_str()) {
-        ("start-service", "assigned") => Standing::Starting,
-        ("start-service", "done") => Standing::Started,
+    match (last.kind(), last.state) {
+        (Some(ActionKind::StartService), StepState::Assigned) => Standing::Starting,
+        (Some(ActionKind::StartService), StepState::Done) => Standing::Started,
         // A start that failed left it stopped, or half started; a stop that failed may have stopped it.
         _ => Standing::Stopped,
     }
@@ -384,9 +383,9 @@ pub const fn unread(elsewhere: bool) -> Databases {
 /// or the one that a rollout taken back went for, is out of step with the group.
 pub fn out_of_step(databases: Databases, last: Option<&RolloutView>, version: &str) -> Databases {
     let Some(last) = last.filter(|last| last.from != last.to) else { return databases };
-    let left = match last.state.as_str() {
-        "completed" => &last.from,
-        "aborted" | "restored" => &last.to,
+    let left = match last.state {
+        RolloutState::Completed => &last.from,
+        RolloutState::Aborted | RolloutState::Restored => &last.to,
         _ => return databases,
     };
     match databases {

@@ -18,6 +18,9 @@ mod step;
 mod temporary;
 mod trust;
 
+pub use crate::rollout::state::names::{
+    AttemptState, ChangeState, LockKind, MemberRole, RolloutState, StepState,
+};
 pub use audience::Audience;
 pub use audit::{AuditView, audit};
 pub use halts::HaltView;
@@ -31,8 +34,8 @@ pub use trust::{AuthorityView, OperatorView, RollOverView, TrustView, trust};
 
 use crate::{
     ids::{LogIndex, MemberName},
-    plan::{OwedKey, Phase},
-    rollout::{Exclusion, Facts, Opening, Rollout, State, Why, state::Owed, why},
+    plan::{ActionKind, OwedKey, Phase},
+    rollout::{Exclusion, Facts, Opening, Rollout, State, Why, command::HaltCause, state::Owed, why},
 };
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -118,8 +121,8 @@ pub struct StatusView {
 pub struct MemberView {
     /// Name.
     pub name: String,
-    /// `member` or `witness`.
-    pub role: String,
+    /// Whether it runs the application.
+    pub role: MemberRole,
     /// Whether it votes.
     pub voter: bool,
     /// Whether it is enrolled.
@@ -175,8 +178,8 @@ pub struct RolloutView {
     pub from: String,
     /// To this one.
     pub to: String,
-    /// `running`, `paused`, `halted`, `aborting`, `completed`, `aborted`.
-    pub state: String,
+    /// Where it stands.
+    pub state: RolloutState,
     /// Who started it.
     pub by: String,
     /// When, unix ms by the log's clock.
@@ -246,7 +249,7 @@ pub struct RolloutView {
 impl RolloutView {
     /// As `Rollout::stands_still`, for who sees no more than this.
     pub fn stands_still(&self) -> bool {
-        matches!(self.state.as_str(), "halted" | "paused") && self.current.is_empty()
+        matches!(self.state, RolloutState::Halted | RolloutState::Paused) && self.current.is_empty()
     }
 }
 
@@ -257,6 +260,9 @@ pub struct FailureView {
     pub code: String,
     /// A sentence.
     pub text: String,
+    /// The output of the command that failed. Only operators get it.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub output: String,
 }
 
 /// A step an agent has.
@@ -289,8 +295,8 @@ pub struct StepView {
     pub action: String,
     /// Where.
     pub target: String,
-    /// `pending`, `assigned`, `done`, `failed`, `not-needed`.
-    pub state: String,
+    /// Where it stands.
+    pub state: StepState,
     /// Tries.
     pub attempts: u32,
     /// Who does or did it.
@@ -313,6 +319,18 @@ pub struct StepView {
     pub output: String,
     /// Part of the way back.
     pub undo: bool,
+}
+
+impl StepView {
+    /// None for a kind of a later release.
+    pub fn kind(&self) -> Option<ActionKind> {
+        ActionKind::ALL.into_iter().find(|kind| self.is(*kind))
+    }
+
+    /// Whether it is of this kind.
+    pub fn is(&self, kind: ActionKind) -> bool {
+        self.action == kind.as_str()
+    }
 }
 
 /// The status of a state as one source knows it.
@@ -378,7 +396,9 @@ pub fn rollout_view(rollout: &Rollout) -> RolloutView {
     let steps: Vec<StepView> = rollout.plan.every_step().map(|s| step_view(rollout, s)).collect();
     // Whoever was out before stays out, and ends no outage.
     let stays_out = |target: &str| rollout.owed.get(&OwedKey(target.to_owned())).is_some_and(Owed::was_out);
-    let admitted = steps.iter().filter(|s| s.action == "admit" && s.state == "done" && !stays_out(&s.target));
+    let admitted = steps
+        .iter()
+        .filter(|s| s.is(ActionKind::Admit) && s.state == StepState::Done && !stays_out(&s.target));
     let (restores, served) =
         (rollout.way() == crate::plan::Direction::Restore, admitted.clone().any(|s| !s.undo));
     // Without a balancer no step marks the time between an upgrade and its later rollback.
@@ -390,13 +410,21 @@ pub fn rollout_view(rollout: &Rollout) -> RolloutView {
         second_outage_began: steps
             .iter()
             .filter(second)
-            .filter(|s| s.action == "drain" || completed.is_some())
+            .filter(|s| s.is(ActionKind::Drain) || completed.is_some())
             .filter_map(|s| s.began)
             .min(),
         second_outage_ended: admitted.clone().filter(second).filter_map(|s| s.ended).min(),
         automatic_rollback: rollout.automatic.cause.as_ref().map(|cause| FailureView {
             code: cause.code().to_owned(),
             text: crate::rollout::automatic::describe(rollout, cause),
+            output: match cause {
+                HaltCause::StepFailed { step, .. } => steps
+                    .iter()
+                    .filter(|failed| failed.id == step.0)
+                    .map(|failed| failed.output.as_str())
+                    .collect(),
+                _ => String::new(),
+            },
         }),
         no_automatic_rollback: match crate::rollout::automatic::stage(rollout) {
             Some(crate::rollout::automatic::Stage::Declined(reason)) => Some(reason),
@@ -413,7 +441,7 @@ pub fn rollout_view(rollout: &Rollout) -> RolloutView {
         plan: rollout.plan.hash.0.clone(),
         from: rollout.plan.from.to_string(),
         to: rollout.plan.to.to_string(),
-        state: rollout.status().word().to_owned(),
+        state: RolloutState::from(&rollout.status()),
         by: rollout.by.name.clone(),
         started: rollout.started.0,
         ended: rollout
@@ -422,7 +450,7 @@ pub fn rollout_view(rollout: &Rollout) -> RolloutView {
             .then(|| rollout.events.last().map_or(rollout.started.0, |e| e.time.0)),
         done: count(settled.count()),
         total: count(way.len()),
-        current: steps.iter().filter(|s| s.state == "assigned").map(current).collect(),
+        current: steps.iter().filter(|s| s.state == StepState::Assigned).map(current).collect(),
         point_of_no_return: rollout.no_return().map(|t| t.0),
         outage_began: crate::rollout::automatic::outage_began(rollout).map(|time| time.0),
         outage_ended: completed

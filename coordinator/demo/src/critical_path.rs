@@ -3,7 +3,7 @@
 
 use lockkeeper_core::{
     plan::{Plan, Step},
-    view::StepView,
+    view::{StepState, StepView},
 };
 use std::collections::BTreeMap;
 
@@ -14,7 +14,9 @@ pub fn length_ms(plan: &Plan, steps: &[StepView]) -> u64 {
 }
 
 fn longest(plan: &[Step], steps: &[StepView]) -> u64 {
-    let ran = |step: &&StepView| step.state == "done" && plan.iter().any(|planned| planned.id.0 == step.id);
+    let ran = |step: &&StepView| {
+        step.state == StepState::Done && plan.iter().any(|planned| planned.id.0 == step.id)
+    };
     let done: BTreeMap<u32, &StepView> = steps.iter().filter(ran).map(|step| (step.id, step)).collect();
     let mut edges = after(plan);
     serial(plan, &done, &mut edges);

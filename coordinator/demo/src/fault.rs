@@ -14,7 +14,7 @@ use super::{
 use anyhow::Context as _;
 use lockkeeper_core::{
     ids::MemberName,
-    view::{StatusView, StepView},
+    view::{StatusView, StepState, StepView},
 };
 use rustix::process::Signal;
 use serde::Serialize;
@@ -173,7 +173,7 @@ impl FaultReport {
 /// The last step that was handed out at this moment and not yet settled, by the log's clock. Of a failed step only the end is known.
 fn under_way(steps: &[StepView], at: u64) -> Option<String> {
     let during = |step: &&StepView| {
-        step.began.map_or(step.state == "failed", |began| began <= at)
+        step.began.map_or(step.state == StepState::Failed, |began| began <= at)
             && step.ended.is_none_or(|ended| at < ended)
     };
     let step = steps.iter().filter(during).max_by_key(|step| (step.began, step.id))?;

@@ -11,7 +11,8 @@ use super::{
 use anyhow::Context as _;
 use lockkeeper_core::{
     ids::MemberName,
-    view::{GrantView, StatusView},
+    plan::ActionKind,
+    view::{AttemptState, GrantView, RolloutState, StatusView, StepState},
 };
 use rustix::process::Signal;
 use std::time::Duration;
@@ -138,8 +139,8 @@ impl Nemesis<'_> {
     /// Waits until the rollout is halted and the holder's grant is closed; answers that grant.
     async fn until_closed(&self) -> anyhow::Result<GrantView> {
         let closed = |view: &StatusView| {
-            let rollout = view.rollout.as_ref().filter(|rollout| rollout.state == "halted")?;
-            rollout.grant.get(DATABASE).filter(|grant| grant.state == "closed").cloned()
+            let rollout = view.rollout.as_ref().filter(|rollout| rollout.state == RolloutState::Halted)?;
+            rollout.grant.get(DATABASE).filter(|grant| grant.state == AttemptState::Closed).cloned()
         };
         let found = self.until_shown(SHUT_OUT, closed).await;
         found.with_context(|| format!("the migrating node was not locked out within {SHUT_OUT:?}"))
@@ -164,7 +165,7 @@ impl Nemesis<'_> {
 /// The step that upgrades, once somebody has it or had it: number, action and target.
 fn upgrading(view: &StatusView) -> Option<String> {
     let steps = &view.rollout.as_ref()?.steps;
-    let begun = |state: &str| ["assigned", "failed"].contains(&state);
-    let step = steps.iter().find(|step| step.action == "upgrade-database" && begun(&step.state))?;
+    let begun = |state| matches!(state, StepState::Assigned | StepState::Failed);
+    let step = steps.iter().find(|step| step.is(ActionKind::UpgradeDatabase) && begun(step.state))?;
     Some(format!("{} {} {}", step.id, step.action, step.target))
 }

@@ -2,7 +2,11 @@
 
 use super::say::Say;
 use anyhow::{Context as _, bail};
-use lockkeeper_core::{ids::RolloutId, spec::OnFailure, view::StatusView};
+use lockkeeper_core::{
+    ids::RolloutId,
+    spec::OnFailure,
+    view::{RolloutState, StatusView},
+};
 use std::{sync::Arc, time::Duration};
 use tokio::{sync::watch, time::Instant};
 
@@ -34,11 +38,11 @@ pub async fn until_end(
             continue;
         };
         say.rollout(last.as_deref(), &view);
-        let state = view.rollout.as_ref().map(|r| r.state.as_str());
+        let state = view.rollout.as_ref().map(|r| r.state);
         let turns_back = on_failure == OnFailure::Rollback
             && view.rollout.as_ref().is_some_and(|r| !r.goes_back && r.no_automatic_rollback.is_none());
-        if matches!(state, Some("completed" | "aborted" | "restored"))
-            || state == Some("halted") && *struck.borrow() && !turns_back
+        if state.is_some_and(RolloutState::is_final)
+            || state == Some(RolloutState::Halted) && *struck.borrow() && !turns_back
         {
             return Ok(view);
         }

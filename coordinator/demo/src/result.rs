@@ -10,7 +10,12 @@ use super::{
     invariants::CheckedInvariants,
     sight::Lead,
 };
-use lockkeeper_core::{ids::MemberName, plan::Plan, version::Version, view::RolloutView};
+use lockkeeper_core::{
+    ids::MemberName,
+    plan::Plan,
+    version::Version,
+    view::{ChangeState, RolloutState, RolloutView},
+};
 use serde::Serialize;
 
 /// How a demo ended.
@@ -102,12 +107,12 @@ pub struct ResultParts<'a> {
 
 impl Outcome {
     /// Of a rollout's state; one that still runs when nobody waits any longer is blocked.
-    pub fn of(state: &str) -> Self {
+    pub fn of(state: RolloutState) -> Self {
         match state {
-            "completed" => Outcome::Completed,
-            "aborted" => Outcome::Aborted,
-            "restored" => Outcome::Restored,
-            "halted" => Outcome::Halted,
+            RolloutState::Completed => Outcome::Completed,
+            RolloutState::Aborted => Outcome::Aborted,
+            RolloutState::Restored => Outcome::Restored,
+            RolloutState::Halted => Outcome::Halted,
             _still_running => Outcome::Blocked,
         }
     }
@@ -124,9 +129,9 @@ impl DemoResult {
         let upgrader = figures.database.upgrader.clone();
         let granted =
             rollout.grant.values().find(|g| upgrader.as_ref().is_some_and(|u| u.as_str() == g.member));
-        let owed = rollout.owed.iter().filter(|owed| owed.state != "restored");
+        let owed = rollout.owed.iter().filter(|owed| owed.state != ChangeState::Restored);
         Self {
-            state: Outcome::of(&rollout.state),
+            state: Outcome::of(rollout.state),
             members: plan.bound.members.keys().cloned().collect(),
             from: plan.from.clone(),
             to: plan.to.clone(),

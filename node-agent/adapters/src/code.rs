@@ -256,7 +256,7 @@ impl HostCode {
 
     /// A failure with this code.
     pub fn failure(self, text: impl Into<String>) -> Failure {
-        Failure { code: self.as_str().to_owned(), text: text.into() }
+        Failure::new(self.as_str(), &text.into())
     }
 }
 

@@ -362,10 +362,10 @@ pub type Answer<T> = Result<T, Refusal>;
 
 impl From<Refusal> for Failure {
     fn from(refusal: Refusal) -> Self {
-        Failure {
-            code: refusal.code.as_str().to_owned(),
-            text: evidence::clip(format!("{}: {}", refusal.code.word(), refusal.text)),
-        }
+        Failure::new(
+            refusal.code.as_str(),
+            &evidence::clip(format!("{}: {}", refusal.code.word(), refusal.text)),
+        )
     }
 }
 

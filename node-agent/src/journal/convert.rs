@@ -187,7 +187,7 @@ impl From<&Ending> for EndingV1 {
             },
             Ending::Failed { failure, verdict } => EndingV1::Failed {
                 code: failure.code.clone(),
-                text: failure.text.clone(),
+                text: failure.message(),
                 verdict: verdict.map(|verdict| match verdict {
                     Verdict::Untouched => VerdictV1::Untouched,
                     Verdict::Finished => VerdictV1::Finished,
@@ -206,7 +206,7 @@ impl From<EndingV1> for Ending {
                 Ending::Done(Done { evidence, outputs, read_back, action_ms })
             }
             EndingV1::Failed { code, text, verdict } => Ending::Failed {
-                failure: Failure { code, text },
+                failure: Failure::new(code, &text),
                 verdict: verdict.map(|verdict| match verdict {
                     VerdictV1::Untouched => Verdict::Untouched,
                     VerdictV1::Finished => Verdict::Finished,

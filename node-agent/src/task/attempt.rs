@@ -378,7 +378,7 @@ impl Attempt {
         let mut known = self.known();
         known.in_vain = busy.is_some();
         if let Some(failure) = busy {
-            known.unproven = Some(failure.text.clone());
+            known.unproven = Some(failure.message());
             known.started = false;
             known.unit = None;
         }
@@ -429,15 +429,13 @@ fn outcome(ending: &Ending) -> OutcomeResult {
             read_back: done.read_back.clone(),
             action_ms: done.action_ms,
         },
-        Ending::Failed { failure, verdict } => OutcomeResult::Failed {
-            code: failure.code.clone(),
-            text: failure.text.clone(),
-            verdict: *verdict,
-        },
+        Ending::Failed { failure, verdict } => {
+            OutcomeResult::Failed { code: failure.code.clone(), text: failure.message(), verdict: *verdict }
+        }
         Ending::Dropped => OutcomeResult::Dropped,
     }
 }
 
 fn failed(failure: &Failure) -> OutcomeResult {
-    OutcomeResult::Failed { code: failure.code.clone(), text: failure.text.clone(), verdict: None }
+    OutcomeResult::Failed { code: failure.code.clone(), text: failure.message(), verdict: None }
 }

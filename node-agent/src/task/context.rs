@@ -136,7 +136,10 @@ impl Context {
         let rollout = view.state.rollout.as_ref().filter(|rollout| rollout.id == assignment.attempt.rollout);
         match rollout.and_then(|rollout| rollout.record(step)).map(|record| &record.phase) {
             Some(StepPhase::Done { .. }) => true,
-            Some(StepPhase::Failed { text, .. }) => text.contains(REACHED_END),
+            Some(StepPhase::Failed { text, .. }) => {
+                // The program's output has no say.
+                lockkeeper_core::output::separated(text).0.contains(REACHED_END)
+            }
             Some(StepPhase::Pending | StepPhase::Assigned { .. } | StepPhase::NotNeeded) | None => false,
         }
     }

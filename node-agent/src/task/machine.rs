@@ -303,7 +303,7 @@ fn looked(seen: Precheck, known: &Known) -> Stage {
 
 fn busy(failure: Failure) -> Blocked {
     let remedy = "wait if the cause is temporary: the step is retried every 30 s".to_owned();
-    Blocked { code: failure.code, text: failure.text, remedy }
+    Blocked { text: failure.message(), code: failure.code, remedy }
 }
 
 fn owe(captured: String, known: &Known) -> Stage {
@@ -364,8 +364,9 @@ fn killed(unit: &Unit, result: Result<(), Failure>, known: &Known) -> Stage {
 /// What a record of the journal has left for a failure's text or a step's outputs. An agent that cannot write its journal exits.
 const RESULT_MAX: usize = PAYLOAD_MAX - 2 * TEXT_MAX - 512;
 
-fn fail(mut failure: Failure) -> Stage {
-    failure.text.truncate(failure.text.floor_char_boundary(RESULT_MAX));
+fn fail(failure: Failure) -> Stage {
+    let message = failure.message();
+    let failure = Failure::new(failure.code, &message[..message.floor_char_boundary(RESULT_MAX)]);
     let verdict: Option<Verdict> = None;
     Stage::End(Ending::Failed { failure, verdict })
 }

@@ -162,7 +162,7 @@ fn refuses(left: &mut u32) -> bool {
 }
 
 fn twin() -> Failure {
-    Failure { code: lockkeeper_core::rollout::marks::TWIN_GROUP.into(), text: "an unknown mark".into() }
+    Failure::new(lockkeeper_core::rollout::marks::TWIN_GROUP, "an unknown mark")
 }
 
 /// The setting a step changes or gives back.
@@ -231,7 +231,7 @@ impl Host for FakeHost {
             return Err(twin());
         }
         if self.world().busy.get_mut(&work.action.kind()).is_some_and(refuses) {
-            return Err(Failure { code: BUSY.into(), text: "another installation".into() });
+            return Err(Failure::new(BUSY, "another installation"));
         }
         if work.action.kind() == ActionKind::UpgradeDatabase {
             self.upgrade(work, started).await;

@@ -4,7 +4,7 @@ use super::{Scene, reply, status};
 use crate::{error::CliError, exit::Exit, out};
 use lockkeeper_core::{
     rollout::{Rejection, Reply},
-    view::StatusView,
+    view::{StatusView, StepState},
 };
 use lockkeeper_proto::client::operator::{Answer, Control, OperatorClient};
 
@@ -135,7 +135,7 @@ pub async fn retry(scene: &Scene, args: RetryArgs) -> Result<Exit, CliError> {
 /// Steps of the active rollout that failed.
 fn failed(view: &StatusView) -> Vec<u32> {
     let steps = view.rollout.iter().flat_map(|rollout| &rollout.steps);
-    steps.filter(|step| step.state == "failed").map(|step| step.id).collect()
+    steps.filter(|step| step.state == StepState::Failed).map(|step| step.id).collect()
 }
 
 /// `step 4`, `steps 4, 6`.

@@ -16,7 +16,7 @@ use lockkeeper_core::{
     ids::{LogIndex, RolloutId},
     rollout::Word,
     step::release::NOTE,
-    view::{RolloutView, StatusView},
+    view::{RolloutState, RolloutView, StatusView, StepState},
 };
 use std::{collections::BTreeSet, time::Duration};
 use tokio::time::Instant;
@@ -231,7 +231,8 @@ fn notes(json: &str) -> Vec<(u32, String)> {
     let view =
         json.contains(NOTE).then(|| serde_json::from_slice::<StatusView>(json.as_bytes()).ok()).flatten();
     let Some(rollout) = view.and_then(|view| view.rollout) else { return Vec::new() };
-    let done = rollout.steps.iter().filter(|step| step.state == "done" && step.undo == rollout.goes_back);
+    let done =
+        rollout.steps.iter().filter(|step| step.state == StepState::Done && step.undo == rollout.goes_back);
     done.flat_map(|step| {
         let member = step.member.as_deref().unwrap_or_default();
         step.text
@@ -248,10 +249,14 @@ fn ended(rollout: &RolloutView, now: u64) -> Option<Exit> {
         .why
         .first()
         .is_some_and(|why| !picture::is_persons(why) && now.abs_diff(why.since.0) < SETTLE_MS);
-    match rollout.state.as_str() {
-        "aborted" | "restored" if rollout.automatic_rollback.is_some() => Some(Exit::Rejected),
-        "completed" | "aborted" | "restored" => Some(Exit::Done),
-        "halted" if !settling && !waits_for(rollout, Word::AutomaticRollback) => Some(Exit::Halted),
+    match rollout.state {
+        RolloutState::Aborted | RolloutState::Restored if rollout.automatic_rollback.is_some() => {
+            Some(Exit::Rejected)
+        }
+        RolloutState::Completed | RolloutState::Aborted | RolloutState::Restored => Some(Exit::Done),
+        RolloutState::Halted if !settling && !waits_for(rollout, Word::AutomaticRollback) => {
+            Some(Exit::Halted)
+        }
         _ => None,
     }
 }

@@ -13,7 +13,7 @@ use lockkeeper_core::{
     ids::ClusterId,
     plan::{Plan, PlanReport, Timings, read_plan},
     time::Millis,
-    view::{HistoryView, MemberView, StatusView},
+    view::{HistoryView, MemberRole, MemberView, StatusView},
 };
 use lockkeeper_proto::client::operator::{OperatorClient, ViewKind};
 use serde::Deserialize;
@@ -83,7 +83,8 @@ pub async fn run(scene: &Scene, args: Args) -> Result<Exit, CliError> {
     all_isolated(&status)?;
     // Clones that were put back since are rehearsed once more.
     let is_there = |member: &MemberView| {
-        member.role != "member" || member.app_version.as_ref().is_none_or(|v| *v == wanted.to.to_string())
+        member.role != MemberRole::Member
+            || member.app_version.as_ref().is_none_or(|v| *v == wanted.to.to_string())
     };
     let before = if status.members.iter().all(is_there) { measured(&session, &wanted).await? } else { None };
     let rehearsal = match before {

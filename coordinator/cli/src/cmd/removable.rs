@@ -8,7 +8,10 @@ use crate::{
     out,
     systemd::{Systemd, guards::standing},
 };
-use lockkeeper_core::guard::{Reason, Verdict, guard};
+use lockkeeper_core::{
+    guard::{Reason, Verdict, guard},
+    view::ChangeState,
+};
 use std::path::PathBuf;
 
 /// Whose settings.
@@ -65,7 +68,7 @@ async fn group(scene: &Scene) -> Vec<String> {
         let (id, from, to, state) = (rollout.id, &rollout.from, &rollout.to, &rollout.state);
         against.push(format!("rollout {id} ({from} -> {to}) is {state}, and this agent takes part in it"));
     }
-    let owed = rollout.owed.iter().filter(|owed| owed.state == "owed");
+    let owed = rollout.owed.iter().filter(|owed| owed.state == ChangeState::Owed);
     against.extend(owed.map(|owed| format!("the temporary change {} would never be reverted", owed.key)));
     against
 }

@@ -21,6 +21,7 @@ use lockkeeper_core::{
     plan::{Plan, Strategy},
     time::LogTime,
     version::Version,
+    view::RolloutState,
 };
 
 /// Upgrade the cluster: check, trial, plan, confirm, apply and follow.
@@ -193,7 +194,7 @@ impl Upgrade<'_> {
             out::say("rejected[LK3003] --at cannot move a rollout; end it with `lockkeeper abort` first");
             return Err(Stop::Refused(Exit::Rejected, Reason::OtherRollout));
         }
-        if same && rollout.state != "halted" {
+        if same && rollout.state != RolloutState::Halted {
             out::say(&format!(
                 "The upgrade to {} has already started; attaching to rollout {}.",
                 rollout.to, rollout.id

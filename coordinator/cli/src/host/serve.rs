@@ -33,6 +33,11 @@ pub async fn serve() -> Result<Exit, CliError> {
             Ok(request) => Box::pin(answer(request)).await,
             Err(_) => Err(Refusal::Failed(format!("lockkeeper {VERSION} there does not know this request"))),
         };
+        // Whoever asks is root here.
+        let answer = answer.map_err(|refusal| match refusal {
+            Refusal::Failed(why) => Refusal::Failed(lockkeeper_core::output::plain(&why)),
+            other => other,
+        });
         out::exactly(&format!("{}\n", serde_json::json!(answer)))?;
     }
     Ok(Exit::Done)

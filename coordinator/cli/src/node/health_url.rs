@@ -43,7 +43,7 @@ pub async fn follow(settings: Settings, group: Arc<dyn Group>) {
 
 fn warn_once(last: &mut Result<(), Failure>, now: Result<(), Failure>) {
     if let (Ok(()), Err(failure)) = (&last, &now) {
-        tracing::warn!(code = %failure.code, error = %failure.text, "cannot keep the health URL");
+        tracing::warn!(code = %failure.code, error = %failure.message(), "cannot keep the health URL");
     }
     *last = now;
 }

@@ -106,7 +106,8 @@ async fn kept(settings: &Settings) -> Result<tokio::task::JoinSet<()>, NodeError
                         Err(failure) => {
                             error!(
                                 code = failure.code.as_str(),
-                                "isolation is not verified: {}", failure.text
+                                "isolation is not verified: {}",
+                                failure.message()
                             )
                         }
                     }

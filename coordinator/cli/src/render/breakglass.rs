@@ -118,7 +118,7 @@ fn whole(text: &mut String, rollout: &RolloutSheet, moment: &Moment) {
         for owed in &rollout.owed {
             table.row([
                 owed.key.clone(),
-                super::owed::state(&owed.state).to_owned(),
+                super::owed::state(owed.state).to_owned(),
                 owed.step.to_string(),
                 moment.since(owed.since),
                 owed.captured.clone(),

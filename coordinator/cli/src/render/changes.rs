@@ -5,7 +5,10 @@ use super::{
     picture,
     step::name,
 };
-use lockkeeper_core::view::{RolloutView, StatusView, StepView};
+use lockkeeper_core::{
+    plan::ActionKind,
+    view::{RolloutState, RolloutView, StatusView, StepState, StepView},
+};
 
 /// Lines for everything that is new in `now`; `before` is what was shown last.
 #[cfg(unix)]
@@ -28,12 +31,17 @@ pub fn timed(before: Option<&StatusView>, now: &StatusView, verbose: bool) -> Ve
         events.push((new.started, line));
     }
     // Who begins to watch a rollback is not told the upgrade again.
-    for step in
-        new.steps.iter().filter(|step| old.is_some() || !new.goes_back || step.undo || step.state != "done")
+    for step in new
+        .steps
+        .iter()
+        .filter(|step| old.is_some() || !new.goes_back || step.undo || step.state != StepState::Done)
     {
         let was = old.and_then(|old| old.steps.iter().find(|s| s.id == step.id));
         let line = step_line(was, step, verbose).or_else(|| still_running(step, before, now));
-        events.extend(line.map(|line| (at(step.ended), line)));
+        let Some((line, output)) = line.map(|line| super::visible::with_output(&line, &step.output)) else {
+            continue;
+        };
+        events.extend([line].into_iter().chain(output).map(|line| (at(step.ended), line)));
     }
     if new.point_of_no_return.is_some() && old.and_then(|o| o.point_of_no_return).is_none() {
         let line = "point of no return passed: from here a rollback restores the backup";
@@ -61,10 +69,11 @@ pub fn timed(before: Option<&StatusView>, now: &StatusView, verbose: bool) -> Ve
     for owed in new.owed.iter().filter(|_| verbose) {
         let was = old.and_then(|o| o.owed.iter().find(|w| w.key == owed.key));
         if was.is_none_or(|was| was.state != owed.state) {
-            lines.push(format!("{} {} (was {})", owed.key, super::owed::state(&owed.state), owed.captured));
+            lines.push(format!("{} {} (was {})", owed.key, super::owed::state(owed.state), owed.captured));
         }
     }
-    if old.is_none_or(|old| old.state != new.state) && !(old.is_none() && new.state == "running") {
+    if old.is_none_or(|old| old.state != new.state) && !(old.is_none() && new.state == RolloutState::Running)
+    {
         lines.push(format!("rollout {}", new.state));
     }
 
@@ -83,7 +92,8 @@ pub fn timed(before: Option<&StatusView>, now: &StatusView, verbose: bool) -> Ve
 
 /// An occasional line about a step that takes long.
 fn still_running(step: &StepView, before: Option<&StatusView>, now: &StatusView) -> Option<String> {
-    let (began, member) = step.began.zip(step.member.as_ref()).filter(|_| step.state == "assigned")?;
+    let (began, member) =
+        step.began.zip(step.member.as_ref()).filter(|_| step.state == StepState::Assigned)?;
     let elapsed = |view: &StatusView| view.stamp.as_of.saturating_sub(began);
     let state = if step.text.is_empty() { "running" } else { "blocked" };
     (reminders(elapsed(now)) > reminders(before.map_or(0, elapsed))).then(|| {
@@ -101,34 +111,41 @@ fn step_line(was: Option<&StepView>, step: &StepView, verbose: bool) -> Option<S
     let same = was.is_some_and(|w| {
         (&w.state, w.attempts, &w.text, &w.not_yet) == (&step.state, step.attempts, &step.text, &step.not_yet)
     });
-    if same || step.state == "pending" || step.state == "not-needed" {
+    if same || step.state == StepState::Pending || step.state == StepState::NotNeeded {
         return None;
     }
     let what = format!("step {} {} {}", step.id, name(&step.action), step.target);
     let by = step.member.as_deref().unwrap_or("nobody");
     let text = if step.text.is_empty() { String::new() } else { format!(": {}", step.text) };
     // The start and the result of these matter to an operator.
-    let major =
-        ["backup", "prove-backup", "upgrade-database", "restore-database"].contains(&step.action.as_str());
-    Some(match step.state.as_str() {
-        "assigned" if !step.not_yet.is_empty() => {
+    let major = matches!(
+        step.kind(),
+        Some(
+            ActionKind::Backup
+                | ActionKind::ProveBackup
+                | ActionKind::UpgradeDatabase
+                | ActionKind::RestoreDatabase
+        )
+    );
+    Some(match step.state {
+        StepState::Assigned if !step.not_yet.is_empty() => {
             format!("{what} has not passed yet on {by}: {}", step.not_yet)
         }
-        "assigned" if step.text.is_empty() && !verbose => {
+        StepState::Assigned if step.text.is_empty() && !verbose => {
             return major.then(|| format!("{what} started on {by}"));
         }
-        "assigned" if step.text.is_empty() => {
+        StepState::Assigned if step.text.is_empty() => {
             let token = step.token.as_deref().map(|t| format!(", token {t}")).unwrap_or_default();
             let tries = if step.attempts > 1 { format!(", try {}", step.attempts) } else { String::new() };
             format!("{what} assigned to {by}{token}{tries}")
         }
-        "assigned" => format!("{what} BLOCKED on {by}{text}"),
-        "done" => {
+        StepState::Assigned => format!("{what} BLOCKED on {by}{text}"),
+        StepState::Done => {
             let text = if verbose || major { text.as_str() } else { "" };
             let took = step.began.zip(step.ended).map(|(b, e)| format!(" in {}", span(e.saturating_sub(b))));
             format!("{what} done by {by}{}{text}", took.unwrap_or_default())
         }
-        other => format!("{what} {} on {by}{text}", other.to_uppercase()),
+        other => format!("{what} {} on {by}{text}", other.as_str().to_uppercase()),
     })
 }
 

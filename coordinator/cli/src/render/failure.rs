@@ -2,16 +2,16 @@
 
 use super::{paint::Paint, visible};
 use crate::{error::CliError, pages};
-use lockkeeper_core::{rollout::Rejection, wording};
+use lockkeeper_core::{output::plain, rollout::Rejection, wording};
 use std::error::Error as _;
 
 /// An error with everything a person needs.
 pub fn error(error: &CliError, paint: Paint) -> String {
-    let said = visible::lines(&error.to_string());
+    let said = visible::lines(&plain(&error.to_string()));
     let mut text = format!("{} {}", paint.bad(&format!("error[{}]", error.code())), without_code(&said));
     let mut cause = error.source();
     while let Some(inner) = cause {
-        text.push_str(&format!("\n  = cause: {}", without_code(&visible::lines(&inner.to_string()))));
+        text.push_str(&format!("\n  = cause: {}", without_code(&visible::lines(&plain(&inner.to_string())))));
         cause = inner.source();
     }
     text + &advice(&error.advice())

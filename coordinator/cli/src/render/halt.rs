@@ -3,11 +3,12 @@
 use super::{impact, moment::Moment, paint::Paint, picture, step, visible};
 use crate::pages;
 use lockkeeper_core::{
+    plan::ActionKind,
     rollout::{
         Why, Word,
         advice::{Advice, Choice},
     },
-    view::{RolloutView, StatusView, StepView},
+    view::{RolloutState, RolloutView, StatusView, StepState, StepView},
 };
 
 /// The code of a halt that only repeats what its failed step says.
@@ -19,8 +20,9 @@ const PATIENCE_MS: u64 = 60_000;
 /// Whether a reason is a step that has not passed its check for long. It may yet, so the rollout keeps waiting.
 fn is_overdue(rollout: &RolloutView, why: &Why, now: u64) -> bool {
     let step = picture::step_of(why).and_then(|id| rollout.steps.iter().find(|step| step.id == id));
-    let began =
-        step.filter(|step| step.state == "assigned" && !step.not_yet.is_empty()).and_then(|step| step.began);
+    let began = step
+        .filter(|step| step.state == StepState::Assigned && !step.not_yet.is_empty())
+        .and_then(|step| step.began);
     began.is_some_and(|began| now.saturating_sub(began) >= PATIENCE_MS)
 }
 
@@ -35,7 +37,9 @@ pub fn news(before: Option<&StatusView>, now: &StatusView, moment: &Moment) -> V
     let known = |why: &Why| {
         before.into_iter().flat_map(reasons).any(|was| (&was.subject, &was.code) == (&why.subject, &why.code))
     };
-    if now.rollout.as_ref().is_none_or(|rollout| rollout.state == "halted") || reasons(now).all(known) {
+    if now.rollout.as_ref().is_none_or(|rollout| rollout.state == RolloutState::Halted)
+        || reasons(now).all(known)
+    {
         return Vec::new();
     }
     lines(now, moment, Paint(false), usize::MAX)
@@ -43,7 +47,7 @@ pub fn news(before: Option<&StatusView>, now: &StatusView, moment: &Moment) -> V
 
 /// Whether this screen covers a reason: it needs an operator, is overdue, or is why the rollout has halted.
 pub fn covers(rollout: &RolloutView, why: &Why, now: u64) -> bool {
-    let is_halt = rollout.state == "halted" && why.subject == format!("rollout {}", rollout.id);
+    let is_halt = rollout.state == RolloutState::Halted && why.subject == format!("rollout {}", rollout.id);
     picture::is_persons(why)
         || is_halt
         || Word::is_long_outage(&why.code)
@@ -86,7 +90,9 @@ pub fn lines(view: &StatusView, moment: &Moment, paint: Paint, limit: usize) -> 
             "Lockkeeper waits until the step times out. To retry or roll back sooner, cancel it first:"
                 .to_owned(),
         );
-    } else if rollout.state != "halted" && reasons.iter().any(|why| Word::is_long_outage(&why.code)) {
+    } else if rollout.state != RolloutState::Halted
+        && reasons.iter().any(|why| Word::is_long_outage(&why.code))
+    {
         lines.push("Lockkeeper continues. You can:".to_owned());
     } else {
         lines.push("Lockkeeper is still handling this failure. You can:".to_owned());
@@ -101,7 +107,7 @@ pub fn lines(view: &StatusView, moment: &Moment, paint: Paint, limit: usize) -> 
 
 fn failed_step<'a>(rollout: &'a RolloutView, why: &Why) -> Option<&'a StepView> {
     let id = picture::step_of(why)?;
-    rollout.steps.iter().find(|step| step.id == id && step.state == "failed")
+    rollout.steps.iter().find(|step| step.id == id && step.state == StepState::Failed)
 }
 
 fn cause(rollout: &RolloutView, why: &Why, paint: Paint) -> Vec<String> {
@@ -109,14 +115,13 @@ fn cause(rollout: &RolloutView, why: &Why, paint: Paint) -> Vec<String> {
     let step = picture::step_of(why).and_then(|id| rollout.steps.iter().find(|step| step.id == id));
     let mut text = why.text.as_str();
     let head = match step {
-        Some(step) if step.state == "failed" => {
+        Some(step) if step.state == StepState::Failed => {
             // The reason goes on to the database's state, which has a line of its own here.
-            if step.action == "upgrade-database"
+            if step.is(ActionKind::UpgradeDatabase)
                 && rollout.grant.get(&step.target).is_some_and(|grant| grant.verdict.is_some())
             {
                 text = step.text.strip_prefix(&format!("{code}: ")).unwrap_or(&step.text);
-                text =
-                    text.rsplit_once("; whether the database was modified").map_or(text, |(cause, _)| cause);
+                text = lockkeeper_core::output::without_pending_verdict(text);
             }
             let host = step.member.as_ref().filter(|member| **member != step.target);
             let host = host.map(|member| format!(" on {member}")).unwrap_or_default();
@@ -129,22 +134,15 @@ fn cause(rollout: &RolloutView, why: &Why, paint: Paint) -> Vec<String> {
         None if Word::is_long_outage(code) => format!("The outage is overdue ({code})"),
         None if why.subject.starts_with("rollout ") => {
             let what = if rollout.goes_back { "rollback" } else { "upgrade" };
-            match rollout.state.as_str() {
-                "halted" => format!("The {what} has halted ({code})"),
+            match rollout.state {
+                RolloutState::Halted => format!("The {what} has halted ({code})"),
                 _ => format!("The {what} is waiting ({code})"),
             }
         }
         None => format!("{} ({code})", why.subject),
     };
-    let text = match text.split_once(lockkeeper_core::output::SEPARATOR) {
-        Some((own, output)) => {
-            format!("{own}\noutput: {}", output.replace(visible::LINE_BREAK, "\n        "))
-        }
-        None => text.to_owned(),
-    };
-    let mut text = text.lines();
-    let first = format!("{}: {}", paint.bad(&head), text.next().unwrap_or_default());
-    [first].into_iter().chain(text.map(|line| format!("  {line}"))).collect()
+    let (text, output) = visible::with_output(text, step.map_or("", |step| &step.output));
+    [format!("{}: {text}", paint.bad(&head))].into_iter().chain(output).collect()
 }
 
 /// Each action once, reading before changing. What needs no command has an empty one.

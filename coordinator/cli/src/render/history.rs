@@ -6,7 +6,7 @@ use super::{
     table::Table,
 };
 use lockkeeper_core::{
-    view::{HistoryRollout, HistoryView},
+    view::{ChangeState, HistoryRollout, HistoryView, StepState},
     wording,
 };
 
@@ -47,7 +47,7 @@ pub fn text(view: &HistoryView, detail: Detail, moment: &Moment, verbose: bool) 
                 span(took),
                 r.from.clone(),
                 r.to.clone(),
-                r.state.clone(),
+                r.state.to_string(),
                 picture::outage_ms(r, moment.now).map(span).unwrap_or_default(),
                 upgraders.join(","),
                 r.by.clone(),
@@ -100,11 +100,15 @@ fn diff(entry: &HistoryRollout, moment: &Moment, verbose: bool) -> String {
             halt.cause
         ));
     }
-    for step in r.steps.iter().filter(|s| matches!(s.state.as_str(), "done" | "failed" | "assigned")) {
-        let mark = match (step.state.as_str(), step.undo) {
-            ("failed", _) => '!',
-            ("done", false) => '+',
-            ("done", true) => '-',
+    for step in r
+        .steps
+        .iter()
+        .filter(|s| matches!(s.state, StepState::Done | StepState::Failed | StepState::Assigned))
+    {
+        let mark = match (step.state, step.undo) {
+            (StepState::Failed, _) => '!',
+            (StepState::Done, false) => '+',
+            (StepState::Done, true) => '-',
             _ => '*',
         };
         let by = step.member.as_deref().map(|m| format!(" by {m}")).unwrap_or_default();
@@ -117,12 +121,12 @@ fn diff(entry: &HistoryRollout, moment: &Moment, verbose: bool) -> String {
         ));
     }
     for owed in &r.owed {
-        let mark = if matches!(owed.state.as_str(), "restored" | "kept") { '-' } else { '*' };
+        let mark = if matches!(owed.state, ChangeState::Restored | ChangeState::Kept) { '-' } else { '*' };
         text.push_str(&format!(
             "  {mark} {} was {}: {}\n",
             owed.key,
             owed.captured,
-            super::owed::state(&owed.state)
+            super::owed::state(owed.state)
         ));
     }
     for event in entry.events.iter().filter(|event| verbose || !wording::is_detail(&event.text)) {

@@ -5,9 +5,10 @@ use super::{
     picture,
 };
 use lockkeeper_core::{
+    plan::ActionKind,
     rollout::command::Verdict,
     view::{
-        RolloutView, StatusView, StepView,
+        RolloutView, StatusView, StepState, StepView,
         service::{self, Users},
     },
 };
@@ -15,7 +16,7 @@ use std::collections::BTreeMap;
 
 /// One line per database that the rollout migrates.
 pub fn data(rollout: &RolloutView) -> Vec<String> {
-    let migrations = rollout.steps.iter().filter(|step| step.action == "upgrade-database");
+    let migrations = rollout.steps.iter().filter(|step| step.is(ActionKind::UpgradeDatabase));
     let lines: Vec<String> = migrations.map(|migration| database(rollout, migration)).collect();
     if lines.is_empty() { vec!["Data: this rollout migrates no database.".to_owned()] } else { lines }
 }
@@ -25,22 +26,22 @@ fn database(rollout: &RolloutView, migration: &StepView) -> String {
     let attempt = rollout.grant.get(name);
     // A restore before the latest attempt says nothing about the database now.
     let restore = rollout.steps.iter().rfind(|step| {
-        step.action == "restore-database"
+        step.is(ActionKind::RestoreDatabase)
             && step.target == *name
             && step.ended.or(step.began) > attempt.map(|attempt| attempt.since)
     });
     let migrated = format!("was modified: its migration to {} is complete", rollout.to);
-    let state = match (restore, migration.state.as_str(), attempt.and_then(|attempt| attempt.verdict)) {
-        (Some(restore), _, _) if restore.state == "done" => "was restored from the backup",
+    let state = match (restore, migration.state, attempt.and_then(|attempt| attempt.verdict)) {
+        (Some(restore), _, _) if restore.state == StepState::Done => "was restored from the backup",
         (Some(_), _, _) => "is NOT restored yet and may still have the migration's changes",
-        (None, "done", _) => &migrated,
+        (None, StepState::Done, _) => &migrated,
         (None, _, Some(Verdict::Untouched)) => "was not modified",
         (None, _, Some(Verdict::Touched)) => "must be treated as MODIFIED: it may be partly migrated",
         (None, _, Some(Verdict::Finished)) => {
             "was MODIFIED: it has the new schema version, but the migration may be incomplete"
         }
-        (None, "assigned", None) => "is being migrated",
-        (None, "pending" | "not-needed", None)
+        (None, StepState::Assigned, None) => "is being migrated",
+        (None, StepState::Pending | StepState::NotNeeded, None)
             if migration.attempts == 0 || rollout.point_of_no_return.is_none() =>
         {
             "was not modified: its migration has not started"
@@ -57,7 +58,8 @@ fn database(rollout: &RolloutView, migration: &StepView) -> String {
 
 /// When a step of this kind last succeeded.
 fn finished(rollout: &RolloutView, action: &str, target: &str) -> Option<u64> {
-    let done = |step: &&StepView| step.action == action && step.target == target && step.state == "done";
+    let done =
+        |step: &&StepView| step.action == action && step.target == target && step.state == StepState::Done;
     rollout.steps.iter().filter(done).filter_map(|step| step.ended).max()
 }
 

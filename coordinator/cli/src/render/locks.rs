@@ -1,7 +1,7 @@
 //! `locks` as text: who holds what, since when, whether they live, and what to do about other tools' locks.
 
 use super::{moment::Moment, source, table::Table};
-use lockkeeper_core::view::{ForeignLockView, LocksView};
+use lockkeeper_core::view::{ForeignLockView, LockKind, LocksView};
 
 /// Rollout, grants and executors, then other tools' locks.
 pub fn text(view: &LocksView, moment: &Moment, verbose: bool) -> String {
@@ -17,12 +17,12 @@ pub fn text(view: &LocksView, moment: &Moment, verbose: bool) -> String {
                 None => "unknown here",
             };
             table.row([
-                if lock.kind == "grant" { "migration".to_owned() } else { lock.kind.clone() },
+                if lock.kind == LockKind::Grant { "migration".to_owned() } else { lock.kind.to_string() },
                 lock.target.clone(),
                 lock.holder.clone(),
                 lock.state.clone(),
                 lock.token.clone(),
-                if lock.kind == "rollout" { String::new() } else { alive.to_owned() },
+                if lock.kind == LockKind::Rollout { String::new() } else { alive.to_owned() },
                 moment.since(lock.since),
             ]);
         }

@@ -39,7 +39,7 @@ pub fn text(view: &MembersView, moment: &Moment) -> String {
     for m in &view.members {
         table.row([
             m.name.clone(),
-            m.role.clone(),
+            m.role.to_string(),
             yes(m.voter),
             yes(m.enrolled),
             m.address.clone(),

@@ -1,7 +1,7 @@
 //! `owed` as text: every setting that was changed, with the value it had.
 
 use super::{moment::Moment, source, table::Table};
-use lockkeeper_core::view::{OwedView, Stamp};
+use lockkeeper_core::view::{ChangeState, OwedView, Stamp};
 use serde::Deserialize;
 
 /// `owed --json`.
@@ -19,17 +19,17 @@ const CAPTURED_MAX: usize = 60;
 
 /// The ledger, open entries first.
 pub fn text(list: &OwedList, moment: &Moment) -> String {
-    let open = list.owed.iter().filter(|o| o.state == "owed").count();
+    let open = list.owed.iter().filter(|o| o.state == ChangeState::Owed).count();
     let mut text = String::new();
     if list.owed.is_empty() {
         text.push_str("no temporary changes\n");
     } else {
         let mut table = Table::new(["KEY", "STATE", "STEP", "SINCE", "VALUE BEFORE"]);
-        let (first, then): (Vec<_>, Vec<_>) = list.owed.iter().partition(|o| o.state == "owed");
+        let (first, then): (Vec<_>, Vec<_>) = list.owed.iter().partition(|o| o.state == ChangeState::Owed);
         for owed in first.into_iter().chain(then) {
             table.row([
                 owed.key.clone(),
-                state(&owed.state).to_owned(),
+                state(owed.state).to_owned(),
                 owed.step.to_string(),
                 moment.since(owed.since),
                 cut(&owed.captured),
@@ -42,11 +42,11 @@ pub fn text(list: &OwedList, moment: &Moment) -> String {
 }
 
 /// A temporary change's state in plain words.
-pub fn state(word: &str) -> &str {
-    match word {
-        "owed" => "to revert",
-        "restored" => "reverted",
-        other => other,
+pub fn state(state: ChangeState) -> &'static str {
+    match state {
+        ChangeState::Owed => "to revert",
+        ChangeState::Restored => "reverted",
+        other => other.as_str(),
     }
 }
 

@@ -1,5 +1,7 @@
 //! Colours, which only underline what the words say already.
 
+use lockkeeper_core::view::RolloutState;
+
 /// Paints, or does not.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Paint(pub bool);
@@ -26,11 +28,15 @@ impl Paint {
     }
 
     /// A rollout's state in the colour that fits it.
-    pub fn state(self, word: &str, text: &str) -> String {
-        match word {
-            "halted" => self.bad(text),
-            "paused" | "aborting" | "aborted" | "restoring" | "restored" => self.warn(text),
-            "completed" => self.good(text),
+    pub fn state(self, state: RolloutState, text: &str) -> String {
+        match state {
+            RolloutState::Halted => self.bad(text),
+            RolloutState::Paused
+            | RolloutState::Aborting
+            | RolloutState::Aborted
+            | RolloutState::Restoring
+            | RolloutState::Restored => self.warn(text),
+            RolloutState::Completed => self.good(text),
             _ => self.strong(text),
         }
     }

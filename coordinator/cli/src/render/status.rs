@@ -8,9 +8,12 @@ use super::{
     source,
     table::Table,
 };
-use lockkeeper_core::observe::SiteChange;
 use lockkeeper_core::rollout::responses::ErrorRate;
 use lockkeeper_core::view::{RolloutView, StatusView};
+use lockkeeper_core::{
+    observe::SiteChange,
+    view::{ChangeState, RolloutState},
+};
 
 /// Width of the progress bar, in characters.
 const BAR: usize = 20;
@@ -55,7 +58,7 @@ fn table(view: &StatusView, moment: &Moment) -> String {
         let doing = if p.upgrader { format!("* {}", p.doing) } else { p.doing };
         table.row([
             p.name,
-            m.role.clone(),
+            m.role.to_string(),
             members::yes(m.voter),
             p.version,
             p.balancer.to_owned(),
@@ -105,7 +108,7 @@ fn head(view: &StatusView, moment: &Moment, paint: Paint) -> String {
     let Some(rollout) = &view.rollout else {
         return format!("{cluster}: no rollout yet, cluster file {}", view.cluster_version);
     };
-    let word = paint.state(&rollout.state, &picture::headline(rollout).to_uppercase());
+    let word = paint.state(rollout.state, &picture::headline(rollout).to_uppercase());
     let when = match rollout.ended {
         Some(ended) => format!("ended {}", moment.since(ended)),
         None => format!("started {} by {}", moment.since(rollout.started), rollout.by),
@@ -116,7 +119,8 @@ fn head(view: &StatusView, moment: &Moment, paint: Paint) -> String {
 /// Progress, outage clock, point of no return.
 fn progress(rollout: &RolloutView, moment: &Moment) -> Vec<String> {
     let back = rollout.goes_back
-        || ["aborting", "aborted", "restoring", "restored"].contains(&rollout.state.as_str());
+        || [RolloutState::Aborting, RolloutState::Aborted, RolloutState::Restoring, RolloutState::Restored]
+            .contains(&rollout.state);
     let way = if back { "rollback " } else { "" };
     let mut parts = vec![format!(
         "{way}{} {} of {} steps",
@@ -128,7 +132,9 @@ fn progress(rollout: &RolloutView, moment: &Moment) -> Vec<String> {
         let over = if picture::outage_ended(rollout).is_some() { " (over)" } else { "" };
         parts.push(format!("outage {}{over}", running(outage)));
     }
-    if matches!(rollout.state.as_str(), "running" | "aborting" | "restoring") && rollout.forecast > 0 {
+    if matches!(rollout.state, RolloutState::Running | RolloutState::Aborting | RolloutState::Restoring)
+        && rollout.forecast > 0
+    {
         parts.push(format!("about {} left", span(rollout.forecast)));
     }
     if !back && !picture::is_over(rollout) {
@@ -176,7 +182,7 @@ fn held(rollout: &RolloutView, moment: &Moment, verbose: bool) -> Vec<String> {
     let (changed, open) = picture::owed(rollout);
     if open > 0 || (verbose && changed > 0) {
         let keys: Vec<&str> =
-            rollout.owed.iter().filter(|o| o.state == "owed").map(|o| o.key.as_str()).collect();
+            rollout.owed.iter().filter(|o| o.state == ChangeState::Owed).map(|o| o.key.as_str()).collect();
         let list = if keys.is_empty() || !verbose { String::new() } else { format!(": {}", keys.join(", ")) };
         lines.push(format!("{open} of {changed} temporary changes left for Lockkeeper to revert{list}"));
     }

@@ -5,7 +5,7 @@ use super::{
     picture, source,
 };
 use lockkeeper_core::{
-    plan::{Action, Plan, Step, Who},
+    plan::{Action, ActionKind, Plan, Step, Who},
     view::{RolloutView, StatusView, StepView},
     wording::label,
 };
@@ -85,7 +85,7 @@ fn when(phase: lockkeeper_core::plan::Phase) -> &'static str {
 }
 
 fn state(step: &StepView, moment: &Moment, verbose: bool) -> String {
-    let mut text = step.state.clone();
+    let mut text = step.state.to_string();
     if let Some(member) = &step.member {
         text.push_str(&format!(", {member}"));
     }
@@ -150,25 +150,27 @@ fn planned_lines(step: &Step) -> Vec<String> {
 pub fn title(step: &StepView) -> String {
     let target = &step.target;
     let (balancer, server) = target.split_once('/').unwrap_or(("", target));
-    match step.action.as_str() {
-        "upgrade-database" => format!("Migration of database \"{target}\""),
-        "backup" => format!("Backup of database \"{target}\""),
-        "prove-backup" => format!("Verifying the backup of \"{target}\""),
-        "restore-database" => format!("Restore of database \"{target}\""),
-        "prove-no-writers" => format!("Verifying that no client uses database \"{target}\""),
-        "shut-door" => format!("Locking clients out of database \"{target}\""),
-        "open-door" => format!("Unlocking database \"{target}\""),
-        "mint-credential" | "admit-holder" => format!("Creating the migration's login to \"{target}\""),
-        "close-grant" => format!("Removing the migration's login to \"{target}\""),
-        "stage-release" => format!("Copying the new release to {target}"),
-        "switch-release" => format!("Switching the release on {target}"),
-        "stop-service" => format!("Stopping the application on {target}"),
-        "start-service" => format!("Starting the application on {target}"),
-        "prove" => format!("Health check of {target}"),
-        "drain" => format!("Draining {server} in load balancer \"{balancer}\""),
-        "admit" => format!("Returning {server} to load balancer \"{balancer}\""),
-        "run" => format!("The command of stage \"{}\" for {target}", label(&step.stage)),
-        other => format!("Step \"{} {target}\"", name(other)),
+    match step.kind() {
+        Some(ActionKind::UpgradeDatabase) => format!("Migration of database \"{target}\""),
+        Some(ActionKind::Backup) => format!("Backup of database \"{target}\""),
+        Some(ActionKind::ProveBackup) => format!("Verifying the backup of \"{target}\""),
+        Some(ActionKind::RestoreDatabase) => format!("Restore of database \"{target}\""),
+        Some(ActionKind::ProveNoWriters) => format!("Verifying that no client uses database \"{target}\""),
+        Some(ActionKind::ShutDoor) => format!("Locking clients out of database \"{target}\""),
+        Some(ActionKind::OpenDoor) => format!("Unlocking database \"{target}\""),
+        Some(ActionKind::MintCredential | ActionKind::AdmitHolder) => {
+            format!("Creating the migration's login to \"{target}\"")
+        }
+        Some(ActionKind::CloseGrant) => format!("Removing the migration's login to \"{target}\""),
+        Some(ActionKind::StageRelease) => format!("Copying the new release to {target}"),
+        Some(ActionKind::SwitchRelease) => format!("Switching the release on {target}"),
+        Some(ActionKind::StopService) => format!("Stopping the application on {target}"),
+        Some(ActionKind::StartService) => format!("Starting the application on {target}"),
+        Some(ActionKind::Prove) => format!("Health check of {target}"),
+        Some(ActionKind::Drain) => format!("Draining {server} in load balancer \"{balancer}\""),
+        Some(ActionKind::Admit) => format!("Returning {server} to load balancer \"{balancer}\""),
+        Some(ActionKind::Run) => format!("The command of stage \"{}\" for {target}", label(&step.stage)),
+        _ => format!("Step \"{} {target}\"", name(&step.action)),
     }
 }
 

@@ -6,7 +6,12 @@ use super::{
 };
 use crate::{error::CliError, out::Style};
 use jiff::tz::TimeZone;
-use lockkeeper_core::{cluster::read_cluster, profile::ProfileCatalog, rollout::Rejection, view::StatusView};
+use lockkeeper_core::{
+    cluster::read_cluster,
+    profile::ProfileCatalog,
+    rollout::Rejection,
+    view::{StatusView, StepState},
+};
 use serde::de::DeserializeOwned;
 
 /// 2026-11-21 14:14:09 UTC, just after the views' own times.
@@ -283,8 +288,8 @@ fn a_member_whose_stop_has_begun_does_not_count_as_serving() {
     let rollout = view.rollout.as_mut().unwrap();
     for step in rollout.steps.iter_mut().filter(|step| !step.undo) {
         (step.state, step.began) = match step.action.as_str() {
-            "stop-service" => ("assigned".to_owned(), step.began),
-            _ => ("pending".to_owned(), None),
+            "stop-service" => (StepState::Assigned, step.began),
+            _ => (StepState::Pending, None),
         };
     }
     view.members.iter_mut().for_each(|member| member.in_balancer = None);
@@ -323,7 +328,10 @@ fn the_failure_screen_keeps_the_lines_of_a_traceback() {
     let mut view: StatusView = shown!("halted");
     let text = "migrate exited with status 1; output: Traceback:\r\n  File \"m.py\"\nKeyError: \u{1b}[2K";
     let rollout = view.rollout.as_mut().unwrap();
-    rollout.steps.iter_mut().for_each(|step| step.text = text.to_owned());
+    rollout
+        .steps
+        .iter_mut()
+        .for_each(|step| (step.text, step.output) = (text.to_owned(), lockkeeper_core::output::of(text)));
     rollout.why.iter_mut().for_each(|why| why.text = text.to_owned());
     let view = crate::cmd::parse_visible("status", &serde_json::to_string(&view).unwrap()).unwrap();
     let lines = halt::lines(&view, &moment(), PLAIN, 3);

@@ -1,7 +1,7 @@
 //! Text of others as it may stand on a terminal: a tool's last words, a person's reason, a name. It stays text: nothing in
 //! it moves the cursor, changes colours or turns the direction of writing.
 
-use lockkeeper_core::output::SEPARATOR;
+use lockkeeper_core::output;
 use serde_json::Value;
 use std::fmt::Write as _;
 
@@ -9,7 +9,7 @@ use std::fmt::Write as _;
 pub fn line(text: &str) -> String {
     let mut shown = String::with_capacity(text.len());
     let mut before = ' ';
-    for c in text.trim_end_matches(['\r', '\n']).chars() {
+    for c in output::plain(text).trim_end_matches(['\r', '\n']).chars() {
         match c {
             // A tool that ends its lines as Windows does breaks a line once.
             '\n' if before == '\r' => {}
@@ -33,31 +33,40 @@ pub fn lines(text: &str) -> String {
     shown
 }
 
-/// Stands for a line break in a command's output, so that a screen with room for it can show the lines again.
-pub const LINE_BREAK: &str = " \u{21b5} ";
-
-/// Every text within JSON, each on one line: what agents answer is drawn from that.
+/// Every text within JSON, each on one line: what agents answer is drawn from that. Only a field `output` keeps its lines.
 pub fn json(text: &str) -> serde_json::Result<String> {
     let mut value: Value = serde_json::from_slice(text.as_bytes())?;
     each(&mut value);
     serde_json::to_string(&value)
 }
 
+/// A text without the `output` that it ends in or encloses, and that output as indented lines. Both have passed [`json`].
+pub fn with_output(text: &str, output: &str) -> (String, Vec<String>) {
+    let inline = format!("{}{}", output::SEPARATOR, line(output));
+    if output.is_empty() || !text.contains(&inline) {
+        return (text.to_owned(), Vec::new());
+    }
+    (text.replacen(&inline, "", 1), block(output, usize::MAX))
+}
+
+/// The last lines of a program's output, indented.
+pub fn block(output: &str, most: usize) -> Vec<String> {
+    let all = output.lines().skip(output.lines().count().saturating_sub(most));
+    all.enumerate()
+        .map(|(nth, line)| format!("  {:8}{line}", if nth == 0 { "output:" } else { "" }))
+        .collect()
+}
+
 fn each(value: &mut Value) {
     match value {
-        Value::String(text) => {
-            if text.chars().any(|c| c.is_control() || turns(c)) {
-                *text = match text.split_once(SEPARATOR) {
-                    Some((own, output)) => {
-                        let lines: Vec<String> = output.lines().map(line).collect();
-                        format!("{}{SEPARATOR}{}", line(own), lines.join(LINE_BREAK))
-                    }
-                    None => line(text),
-                };
-            }
-        }
+        Value::String(text) => *text = line(text),
         Value::Array(all) => all.iter_mut().for_each(each),
-        Value::Object(all) => all.values_mut().for_each(each),
+        Value::Object(all) => all.iter_mut().for_each(|(key, value)| match value {
+            Value::String(text) if key == "output" => {
+                *text = Vec::from_iter(text.lines().map(line)).join("\n")
+            }
+            other => each(other),
+        }),
         Value::Null | Value::Bool(_) | Value::Number(_) => {}
     }
 }

@@ -3,7 +3,7 @@
 use super::{halt, moment::Moment, paint::Paint, picture, source};
 use lockkeeper_core::{
     rollout::{Why, advice::Advice, why::Owner},
-    view::StatusView,
+    view::{RolloutState, StatusView},
 };
 
 /// Every reason, people's business first.
@@ -15,7 +15,7 @@ pub fn text(view: &StatusView, moment: &Moment, paint: Paint) -> String {
             lines.push(format!("nothing is waiting: rollout {} is {}", rollout.id, rollout.state));
         }
         Some(rollout) => {
-            let word = paint.state(&rollout.state, &rollout.state.to_uppercase());
+            let word = paint.state(rollout.state, &rollout.state.as_str().to_uppercase());
             let of = if rollout.goes_back { " of its rollback" } else { "" };
             let steps = format!("{} of {} steps{of} done", rollout.done, rollout.total);
             lines
@@ -106,7 +106,7 @@ fn failing(view: &StatusView) -> Vec<String> {
         let upgraded = view
             .rollout
             .as_ref()
-            .filter(|rollout| rollout.state == "completed" && rollout.from != rollout.to);
+            .filter(|rollout| rollout.state == RolloutState::Completed && rollout.from != rollout.to);
         lines.extend(upgraded.map(|rollout| {
             format!(
                 "       lockkeeper rollback   return to {}; it first says what would be lost",

@@ -5,6 +5,7 @@ use super::{
     application::{Application, Origin, file_name},
     draft::{Draft, list, literal, table},
 };
+use crate::step::release::DBCONFIG;
 use serde::Deserialize;
 use std::sync::LazyLock;
 
@@ -77,6 +78,18 @@ impl Site<'_> {
             None => draft.suggest("query", literal("select VERSION from TABLE"), "if the vendor documents one; else a fingerprint of the catalog stands for the schema version"),
         }
         draft.table("parameters.upgrade");
+        if let Some((name, logins)) = application.packages().and_then(|packages| packages.dbconfig.as_ref()) {
+            let source =
+                "the package's script; Lockkeeper applies its upgrades once, instead of on every member";
+            draft.observed("command", list([DBCONFIG, name]), source);
+            draft.observed("user", literal("root"), "as the package's script");
+            draft.observed(
+                "files",
+                list(logins),
+                "they hold the login; the command sees a temporary one there",
+            );
+            return;
+        }
         let is_postgres = self.family() == Some(Family::Postgres);
         let url = self.target.as_ref().and_then(|target| target.url()).unwrap_or_default();
         let new = |path: &str| application.in_new_release(path);

@@ -163,6 +163,9 @@ pub struct Packages {
     pub script: String,
     /// Whether a repository has the owner.
     pub is_offered: bool,
+    /// If dbconfig-common migrates the database: the owner's name there, and the files in which it keeps the login.
+    #[serde(default)]
+    pub dbconfig: Option<(String, Vec<String>)>,
 }
 
 /// The application as it runs on a host.

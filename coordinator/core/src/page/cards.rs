@@ -13,7 +13,7 @@ use crate::{
         command::HaltCause,
     },
     view::{
-        RolloutView,
+        RolloutView, StepState,
         picture::{step_of, waits_its_turn},
     },
 };
@@ -87,13 +87,14 @@ pub(super) fn card(why: &Why, rollout: &RolloutView, visitor: &Visitor<'_>, cloc
     };
     let step = rollout.steps.iter().find(|step| Some(step.id) == step_of(why));
     // The wait of a failed step is its error, then what is known of the database.
-    let error = step.filter(|step| step.state == "failed").and_then(|step| step.text.split_once(": "));
+    let error =
+        step.filter(|step| step.state == StepState::Failed).and_then(|step| step.text.split_once(": "));
     let text = match error.and_then(|(_, error)| Some((error, why.text.strip_prefix(error)?))) {
         Some((error, rest)) => vec![parts::error(error), says("strong", rest.trim_start_matches("; "))],
         None => vec![says("span", &*why.text).class("said")],
     };
     let title = match step {
-        Some(step) => match step.member.as_ref().filter(|_| step.state == "failed") {
+        Some(step) => match step.member.as_ref().filter(|_| step.state == StepState::Failed) {
             Some(member) => format!("Step {} failed on {member}: {}", step.id, parts::step(step)),
             None => format!("Step {}: {}", step.id, parts::step(step)),
         },

@@ -14,7 +14,7 @@ use crate::{
     rollout::{Rollout, State, state::FailedAttempt},
     time::{LogTime, running, span},
     view::{
-        self, EventView, HaltView, MemberView, RolloutView, StatusView,
+        self, EventView, HaltView, MemberView, RolloutState, RolloutView, StatusView,
         picture::{self, MemberPicture},
         service::{self, SILENT_MS, Service, Users},
     },
@@ -133,7 +133,7 @@ fn now_part(page: &Page, has_plan: bool, clock: Clock<'_>) -> Element {
     };
     let state = says("strong", title(rollout, &picture::headline(rollout)))
         .class("state")
-        .with("data-state", &*rollout.state);
+        .with("data-state", rollout.state.as_str());
     let who = match rollout.ended {
         Some(ended) => el("span").text("ended ").put(moment(ended, clock)),
         None => el("span")
@@ -201,7 +201,7 @@ fn clocks(page: &Page, rollout: &RolloutView, clock: Clock<'_>) -> Element {
         0 => "none planned".to_owned(),
         ms => format!("forecast {}", span(ms)),
     };
-    let left = if rollout.state == "running" && rollout.forecast > 0 {
+    let left = if rollout.state == RolloutState::Running && rollout.forecast > 0 {
         format!("about {} left", span(rollout.forecast))
     } else {
         String::new()
@@ -282,7 +282,7 @@ pub fn former(state: &State, clock: Clock<'_>) -> Element {
         el("li")
             .put(moment(rollout.started, clock))
             .put(says("span", versions(&rollout)))
-            .put(says("b", title(&rollout, &rollout.state)))
+            .put(says("b", title(&rollout, rollout.state.as_str())))
             .put(says("span", outage))
             .put(says("span", format!("by {}", rollout.by)).class("said"))
             .put(says("code", format!("lockkeeper history --report {}", rollout.id)))

@@ -5,7 +5,8 @@ use super::{
     node::{Element, el, says},
 };
 use crate::{
-    view::{ApprovalView, EventView, OwedView, StepView},
+    output,
+    view::{ApprovalView, ChangeState, EventView, OwedView, StepView},
     wording,
 };
 
@@ -22,13 +23,13 @@ pub fn part(title: &str) -> Element {
 /// Settings that were changed, what is still owed first.
 pub fn owed(all: &[OwedView], clock: Clock<'_>) -> Element {
     let mut all: Vec<&OwedView> = all.iter().collect();
-    all.sort_by_key(|owed| owed.state != "owed");
+    all.sort_by_key(|owed| owed.state != ChangeState::Owed);
     let one = |owed: &OwedView| {
-        let state = match owed.state.as_str() {
-            "owed" => says("b", "to be reverted"),
-            "restored" => says("span", "reverted"),
-            "accepted" => says("span", "left as it is"),
-            other => says("span", other),
+        let state = match owed.state {
+            ChangeState::Owed => says("b", "to be reverted"),
+            ChangeState::Restored => says("span", "reverted"),
+            ChangeState::Accepted => says("span", "left as it is"),
+            other => says("span", other.as_str()),
         };
         el("li")
             .put(state)
@@ -85,13 +86,11 @@ pub fn capitalised(text: &str) -> String {
     rest.next().map(|first| first.to_uppercase().chain(rest).collect()).unwrap_or_default()
 }
 
-/// An agent's error text, with the program's output on a line of its own. Its remark that the database is still to be checked
-/// is dropped: the page has the result.
+/// An agent's error text, with the program's output on a line of its own.
 pub fn error(text: &str) -> Element {
-    let text = text.rsplit_once("; whether the database was modified (").map_or(text, |(before, _)| before);
-    match text.split_once(crate::output::SEPARATOR) {
-        Some((what, output)) => says("span", format!("{what}\n")).put(says("code", output)),
-        None => says("span", text),
+    match output::for_display(output::without_pending_verdict(text)) {
+        (what, output) if output.is_empty() => says("span", what),
+        (what, output) => says("span", format!("{what}\n")).put(says("code", output)),
     }
     .class("said")
 }

@@ -8,7 +8,7 @@ use super::{
 };
 use crate::{
     time::span,
-    view::{HistoryRollout, RolloutView, Stamp, StepView, picture},
+    view::{HistoryRollout, RolloutView, Stamp, StepState, StepView, picture},
 };
 
 /// The HTML file. `cluster` may be empty where nobody knows its name any more.
@@ -73,9 +73,9 @@ fn summary(entry: &HistoryRollout, now: u64, clock: Clock<'_>) -> Element {
         .class("facts")
         .put(fact(
             "Result",
-            says("strong", parts::state_word(&rollout.state))
+            says("strong", parts::state_word(rollout.state.as_str()))
                 .class("state")
-                .with("data-state", &*rollout.state),
+                .with("data-state", rollout.state.as_str()),
         ))
         .put(fact("Started", el("b").put(moment(rollout.started, clock)).text(format!(" by {}", rollout.by))))
         .put(fact("Ended", ended))
@@ -119,17 +119,19 @@ fn failures(entry: &HistoryRollout, now: u64, clock: Clock<'_>) -> Element {
 
 /// Every step that was taken, with what proves it; then those that were not needed, by their number alone.
 fn steps(rollout: &RolloutView, clock: Clock<'_>) -> Element {
-    let taken = rollout.steps.iter().filter(|step| !matches!(step.state.as_str(), "pending" | "not-needed"));
+    let taken =
+        rollout.steps.iter().filter(|step| !matches!(step.state, StepState::Pending | StepState::NotNeeded));
     let cells = |cells: [Element; 6]| el("tr").all(cells);
     let one = |taken: &StepView| {
         let began = taken.began.map_or(el("td"), |at| el("td").put(moment(at, clock)));
         let took = taken.began.zip(taken.ended).map(|(began, ended)| span(ended.saturating_sub(began)));
         let by = taken.member.clone().unwrap_or_default();
-        let proof = match taken.state.as_str() {
-            "done" => el("td").class("said").text(&*taken.text),
-            state => {
-                el("td").class("said").put(says("b", state).class("bad")).text(format!(" {}", taken.text))
-            }
+        let proof = match taken.state {
+            StepState::Done => el("td").class("said").text(&*taken.text),
+            state => el("td")
+                .class("said")
+                .put(says("b", state.as_str()).class("bad"))
+                .text(format!(" {}", taken.text)),
         };
         let number = says("th", taken.id.to_string()).with("scope", "row");
         cells([

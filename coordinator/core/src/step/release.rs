@@ -154,6 +154,17 @@ pub fn version_in(line: &str) -> &str {
     words.find(|word| numeric(word) && word.contains('.')).unwrap_or(line)
 }
 
+/// As the first word of a migration command, it stands for the upgrades that a package ships for Debian's dbconfig-common.
+pub const DBCONFIG: &str = "dbconfig-common";
+
+/// The package's name there, if this is such a command.
+pub fn dbconfig_name(command: &[String]) -> Option<&str> {
+    match command {
+        [first, name] if first == DBCONFIG => Some(name),
+        _ => None,
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -3,7 +3,7 @@
 use crate::{
     fault::Fault,
     identity::{Right, Role},
-    output::{withheld_in_json, withhold},
+    output::{plain, withheld_in_json, withhold},
     plan::trial::Trial,
     rollout::{Rollout, State, StepPhase, Stop, command::HaltCause},
 };
@@ -39,15 +39,18 @@ impl Audience {
     /// A finished view. This covers what hosts say at the moment, such as their health, which is in no state.
     pub fn json(self, json: String) -> String {
         match self {
-            Self::Operators => json,
+            Self::Operators => plain(&json),
             Self::Others => withheld_in_json(&json),
         }
     }
 
     /// Texts that each tell of one thing.
     pub fn filter<'a>(self, texts: impl IntoIterator<Item = &'a mut String>) {
-        if self == Self::Others {
-            texts.into_iter().for_each(withhold);
+        for text in texts {
+            match self {
+                Self::Operators => *text = plain(text),
+                Self::Others => withhold(text),
+            }
         }
     }
 

@@ -10,7 +10,7 @@ use crate::{
         Exclusion, Rollout, State,
         state::{Grant, GrantState, StepPhase},
     },
-    view::{CurrentView, rollout_view},
+    view::{ChangeState, CurrentView, RolloutState, rollout_view},
 };
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -67,7 +67,7 @@ pub struct RolloutSheet {
     /// To this one.
     pub to: String,
     /// As in `status`.
-    pub state: String,
+    pub state: RolloutState,
     /// Settled steps of the present direction.
     pub done: u32,
     /// All of them.
@@ -115,7 +115,7 @@ pub struct OwedSheet {
     /// Since when, unix ms.
     pub since: u64,
     /// `owed`; `perhaps` if this node cannot know whether it was changed or given back: look before you act.
-    pub state: String,
+    pub state: ChangeState,
 }
 
 /// One step by hand.
@@ -262,8 +262,8 @@ fn owed(known: Known<'_>, rollout: &Rollout) -> Vec<OwedSheet> {
         .filter_map(|(key, owed)| {
             let (certain, held) = (of(known.committed, key), of(known.last, key));
             let state = match (certain.unwrap_or(false), held.unwrap_or(false)) {
-                (true, true) => "owed",
-                (true, false) | (false, true) => "perhaps",
+                (true, true) => ChangeState::Owed,
+                (true, false) | (false, true) => ChangeState::Perhaps,
                 (false, false) => return None,
             };
             Some(OwedSheet {
@@ -271,7 +271,7 @@ fn owed(known: Known<'_>, rollout: &Rollout) -> Vec<OwedSheet> {
                 captured: owed.captured.clone(),
                 step: owed.step.0,
                 since: owed.since.0,
-                state: state.to_owned(),
+                state,
             })
         })
         .collect()

@@ -67,7 +67,7 @@ fn from_record(halt: &HaltRecord) -> HaltView {
         ended: halt.end.as_ref().map(|end| end.at.0),
         code: code.to_owned(),
         step,
-        output: crate::output::of(&cause).to_owned(),
+        output: crate::output::of(&cause),
         cause,
         ended_by: halt.end.as_ref().map(ended_by).unwrap_or_default(),
         recorded: true,

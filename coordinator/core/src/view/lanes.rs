@@ -1,6 +1,7 @@
 //! The night as lanes: what each member was doing when, by the log's clock. Knows no drawing.
 
 use super::{RolloutView, StepView, picture::concerns};
+use crate::{plan::ActionKind, view::StepState};
 use serde::{Deserialize, Serialize};
 
 /// What a member is doing.
@@ -59,9 +60,9 @@ pub fn lanes(rollout: &RolloutView, now: u64) -> Vec<Lane> {
 
 /// Whose server or host a step works.
 fn member_of(step: &StepView) -> Option<&str> {
-    match step.action.as_str() {
-        "drain" | "admit" => step.target.split_once('/').map(|(_, member)| member),
-        "stop-service" | "start-service" => Some(&step.target),
+    match step.kind() {
+        Some(ActionKind::Drain | ActionKind::Admit) => step.target.split_once('/').map(|(_, member)| member),
+        Some(ActionKind::StopService | ActionKind::StartService) => Some(&step.target),
         _ => None,
     }
 }
@@ -71,17 +72,17 @@ fn turns(rollout: &RolloutView, member: &str) -> Vec<(u64, Doing)> {
     let mut turns = Vec::new();
     for step in &rollout.steps {
         let by = step.member.as_deref() == Some(member);
-        if !(concerns(step, member) || by && step.action == "upgrade-database") {
+        if !(concerns(step, member) || by && step.is(ActionKind::UpgradeDatabase)) {
             continue;
         }
-        let (began, ended) = (step.began, step.ended.filter(|_| step.state == "done"));
-        let turn = match step.action.as_str() {
-            "drain" => began.map(|at| (at, Doing::Draining)),
-            "stop-service" => ended.map(|at| (at, Doing::Stopped)),
-            "start-service" => began.map(|at| (at, Doing::Starting)),
-            "prove" => began.map(|at| (at, Doing::Proving)),
-            "admit" => ended.map(|at| (at, Doing::Serving)),
-            "upgrade-database" => {
+        let (began, ended) = (step.began, step.ended.filter(|_| step.state == StepState::Done));
+        let turn = match step.kind() {
+            Some(ActionKind::Drain) => began.map(|at| (at, Doing::Draining)),
+            Some(ActionKind::StopService) => ended.map(|at| (at, Doing::Stopped)),
+            Some(ActionKind::StartService) => began.map(|at| (at, Doing::Starting)),
+            Some(ActionKind::Prove) => began.map(|at| (at, Doing::Proving)),
+            Some(ActionKind::Admit) => ended.map(|at| (at, Doing::Serving)),
+            Some(ActionKind::UpgradeDatabase) => {
                 turns.extend(step.ended.map(|at| (at, Doing::Stopped)));
                 began.map(|at| (at, Doing::Upgrading))
             }

@@ -5,6 +5,7 @@ use crate::{
     ids::{DatabaseName, MemberName},
     observe::{ForeignLock, ForeignLocks, Life},
     rollout::{State, state::GrantState},
+    view::LockKind,
 };
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -39,7 +40,7 @@ pub struct ForeignLockView {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LockView {
     /// `grant`, `executor` or `rollout`.
-    pub kind: String,
+    pub kind: LockKind,
     /// On what.
     pub target: String,
     /// Who.
@@ -66,7 +67,7 @@ pub fn locks(
         let lost_after = rollout.plan.policy.lost_after.0;
         let alive = |m: &MemberName| sightings.get(m).and_then(|s| s.silent_ms).map(|ms| ms < lost_after);
         locks.push(LockView {
-            kind: "rollout".into(),
+            kind: LockKind::Rollout,
             target: "cluster".into(),
             holder: rollout.by.name.clone(),
             token: rollout.id.to_string(),
@@ -77,18 +78,18 @@ pub fn locks(
         for (database, g) in &rollout.grants {
             let view = grant(g);
             locks.push(LockView {
-                kind: "grant".into(),
+                kind: LockKind::Grant,
                 target: database.to_string(),
                 holder: view.member,
                 token: view.token,
-                state: view.state,
+                state: view.state.to_string(),
                 since: view.since,
                 alive: alive(&g.member),
             });
         }
         for (target, member) in &rollout.executors {
             locks.push(LockView {
-                kind: "executor".into(),
+                kind: LockKind::Executor,
                 target: target.to_string(),
                 holder: member.to_string(),
                 token: String::new(),

@@ -5,6 +5,7 @@ use crate::{
     ids::MemberName,
     plan::{Action, Step, Target},
     rollout::{Rollout, State, state::StepPhase},
+    view::MemberRole,
 };
 use std::collections::BTreeMap;
 
@@ -16,17 +17,17 @@ pub(super) fn members(
     voters: &[MemberName],
     sightings: &BTreeMap<MemberName, Sighting>,
 ) -> Vec<MemberView> {
-    let mut named: BTreeMap<&MemberName, (&str, &str)> = BTreeMap::new();
+    let mut named: BTreeMap<&MemberName, (MemberRole, &str)> = BTreeMap::new();
     if let Some(config) = &state.config {
         for (name, spec) in &config.spec.members {
-            named.insert(name, ("member", &spec.address));
+            named.insert(name, (MemberRole::Member, &spec.address));
         }
         for (name, spec) in &config.spec.witnesses {
-            named.insert(name, ("witness", &spec.address));
+            named.insert(name, (MemberRole::Witness, &spec.address));
         }
     }
     for (name, node) in &state.nodes {
-        named.entry(name).or_insert(("member", &node.address));
+        named.entry(name).or_insert((MemberRole::Member, &node.address));
     }
     named
         .into_iter()
@@ -35,7 +36,7 @@ pub(super) fn members(
             let sight = sightings.get(name);
             MemberView {
                 name: name.to_string(),
-                role: role.to_owned(),
+                role,
                 voter: voters.contains(name),
                 enrolled: node.is_some(),
                 address: node.map_or(address, |n| &n.address).to_owned(),

@@ -3,8 +3,10 @@
 
 use super::{MemberView, RolloutView, StatusView, StepView};
 use crate::{
+    plan::ActionKind,
     rollout::{Why, Word, was_out, why::Owner},
     time::span,
+    view::{ChangeState, MemberRole, RolloutState, StepState},
     wording::{label, title_of},
 };
 
@@ -85,7 +87,7 @@ fn member(view: &StatusView, member: &MemberView, now: u64) -> MemberPicture {
         picture.balancer = balancer;
     }
     picture.doing = doing(rollout, &member.name, now);
-    if picture.doing.is_empty() && member.role == "witness" {
+    if picture.doing.is_empty() && member.role == MemberRole::Witness {
         picture.doing = "(witness)".to_owned();
     }
     picture
@@ -95,14 +97,14 @@ fn member(view: &StatusView, member: &MemberView, now: u64) -> MemberPicture {
 pub(super) fn by_steps(rollout: &RolloutView, member: &str) -> (&'static str, &'static str) {
     let (mut balancer, mut service) = ("", "");
     let stays_out = |target: &str| rollout.owed.iter().any(|o| o.key == target && was_out(&o.captured));
-    for step in rollout.steps.iter().filter(|s| s.state == "done" && concerns(s, member)) {
-        match step.action.as_str() {
-            "drain" => balancer = "out",
-            "admit" if !stays_out(&step.target) => balancer = "in",
-            "stop-service" => service = "stopped",
-            "start-service" => service = "started",
+    for step in rollout.steps.iter().filter(|s| s.state == StepState::Done && concerns(s, member)) {
+        match step.kind() {
+            Some(ActionKind::Drain) => balancer = "out",
+            Some(ActionKind::Admit) if !stays_out(&step.target) => balancer = "in",
+            Some(ActionKind::StopService) => service = "stopped",
+            Some(ActionKind::StartService) => service = "started",
             // Profiles also verify things about a stopped member, such as its files.
-            "prove" if service == "started" => service = "healthy",
+            Some(ActionKind::Prove) if service == "started" => service = "healthy",
             _ => {}
         }
     }
@@ -115,21 +117,24 @@ pub fn concerns(step: &StepView, member: &str) -> bool {
 }
 
 fn doing(rollout: &RolloutView, member: &str, now: u64) -> String {
-    let has = |s: &&StepView| s.state == "assigned" && s.member.as_deref() == Some(member);
+    let has = |s: &&StepView| s.state == StepState::Assigned && s.member.as_deref() == Some(member);
     let now: Vec<String> = rollout.steps.iter().filter(has).map(|s| under_way(s, now)).collect();
     if !now.is_empty() {
         return now.join("; ");
     }
-    let failed = rollout.steps.iter().find(|s| s.state == "failed" && concerns(s, member));
+    let failed = rollout.steps.iter().find(|s| s.state == StepState::Failed && concerns(s, member));
     if let Some(step) = failed {
         return format!("FAILED step {} ({}): {}", step.id, title_of(&step.action), step.text);
     }
-    let next = rollout.steps.iter().find(|s| s.state == "pending" && !s.undo && concerns(s, member));
+    let next = rollout.steps.iter().find(|s| s.state == StepState::Pending && !s.undo && concerns(s, member));
     match next {
-        Some(step) if !is_over(rollout) && !["aborting", "restoring"].contains(&rollout.state.as_str()) => {
+        Some(step)
+            if !is_over(rollout)
+                && ![RolloutState::Aborting, RolloutState::Restoring].contains(&rollout.state) =>
+        {
             match rollout.why.iter().find(|w| step_of(w) == Some(step.id)) {
                 Some(why) => format!("waiting: {}", why.text),
-                None if rollout.state == "running" => format!("next: {}", title_of(&step.action)),
+                None if rollout.state == RolloutState::Running => format!("next: {}", title_of(&step.action)),
                 None => format!("{}; next: {}", rollout.state, title_of(&step.action)),
             }
         }
@@ -150,7 +155,7 @@ fn under_way(step: &StepView, now: u64) -> String {
 
 /// Whether nothing of the rollout will move again.
 pub fn is_over(rollout: &RolloutView) -> bool {
-    rollout.ended.is_some() || matches!(rollout.state.as_str(), "completed" | "aborted" | "restored")
+    rollout.ended.is_some() || rollout.state.is_final()
 }
 
 /// The step a reason is about: subjects read `step 8 (drain front/n1)`.
@@ -173,17 +178,17 @@ pub fn waits_its_turn(why: &Why) -> bool {
 
 /// What the rollout is doing, in one or two words: the stages under way, else its state.
 pub fn headline(rollout: &RolloutView) -> String {
-    if rollout.state != "running" {
-        return rollout.state.clone();
+    if rollout.state != RolloutState::Running {
+        return rollout.state.to_string();
     }
     let mut stages: Vec<&str> = Vec::new();
-    for step in rollout.steps.iter().filter(|s| s.state == "assigned") {
+    for step in rollout.steps.iter().filter(|s| s.state == StepState::Assigned) {
         if !stages.contains(&step.stage.as_str()) {
             stages.push(&step.stage);
         }
     }
     if stages.is_empty() {
-        rollout.state.clone()
+        rollout.state.to_string()
     } else {
         Vec::from_iter(stages.into_iter().map(label)).join(", ")
     }
@@ -199,7 +204,7 @@ pub fn outage_ms(rollout: &RolloutView, now: u64) -> Option<u64> {
 
 /// How many settings were changed, and how many of them are still owed.
 pub fn owed(rollout: &RolloutView) -> (usize, usize) {
-    (rollout.owed.len(), rollout.owed.iter().filter(|o| o.state == "owed").count())
+    (rollout.owed.len(), rollout.owed.iter().filter(|o| o.state == ChangeState::Owed).count())
 }
 
 /// `[########------------]`.
@@ -220,6 +225,7 @@ pub const fn outage_ended(rollout: &RolloutView) -> Option<u64> {
 /// Whether the rollout takes back a release that had been installed, rather than only its preparations.
 pub fn is_rollback(rollout: &RolloutView) -> bool {
     let switches_back =
-        |step: &StepView| step.undo && step.action == "switch-release" && step.began.is_some();
-    ["restoring", "restored"].contains(&rollout.state.as_str()) || rollout.steps.iter().any(switches_back)
+        |step: &StepView| step.undo && step.is(ActionKind::SwitchRelease) && step.began.is_some();
+    [RolloutState::Restoring, RolloutState::Restored].contains(&rollout.state)
+        || rollout.steps.iter().any(switches_back)
 }

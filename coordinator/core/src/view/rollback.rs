@@ -14,6 +14,7 @@ use crate::{
     time::LogTime,
     tree::name::listed,
     version::Version,
+    view::RolloutState,
 };
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -24,7 +25,7 @@ pub struct RollbackView {
     /// The rollout that is taken back.
     pub rollout: RolloutId,
     /// Its state now.
-    pub state: String,
+    pub state: RolloutState,
     /// When it ended, if it has.
     pub ended: Option<LogTime>,
     /// The version that is left.
@@ -237,7 +238,7 @@ pub fn rollback(
         .filter(|by| state.trust.role_within(&by.name, by.role).is_some_and(|role| role.may(Right::Approve)));
     RollbackView {
         rollout: rollout.id,
-        state: rollout.status().word().to_owned(),
+        state: RolloutState::from(&rollout.status()),
         ended,
         from: plan.to.clone(),
         to: plan.from.clone(),

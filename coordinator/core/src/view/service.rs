@@ -7,12 +7,14 @@ pub use crate::rollout::notices::Users;
 use crate::{
     ids::MemberName,
     observe::{Health, SiteChange},
+    plan::ActionKind,
     rollout::{
         Facts, State,
         notices::{self, Errand},
         responses::{self, Analysis, Counts, ErrorRate},
     },
     time::LogTime,
+    view::{MemberRole, StepState},
 };
 use std::collections::BTreeMap;
 
@@ -139,7 +141,7 @@ pub fn member(rollout: &RolloutView, seen: Observation<'_>) -> Service {
 
 /// Every member of a status with its state.
 pub fn members<'a>(view: &'a StatusView, rollout: &RolloutView) -> Vec<(&'a str, Service)> {
-    let members = view.members.iter().filter(|one| one.role != "witness");
+    let members = view.members.iter().filter(|one| one.role != MemberRole::Witness);
     let lost = SiteChange::any_balancer_lost(&view.changes);
     members.map(|one| (one.name.as_str(), member(rollout, one.into()).behind_balancer(lost))).collect()
 }
@@ -181,9 +183,9 @@ fn users_now(state: &State, facts: &Facts, now: LogTime) -> Users {
 fn is_stopping(rollout: &RolloutView, member: &str) -> bool {
     let own = rollout.steps.iter().filter(|step| step.target == member && step.began.is_some());
     let last = own
-        .filter(|step| ["stop-service", "start-service"].contains(&step.action.as_str()))
+        .filter(|step| step.is(ActionKind::StopService) || step.is(ActionKind::StartService))
         .max_by_key(|step| step.began);
     last.is_some_and(|step| {
-        step.action == "stop-service" && ["assigned", "failed"].contains(&step.state.as_str())
+        step.is(ActionKind::StopService) && [StepState::Assigned, StepState::Failed].contains(&step.state)
     })
 }

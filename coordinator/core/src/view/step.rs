@@ -4,6 +4,7 @@ use super::StepView;
 use crate::{
     ids::MemberName,
     rollout::{Rollout, StepPhase},
+    view::StepState,
 };
 
 pub(super) fn step_view(rollout: &Rollout, step: &crate::plan::Step) -> StepView {
@@ -14,7 +15,7 @@ pub(super) fn step_view(rollout: &Rollout, step: &crate::plan::Step) -> StepView
         phase: step.phase,
         action: step.action.kind().to_string(),
         target: step.target.to_string(),
-        state: record.map_or("pending", |r| r.phase.word()).to_owned(),
+        state: record.map_or(StepState::Pending, |r| StepState::from(&r.phase)),
         attempts: record.map_or(0, |r| r.attempt.0),
         member: None,
         token: None,
@@ -53,6 +54,6 @@ pub(super) fn step_view(rollout: &Rollout, step: &crate::plan::Step) -> StepView
         }
         Some(StepPhase::Pending | StepPhase::NotNeeded) | None => {}
     }
-    view.output = crate::output::of(if view.text.is_empty() { &view.not_yet } else { &view.text }).to_owned();
+    view.output = crate::output::of(if view.text.is_empty() { &view.not_yet } else { &view.text });
     view
 }

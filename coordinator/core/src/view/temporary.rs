@@ -1,6 +1,9 @@
 //! What a rollout holds for a time: the grant to migrate, and changed settings.
 
-use crate::rollout::state::{Grant, GrantState, Owed, OwedState};
+use crate::{
+    rollout::state::{Grant, GrantState, Owed, OwedState},
+    view::{AttemptState, ChangeState},
+};
 use serde::{Deserialize, Serialize};
 
 /// A grant.
@@ -10,8 +13,8 @@ pub struct GrantView {
     pub member: String,
     /// Token.
     pub token: String,
-    /// `open`, `closing`, `closed`.
-    pub state: String,
+    /// Where it stands.
+    pub state: AttemptState,
     /// What an attempt that failed or was lost did to the database, once that is determined.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub verdict: Option<crate::rollout::command::Verdict>,
@@ -26,8 +29,8 @@ pub struct OwedView {
     pub key: String,
     /// The captured original value.
     pub captured: String,
-    /// `owed`, `restored`, `accepted`.
-    pub state: String,
+    /// Where it stands.
+    pub state: ChangeState,
     /// Since when.
     pub since: u64,
     /// The step that changed it.
@@ -36,14 +39,14 @@ pub struct OwedView {
 
 pub(super) fn grant(grant: &Grant) -> GrantView {
     let state = match grant.state {
-        GrantState::Open => "open",
-        GrantState::Closing => "closing",
-        GrantState::Closed => "closed",
+        GrantState::Open => AttemptState::Open,
+        GrantState::Closing => AttemptState::Closing,
+        GrantState::Closed => AttemptState::Closed,
     };
     GrantView {
         member: grant.member.to_string(),
         token: grant.token.to_string(),
-        state: state.to_owned(),
+        state,
         since: grant.since.0,
         verdict: grant.verdict,
     }
@@ -51,15 +54,15 @@ pub(super) fn grant(grant: &Grant) -> GrantView {
 
 pub(super) fn owed(key: &str, owed: &Owed) -> OwedView {
     let state = match &owed.state {
-        OwedState::Intent | OwedState::Owed => "owed",
-        OwedState::Restored { .. } => "restored",
-        OwedState::Kept { .. } => "kept",
-        OwedState::Accepted { .. } => "accepted",
+        OwedState::Intent | OwedState::Owed => ChangeState::Owed,
+        OwedState::Restored { .. } => ChangeState::Restored,
+        OwedState::Kept { .. } => ChangeState::Kept,
+        OwedState::Accepted { .. } => ChangeState::Accepted,
     };
     OwedView {
         key: key.to_owned(),
         captured: owed.captured.clone(),
-        state: state.to_owned(),
+        state,
         since: owed.since.0,
         step: owed.step.0,
     }

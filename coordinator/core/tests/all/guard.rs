@@ -11,7 +11,7 @@ use lockkeeper_core::{
     ids::{DatabaseName, MemberName, StepId},
     plan::{Action, Plan},
     rollout::{Command, Course, OutcomeResult, Reply, State},
-    view::rollout_view,
+    view::{RolloutState, rollout_view},
 };
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -142,7 +142,7 @@ fn so_it_is_when_a_rollout_turns_back() {
     for back in (0..30).step_by(3) {
         let (group, _, _) = night(Some(back));
         let last = group.state.history.back().map(|rollout| rollout_view(rollout)).unwrap();
-        if last.state == "aborted" {
+        if last.state == RolloutState::Aborted {
             turned += 1;
             assert_eq!(out_of_step(Databases::NeverSeen, Some(&last), "26.5.0"), Databases::Unfit);
             assert_eq!(out_of_step(Databases::NeverSeen, Some(&last), "20.6.1"), Databases::NeverSeen);

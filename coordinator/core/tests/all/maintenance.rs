@@ -11,7 +11,7 @@ use lockkeeper_core::{
     lint::lint,
     plan::{Action, ActionKind, Plan, Step},
     rollout::{Command, Status},
-    view::{StepView, rollout_view},
+    view::{StepState, StepView, rollout_view},
 };
 
 fn started() -> (Group, Plan) {
@@ -70,8 +70,9 @@ fn who_was_out_before_is_not_the_first_one_back() {
     assert_ne!(usual, other);
     let admitted = |member: &MemberName| {
         let target = format!("front/{member}");
-        let is_it =
-            |step: &&StepView| step.action == "admit" && step.target == target && step.state == "done";
+        let is_it = |step: &&StepView| {
+            step.action == "admit" && step.target == target && step.state == StepState::Done
+        };
         view.steps.iter().find(is_it).and_then(|step| step.ended)
     };
     assert_eq!(view.outage_ended, admitted(&other));

@@ -7,7 +7,7 @@ use lockkeeper_core::{
     plan::trial::Trial,
     rollout::{OutcomeResult, State},
     time::LogTime,
-    view::{Audience, rollout_view, service::errands},
+    view::{Audience, StepState, rollout_view, service::errands},
 };
 use serde_json::json;
 use std::sync::Arc;
@@ -36,7 +36,7 @@ fn the_output_of_a_failed_step_is_for_operators() {
             let shown = Audience::of(role).state(&state);
             assert_eq!(has_row(&shown), reads, "{role}");
             let steps = rollout_view(shown.rollout.as_ref().unwrap()).steps;
-            let step = steps.iter().find(|step| step.state == "failed").unwrap();
+            let step = steps.iter().find(|step| step.state == StepState::Failed).unwrap();
             assert_eq!(step.output, if reads { "ROW-9931" } else { "" });
             assert!(step.text.contains("with status 3"), "{}", step.text);
         }

@@ -86,7 +86,7 @@ fn a_night_is_shown_and_told_with_everybody_s_text_as_text() {
     carry_on(&mut group, 500);
     let rollout = group.state.history.back().expect("it is over").clone();
     let view = rollout_view(&rollout);
-    assert_eq!(view.state, "completed");
+    assert_eq!(view.state.as_str(), "completed");
     assert!(shown(&mut group)["former"].contains(&format!("--report {}", view.id)));
 
     // Each member went out, was down, and serves again; one of them upgraded the database.

@@ -208,8 +208,8 @@ fn the_last_member_left_copies_the_content() {
         group.must(Some(&person("ola", Role::Operator)), exclude);
     }
     group.work(|_| false);
-    let ended = group.state.history.back().map(|rollout| rollout_view(rollout).state);
-    assert_eq!(ended.as_deref(), Some("completed"));
+    let ended = group.state.history.back().map(|rollout| rollout_view(rollout).state.as_str());
+    assert_eq!(ended, Some("completed"));
 }
 
 /// A runbook that has the steps with data on its list for every node is no profile.

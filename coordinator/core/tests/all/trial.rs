@@ -210,7 +210,7 @@ fn a_failure_is_the_upgrades_own_unless_the_sandbox_may_be_its_cause() {
         ("cancelled: pass --yes\n", "", Failed, "cancelled: pass --yes"),
         ("no cache", "a connection to 10.0.0.9:6379", Open, "no cache"),
         ("ERROR: null in tag", "the address of telemetry.example", Failed, "ERROR: null in tag"),
-        ("x: Read-only file system", "", Open, "x: Read-only file system"),
+        ("own port: Connection refused", "", Failed, "own port: Connection refused"),
         ("cannot open /mnt/store/a", "", Open, "cannot open /mnt/store/a"),
     ] {
         let mut report = trial::TrialReport::default();

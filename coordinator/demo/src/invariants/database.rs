@@ -1,7 +1,7 @@
 //! Invariants of the database: who upgraded it, under which token, and that nobody else was in it.
 
 use crate::evidence::{AppEvent, AuditRow, Evidence, late_writes};
-use lockkeeper_core::{ids::MemberName, view::StepView};
+use lockkeeper_core::{ids::MemberName, plan::ActionKind, view::StepView};
 
 /// A run of the upgrade tool by the applications' own logs; of one that never said its end, the end is open.
 struct Run<'a> {
@@ -134,7 +134,7 @@ pub fn door_shut(evidence: &Evidence) -> Vec<String> {
         return found;
     };
     // Not opened again: shut until all was over.
-    let unlocks = evidence.rollout.steps.iter().filter(|step| step.action == "open-door");
+    let unlocks = evidence.rollout.steps.iter().filter(|step| step.is(ActionKind::OpenDoor));
     let open = unlocks.filter_map(|step| step.began).min().unwrap_or(evidence.figures.client.to);
     for (member, events) in &evidence.apps {
         for (from, to) in running(events) {

@@ -2,7 +2,10 @@
 
 use super::database::{token, upgrades};
 use crate::evidence::Evidence;
-use lockkeeper_core::spec::OnFailure;
+use lockkeeper_core::{
+    spec::OnFailure,
+    view::{ChangeState, RolloutState, StepState},
+};
 use std::collections::BTreeMap;
 
 /// The old release is on every member as it was.
@@ -13,10 +16,12 @@ pub fn old_kept(evidence: &Evidence) -> Vec<String> {
 
 /// At an end nothing is owed, and the balancer has every server as it was. A halt leaves all as it is, on purpose.
 pub fn owed_settled(evidence: &Evidence) -> Vec<String> {
-    if !["completed", "aborted", "restored"].contains(&evidence.rollout.state.as_str()) {
+    if ![RolloutState::Completed, RolloutState::Aborted, RolloutState::Restored]
+        .contains(&evidence.rollout.state)
+    {
         return Vec::new();
     }
-    let owed = evidence.rollout.owed.iter().filter(|owed| owed.state != "restored");
+    let owed = evidence.rollout.owed.iter().filter(|owed| owed.state != ChangeState::Restored);
     let mut found: Vec<String> = owed.map(|owed| format!("{} is {}", owed.key, owed.state)).collect();
     let over = evidence.figures.client.to;
     let mut states: BTreeMap<_, (u8, u8)> = BTreeMap::new();
@@ -51,8 +56,8 @@ pub fn no_silent_way_back(evidence: &Evidence) -> Vec<String> {
     if has_failed && evidence.plan.policy.on_failure == OnFailure::Rollback {
         return Vec::new();
     }
-    let taken = |state: &str| ["assigned", "done", "failed"].contains(&state);
-    let back = evidence.rollout.steps.iter().filter(|step| step.undo && taken(&step.state));
+    let taken = |state| matches!(state, StepState::Assigned | StepState::Done | StepState::Failed);
+    let back = evidence.rollout.steps.iter().filter(|step| step.undo && taken(step.state));
     back.map(|step| format!("step {} ({} {}) of the rollback was run", step.id, step.action, step.target))
         .collect()
 }
@@ -83,18 +88,18 @@ pub fn same_log_same_state(evidence: &Evidence) -> Vec<String> {
 /// A reported success rests on positive proof of everything.
 pub fn success_is_proven(evidence: &Evidence) -> Vec<String> {
     let rollout = &evidence.rollout;
-    if rollout.state == "restored" {
+    if rollout.state == RolloutState::Restored {
         let left = evidence.live.audit.iter().filter(|row| row.what.starts_with("upgrade-"));
         return left
             .map(|row| format!("the restored database has the row {} of {}", row.what, row.member))
             .collect();
     }
-    if rollout.state != "completed" {
+    if rollout.state != RolloutState::Completed {
         return Vec::new();
     }
     let mut found = Vec::new();
     for step in rollout.steps.iter().filter(|step| !step.undo) {
-        if step.state != "done" {
+        if step.state != StepState::Done {
             found.push(format!("step {} ({} {}) is {}", step.id, step.action, step.target, step.state));
         } else if step.text.trim().is_empty() {
             found.push(format!("step {} ({} {}) has no evidence", step.id, step.action, step.target));

@@ -2,6 +2,7 @@
 
 use super::{check, healthy};
 use crate::evidence::{Evidence, ServerState};
+use lockkeeper_core::view::{ChangeState, RolloutState, StepState};
 use std::collections::BTreeSet;
 
 /// The names of those that do not hold after `change`.
@@ -93,16 +94,16 @@ catches!(old_kept, |e| {
         after.push('!');
     }
 });
-catches!(owed_settled, |e| e.rollout.owed[0].state = "owed".to_owned());
+catches!(owed_settled, |e| e.rollout.owed[0].state = ChangeState::Owed);
 catches!(only_approved, |e| e.approvers = BTreeSet::from([e.rollout.by.clone()]));
 catches!(no_silent_way_back, |e| {
     let undo = e.rollout.steps.iter_mut().find(|step| step.undo).unwrap();
-    undo.state = "done".to_owned();
+    undo.state = StepState::Done;
 });
 
 #[test]
 fn a_restore_that_leaves_the_migration_in_the_database_is_no_success() {
-    assert!(violated(|e| e.rollout.state = "restored".to_owned()).contains("success_is_proven"));
+    assert!(violated(|e| e.rollout.state = RolloutState::Restored).contains("success_is_proven"));
 }
 
 catches!(same_log_same_state, |e| {
@@ -124,8 +125,8 @@ fn a_server_left_out_of_the_balancer_is_owed_whatever_the_group_says() {
 #[test]
 fn a_halt_leaves_all_as_it_is_and_that_violates_nothing() {
     let found = violated(|e| {
-        e.rollout.state = "halted".to_owned();
-        e.rollout.owed[0].state = "owed".to_owned();
+        e.rollout.state = RolloutState::Halted;
+        e.rollout.owed[0].state = ChangeState::Owed;
         let mut state = e.servers.last().unwrap().clone();
         (state.admin_bits, state.op) = (1, 0);
         e.servers.push(state);

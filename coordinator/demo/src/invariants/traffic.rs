@@ -5,7 +5,7 @@ use crate::{
     cluster_file::SETTLE_MS,
     evidence::{AppEvent, Evidence, ServerState},
 };
-use lockkeeper_core::ids::MemberName;
+use lockkeeper_core::{ids::MemberName, view::RolloutState};
 use std::collections::BTreeMap;
 
 fn of<'a>(
@@ -51,7 +51,7 @@ pub fn proven_before_admit(evidence: &Evidence) -> Vec<String> {
     let mut found = Vec::new();
     let (version, upgraded) = match upgrades(&evidence.live.audit).first() {
         Some((_, end)) => (evidence.plan.to.as_str(), end.at),
-        None if evidence.rollout.state == "restored" => (evidence.plan.from.as_str(), 0),
+        None if evidence.rollout.state == RolloutState::Restored => (evidence.plan.from.as_str(), 0),
         None => return found,
     };
     for (member, events) in &evidence.apps {

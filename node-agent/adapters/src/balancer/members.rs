@@ -41,7 +41,8 @@ pub(super) async fn report<R: DeserializeOwned>(url: &str, limit: Duration) -> R
 
 /// A member that does not report counts as down, and says why.
 pub(super) fn or_down(readings: Vec<Result<Reading, Failure>>) -> Vec<Reading> {
-    let down = |failure: Failure| Reading { status: failure.text, ..Reading::plain(Admin::Ready, false, 0) };
+    let down =
+        |failure: Failure| Reading { status: failure.message(), ..Reading::plain(Admin::Ready, false, 0) };
     readings.into_iter().map(|reading| reading.unwrap_or_else(down)).collect()
 }
 

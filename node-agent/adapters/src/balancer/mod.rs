@@ -30,6 +30,7 @@ use lockkeeper_agent::host::{Blocked, Done, Failure, Postcheck, Precheck, Work};
 use lockkeeper_core::{
     cluster::{BalancerKind, BalancerSpec},
     ids::BalancerName,
+    output::quoted,
     plan::action::BalancerServer,
     time::Millis,
 };
@@ -188,8 +189,8 @@ fn verdict(done: bool, evidence: String) -> Postcheck {
     if done { Postcheck::Proven(Done { evidence, ..Done::default() }) } else { Postcheck::NotYet(evidence) }
 }
 
-/// The first line with something on it, not longer than an operator reads.
+/// The first line with something on it, not longer than an operator reads, marked as output.
 fn first_line(answer: &str) -> String {
     let line = answer.lines().map(str::trim).find(|l| !l.is_empty()).unwrap_or("nothing");
-    line.chars().take(200).collect()
+    quoted(&String::from_iter(line.chars().take(200)))
 }

@@ -40,9 +40,10 @@ impl Program {
             End::Exited(0) => Ok(result.stdout),
             End::TimedOut => Err(HostCode::BalancerUnreachable
                 .failure(format!("{what}: no answer within {ANSWER_LIMIT}, so it was killed"))),
-            End::Exited(status) => Err(HostCode::BalancerRefused
-                .failure(format!("{what} exited with status {status}: {}", first_line(&result.stderr)))),
-            other => Err(HostCode::BalancerRefused.failure(format!("{what}: {other:?}"))),
+            _ => Err(Failure {
+                code: HostCode::BalancerRefused.to_string(),
+                ..result.failure(&what).with_output(&result.stderr)
+            }),
         }
     }
 }

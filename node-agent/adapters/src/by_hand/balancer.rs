@@ -24,7 +24,7 @@ fn at(
 ) -> Vec<String> {
     match targets.balancers.get(name).map(|spec| open(&spec.kind)) {
         Some(Ok(balancer)) => lines(&*balancer, name.as_str()),
-        Some(Err(failure)) => vec![format!("# {}", failure.text)],
+        Some(Err(failure)) => vec![format!("# {}", failure.message())],
         None => vec![format!("# balancer {name} is not among the plan's targets")],
     }
 }

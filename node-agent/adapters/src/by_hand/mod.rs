@@ -61,7 +61,8 @@ pub fn act(plan: &Plan, action: &Action, captured: Option<&str>) -> Vec<String> 
                 .installs
                 .iter()
                 .flat_map(|new| release::task(&crate::release::Task::Switch(new.clone())));
-            install.chain(database::upgrade(plan, upgrade)).collect()
+            let built_in = crate::release::Task::of_migration(upgrade).map(|task| release::task(&task));
+            install.chain(built_in.unwrap_or_else(|| database::upgrade(plan, upgrade))).collect()
         }
         Action::CloseGrant(_) => vec![
             "# nothing to do, unless the migrating node must still be locked out: a manual migration has no \

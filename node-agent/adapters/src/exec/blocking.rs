@@ -23,7 +23,7 @@ fn job(argv: &[&str], limit: Millis) -> Job {
 
 /// What a job that changes nothing prints.
 pub(crate) fn printed(job: &Job) -> io::Result<String> {
-    answer(&job.argv, job.timeout, &wait_for(direct::whole(job))?)
+    answer(&job.argv, &wait_for(direct::whole(job))?)
 }
 
 /// The same of a tool.
@@ -39,6 +39,6 @@ pub(crate) fn report(argv: &[&str]) -> io::Result<(bool, String)> {
     match result.end {
         // With these, a wrapper such as `env` says that it could not start its command.
         End::Exited(code) if !(125..=127).contains(&code) => Ok((code == 0, result.stdout + &result.stderr)),
-        _ => Err(failed(&job.argv, job.timeout, &result)),
+        _ => Err(failed(&job.argv, &result)),
     }
 }

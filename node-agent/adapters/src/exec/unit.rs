@@ -244,10 +244,10 @@ fn unit(name: &str, leader: Identity) -> Unit {
 
 fn died(unit: &Unit, dir: &Path) -> Failure {
     let log = std::fs::read_to_string(dir.join("runner.log")).unwrap_or_default();
-    let said =
-        if log.trim().is_empty() { String::new() } else { format!("; step-runner output: {}", log.trim()) };
-    HostCode::UnitDied.failure(format!(
-        "unit {} (process {}) is gone and left no result: whether its command did anything is unknown{said}",
-        unit.name, unit.pid
-    ))
+    HostCode::UnitDied
+        .failure(format!(
+            "unit {} (process {}) is gone and left no result: whether its command did anything is unknown",
+            unit.name, unit.pid
+        ))
+        .with_output(&log)
 }

@@ -101,10 +101,10 @@ async fn check(query: &DriftQuery, engines: &Engines, me: &MemberName, drift: &m
         let Err(failure) = obeys(spec).await else { continue };
         let is = |code: HostCode| failure.code == code.as_str();
         if is(HostCode::NginxSetup) || is(HostCode::BalancerNoServer) {
-            let text = format!("Lockkeeper can no longer drain its servers: {}", failure.text);
+            let text = format!("Lockkeeper can no longer drain its servers: {}", failure.message());
             drift.changes.push(change(name.as_str(), SiteChange::BALANCER_LOST, text, String::new()));
         } else if is(HostCode::HoldSetup) || is(HostCode::NginxTest) {
-            drift.changes.push(change(name.as_str(), &failure.code, failure.text, String::new()));
+            drift.changes.push(change(name.as_str(), &failure.code, failure.message(), String::new()));
         }
     }
     for (name, database) in &query.databases {

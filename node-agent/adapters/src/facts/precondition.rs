@@ -12,7 +12,7 @@ use std::{net::ToSocketAddrs as _, path::Path};
 
 /// What was seen. Blocks.
 fn evaluate(condition: &HostCondition) -> Result<String, Failure> {
-    let unmet = |code: &str, text| Failure { code: code.to_owned(), text };
+    let unmet = |code: &str, text: String| Failure::new(code, &text);
     match condition {
         HostCondition::Program(path) => spawn::startable(path)
             .map(|()| format!("{path} can be started"))
@@ -69,7 +69,7 @@ pub(crate) async fn require(work: &Work) -> Result<(), Failure> {
     met.map_err(|unmet| match &work.action {
         // Such a service has one code, whatever keeps it from starting.
         Action::StartService(step) if matches!(step.service, ServiceSpec::Process { .. }) => {
-            HostCode::ServiceNotStarted.failure(unmet.text)
+            HostCode::ServiceNotStarted.failure(unmet.message())
         }
         _ => unmet,
     })

@@ -34,11 +34,11 @@ impl Inspector {
             timeout(FILES_WITHIN, on_files(move || rollback_preview(&data_dir, &asked))),
         );
         let files = facts.files.insert(match files {
-            Ok(files) => files.unwrap_or_else(|failure| FileFacts::unknown(failure.text)),
+            Ok(files) => files.unwrap_or_else(|failure| FileFacts::unknown(failure.message())),
             Err(_) => FileFacts::unknown("they could not be compared in time"),
         });
         match kept {
-            Ok(kept) => facts.problems.extend(kept.err().map(|failure| failure.text)),
+            Ok(kept) => facts.problems.extend(kept.err().map(|failure| failure.message())),
             Err(_) => files
                 .unknown
                 .push("the old release could not be checked for missing files in time".to_owned()),

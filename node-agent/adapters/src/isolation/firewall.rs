@@ -115,7 +115,7 @@ async fn told(argv: &[&str]) -> Result<String, Failure> {
 /// What a program said. One that is not installed refuses as one that may not.
 fn judged(argv: &[&str], ran: Result<RunResult, Failure>) -> Result<String, Failure> {
     let said = ran.and_then(|ran| ran.judge(&argv.join(" "), &[]).map(|()| ran.stdout));
-    said.map_err(|failure| HostCode::IsolationRefused.failure(failure.text))
+    said.map_err(|failure| HostCode::IsolationRefused.failure(failure.message()))
 }
 
 async fn run(argv: &[&str]) -> Result<RunResult, Failure> {

@@ -57,7 +57,7 @@ async fn printed(argv: &[&str]) -> Result<String, String> {
         direct::run(&Job::look(argv.iter().map(|word| (*word).to_owned()).collect(), ASK_WITHIN)).await;
     result
         .and_then(|result| result.judge(&argv.join(" "), &[]).map(|()| result.stdout))
-        .map_err(|failure| failure.text)
+        .map_err(|failure| failure.message())
 }
 
 impl UnpackedImage {
@@ -70,7 +70,7 @@ impl UnpackedImage {
         let unpacked = direct::run(&Job::look(argv.into(), UNPACK_WITHIN)).await;
         unpacked
             .and_then(|result| result.judge(&format!("unpacking {reference}"), &[]))
-            .map_err(|failure| failure.text)?;
+            .map_err(|failure| failure.message())?;
         Ok(Self { directory, config: serde_json::from_str(&config).map_err(|error| error.to_string())? })
     }
 

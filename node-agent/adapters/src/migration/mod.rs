@@ -58,7 +58,7 @@ pub(crate) async fn try_launches(units: &[String]) -> Vec<Proof> {
         let what = format!("an empty command with the settings of {unit}");
         let ended = direct::run(&job).await.and_then(|result| result.judge(&what, &[]));
         let seen = ended.map(|()| format!("{what} has run"));
-        let seen = seen.map_err(|failure| HostCode::CommandNotStarted.failure(failure.text));
+        let seen = seen.map_err(|failure| HostCode::CommandNotStarted.failure(failure.message()));
         proofs.push(crate::steps::proof(APPLICATION, "start a migration", seen));
     }
     proofs
@@ -79,6 +79,9 @@ impl Place<'_> {
         };
         let unit = if step.command.unit.is_empty() { unit } else { &step.command.unit };
         let user = if user.is_empty() { &step.command.user } else { user };
+        if let Some(task) = Task::of_migration(step) {
+            job.argv = task.argv(self.program);
+        }
         let login = self.login(step, &mut job);
         let mut launch = Launch { command: Command::of(&job), files, ..Launch::default() };
         launch.command.login =
@@ -92,7 +95,7 @@ impl Place<'_> {
             job.env.insert("SYSTEMD_OFFLINE".to_owned(), "1".to_owned());
         }
         if !unit.is_empty() {
-            let mut service = Service::read(unit).await.map_err(|failure| failure.text)?;
+            let mut service = Service::read(unit).await.map_err(|failure| failure.message())?;
             match step.installs.as_deref().map(|release| (&release.kind, &release.version)) {
                 Some((ReleaseKind::Image(image), version)) => {
                     installs = installs.filter(|_| self.image.is_none());
@@ -159,7 +162,7 @@ impl Place<'_> {
             command.login.clone().unwrap_or_default().substitute().in_environment(&container.variables);
         login.retain(|name, _| !command.env.contains_key(name));
         let lines: String = login.iter().map(|(name, value)| format!("{name}={value}\n")).collect();
-        write_credential(&self.credential, lines.as_bytes()).map_err(|failure| failure.text)?;
+        write_credential(&self.credential, lines.as_bytes()).map_err(|failure| failure.message())?;
         let passed: Vec<&str> = login.keys().chain(command.env.keys()).map(String::as_str).collect();
         let mut argv = container.run.once(&passed, &self.credential.to_string_lossy());
         argv.extend(command.env.keys().map(|name| format!("--env={name}")));

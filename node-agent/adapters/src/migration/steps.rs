@@ -53,7 +53,7 @@ impl Steps {
     /// Removes the credential's file, if there is one.
     pub(crate) fn forget_credential(&self, work: &Work) {
         if let Err(failure) = crate::service::stay::remove(&self.credential_file(work)) {
-            tracing::warn!(error = failure.text, "the credential's file could not be removed");
+            tracing::warn!(error = failure.message(), "the credential's file could not be removed");
         }
     }
 
@@ -278,12 +278,7 @@ impl Steps {
 /// What a failed attempt left, as far as the schema's version tells. The rest is judged once nobody can write any more.
 fn left(judgement: Judgement, value: &str) -> String {
     match judgement {
-        Judgement::AsBefore => {
-            format!(
-                "whether the database was modified (schema {value}) is determined once the migrating node is \
-             locked out"
-            )
-        }
+        Judgement::AsBefore => format!("the schema version is still {value}"),
         Judgement::Finished => {
             format!("the database has the new version (schema {value}), but its migration did not finish")
         }

@@ -5,7 +5,7 @@ use crate::{
     code::HostCode,
     http::{Answer, Ask, exchange, parse},
 };
-use lockkeeper_core::{step::action::Https, time::Millis};
+use lockkeeper_core::{output::quoted, step::action::Https, time::Millis};
 use std::collections::BTreeMap;
 
 /// What the answer must be.
@@ -49,29 +49,33 @@ fn judge(answer: &Answer, wanted: &Wanted<'_>) -> Result<String, String> {
     for (name, value) in wanted.headers {
         let found = answer.headers.get(name).map(|v| String::from_utf8_lossy(v.as_bytes()).into_owned());
         if found.as_deref() != Some(value) {
-            return Err(format!("header {name}: expected {value:?}, found {found:?}"));
+            return Err(format!("header {name}: expected {value:?}, found {}", shown(found)));
         }
         seen.push(format!("{name}: {value}"));
     }
     let body = String::from_utf8_lossy(&answer.body);
     if !body.contains(wanted.contains) {
-        return Err(format!("expected {:?} in the body, found {:?}", wanted.contains, start(&body)));
+        return Err(format!("expected {:?} in the body, found {:?}", wanted.contains, quoted(&start(&body))));
     }
     if !wanted.contains.is_empty() {
         seen.push(format!("says {:?}", wanted.contains));
     }
     if !wanted.json.is_empty() {
         let json: serde_json::Value = serde_json::from_slice(&answer.body)
-            .map_err(|_| format!("expected JSON, found {:?}", start(&body)))?;
+            .map_err(|_| format!("expected JSON, found {:?}", quoted(&start(&body))))?;
         for (pointer, value) in wanted.json {
             let found = json.pointer(pointer).map(as_text);
             if found.as_deref() != Some(value) {
-                return Err(format!("{pointer}: expected {value:?}, found {found:?}"));
+                return Err(format!("{pointer}: expected {value:?}, found {}", shown(found)));
             }
             seen.push(format!("{pointer} = {value}"));
         }
     }
     Ok(seen.join(", "))
+}
+
+fn shown(found: Option<String>) -> String {
+    found.map_or("none".to_owned(), |found| format!("{:?}", quoted(&found)))
 }
 
 /// A text without its quotes, anything else as JSON writes it.

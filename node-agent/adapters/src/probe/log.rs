@@ -7,7 +7,7 @@
 use super::Sight;
 use crate::{code::HostCode, files::wildcard, trusted};
 use flate2::read::MultiGzDecoder;
-use lockkeeper_core::ids::Digest;
+use lockkeeper_core::{ids::Digest, output::quoted};
 use lockkeeper_platform::fs::file_id;
 use regex::Regex;
 use serde::{Deserialize, Serialize};
@@ -141,7 +141,7 @@ fn judge(file: &str, text: &str, must: &[Regex], (must_not, harmless): (&[Regex]
     let harms = |line: &&str| !harmless.iter().any(|pattern| pattern.is_match(line));
     for pattern in must_not {
         if let Some(line) = text.lines().filter(harms).find(|l| pattern.is_match(l)) {
-            let line: String = line.chars().take(300).collect();
+            let line = quoted(&String::from_iter(line.chars().take(300)));
             let text = format!(
                 "{file}: found {line:?}, which matches the forbidden pattern {pattern}; if that does no \
                  harm, list it as harmless and amend the plan"

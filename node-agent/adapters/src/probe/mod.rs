@@ -17,7 +17,7 @@ use crate::{
     template::Values,
 };
 use lockkeeper_agent::host::Failure;
-use lockkeeper_core::{ids::DatabaseName, plan::action::Probe};
+use lockkeeper_core::{ids::DatabaseName, output::quoted, plan::action::Probe};
 use lockkeeper_database::DatabaseAdapter;
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -66,9 +66,10 @@ async fn sight(probe: &Probe, around: &Surroundings<'_>) -> Result<Sight, Failur
             Some(adapter) => match adapter.query_value(query).await {
                 Err(failure) => Sight::Missed(format!("{database}: {failure}")),
                 Ok(found) if found == *equals => Sight::Passed(format!("{database}: {query} = {found}")),
-                Ok(found) => {
-                    Sight::Missed(format!("{database}: {query}: expected {equals:?}, found {found:?}"))
-                }
+                Ok(found) => Sight::Missed(format!(
+                    "{database}: {query}: expected {equals:?}, found {:?}",
+                    quoted(&found)
+                )),
             },
         },
         Probe::Command { command, contains } => {
@@ -76,13 +77,16 @@ async fn sight(probe: &Probe, around: &Surroundings<'_>) -> Result<Sight, Failur
             let what = command.argv.first().cloned().unwrap_or_default();
             let result = direct::run(&Job::of_application(&filled, values.secrets())).await;
             match result.and_then(|result| result.judge(&what, &filled.success).map(|()| result)) {
-                Err(failure) => Sight::Missed(failure.text),
+                Err(failure) => Sight::Missed(failure.message()),
                 Ok(result) if result.stdout.contains(contains.as_str()) => {
                     Sight::Passed(format!("{what}: {:?}{}", result.end, found(contains)))
                 }
                 Ok(result) => {
                     let said: String = result.stdout.trim().chars().take(200).collect();
-                    Sight::Missed(format!("{what}: expected {contains:?} in its output, found {said:?}"))
+                    Sight::Missed(format!(
+                        "{what}: expected {contains:?} in its output, found {:?}",
+                        quoted(&said)
+                    ))
                 }
             }
         }

@@ -9,8 +9,8 @@ use lockkeeper_core::{
     ids::MemberName,
     plan::trial::WrittenFiles,
     step::{
-        action::{OnAgentLoss, StageRelease, SwitchRelease},
-        release::Release,
+        action::{OnAgentLoss, StageRelease, SwitchRelease, UpgradeDatabase},
+        release::{Release, dbconfig_name},
     },
     time::Millis,
     version::Version,
@@ -36,6 +36,8 @@ pub enum Task {
     Recover(Box<Release>),
     /// Become the migration command.
     Migrate(Box<Migration>),
+    /// Apply the upgrades that the installed release ships for dbconfig-common under this name.
+    Dbconfig(Box<Release>, String),
     /// In a trial's sandbox, switch to a release and back.
     RoundTrip(Box<RoundTrip>),
 }
@@ -72,12 +74,25 @@ pub struct RoundTrip {
 }
 
 impl Task {
+    /// The task that a migration's command stands for, if it names no program.
+    pub(crate) fn of_migration(step: &UpgradeDatabase) -> Option<Self> {
+        Some(Self::Dbconfig(step.installs.clone()?, dbconfig_name(&step.command.argv)?.to_owned()))
+    }
+
     /// The command by which `program` carries it out.
     pub fn argv(&self, program: &Path) -> Vec<String> {
         let (program, task) = (program.to_string_lossy(), serde_json::to_string(self).unwrap_or_default());
-        ["/usr/bin/unshare", "--mount", "--propagation=slave", &program, "step-runner", "--release", &task]
-            .map(str::to_owned)
-            .into()
+        // The application's unit may forbid new namespaces.
+        let own_mounts: &[&str] = if matches!(self, Self::Dbconfig(..)) {
+            &[]
+        } else {
+            &["/usr/bin/unshare", "--mount", "--propagation=slave"]
+        };
+        own_mounts
+            .iter()
+            .chain(&[&program, "step-runner", "--release", &task])
+            .map(|word| (*word).to_owned())
+            .collect()
     }
 
     /// The same as a job that outlives the agent.
@@ -96,6 +111,7 @@ impl Task {
             Self::Switch(release) => super::switch(&release),
             Self::Recover(release) => super::recover(&release),
             Self::Migrate(migration) => migration.run(),
+            Self::Dbconfig(release, name) => super::packages::dbconfig::migrate(&release, &name),
             Self::RoundTrip(trip) => round_trip(&trip),
         }
     }

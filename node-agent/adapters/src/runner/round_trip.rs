@@ -122,12 +122,9 @@ impl RoundTrip {
     }
 }
 
-/// Further lines of a failure repeat the output, which has been printed already.
+/// The output has been printed already.
 fn during(what: String) -> impl FnOnce(Failure) -> Failure {
-    move |failure| Failure {
-        text: format!("{what} failed: {}", failure.text.lines().next().unwrap_or_default()),
-        ..failure
-    }
+    move |failure| Failure { text: format!("{what} failed: {}", failure.text), ..failure }.with_output("")
 }
 
 /// Returns what the step has captured; none if it had nothing to do.

@@ -112,7 +112,7 @@ pub(crate) fn enter(dir: &Path) -> io::Result<Apart> {
     }
     for switch in &apart.switches {
         link::switch(Path::new(&switch.link), &switch.directory)
-            .map_err(|failure| io::Error::other(failure.text))?;
+            .map_err(|failure| io::Error::other(failure.message()))?;
     }
     if let Some(authority) = &apart.authority {
         trust::add(dir, authority, &apart.ca_files)?;

@@ -72,6 +72,9 @@ pub struct Apart {
 /// Beside [`PLACE`], a line for each connection or name that the sandbox refused.
 pub const REFUSED: &str = "refused";
 
+/// The same, as `:PORT`, for each port that has accepted a connection. Such a port is the command's own, also if it has refused one.
+pub const ACCEPTED: &str = "accepted";
+
 /// The same for each mount that it could not show.
 pub const HIDDEN: &str = "hidden";
 
@@ -89,6 +92,14 @@ impl Apart {
     /// Where the database's sessions arrive, in a place below `dir`.
     pub fn socket(dir: &Path) -> PathBuf {
         dir.join("database")
+    }
+
+    /// What the sandbox has refused to the job that ran in `dir`.
+    pub fn refusals(dir: &Path) -> Vec<String> {
+        let [refused, accepted] =
+            [REFUSED, ACCEPTED].map(|name| std::fs::read_to_string(dir.join(name)).unwrap_or_default());
+        let is_foreign = |refusal: &&str| !accepted.lines().any(|port| refusal.ends_with(port));
+        refused.lines().filter(is_foreign).map(str::to_owned).collect()
     }
 
     /// Runs a job to its end, by `program`'s own `step-runner`. `dir` is an empty directory for this job alone; what the command
@@ -135,7 +146,7 @@ impl Apart {
             None => {
                 let said = std::fs::read_to_string(&log).unwrap_or_default();
                 let told = told.err().map(|error| format!("; {error}")).unwrap_or_default();
-                Err(failed(format!("the sandbox could not be created ({ended}{told}): {}", said.trim())))
+                Err(failed(format!("the sandbox could not be created ({ended}{told})")).with_output(&said))
             }
         }
     }

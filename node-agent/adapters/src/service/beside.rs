@@ -45,7 +45,7 @@ impl Beside {
             ServiceSpec::Command { status, .. } => match self.filled(status) {
                 Ok(status) => command::state(&Job::of_site(&status, Vec::new())).await,
                 Err(failure) => {
-                    ServiceState::Unknown { code: crate::HostCode::ServiceUnknown, why: failure.text }
+                    ServiceState::Unknown { code: crate::HostCode::ServiceUnknown, why: failure.message() }
                 }
             },
             ServiceSpec::Windows(service) => application::state(service).await,

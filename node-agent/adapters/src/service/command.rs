@@ -9,6 +9,7 @@ use crate::{
     service_state::ServiceState,
     spawn::End,
 };
+use lockkeeper_core::output::quoted;
 
 /// Exit status of the look that means running.
 pub const RUNNING: i32 = 0;
@@ -20,8 +21,8 @@ pub const STOPPED: i32 = 3;
 pub async fn state(job: &Job) -> ServiceState {
     let program = job.argv.first().cloned().unwrap_or_default();
     match direct::run(job).await {
-        Err(failure) => ServiceState::Unknown { code: HostCode::ServiceUnknown, why: failure.text },
-        Ok(result) => match result.end {
+        Err(failure) => ServiceState::Unknown { code: HostCode::ServiceUnknown, why: failure.message() },
+        Ok(result) => match result.end.clone() {
             End::Exited(RUNNING) => {
                 let evidence = |text| {
                     format!("{program} exited with status {RUNNING}{text}{}", first_line(&result.stdout))
@@ -47,7 +48,7 @@ pub async fn state(job: &Job) -> ServiceState {
                 code: HostCode::ServiceUnknown,
                 why: format!(
                     "{program}: {other:?}{}; known answers: status {RUNNING} running, {STOPPED} stopped",
-                    first_line(if result.stderr.trim().is_empty() { &result.stdout } else { &result.stderr })
+                    first_line(result.errors())
                 ),
             },
         },
@@ -96,7 +97,7 @@ fn first_line(text: &str) -> String {
     /// Characters of a status command's answer that are worth keeping.
     const KEEP: usize = 120;
     match text.lines().map(str::trim).find(|l| !l.is_empty()) {
-        Some(line) => format!(": {}", line.chars().take(KEEP).collect::<String>()),
+        Some(line) => format!(": {}", quoted(&String::from_iter(line.chars().take(KEEP)))),
         None => String::new(),
     }
 }

@@ -73,7 +73,7 @@ impl ProcessService {
             None => Vec::new(),
             Some(record) => match family(record).living() {
                 Ok(own) => own,
-                Err(error) => return unknown(HostCode::ServiceUnknown, Failure::from(error).text),
+                Err(error) => return unknown(HostCode::ServiceUnknown, Failure::from(error).message()),
             },
         };
         if let Some(record) = &record {

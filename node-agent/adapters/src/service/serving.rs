@@ -146,7 +146,10 @@ mod tests {
         let address = listener.local_addr().unwrap().to_string();
         let port = || Probe::Tcp { address: address.clone(), timeout: Millis::from_secs(5) };
         let proof = seen("echo inactive; exit 3", port()).await;
-        assert!(proof.seen.as_ref().is_err_and(|why| why.contains("inactive, but it answers")), "{proof:?}");
+        assert!(
+            proof.seen.as_ref().is_err_and(|why| why.contains("inactive") && why.contains("but it answers")),
+            "{proof:?}"
+        );
         drop(listener);
         let proof = seen("echo inactive; exit 3", port()).await;
         assert!(proof.seen.is_ok() && proof.warns, "{proof:?}");

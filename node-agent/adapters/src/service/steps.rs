@@ -54,12 +54,12 @@ impl Steps {
         let waits = result.end == End::TimedOut;
         match self.state(work, action).await? {
             ServiceState::Stopped { evidence } if stops => {
-                Ok(format!("{evidence}, although {}", failure.text))
+                Ok(format!("{evidence}, although {}", failure.message()))
             }
-            ServiceState::Partly { evidence } if waits => Ok(format!("{evidence}; {}", failure.text)),
+            ServiceState::Partly { evidence } if waits => Ok(format!("{evidence}; {}", failure.message())),
             ServiceState::Running { evidence, .. } if waits && !stops => {
                 let others = self.start_others(work, &action.service).await?;
-                Ok(format!("{evidence}, although {}{others}", failure.text))
+                Ok(format!("{evidence}, although {}{others}", failure.message()))
             }
             _ => Err(failure),
         }

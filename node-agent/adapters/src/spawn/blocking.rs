@@ -2,7 +2,7 @@
 
 use super::{End, POLL, RunResult, UNIT_MARK, command, direct, end::Family, proc};
 use lockkeeper_agent::host::Failure;
-use lockkeeper_core::{output::SEPARATOR, time::Millis};
+use lockkeeper_core::time::Millis;
 use std::{
     collections::BTreeMap,
     io,
@@ -24,7 +24,7 @@ pub(crate) fn clean(argv: &[&str]) -> io::Result<Command> {
 pub(crate) fn wait_for<T: Send>(work: impl Future<Output = Result<T, Failure>> + Send) -> io::Result<T> {
     let run = || {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-        runtime.block_on(work).map_err(|failure| io::Error::other(failure.text))
+        runtime.block_on(work).map_err(|failure| io::Error::other(failure.message()))
     };
     std::thread::scope(|scope| scope.spawn(run).join())
         .map_err(|_| io::Error::other("waiting for a command broke off"))?
@@ -36,23 +36,14 @@ pub(crate) fn unit_mark() -> BTreeMap<String, String> {
     mark.iter().map(|mark| (UNIT_MARK.to_owned(), mark.to_string_lossy().into_owned())).collect()
 }
 
-pub(crate) fn failed(argv: &[String], limit: Millis, result: &RunResult) -> io::Error {
-    let how = match result.end {
-        End::Exited(code) => format!("exit status: {code}"),
-        End::Signalled(signal) => format!("signal: {signal}"),
-        _ => format!("timed out after {limit}"),
-    };
+pub(crate) fn failed(argv: &[String], result: &RunResult) -> io::Error {
     let output = [result.stdout.trim(), result.stderr.trim()].join("\n");
-    io::Error::other(format!("{} failed ({how}){SEPARATOR}{}", argv.join(" "), output.trim()))
+    io::Error::other(result.failure(&argv.join(" ")).with_output(&output).message())
 }
 
 /// What a command has printed, if it has succeeded.
-pub(crate) fn answer(argv: &[String], limit: Millis, result: &RunResult) -> io::Result<String> {
-    if result.end == End::Exited(0) {
-        Ok(result.stdout.trim().to_owned())
-    } else {
-        Err(failed(argv, limit, result))
-    }
+pub(crate) fn answer(argv: &[String], result: &RunResult) -> io::Result<String> {
+    if result.end == End::Exited(0) { Ok(result.stdout.trim().to_owned()) } else { Err(failed(argv, result)) }
 }
 
 /// How a command ended. At the limit it is killed, with all that it has started.

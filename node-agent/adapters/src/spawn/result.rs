@@ -53,31 +53,37 @@ pub struct RunResult {
 impl RunResult {
     /// Success by the given exit codes, or the failure with its code and the end of what it said.
     pub fn judge(&self, what: &str, success: &[i32]) -> Result<(), Failure> {
-        let fail = |code: HostCode, how: String| Err(code.failure(format!("{what} {how}{}", self.said())));
-        match &self.end {
-            End::Exited(0) if success.is_empty() => Ok(()),
-            End::Exited(code) if success.contains(code) => Ok(()),
-            End::Exited(code) if matches!(success, [] | [0]) => {
-                fail(HostCode::CommandFailed, format!("exited with status {code}"))
-            }
-            End::Exited(code) => {
-                fail(HostCode::CommandFailed, format!("exited with status {code}; allowed: {success:?}"))
-            }
-            End::Signalled(signal) => fail(HostCode::CommandFailed, format!("was killed by signal {signal}")),
-            End::TimedOut => fail(
-                HostCode::CommandTimedOut,
-                format!("timed out after {} and was killed", Millis(self.took())),
-            ),
-            End::AgentLost => fail(HostCode::AgentLost, "was killed because its agent had exited".to_owned()),
-            End::Killed => fail(HostCode::UnitKilled, "was cancelled on request".to_owned()),
-            End::NotStarted(why) => fail(HostCode::CommandNotStarted, format!("could not be started: {why}")),
-            End::Through(_) => Ok(()),
-            End::Early(how) => fail(HostCode::EndedEarly, format!("{how} before it was ready")),
-            End::Refuted(failure) => Err(Failure {
-                text: format!("{what} was stopped: {}{}", failure.text, self.said()),
-                ..failure.clone()
-            }),
+        let mut failure = match &self.end {
+            End::Exited(0) if success.is_empty() => return Ok(()),
+            End::Exited(code) if success.contains(code) => return Ok(()),
+            End::Through(_) => return Ok(()),
+            _ => self.failure(what),
+        };
+        if matches!(self.end, End::Exited(_)) && !matches!(success, [] | [0]) {
+            failure.text += &format!("; allowed: {success:?}");
         }
+        Err(failure.with_output(self.errors()))
+    }
+
+    /// Its end as a failure, without the output.
+    pub fn failure(&self, what: &str) -> Failure {
+        let (code, how) = match &self.end {
+            End::Exited(code) => (HostCode::CommandFailed, format!("exited with status {code}")),
+            End::Signalled(signal) => (HostCode::CommandFailed, format!("was killed by signal {signal}")),
+            End::TimedOut => {
+                (HostCode::CommandTimedOut, format!("timed out after {} and was killed", Millis(self.took())))
+            }
+            End::AgentLost => (HostCode::AgentLost, "was killed because its agent had exited".to_owned()),
+            End::Killed => (HostCode::UnitKilled, "was cancelled on request".to_owned()),
+            End::NotStarted(why) => (HostCode::CommandNotStarted, format!("could not be started: {why}")),
+            End::Through(proof) => (HostCode::CommandFailed, format!("was stopped: {proof}")),
+            End::Early(how) => (HostCode::EndedEarly, format!("{how} before it was ready")),
+            End::Refuted(cause) => {
+                let text = format!("{what} was stopped: {}", cause.message());
+                return Failure { code: cause.code.clone(), text, output: String::new() };
+            }
+        };
+        code.failure(format!("{what} {how}"))
     }
 
     /// [`RunResult::judge`] by all that the plan says of the command's exit codes. Answers what people have to know of a success.
@@ -93,7 +99,7 @@ impl RunResult {
             }
             if let Some(code) = meant(&command.busy) {
                 let text = format!("{what} exited with status {code}: another installation is in progress");
-                return Err(HostCode::Busy.failure(text + &self.said()));
+                return Err(HostCode::Busy.failure(text).with_output(self.errors()));
             }
         }
         self.judge(what, &command.success).map(|()| String::new())
@@ -108,17 +114,9 @@ impl RunResult {
         self.ended_ms.saturating_sub(self.began_ms)
     }
 
-    /// The last lines of its output, for a failure's text.
-    fn said(&self) -> String {
-        /// In characters: failures go through the log and onto every member, the whole tail stays in the spool.
-        const SAID_MAX: usize = 1500;
-        let text = if self.stderr.trim().is_empty() { &self.stdout } else { &self.stderr };
-        let text = text.trim();
-        if text.is_empty() {
-            return String::new();
-        }
-        let skip = text.chars().count().saturating_sub(SAID_MAX);
-        format!("; output: {}", text.chars().skip(skip).collect::<String>())
+    /// Where it has printed its errors.
+    pub(crate) fn errors(&self) -> &str {
+        if self.stderr.trim().is_empty() { &self.stdout } else { &self.stderr }
     }
 }
 

@@ -1,7 +1,7 @@
 //! Asks one of the system's tools, in the C locale.
 
 use super::{End, RunResult, SEARCH_PATH, direct};
-use lockkeeper_core::{output::SEPARATOR, time::Millis};
+use lockkeeper_core::time::Millis;
 use std::{
     collections::BTreeMap,
     path::{Path, PathBuf},
@@ -45,20 +45,15 @@ impl Tool {
 
     /// The error is only that it could not be run.
     pub async fn result(&self) -> Result<RunResult, String> {
-        direct::tool(&self.argv, &self.env, &self.input, self.limit).await.map_err(|failure| failure.text)
+        direct::tool(&self.argv, &self.env, &self.input, self.limit)
+            .await
+            .map_err(|failure| failure.message())
     }
 
     /// How it failed, with its last error lines. Standard output is data, and stays out of this.
     pub fn failure(&self, result: &RunResult) -> String {
-        let how = match result.end {
-            End::Exited(code) => format!("exited with status {code}"),
-            End::TimedOut => format!("took more than {}", self.limit),
-            _ => "was killed".to_owned(),
-        };
-        let lines = Vec::from_iter(result.stderr.trim().lines());
-        let said = lines[lines.len().saturating_sub(30)..].join("\n");
         let name = self.argv.first().map(String::as_str).unwrap_or_default();
-        format!("{name} {how}{}{said}", if said.is_empty() { "" } else { SEPARATOR })
+        result.failure(name).with_output(&result.stderr).message()
     }
 
     /// Its standard output, if it succeeds.

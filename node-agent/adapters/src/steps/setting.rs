@@ -50,7 +50,9 @@ fn unread(setting: &Setting, failure: &Failure) -> Blocked {
         code: HostCode::SettingUnread.as_str().to_owned(),
         text: format!(
             "cannot determine whether {} is still {}: {}",
-            setting.name, setting.value, failure.text
+            setting.name,
+            setting.value,
+            failure.message()
         ),
         remedy: match setting.built_in {
             Some(_) => "make the servers reachable for the administrator's login".to_owned(),

@@ -18,6 +18,7 @@ use std::{collections::BTreeSet, fs, time::Duration};
 
 /// Its files may be on a share that hangs.
 const FILES_WITHIN: Duration = Duration::from_secs(120);
+const MOUNTS: &str = "/proc/self/mountinfo";
 const NOBODY: u32 = 65534;
 /// These name the account or the host, and would be taken for parts of a database login.
 const OF_SYSTEM: [&str; 4] = ["USER", "LOGNAME", "USERNAME", "HOSTNAME"];
@@ -37,10 +38,9 @@ pub(super) fn account(shown: &Properties, own: &[&Running]) -> Identity {
 }
 
 /// `all` is what the unit gives now. The main process's variables count too, except where one of the unit's files sets them.
-fn with_process(mut all: Environment, declared: &Environment, shown: &Properties) -> Environment {
-    let of_process = fs::read(format!("/proc/{}/environ", shown.text("MainPID"))).unwrap_or_default();
+fn with_process(mut all: Environment, declared: &Environment, of_process: &[u8]) -> Environment {
     for (name, value) in
-        assignments(String::from_utf8_lossy(&of_process).split('\0').map(str::to_owned).collect())
+        assignments(String::from_utf8_lossy(of_process).split('\0').map(str::to_owned).collect())
     {
         if all.get(&name) == declared.get(&name) {
             all.insert(name, value);
@@ -50,14 +50,22 @@ fn with_process(mut all: Environment, declared: &Environment, shown: &Properties
     all
 }
 
-fn of_processes(own: &[&Running], account: &Identity) -> Installation {
+/// Empty if the unit has no main process.
+fn environment_of(pid: &str) -> Result<Vec<u8>, String> {
+    let file = format!("/proc/{pid}/environ");
+    match fs::read(&file) {
+        Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(Vec::new()),
+        read => read.map_err(|error| format!("{file}: {error}")),
+    }
+}
+
+fn of_processes(own: &[&Running], account: &Identity, mounts: &str) -> Installation {
     let own = &own[..own.len().min(20)];
     let open = BTreeSet::from_iter(own.iter().flat_map(|process| process.open_files()));
     let files = |is_it: fn(&str, bool) -> bool| {
         let all = open.iter().filter(|(file, is_written)| file.starts_with('/') && is_it(file, *is_written));
         all.map(|(file, _)| file.clone()).collect()
     };
-    let mounts = fs::read_to_string("/proc/self/mountinfo").unwrap_or_default();
     Installation {
         account: User::from_uid(Uid::from_raw(account.uid))
             .ok()
@@ -67,7 +75,7 @@ fn of_processes(own: &[&Running], account: &Identity) -> Installation {
         arguments: own.iter().flat_map(|process| proc::argv(process.pid)).collect(),
         written: files(|_, is_written| is_written),
         archives: files(|file, _| file.ends_with(".jar") || file.ends_with(".war")),
-        mounts: mountinfo::parse(&mounts).map(|mount| mount.mount_point.display().to_string()).collect(),
+        mounts: mountinfo::parse(mounts).map(|mount| mount.mount_point.display().to_string()).collect(),
         ..Installation::default()
     }
 }
@@ -81,14 +89,16 @@ async fn limited<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -
 
 /// Adds what is seen of an active unit. `configs` are files that a person has named.
 pub(super) async fn observe(survey: &mut Survey, mut unit: Unit, processes: &[Running], configs: &[String]) {
-    let shown = inventory::running(&unit.id).await.map_err(|failure| failure.text);
+    let shown = inventory::running(&unit.id).await.map_err(|failure| failure.message());
     let Some(shown) = survey.take(Subject::Files, shown) else { return };
     let own = Vec::from_iter(processes.iter().filter(|process| process.unit == unit.id));
     let account = account(&shown, &own);
-    survey.installation = of_processes(&own, &account);
+    let mounts = fs::read(MOUNTS).map_err(|error| format!("{MOUNTS}: {error}"));
+    let mounts = survey.take(Subject::Files, mounts).unwrap_or_default();
+    survey.installation = of_processes(&own, &account, &String::from_utf8_lossy(&mounts));
 
     let variables = async {
-        let service = Service::read(&unit.id).await.map_err(|failure| failure.text)?;
+        let service = Service::read(&unit.id).await.map_err(|failure| failure.message())?;
         if let Some(start) = service.start.last() {
             unit.words.clone_from(&start.argv);
         }
@@ -97,11 +107,15 @@ pub(super) async fn observe(survey: &mut Survey, mut unit: Unit, processes: &[Ru
     let variables = variables.await;
     let declared = assignments(shown.list("Environment"));
     let variables = survey.take(Subject::Environment, variables).unwrap_or_else(|| declared.clone());
-    unit.environment = with_process(variables, &declared, &shown);
+    let of_process = survey.take(Subject::Environment, environment_of(shown.text("MainPID")));
+    unit.environment = with_process(variables, &declared, &of_process.unwrap_or_default());
     survey.units.iter_mut().filter(|known| known.id == unit.id).for_each(|known| known.clone_from(&unit));
 
     package(survey, &unit.file).await;
-    let packaged = package(survey, unit.words.first().map_or("", String::as_str)).await;
+    let mut packaged = package(survey, unit.words.first().map_or("", String::as_str)).await;
+    let of_pages =
+        survey.packages.iter().filter(|_| unit.runs_php()).filter_map(|found| found.dbconfig.as_ref());
+    packaged.extend(of_pages.flat_map(|(_, logins)| logins.iter().cloned()));
     let served = survey.pages.iter().filter(|_| unit.runs_php()).map(|(root, _)| root.clone()).collect();
     let leads = files::Leads { unit, named: configs.to_vec(), declared, packaged, served };
     let seen = survey.installation.clone();

@@ -34,7 +34,7 @@ async fn host(also: Option<&str>) -> (Survey, Vec<census::Running>) {
     let hostname = rustix::system::uname().nodename().to_string_lossy().into_owned();
     let mut survey = Survey { hostname, ..Survey::default() };
     survey.addresses = survey.take(Subject::Addresses, network::addresses().await).unwrap_or_default();
-    let units = inventory::units(also).await.map_err(|failure| failure.text);
+    let units = inventory::units(also).await.map_err(|failure| failure.message());
     survey.units = survey.take(Subject::Units, units).unwrap_or_default();
     // On a thread, because a host may have very many processes.
     let seen = tokio::task::spawn_blocking(|| {
@@ -56,7 +56,7 @@ async fn host(also: Option<&str>) -> (Survey, Vec<census::Running>) {
 pub async fn site(unit: &str, configs: &[String]) -> Survey {
     let (mut survey, processes) = host(Some(unit)).await;
     survey.programs.extend(PROGRAMS.into_iter().filter(|name| Tool::find(name).is_some()).map(str::to_owned));
-    survey.unit_files = container_units();
+    survey.unit_files = survey.take(Subject::Units, container_units()).unwrap_or_default();
     survey.pages = pages(survey.document_roots());
     for (directory, _) in survey.pages.clone() {
         package(&mut survey, &format!("{directory}/index.php")).await;
@@ -77,18 +77,21 @@ async fn package(survey: &mut Survey, file: &str) -> Vec<String> {
 }
 
 /// Path and text of the unit files that may name an image.
-fn container_units() -> Vec<(String, String)> {
-    let all = ["/etc/systemd/system", "/etc/containers/systemd"].into_iter().flat_map(walkdir::WalkDir::new);
-    let files = all.flatten().filter(|entry| entry.file_type().is_file()).map(walkdir::DirEntry::into_path);
+fn container_units() -> Result<Vec<(String, String)>, String> {
+    let places = ["/etc/systemd/system", "/etc/containers/systemd"].map(std::path::Path::new);
+    let all = places.into_iter().filter(|place| place.exists()).flat_map(walkdir::WalkDir::new);
+    let all: Vec<_> = all.collect::<Result<_, _>>().map_err(|error| error.to_string())?;
+    let files = all.into_iter().filter(|entry| entry.file_type().is_file()).map(walkdir::DirEntry::into_path);
     let is_unit = |file: &std::path::PathBuf| {
         file.extension().is_some_and(|end| ["service", "conf", "container"].iter().any(|known| end == *known))
     };
-    let texts = files
-        .filter(is_unit)
-        .filter_map(|file| Some((file.display().to_string(), fs::read_to_string(file).ok()?)));
-    texts
-        .filter(|(_, text)| ["\nImage=", "podman ", "docker "].iter().any(|sign| text.contains(sign)))
-        .collect()
+    let read = |file: std::path::PathBuf| match fs::read(&file) {
+        Ok(text) => Ok((file.display().to_string(), String::from_utf8_lossy(&text).into_owned())),
+        Err(error) => Err(format!("{}: {error}", file.display())),
+    };
+    let mut texts: Vec<_> = files.filter(is_unit).map(read).collect::<Result<_, _>>()?;
+    texts.retain(|(_, text)| ["\nImage=", "podman ", "docker "].iter().any(|sign| text.contains(sign)));
+    Ok(texts)
 }
 
 /// The served directories that have an `index.php`, or else those of their subdirectories that do.

@@ -115,7 +115,7 @@ async fn rows(client: Tool, sql: &str) -> Result<Vec<String>, String> {
 /// The application's configuration chooses the server, so its client gets none of root's files and passwords.
 async fn as_application(questions: &Questions, login: &ApplicationLogin) -> Result<Vec<String>, String> {
     let (ApplicationLogin { unit, host, user, password }, name) = (login, &questions.name);
-    let shown = inventory::running(unit).await.map_err(|failure| failure.text)?;
+    let shown = inventory::running(unit).await.map_err(|failure| failure.message())?;
     let processes = census::all().map_err(|error| error.to_string())?;
     let own = Vec::from_iter(processes.iter().filter(|process| process.unit == *unit));
     let port = &questions.port.to_string();

@@ -37,7 +37,7 @@ const COPIED: [&str; 10] = [
 
 fn ask(argv: &[&str]) -> io::Result<String> {
     let argv: Vec<String> = argv.iter().map(|word| (*word).to_owned()).collect();
-    answer(&argv, ASK_WITHIN, &wait_for(direct::tool(&argv, &unit_mark(), "", ASK_WITHIN))?)
+    answer(&argv, &wait_for(direct::tool(&argv, &unit_mark(), "", ASK_WITHIN))?)
 }
 
 /// How a unit's command has failed.

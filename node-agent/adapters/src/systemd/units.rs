@@ -57,7 +57,7 @@ pub async fn state(units: &[String]) -> ServiceState {
     };
     seen.await.unwrap_or_else(|failure: Failure| ServiceState::Unknown {
         code: HostCode::ServiceUnknown,
-        why: failure.text,
+        why: failure.message(),
     })
 }
 

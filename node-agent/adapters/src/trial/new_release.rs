@@ -113,7 +113,7 @@ impl Run<'_> {
             Err((_, failure)) if busy => {
                 let text = format!(
                     "{}; it was still at work, so raise ready.within or wait for less load",
-                    failure.text
+                    failure.message()
                 );
                 Err(open(Failure { text, ..failure }))
             }

@@ -80,7 +80,10 @@ impl Run<'_> {
             result
         };
         result.judge("staging", &[]).map_err(|failure| {
-            (TrialVerdict::Failed, HostCode::NotStaged.failure(transcript::masked(failure.text.as_bytes())))
+            (
+                TrialVerdict::Failed,
+                HostCode::NotStaged.failure(transcript::masked(failure.message().as_bytes())),
+            )
         })?;
         self.report(|report| {
             report.release = release::digest(new).unwrap_or_default();
@@ -150,7 +153,7 @@ impl Run<'_> {
         let result = self.run(sandbox.clone(), &dir, &job).await?.without_output();
         self.judged(
             &dir,
-            result.judge(&title, &[]).map_err(|failure| HostCode::NotInstalled.failure(failure.text)),
+            result.judge(&title, &[]).map_err(|failure| HostCode::NotInstalled.failure(failure.message())),
         )
     }
 

@@ -11,7 +11,7 @@ use crate::{
         image::UnpackedImage,
         steps::{add_login, credential_name, tool_job},
     },
-    sandbox::{Apart, HIDDEN, REFUSED},
+    sandbox::{Apart, HIDDEN},
     spawn::{End, RunResult, transcript},
     steps::run::what,
     template::Values,
@@ -248,7 +248,8 @@ impl Run<'_> {
 
     /// Gives a command's failure its verdict.
     pub(super) fn judged<T>(&self, dir: &CommandDir, result: Result<T, Failure>) -> Outcome<T> {
-        let mut refused: Vec<String> = self.copy.refused().into_iter().chain(dir.lines(REFUSED)).collect();
+        let mut refused: Vec<String> =
+            self.copy.refused().into_iter().chain(Apart::refusals(&dir.path)).collect();
         let failure = match result {
             Ok(passed) => {
                 self.report(|report| report.refused.extend(refused));
@@ -262,7 +263,9 @@ impl Run<'_> {
         let sql_error = self.copy.last_error().filter(|_| self.copy.refused().is_none());
         Err(match self.report(|report| report.blame(&output, refused, &hidden, sql_error.as_deref())) {
             Some(TrialVerdict::Failed) => (TrialVerdict::Failed, failure),
-            _ => open(HostCode::NotApart.failure(format!("the sandbox may be the cause: {}", failure.text))),
+            _ => open(
+                HostCode::NotApart.failure(format!("the sandbox may be the cause: {}", failure.message())),
+            ),
         })
     }
 

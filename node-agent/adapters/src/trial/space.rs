@@ -57,7 +57,7 @@ impl Tries {
             let copy = remove_after_recovery(copier).await;
             let why = format!(
                 "the server failed during the trial, and its disk may be full; {copy}. {}",
-                failure.text
+                failure.message()
             );
             return Err((verdict, HostCode::TrialRoom.failure(why)));
         }
@@ -67,7 +67,7 @@ impl Tries {
         if was_restoring && is_unexplained && disks.unknown().is_some() {
             return lacking(format!(
                 "the copy could not be restored, and the server's disk may be full: {}",
-                failure.text
+                failure.message()
             ));
         }
         Err((verdict, failure))

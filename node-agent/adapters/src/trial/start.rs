@@ -56,7 +56,7 @@ impl Run<'_> {
         };
         let service = match Service::read(name).await {
             Ok(service) => service,
-            Err(failure) => return Ok(Err(failure.text)),
+            Err(failure) => return Ok(Err(failure.message())),
         };
         let mut beside = Vec::new();
         if self.image.get().is_none() {
@@ -90,7 +90,7 @@ impl Run<'_> {
     ) -> Result<Job, String> {
         let stop = Job { timeout: STOP_WITHIN, on_agent_loss: OnAgentLoss::Kill, ..job(stop)? };
         let dir =
-            self.directory("stop", "stop, with nothing running").map_err(|(_, failure)| failure.text)?;
+            self.directory("stop", "stop, with nothing running").map_err(|(_, failure)| failure.message())?;
         let _may_complain = self.run(Apart { services: Vec::new(), ..sandbox.clone() }, &dir, &stop).await;
         job(start)
     }
@@ -166,7 +166,10 @@ fn lacking(service: &Service, beside: &[Service], served: &Served) -> Option<Str
 fn job(command: &CommandSpec) -> Result<Job, String> {
     let mut values = Values::default();
     values.plain("token", "trial");
-    values.command(command).map(|command| Job::of_site(&command, Vec::new())).map_err(|failure| failure.text)
+    values
+        .command(command)
+        .map(|command| Job::of_site(&command, Vec::new()))
+        .map_err(|failure| failure.message())
 }
 
 #[cfg(test)]

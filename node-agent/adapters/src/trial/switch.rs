@@ -114,7 +114,7 @@ impl Run<'_> {
         if result.is_err() && installs.as_ref().is_some_and(|release| release::is_partly_staged(release)) {
             return Ok("could not be tested: it failed without what the install command writes outside the installation".to_owned());
         }
-        self.judged(&dir, result.map_err(|failure| HostCode::NotInstalled.failure(failure.text)))?;
+        self.judged(&dir, result.map_err(|failure| HostCode::NotInstalled.failure(failure.message())))?;
         self.report(|report| report.switch_took = installs.map(|_| each_way));
         Ok(format!("passed; not tried: {put_back}stopping the old release and starting it again"))
     }

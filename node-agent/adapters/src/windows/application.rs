@@ -164,7 +164,7 @@ impl Part<'_> {
                     // It may refuse because it is on its way already; then it no longer is what it was.
                     Err(refused) if !accepted => {
                         if self.mode().await? == now {
-                            return Err(code.failure(refused.text));
+                            return Err(code.failure(refused.message()));
                         }
                     }
                     Err(_) => {}
@@ -193,7 +193,7 @@ pub async fn state(service: &WindowsService) -> ServiceState {
         match part.mode().await {
             Ok(mode) => seen.push((part, mode)),
             Err(failure) => {
-                return ServiceState::Unknown { code: HostCode::ServiceUnknown, why: failure.text };
+                return ServiceState::Unknown { code: HostCode::ServiceUnknown, why: failure.message() };
             }
         }
     }

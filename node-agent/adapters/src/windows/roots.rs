@@ -43,7 +43,8 @@ fn here(path: &str) -> String {
 async fn directory(application: &str) -> Result<String, Failure> {
     let root = format!("{}/", application.trim_end_matches('/'));
     let path = iis::attribute("vdir", &root, "physicalPath").await;
-    let unknown = |failure: Failure| format!("IIS has no directory for {application:?}: {}", failure.text);
+    let unknown =
+        |failure: Failure| format!("IIS has no directory for {application:?}: {}", failure.message());
     Ok(here(&path.map_err(|failure| HostCode::PartUnknown.failure(unknown(failure)))?))
 }
 

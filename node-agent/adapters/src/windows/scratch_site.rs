@@ -84,7 +84,7 @@ pub async fn remove_all() -> Result<usize, Failure> {
     let found = leftovers().await?;
     for (kind, name) in &found {
         let deleted = told(&[&iis::appcmd(), "delete", kind, &format!("/{kind}.name:{name}")]).await;
-        deleted.map_err(|failure| left_behind(format!("{kind} {name} remains: {}", failure.text)))?;
+        deleted.map_err(|failure| left_behind(format!("{kind} {name} remains: {}", failure.message())))?;
     }
     match leftovers().await?.first() {
         Some((kind, name)) => Err(left_behind(format!("{kind} {name} remains"))),

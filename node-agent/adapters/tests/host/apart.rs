@@ -82,6 +82,39 @@ async fn whatever_runs_apart_reaches_the_copy_alone_and_changes_nothing() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn only_what_the_sandbox_lacks_counts_as_refused() {
+    const START: &str = "
+import socket, subprocess, time
+socket.socket().connect_ex(('127.0.0.1', 8001))
+socket.socket().connect_ex(('127.0.0.1', 6379))
+own = socket.create_server(('127.0.0.1', 8001))
+socket.create_connection(('127.0.0.1', 8001))
+socket.socket(socket.AF_UNIX).connect_ex('/run/redis/redis.sock')
+subprocess.run(['/bin/systemctl'])
+time.sleep(1)
+";
+    // A stand-in for the host's server.
+    let root = tempfile::tempdir().unwrap();
+    let [run, place] = ["run", "place"].map(|name| root.path().join(name));
+    fs::create_dir_all(run.join("redis")).unwrap();
+    fs::create_dir(&place).unwrap();
+    let _server = UnixListener::bind(run.join("redis/redis.sock")).unwrap();
+    let copies = vec![(run.join("redis"), "/run/redis".into())];
+    let mut spec = script("python3 -c \"$START\"");
+    spec.env.insert("START".into(), START.into());
+    let ran = Apart { copies, daemon: true, ..Apart::default() }
+        .run(&program(), &place, &Job::new(&spec, Vec::new()))
+        .await
+        .unwrap();
+    assert_eq!(ran.stderr.matches("Traceback").count(), 0, "{ran:?}");
+    let mut refused = Apart::refusals(&place);
+    refused.sort();
+    let wanted =
+        ["a call of systemctl", "a connection to /run/redis/redis.sock", "a connection to 127.0.0.1:6379"];
+    assert_eq!(refused, wanted);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_start_finds_the_files_of_the_migration_and_its_services_and_its_death_is_noticed() {
     use lockkeeper_core::{
         plan::action::{Probe, Until},

@@ -86,9 +86,9 @@ async fn an_http_probe_asks_for_everything_it_names() {
     for (bad, found) in [
         (full(204, "", "n1", "/version", "2.0"), "expected status 204, found 200"),
         (full(200, "ready", "n1", "/version", "2.0"), "expected \"ready\" in the body"),
-        (full(200, "", "n2", "/version", "2.0"), "found Some(\"n1\")"),
-        (full(200, "", "n1", "/version", "1.0"), "expected \"1.0\", found Some(\"2.0\")"),
-        (full(200, "", "n1", "/nodes/2/up", "true"), "found None"),
+        (full(200, "", "n2", "/version", "2.0"), "found \"⟦n1⟧\""),
+        (full(200, "", "n1", "/version", "1.0"), "expected \"1.0\", found \"⟦2.0⟧\""),
+        (full(200, "", "n1", "/nodes/2/up", "true"), "found none"),
     ] {
         let why = missed(look(&bad).await);
         assert!(why.contains(found), "{why}");

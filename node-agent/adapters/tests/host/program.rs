@@ -110,10 +110,14 @@ async fn programs_that_fail_or_say_something_else_are_told_apart() {
     let root = tempfile::tempdir().unwrap();
     let host = host(root.path());
     for (script, code, text) in [
-        ("echo no such pool >&2; echo and more >&2; exit 3", "LK5502", "exited with status 3: no such pool"),
-        ("echo maint", "LK5503", "it answered \"maint\""),
+        (
+            "echo no such pool >&2; echo and more >&2; exit 3",
+            "LK5502",
+            "exited with status 3; output: ⟦no such pool",
+        ),
+        ("echo maint", "LK5503", "it answered \"⟦maint⟧\""),
         ("echo gone down 0", "LK5503", "known: ready|drain|maint up|down SESSIONS"),
-        ("exit 0", "LK5503", "it answered \"nothing\""),
+        ("exit 0", "LK5503", "it answered \"⟦nothing⟧\""),
     ] {
         for work in [line(script, Action::Drain), line(script, Action::Admit)] {
             // A program that fails may do better once its balancer is back; one that says something else will not.

@@ -119,7 +119,7 @@ async fn a_link_of_sql_server_that_was_cut_off_half_way_is_switched_again_and_no
     // Rows are known by columns that would go with the publication.
     wrong("own", "");
     let refused = carry_out(&host, &off(1, &link)).await.unwrap_err();
-    assert!(refused.text.contains("could not be matched again: record"), "{refused}");
+    assert!(refused.output.contains("could not be matched again: record"), "{refused}");
     // That can be known before.
     let ready = || {
         let mut asks = Command::new(LINK);

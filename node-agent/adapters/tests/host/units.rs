@@ -101,7 +101,10 @@ async fn the_end_and_the_output_are_spooled() {
     assert_eq!(result.judge("it", &[0, 3]), Ok(()));
     let failure = result.judge("it", &[0]).unwrap_err();
     assert_eq!(failure.code, "LK5002");
-    assert!(failure.text.contains("status 3") && failure.text.contains("err"), "{failure}");
+    assert!(
+        failure.text.contains("status 3") && failure.output == "err" && !failure.text.contains("err"),
+        "{failure}"
+    );
 }
 
 /// The agent keeps what it writes to itself. What an application makes is for others too.

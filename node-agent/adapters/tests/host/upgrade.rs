@@ -214,16 +214,12 @@ async fn success_needs_both_the_exit_status_and_the_schema() {
     let idle = bed.upgrade("exit 0", environment());
     host.perform(&idle, &|_| {}).await.unwrap();
     let Postcheck::Refuted(failure) = host.postcheck(&idle).await else { panic!("it did nothing") };
-    assert!(
-        failure.code == "LK5002" && failure.text.contains("whether the database was modified"),
-        "{failure}"
-    );
+    assert!(failure.code == "LK5002" && failure.text.contains("the schema version is still"), "{failure}");
     let next = |work: &Work| super::support::again(work);
     let crash = next(&bed.upgrade("exit 7", environment()));
     let failure = host.perform(&crash, &|_| {}).await.unwrap_err();
     assert!(
-        failure.text.contains("status 7")
-            && failure.text.contains("whether the database was modified (schema 1)"),
+        failure.text.contains("status 7") && failure.text.contains("the schema version is still 1"),
         "{failure}"
     );
     let grumble = next(&next(&bed.upgrade(&format!("{TOOL}; echo sorry >&2; exit 1"), environment())));

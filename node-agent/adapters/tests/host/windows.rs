@@ -105,7 +105,7 @@ async fn a_refusal_is_told_in_the_words_of_windows() {
     carry_out(&host, &stop(&action)).await.unwrap();
     by_hand(root.path(), "sc", &["config", "AppLog", "start=", "disabled"]).await;
     let failure = host.perform(&start(&action), &|_| {}).await.unwrap_err();
-    assert!(failure.code == "LK5103" && failure.text.contains("FAILED 1058"), "{failure}");
+    assert!(failure.code == "LK5103" && failure.output.contains("FAILED 1058"), "{failure}");
 
     // Its display name is not its name.
     let ServiceSpec::Windows(service) = &mut action.service else { panic!() };

@@ -12,6 +12,7 @@ use super::{
     tables::{self, Table, exact_defaults, keeps_history},
 };
 use crate::{Answer, DatabaseCode, ProgramRun, Refusal, backup::durable, blocking, workspace::Workspace};
+use lockkeeper_core::output;
 use secrecy::ExposeSecret;
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -270,7 +271,7 @@ impl MariaDb {
                 let reading = input.map(|file| format!(" < {}", file.display())).unwrap_or_default();
                 let said = without_rows(&end.stderr);
                 let code = if is_unreachable(said) { DatabaseCode::Unreachable } else { DatabaseCode::Program };
-                Err(code.refuse(format!("{program}{reading}: {status}: {said}")))
+                Err(code.refuse(format!("{program}{reading}: {status}: {}", output::quoted(said))))
             }
         }
     }

@@ -11,6 +11,7 @@ use crate::{
     Answer, DatabaseCode, ProgramRun, backup::durable, door::sessions::PROGRAM, purpose::KEEP_ALIVE,
     throttle::Throttle, workspace::Workspace,
 };
+use lockkeeper_core::output::quoted;
 use secrecy::ExposeSecret;
 use std::{collections::BTreeMap, path::Path, time::Duration};
 
@@ -221,7 +222,7 @@ impl Postgres {
                 let status =
                     status.map_or("was killed by a signal or timed out".to_owned(), |n| format!("exit {n}"));
                 Err(DatabaseCode::Program
-                    .refuse(format!("{program}: {status}: {}", without_rows(&end.stderr))))
+                    .refuse(format!("{program}: {status}: {}", quoted(&without_rows(&end.stderr)))))
             }
         }
     }

@@ -26,7 +26,7 @@ use crate::{
     },
     blocking,
 };
-use lockkeeper_core::cluster::WayBack;
+use lockkeeper_core::{cluster::WayBack, output::quoted};
 use serde::{Deserialize, Serialize};
 use std::path::Path;
 use std::{collections::BTreeMap, time::Duration};
@@ -137,7 +137,7 @@ impl Postgres {
         let word = point_word(&said).ok_or_else(|| {
             DatabaseCode::Program.refuse(format!(
                 "backup_command save printed {:?}; allowed: one word of at most {POINT_MAX} letters, digits and _-./:@+=",
-                said.chars().take(POINT_MAX).collect::<String>()
+                quoted(&String::from_iter(said.chars().take(POINT_MAX)))
             ))
         })?;
         Ok(RestorePoint { word: word.to_owned(), role })
@@ -177,7 +177,11 @@ impl Postgres {
         let held = outline(&live).await?;
         let otherwise = [subscriptions(&live).await?, emptied(&live).await?].concat();
         Ok(Proven {
-            told: format!("not restored; for restore point {} backup_command reports: {said}", point.word),
+            told: format!(
+                "not restored; for restore point {} backup_command reports: {}",
+                point.word,
+                quoted(&said)
+            ),
             content: held.clone(),
             reprinted: Reprinted { copy: held.clone(), live: held, otherwise },
         })
@@ -219,7 +223,7 @@ impl Postgres {
         let second = second_server(&said, &found.primary.instance).ok_or_else(|| {
             DatabaseCode::Program.refuse(format!(
                 "backup_command open printed {:?}; allowed: PORT or HOST:PORT of a second server",
-                said.chars().take(POINT_MAX).collect::<String>()
+                quoted(&String::from_iter(said.chars().take(POINT_MAX)))
             ))
         })?;
         let then = self.target(&second, &found.login, Purpose::ReadAll).await?;

@@ -11,12 +11,12 @@ const CHECK_LIMIT: Duration = Duration::from_secs(600);
 
 /// A step reported success, but the self-test saw something else.
 pub fn unexpected(text: impl Into<String>) -> Failure {
-    Failure { code: "LK7036".to_owned(), text: text.into() }
+    Failure::new("LK7036", &text.into())
 }
 
 /// Something that a self-test created could not be removed.
 pub fn left_behind(text: impl Into<String>) -> Failure {
-    Failure { code: "LK7037".to_owned(), text: text.into() }
+    Failure::new("LK7037", &text.into())
 }
 
 /// Whoever waits for a run.
@@ -141,7 +141,11 @@ impl<'o> Recorder<'o> {
         let too_long = |_| Err(unexpected(format!("it did not end within {} s", CHECK_LIMIT.as_secs())));
         let (outcome, code, text) = match timeout(CHECK_LIMIT, Box::pin(act)).await.unwrap_or_else(too_long) {
             Ok(text) => (Outcome::Passed, String::new(), text),
-            Err(Failure { code, text }) => (Outcome::Failed, code, self.mask.apply(&text)),
+            Err(failure) => (
+                Outcome::Failed,
+                failure.code.clone(),
+                self.mask.apply(&lockkeeper_core::output::plain(&failure.message())),
+            ),
         };
         let took_ms = u64::try_from(began.elapsed().as_millis()).unwrap_or(u64::MAX);
         self.section.checks.push(Check { name, outcome, code, text, took_ms });
@@ -167,7 +171,7 @@ impl<'o> Recorder<'o> {
             if began.elapsed() > CHECK_LIMIT {
                 let minutes = CHECK_LIMIT.as_secs() / 60;
                 let text = format!("another self-test has held its lock for {minutes} minutes");
-                return Err(Failure { code: "LK7035".to_owned(), text });
+                return Err(Failure::new("LK7035", &text));
             }
             if !std::mem::replace(&mut announced, true) {
                 self.observer.waits(&self.section.subject);

@@ -204,7 +204,7 @@ impl<'a> Steps<'a> {
 /// Why a step cannot begin.
 fn failure(refused: Precheck) -> Failure {
     match refused {
-        Precheck::Blocked(blocked) => Failure { code: blocked.code, text: blocked.text },
+        Precheck::Blocked(blocked) => Failure::new(blocked.code, &blocked.text),
         Precheck::Refused(failure) => failure,
         Precheck::Unknown(text) => with_code(text),
         Precheck::Mismatch { expected, found } => unexpected(format!("expected {expected}, found {found}")),

@@ -31,8 +31,7 @@ fn every_record() -> Vec<Record> {
         read_back: Some("ready".into()),
         action_ms: Some((5, 1000)),
     };
-    let failed =
-        |verdict| Ending::Failed { failure: Failure { code: "c".into(), text: "t".into() }, verdict };
+    let failed = |verdict| Ending::Failed { failure: Failure::new("c", "t"), verdict };
     let end = |ending| Record::End { key, ending };
     vec![
         Record::Origin { made_ms: 1_795_000_000_000 },

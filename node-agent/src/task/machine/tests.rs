@@ -6,7 +6,7 @@ fn unit() -> Unit {
 }
 
 fn failure() -> Failure {
-    Failure { code: "LK5002".into(), text: "exit 1".into() }
+    Failure::new("LK5002", "exit 1")
 }
 
 fn blocked(text: &str) -> Blocked {
@@ -213,7 +213,7 @@ fn a_database_upgrade_that_may_have_started_never_starts_again() {
 
 #[test]
 fn what_others_were_in_the_way_of_is_told_and_counts_as_not_started() {
-    let busy = Failure { code: BUSY.into(), text: "another installation".into() };
+    let busy = Failure::new(BUSY, "another installation");
     for stage in [Stage::Act, Stage::Adopt(unit())] {
         let known = Known { started: true, unit: Some(unit()), ..Known::default() };
         let next = stage.next(Event::Performed(Err(busy.clone())), &known).unwrap();

@@ -55,10 +55,7 @@ pub(super) async fn run(work: &Path, observer: &dyn Observer) -> Section {
         recorder.missing(vec!["Administrator".to_owned()]);
     }
     let elevated = async {
-        let refused = || Failure {
-            code: "LK7035".to_owned(),
-            text: "it must run as an administrator, in an elevated console".to_owned(),
-        };
+        let refused = || Failure::new("LK7035", "it must run as an administrator, in an elevated console");
         is_elevated.then(|| "it runs as an administrator".to_owned()).ok_or_else(refused)
     };
     recorder.check(PRIVILEGES, &[], elevated).await;
@@ -185,7 +182,7 @@ impl Scratch {
             return Err(unexpected(format!("{service} started although the guard must refuse")));
         };
         if !fs::read_to_string(&note).is_ok_and(|code| code == Reason::Identity.code()) {
-            return Err(unexpected(format!("the guard recorded no refusal: {}", failure.text)));
+            return Err(unexpected(format!("the guard recorded no refusal: {}", failure.message())));
         }
         fs::remove_file(&note).map_err(file_failed)
     }
@@ -239,7 +236,9 @@ async fn remove_all() -> Result<usize, Failure> {
             }
             service::remove(key).await.map_err(managed)
         };
-        removed.await.map_err(|failure| left_behind(format!("service {key} remains: {}", failure.text)))?;
+        removed
+            .await
+            .map_err(|failure| left_behind(format!("service {key} remains: {}", failure.message())))?;
     }
     let began = Instant::now();
     while let Some(key) = leftover_services().first() {

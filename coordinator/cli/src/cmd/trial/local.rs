@@ -115,9 +115,9 @@ pub async fn run(scene: &Scene, args: Args) -> Result<Exit, CliError> {
         isolation: Default::default(),
     };
     let start = LocalTrial::start(settings, order(&args, spec, command)?, password);
-    let trial = progress::during("connecting to the database", start)
-        .await
-        .map_err(|failure| refuse(format!("--database: {}{}", failure.text, advice(&failure.text))))?;
+    let trial = progress::during("connecting to the database", start).await.map_err(|failure| {
+        refuse(format!("--database: {}{}", failure.message(), advice(&failure.message())))
+    })?;
     let cancelled = follow(&trial, args.json).await?;
 
     let tried = Tried { trials: trial.progress(), ..Tried::default() };

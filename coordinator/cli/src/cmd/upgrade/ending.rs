@@ -9,12 +9,15 @@ use lockkeeper_core::{
     rollout::hold::HoldFigures,
     version::Version,
     view::{
-        FailureView, StatusView, picture,
+        FailureView, RolloutState, StatusView, picture,
         service::{self, Users},
     },
 };
 use serde::Serialize;
 use std::collections::BTreeMap;
+
+/// How many of a failed command's last lines are repeated.
+const ERROR_LINES: usize = 8;
 
 /// The word for scripts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
@@ -115,9 +118,9 @@ impl Ending {
             return Self { exit: Exit::Error, text, ..unseen };
         }
         let (users, mut failure) = (service::users(view, rollout), rollout.automatic_rollback.clone());
-        let (result, exit, text) = match (rollout.state.as_str(), &failure) {
-            ("completed", _) => (Outcome::Completed, Exit::Done, format!("Upgraded to {to}.")),
-            ("aborted" | "restored", Some(cause)) => {
+        let (result, exit, text) = match (rollout.state, &failure) {
+            (RolloutState::Completed, _) => (Outcome::Completed, Exit::Done, format!("Upgraded to {to}.")),
+            (RolloutState::Aborted | RolloutState::Restored, Some(cause)) => {
                 let text = format!(
                     "The upgrade to {to} FAILED, and was rolled back to {} automatically. The application {}.\nCause: {}",
                     rollout.from,
@@ -126,13 +129,17 @@ impl Ending {
                 );
                 (Outcome::RolledBack, Exit::Rejected, text)
             }
-            ("aborted" | "restored", None) => {
+            (RolloutState::Aborted | RolloutState::Restored, None) => {
                 let text = format!("The upgrade to {to} was rolled back to {}.", rollout.from);
                 (Outcome::RolledBack, Exit::Rejected, text)
             }
-            ("halted", _) => {
+            (RolloutState::Halted, _) => {
                 let halt = rollout.why.iter().find(|why| why.subject.starts_with("rollout "));
-                failure = halt.map(|why| FailureView { code: why.code.clone(), text: why.text.clone() });
+                failure = halt.map(|why| FailureView {
+                    code: why.code.clone(),
+                    text: why.text.clone(),
+                    output: String::new(),
+                });
                 (Outcome::Halted, Exit::Halted, String::new())
             }
             _ => {
@@ -150,6 +157,9 @@ impl Ending {
             .map(|(member, how)| format!("To bring {member} back, {how}\n"));
         let text =
             closing.as_deref().map_or(text, |closing| remedies.chain([visible::line(closing)]).collect());
+        // The rollback's steps have pushed it off the screen.
+        let error = failure.iter().flat_map(|failure| visible::block(&failure.output, ERROR_LINES));
+        let text = Vec::from_iter([text].into_iter().chain(error)).join("\n");
         Self {
             result,
             users,

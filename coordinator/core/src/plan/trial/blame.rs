@@ -1,27 +1,8 @@
-//! Whether a failure in the sandbox is the upgrade's own.
+//! Whether a failure in the sandbox is the upgrade's own. It is, unless the sandbox was seen to refuse or hide something.
 
 use super::{TrialReport, TrialVerdict};
 
-/// What programs print when they meet a limit of the sandbox that nothing else observes. Commands run in the C locale.
-const SANDBOX_WORDS: [&str; 13] = [
-    "through socket",
-    "read-only file system",
-    "invalid cross-device link",
-    "overlayfs",
-    "network is unreachable",
-    "connection refused",
-    "econnrefused",
-    "refused connection",
-    "failed to connect to bus",
-    "scope bus via",
-    SYSTEMD_OFFLINE,
-    "booted with systemd",
-    "docker daemon",
-];
-
-/// `systemctl` also says this in a real switch, where packages are kept from starting services.
-const SYSTEMD_OFFLINE: &str = "running in chroot";
-
+/// They only choose the lines that are shown.
 const ERROR_WORDS: [&str; 9] =
     ["error", "fatal", "exception", "panic", "failed", "denied", "cannot", "invalid", "severe"];
 
@@ -97,28 +78,8 @@ impl TrialReport {
         refused.extend(
             hidden.iter().filter(|path| output.contains(*path)).map(|path| format!("the files below {path}")),
         );
-        if refused.is_empty() {
-            let words = Vec::from_iter(
-                SANDBOX_WORDS.into_iter().filter(|word| !(self.staging && *word == SYSTEMD_OFFLINE)),
-            );
-            refused.extend(lines_with(output, &words).take(1).map(|line| format!("by its output: {line}")));
-        }
         let verdict = if is_own || refused.is_empty() { TrialVerdict::Failed } else { TrialVerdict::Open };
         self.refused.splice(..0, refused);
         verdict
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn an_offline_systemctl_does_not_excuse_a_failed_switch() {
-        let output = "Running in chroot, ignoring command 'restart'\ndpkg: error processing package shop";
-        for (staging, verdict) in [(true, TrialVerdict::Failed), (false, TrialVerdict::Open)] {
-            let mut report = TrialReport { staging, ..TrialReport::default() };
-            assert_eq!(report.blame(output, Vec::new(), &[], None), verdict);
-        }
     }
 }

@@ -4,6 +4,7 @@ mod course;
 mod decision;
 mod grant;
 mod incidents;
+pub(crate) mod names;
 mod opening;
 mod owed;
 pub mod pairs;

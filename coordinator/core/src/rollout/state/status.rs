@@ -42,17 +42,8 @@ pub enum Status {
 
 impl Status {
     /// The word used in views and rejections.
-    pub const fn word(&self) -> &'static str {
-        match self {
-            Status::Running => "running",
-            Status::Paused { .. } => "paused",
-            Status::Halted { .. } => "halted",
-            Status::Aborting => "aborting",
-            Status::Restoring => "restoring",
-            Status::Completed { .. } => "completed",
-            Status::Aborted { .. } => "aborted",
-            Status::Restored { .. } => "restored",
-        }
+    pub fn word(&self) -> &'static str {
+        super::names::RolloutState::from(self).as_str()
     }
 
     /// Whether the rollout is over.

@@ -77,13 +77,7 @@ impl StepPhase {
     }
 
     /// The word used in views.
-    pub const fn word(&self) -> &'static str {
-        match self {
-            StepPhase::Pending => "pending",
-            StepPhase::Assigned { .. } => "assigned",
-            StepPhase::Done { .. } => "done",
-            StepPhase::Failed { .. } => "failed",
-            StepPhase::NotNeeded => "not-needed",
-        }
+    pub fn word(&self) -> &'static str {
+        super::names::StepState::from(self).as_str()
     }
 }

@@ -83,7 +83,15 @@ fn add(host: &mut Survey, kind: &str, name: &str, text: &str) {
         "deb" => {
             let each = lines.iter().filter_map(|line| pair(line, ' ')).collect();
             let (kind, units, script) = (PackageKind::Deb, Vec::new(), String::new());
-            host.packages.push(Packages { kind, file: both.0, each, units, script, is_offered: false });
+            host.packages.push(Packages {
+                kind,
+                file: both.0,
+                each,
+                units,
+                script,
+                is_offered: false,
+                dbconfig: None,
+            });
         }
         "packaged" => host
             .packages

@@ -388,7 +388,7 @@ mod tests {
         let none = reading("app", "n9", STATE, STAT, CONN).unwrap_err();
         assert_eq!(none, AnswerError::NoServer("n9".into()));
         let refused = reading("app", "n1", "Can't find backend.\n\n", STAT, CONN).unwrap_err();
-        assert_eq!(refused, AnswerError::Refused("Can't find backend.".into()));
+        assert_eq!(refused, AnswerError::Refused(lockkeeper_core::output::quoted("Can't find backend.")));
         let mangled = STATE.replace("n1 127.0.0.1 2 8 1", "n1 127.0.0.1 2 x 1");
         assert!(matches!(reading("app", "n1", &mangled, STAT, CONN), Err(AnswerError::Column { .. })));
     }

@@ -8,7 +8,7 @@ use crate::{
     spawn::{End, proc},
 };
 use lockkeeper_agent::host::Failure;
-use lockkeeper_core::{output::SEPARATOR, time::Millis};
+use lockkeeper_core::time::Millis;
 use std::{fs, path::PathBuf, time::Duration};
 use tokio::time::{Instant, sleep};
 
@@ -62,8 +62,7 @@ impl<'a> Master<'a> {
         if result.end == End::Exited(0) {
             return Ok(());
         }
-        Err(HostCode::HoldSetup
-            .failure(format!("haproxy -c failed{SEPARATOR}{}", result.stderr.trim().replace('\n', "; "))))
+        Err(HostCode::HoldSetup.failure("haproxy -c failed").with_output(&result.stderr))
     }
 
     /// Returns once a new worker answers. Servers whose state somebody has set at run time get it again.

@@ -50,7 +50,7 @@ impl Balancer for HealthUrls {
             }
             Err(failure) => Err(failure),
             Ok(report) if report.checkers.is_empty() => {
-                let Failure { code, text } = self.unchecked(&at.server);
+                let Failure { code, text, .. } = self.unchecked(&at.server);
                 let remedy = "point the balancer's health check at this URL".to_owned();
                 Ok(Some(Precheck::Blocked(Blocked { code, text, remedy })))
             }
@@ -62,7 +62,7 @@ impl Balancer for HealthUrls {
         let proven = |evidence| verdict(true, evidence);
         let report = match self.report(&at.server).await {
             Err(failure) if is_gone(work, &failure) => {
-                return Ok(proven(format!("excluded, and {}", failure.text)));
+                return Ok(proven(format!("excluded, and {}", failure.message())));
             }
             report => report?,
         };

@@ -68,11 +68,7 @@ impl Instance {
             End::Exited(0) => Ok(result.stdout),
             End::TimedOut => Err(code.failure(format!("{} took more than {CALL_LIMIT}", job.argv.join(" ")))),
             // Standard output is the configuration, which may hold secrets.
-            _ => Err(code.failure(format!(
-                "{} failed: {}",
-                job.argv.join(" "),
-                result.stderr.trim().replace('\n', "; ")
-            ))),
+            _ => Err(code.failure(format!("{} failed", job.argv.join(" "))).with_output(&result.stderr)),
         }
     }
 

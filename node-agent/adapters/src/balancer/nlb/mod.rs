@@ -105,7 +105,7 @@ impl Balancer for Nlb {
         let (node, report) = match self.report(&at.server).await {
             Err(failure) if is_gone(work, &failure) => {
                 let advice = "NLB drops a host that is off; if it still runs, stop NLB there by hand";
-                return Ok(verdict(true, format!("excluded, and {}; {advice}", failure.text)));
+                return Ok(verdict(true, format!("excluded, and {}; {advice}", failure.message())));
             }
             report => report?,
         };

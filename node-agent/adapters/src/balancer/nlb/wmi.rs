@@ -144,7 +144,7 @@ async fn run(powershell: &[String], script: &str) -> Result<String, Problem> {
         format!("$ErrorActionPreference = 'Stop'; $ProgressPreference = 'SilentlyContinue'; {script}");
     let arguments = ["-NoProfile", "-NonInteractive", "-Command", &script].map(str::to_owned);
     let ran = direct::run(&Job::look([powershell, &arguments].concat(), LIMIT)).await;
-    let ran = ran.map_err(|failure| Problem::Failed(failure.text))?;
+    let ran = ran.map_err(|failure| Problem::Failed(failure.message()))?;
     match ran.end {
         End::Exited(0) => Ok(ran.stdout),
         End::TimedOut => Err(Problem::Failed(format!("PowerShell gave no answer within {LIMIT}"))),

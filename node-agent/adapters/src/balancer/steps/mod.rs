@@ -170,10 +170,10 @@ pub(crate) fn looked(look: Result<Precheck, Failure>) -> Precheck {
         Err(failure) if silent.contains(&failure.code.as_str()) => Precheck::Blocked(Blocked {
             remedy: "start the balancer; if it is only reloading or restarting, the step continues by itself"
                 .to_owned(),
+            text: failure.message(),
             code: failure.code,
-            text: failure.text,
         }),
-        Err(Failure { code, text }) if code == HostCode::HealthUrl.as_str() => {
+        Err(Failure { code, text, .. }) if code == HostCode::HealthUrl.as_str() => {
             Precheck::Blocked(Blocked { code, text, remedy: "start the agent on that member".to_owned() })
         }
         look => crate::steps::looked(look),

@@ -63,7 +63,7 @@ pub(crate) fn launch() -> io::Result<ExitCode> {
 
 fn read(unit: &str) -> io::Result<Service> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-    runtime.block_on(Service::read(unit)).map_err(|failure| io::Error::other(failure.text))
+    runtime.block_on(Service::read(unit)).map_err(|failure| io::Error::other(failure.message()))
 }
 
 /// `--as-user`: returns only if the command cannot be started.

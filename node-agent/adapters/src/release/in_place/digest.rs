@@ -65,7 +65,7 @@ impl Installation<'_> {
                     blake3::Hasher::new().update_reader(file)?.finalize().to_string()
                 }
                 Ok(found) if found.is_dir() && is_source => {
-                    tree_hash(Path::new(path)).or_else(|failure| fail(failure.text))?
+                    tree_hash(Path::new(path)).or_else(|failure| fail(failure.message()))?
                 }
                 _ => continue,
             };

@@ -9,6 +9,7 @@
 //! | `site-files/` | edited files that a switch has replaced |
 
 mod apt;
+pub(super) mod dbconfig;
 mod deb;
 mod dnf;
 mod manager;

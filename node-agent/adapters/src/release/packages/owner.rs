@@ -1,5 +1,6 @@
 //! Which package owns a file, for `discover`.
 
+use super::dbconfig::{self, Variables};
 use crate::spawn::Tool;
 use lockkeeper_core::discover::{PackageKind, Packages};
 use std::path::Path;
@@ -27,6 +28,13 @@ pub(crate) async fn of(file: &str) -> Result<Option<Owner>, String> {
         return Ok(None);
     }
     rpm(file).await
+}
+
+fn text_if_present(file: &str) -> Result<String, String> {
+    match std::fs::read_to_string(file) {
+        Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(String::new()),
+        read => read.map_err(|error| format!("{file}: {error}")),
+    }
 }
 
 async fn ask(argv: &[&str]) -> Result<String, String> {
@@ -90,14 +98,23 @@ async fn deb(file: &str, name: &str) -> Result<Owner, String> {
     let offers = Tool::new(offers).within(lockkeeper_core::time::Millis::from_secs(120));
     let is_offered = Tool::find("apt-cache").is_some() && !offers.printed().await?.trim().is_empty();
     let own = ask(&["dpkg-query", "-W", "-f", "${Conffiles}\n", name]).await?;
-    let by_ucf = std::fs::read_to_string("/var/lib/ucf/registry").unwrap_or_default();
+    let by_ucf = text_if_present("/var/lib/ucf/registry")?;
     let by_ucf =
         by_ucf.lines().filter_map(|line| line.split_once([' ', '\t'])).filter(|(owner, _)| *owner == name);
     let own = own.lines().filter_map(|line| line.split_whitespace().next());
-    let configuration = own.chain(by_ucf.map(|(_, file)| file.trim())).map(str::to_owned).collect();
+    let mut configuration = Vec::from_iter(own.chain(by_ucf.map(|(_, file)| file.trim())).map(str::to_owned));
+    let mut dbconfig = None;
+    if let Some(name) = dbconfig::name_in(&script)
+        && Variables::of(&text_if_present(&dbconfig::settings_file(name))?).upgrades()
+    {
+        let include = Variables::of(&script).include().map(str::to_owned);
+        let logins = Vec::from_iter(include.into_iter().chain([dbconfig::settings_file(name)]));
+        configuration.extend(logins.iter().cloned());
+        dbconfig = Some((name.to_owned(), logins));
+    }
     let units = services(&["dpkg-query", "-L"], &each).await?;
     let packages =
-        Packages { kind: PackageKind::Deb, file: file.to_owned(), each, units, script, is_offered };
+        Packages { kind: PackageKind::Deb, file: file.to_owned(), each, units, script, is_offered, dbconfig };
     Ok(Owner { packages, configuration })
 }
 
@@ -118,7 +135,14 @@ async fn rpm(file: &str) -> Result<Option<Owner>, String> {
     let own = ask(&["rpm", "-qcf", file]).await?;
     let configuration = own.lines().filter(|line| line.starts_with('/')).map(str::to_owned).collect();
     let is_offered = Tool::find("dnf").is_some();
-    let packages =
-        Packages { kind: PackageKind::Rpm, file: file.to_owned(), each, units, script, is_offered };
+    let packages = Packages {
+        kind: PackageKind::Rpm,
+        file: file.to_owned(),
+        each,
+        units,
+        script,
+        is_offered,
+        dbconfig: None,
+    };
     Ok(Some(Owner { packages, configuration }))
 }

@@ -2,15 +2,14 @@
 //! database is locked, and so does a rollback; the migration is a step of its own.
 
 use crate::{exec::traced::Call, spawn::SEARCH_PATH};
+use lockkeeper_core::{command_line, step::release::dbconfig_name};
 use std::{
     fs,
     io::Read as _,
     path::{Path, PathBuf},
 };
 
-const INTERPRETERS: [&str; 11] =
-    ["sh", "dash", "bash", "ksh", "zsh", "python", "platform-python", "perl", "ruby", "php", "node"];
-/// Their options whose value is the next argument.
+/// The options of interpreters whose value is the next argument.
 const WITH_VALUE: [&str; 4] = ["-W", "-X", "-d", "-o"];
 
 /// What the decision needs to know of the host. It is asked at each call, because the installation changes it.
@@ -36,6 +35,9 @@ impl Files for HostFiles {
 }
 
 pub(super) fn is_migration(migration: &[String], call: &Call, files: &dyn Files) -> bool {
+    if let Some(name) = dbconfig_name(migration) {
+        return super::dbconfig::is_search(name, call);
+    }
     let ([name, expected @ ..], [called_as, given @ ..]) = (migration, call.argv.as_slice()) else {
         return false;
     };
@@ -71,8 +73,7 @@ pub(super) fn is_migration(migration: &[String], call: &Call, files: &dyn Files)
 }
 
 fn is_interpreter(program: &Path) -> bool {
-    let name = program.file_name().unwrap_or_default().to_string_lossy();
-    INTERPRETERS.contains(&name.trim_end_matches(|c: char| c.is_ascii_digit() || c == '.'))
+    command_line::is_interpreter(&program.to_string_lossy())
 }
 
 /// The script among an interpreter's arguments, and the script's own arguments.

@@ -85,7 +85,7 @@ impl Copies {
             match wanted {
                 _ if fingerprint(path)? == *wanted => {}
                 Some(wanted) => {
-                    path.parent().map_or(Ok(()), lead_to).or_else(|failure| fail(failure.text))?;
+                    path.parent().map_or(Ok(()), lead_to).or_else(|failure| fail(failure.message()))?;
                     copy(&self.place(name, wanted), path)?;
                 }
                 None => remove(path)?,

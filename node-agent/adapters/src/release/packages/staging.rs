@@ -207,7 +207,8 @@ impl Packaged<'_> {
     /// Covers the named packages only: which others change depends on the member.
     pub(super) fn content_digest(&self) -> io::Result<String> {
         let names = self.spec.names.iter().map(|name| self.file_name(name)).collect();
-        files_hash(&stored(self.release, &self.release.version), names).or_else(|failure| fail(failure.text))
+        files_hash(&stored(self.release, &self.release.version), names)
+            .or_else(|failure| fail(failure.message()))
     }
 
     pub(super) fn staged(&self, from: &Version, to: &Version) -> io::Result<Option<Transaction>> {

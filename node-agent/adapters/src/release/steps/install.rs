@@ -47,7 +47,7 @@ fn ended(work: &Work, result: &RunResult) -> Result<String, Failure> {
         Action::StageRelease(_) => ("staging", HostCode::NotStaged),
         _ => ("the installation", HostCode::NotInstalled),
     };
-    result.judge(what, &[]).map(|()| notes(result)).map_err(|failure| code.failure(failure.text))
+    result.judge(what, &[]).map(|()| notes(result)).map_err(|failure| code.failure(failure.message()))
 }
 
 /// Whether a unit was ended from outside, as by a power failure.
@@ -116,11 +116,9 @@ impl Steps {
         );
         let interrupted =
             format!("the switch to {} was interrupted, and the migration had not begun", release.version);
-        self.units
-            .run(&recovery, job, &|_| ())
-            .await?
-            .judge("the recovery", &[])
-            .map_err(|failure| HostCode::NotInstalled.failure(format!("{interrupted}; {}", failure.text)))?;
+        self.units.run(&recovery, job, &|_| ()).await?.judge("the recovery", &[]).map_err(|failure| {
+            HostCode::NotInstalled.failure(format!("{interrupted}; {}", failure.message()))
+        })?;
         // Only with all its processes gone can the command no longer begin.
         if let Some(family) = self.units.family_of(&name)? {
             family.end(std::time::Duration::ZERO).await?;
@@ -129,10 +127,7 @@ impl Steps {
             return ended;
         }
         self.units.forget(&name)?;
-        Err(Failure {
-            code: BUSY.to_owned(),
-            text: format!("{interrupted}; the installation is whole again"),
-        })
+        Err(Failure::new(BUSY, &format!("{interrupted}; the installation is whole again")))
     }
 
     pub(crate) async fn prove_fetched(
