@@ -368,6 +368,9 @@ pub struct Room {
 /// What [`Proof`] calls the members' application: all of them have the same.
 pub const APPLICATION: &str = "application";
 
+/// The act of a [`Proof`] that says how the backup could be made faster.
+pub const BACKUP_ADVICE: &str = "choose a backup method";
+
 /// A harmless real act and what came of it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Proof {

@@ -127,6 +127,7 @@ impl Api {
             Err(report) => return Ok(Err(report.text())),
         };
         order.setup.follow(&profile, &plan, &member);
+        order.reopen_backup_methods(&config.spec);
         // Who names a trial server wants no copy beside the live database, not even one of its structure.
         let spared = plan.targets.databases.iter().filter(|(_, spec)| spec.trial_server.is_some());
         let mut checks = Preflight::new(self, state, &config, &profile, Some(&plan));

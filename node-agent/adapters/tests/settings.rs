@@ -243,7 +243,7 @@ async fn replication_of_a_real_database_is_off_and_on_again() {
 
     server.sql("there", "delete from record where id < 3");
     let lost = carry_out(&host, &on(2)).await.unwrap_err();
-    assert!(lost.text.contains("record has 4999 rows and had 5000"), "{}", lost.text);
+    assert!(lost.message().contains("record has 4999 rows and had 5000"), "{lost}");
     let Precheck::Ready { captured } = host.precheck(&on(3)).await else { panic!() };
     assert_eq!(captured, "between");
     server.sql("there", "insert into record values (1), (2)");

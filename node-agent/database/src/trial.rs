@@ -61,6 +61,11 @@ pub trait TrialCopy: Send + Sync {
     /// Size of the live database.
     fn bytes(&self) -> u64;
 
+    /// How the upgrade's backup can be made, if the cluster file leaves that open.
+    fn backup(&self) -> Option<lockkeeper_core::plan::trial::BackupChoice> {
+        None
+    }
+
     /// What is filled into the upgrade tool's templates, as [`super::DatabaseAdapter::holder_values`] tells it.
     fn values(&self) -> BTreeMap<String, SecretString>;
 

@@ -26,6 +26,7 @@ mod engine {
 
 mod postgres {
     mod alfresco;
+    mod auto;
     mod backup;
     pub mod bed;
     mod capable;

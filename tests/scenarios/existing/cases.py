@@ -18,6 +18,7 @@ from .miniflux import miniflux, pause
 from .odd import odd
 from .removal import removal
 from .site import ROLLBACK, Site, Users, serve
+from .sized import sized
 from .untrusted import untrusted
 from .wagtail import wagtail
 
@@ -176,6 +177,7 @@ CASES = {
     **{f"held-{kind}": partial(held, kind) for kind in ["nginx", "haproxy"]},
     "files": files,
     **{f"large-{kind}": partial(large, kind) for kind in ["deb", "in-place", "directories"]},
+    "large-database": sized,
     "guard": guard,
     "changed": changed,
     "odd": odd,

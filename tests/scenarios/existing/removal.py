@@ -158,9 +158,9 @@ def removal(site: Site) -> None:
     expect_refusal(site)
     site.sql("update schema_migrations set version = 3")
 
-    # As after a backup by copy, the login owns something that must stay.
-    site.sql("create database lk_copy_main_1_1 owner lockkeeper")
     databases = set(site.sql("select datname from pg_database"))
+    # The login owns the last upgrade's backup, which must stay.
+    assert any(name.startswith("lk_copy_") for name in databases), databases
     backups = {(host.name, path) for host in site.hosts for path in host.run("ls -d /var/lib/lockkeeper/backups/* || true").split()}
     assert backups and "lockkeeper" in databases and any("_failed_" in name for name in databases), (backups, databases)
     installed = state(site)

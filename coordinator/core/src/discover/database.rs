@@ -9,7 +9,7 @@ use super::{
     survey::Survey,
 };
 use crate::{
-    plan::trial::{SLOW_DUMP, SMALL_COPY, size},
+    plan::trial::{SMALL_COPY, size},
     provider::{self, Provider},
     spec::Engine,
 };
@@ -209,14 +209,12 @@ impl Site<'_> {
         let executors = list(self.executors().map(|host| self.name(host)));
         draft.chosen("executors", executors, "members and the database's host; only they get the password");
         let bytes: Option<u64> = self.answers("size").first().and_then(|bytes| bytes.parse().ok());
-        if let Some(bytes) =
-            bytes.filter(|bytes| *bytes > SLOW_DUMP && self.family() == Some(Family::Postgres))
-        {
-            let why = format!(
-                "a dump of {} would add minutes to the outage; the server needs space for a copy",
-                size(bytes)
+        if self.family() == Some(Family::Postgres) {
+            draft.chosen(
+                "backup_method",
+                literal("auto"),
+                "the server copies the database if it can, which keeps the outage short",
             );
-            draft.chosen("backup_method", literal("copy"), why);
         }
         if let Some(target) = &self.target {
             self.clients(draft, target);

@@ -69,6 +69,7 @@ pub fn plan(input: &PlanInput<'_>) -> Result<(Plan, PlanReport), Report> {
         undo,
         restore,
     };
+    let backups = trial::choose_backups(&mut plan, &input.observed.trials);
     let earlier = match input.timings {
         Some(timings) => {
             timings.put_on(&mut plan)?;
@@ -101,7 +102,7 @@ pub fn plan(input: &PlanInput<'_>) -> Result<(Plan, PlanReport), Report> {
     may.warnings.extend(LockoutGaps::of(&plan).warnings());
     may.warnings.extend(super::manual::warning(&plan, input.cluster));
     let mut report = PlanReport::new(&plan, Some(&input.cluster.voter_names()), may.warnings);
-    report.tried = tried;
+    (report.tried, report.backups) = (tried, backups);
     report.earlier = earlier.map(|timings| format!("{} -> {}", timings.from, timings.to));
     Ok((plan, report))
 }

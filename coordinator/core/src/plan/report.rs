@@ -99,6 +99,9 @@ pub struct PlanReport {
     /// What came of trying the upgrade on copies. Only the answer to `plan` knows it.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub tried: Vec<String>,
+    /// The backup methods that `auto` has come to, why, and what the loss of a server's disk would cost.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub backups: Vec<String>,
     /// Members that are left out, and how far an operator alone may go with that.
     pub exclude: Vec<String>,
     /// When it stops by itself.
@@ -167,6 +170,7 @@ impl PlanReport {
         Self {
             earlier: None,
             tried: Vec::new(),
+            backups: Vec::new(),
             plan: plan.hash.clone(),
             parent: plan.parent.clone(),
             cluster: plan.cluster.clone(),
@@ -326,6 +330,13 @@ fn loss(plan: &Plan, voters: Option<&[MemberName]>) -> Vec<String> {
         all.push(format!("a step fails{}: {}", outage.unwrap_or_default(), plan.on_failure_text()));
     }
     if plan.strategy == Strategy::Offline && !plan.targets.databases.is_empty() && plan.adopt.is_none() {
+        let copied =
+            plan.targets.databases.iter().filter(|(_, spec)| spec.way_back == crate::spec::WayBack::Copy);
+        all.extend(copied.map(|(name, _)| {
+            format!(
+                "the server of {name} loses its disk: the backup is lost too, and no rollback is possible"
+            )
+        }));
         all.push(
             match plan.policy.on_upgrader_loss {
                 OnUpgraderLoss::Halt if !plan.policy.on_failure.is_halt() => {

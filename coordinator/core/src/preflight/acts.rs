@@ -16,12 +16,15 @@ type Tried<'a> = (&'a MemberName, &'a Result<String, String>);
 pub(super) fn findings(looks: &Looks) -> Vec<Finding> {
     let mut tried: BTreeMap<(&str, &str), Vec<Tried<'_>>> = BTreeMap::new();
     let mut reached: BTreeMap<&str, BTreeMap<&str, &MemberName>> = BTreeMap::new();
-    let (mut warnings, mut isolation) = (BTreeSet::new(), Vec::new());
+    let (mut warnings, mut isolation, mut advice) = (BTreeSet::new(), Vec::new(), BTreeMap::new());
     for (member, facts) in looks.iter().filter_map(|(member, look)| Some((member, look.as_ref().ok()?))) {
         isolation.extend(facts.isolation.as_ref().map(|seen| (member, seen)));
         for proof in &facts.proofs {
             match &proof.seen {
                 Ok(text) if proof.warns => drop(warnings.insert((&proof.subject, text))),
+                Ok(text) if proof.act == crate::observe::BACKUP_ADVICE => {
+                    advice.extend([(&proof.subject, text)])
+                }
                 seen => tried.entry((&proof.subject, &proof.act)).or_default().push((member, seen)),
             }
             if !proof.by.is_empty() {
@@ -33,6 +36,10 @@ pub(super) fn findings(looks: &Looks) -> Vec<Finding> {
         Finding::new(subject, Warning, coded(subject, text, code::ADVISORY), text, "")
     };
     let mut all: Vec<Finding> = warnings.into_iter().map(warning).collect();
+    all.extend(advice.into_iter().map(|(subject, text)| Finding {
+        code: code::FASTER_BACKUP.to_owned(),
+        ..Finding::passed(subject.as_str(), text.clone())
+    }));
     all.extend(tried.into_iter().flat_map(|(what, by)| who_could(what, &by, Blocked)));
     for (subject, by) in reached.into_iter().filter(|(_, by)| by.len() > 1) {
         let who: Vec<String> =

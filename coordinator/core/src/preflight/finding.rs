@@ -53,12 +53,13 @@ pub fn text(findings: &[Finding]) -> String {
         .collect()
 }
 
-/// The problems, the worst first, the databases' servers, and one line for all that passed.
+/// The problems, the worst first, the databases' servers and backups, and one line for all that passed.
 pub fn summary(findings: &[Finding]) -> String {
     let (passed, mut problems): (Vec<_>, Vec<_>) =
         findings.iter().cloned().partition(|finding| finding.verdict == FindingVerdict::Good);
     problems.sort_by_key(|finding| std::cmp::Reverse(finding.verdict));
-    problems.extend(passed.iter().filter(|finding| finding.code == super::code::TOPOLOGY).cloned());
+    let shown = [super::code::TOPOLOGY, super::code::FASTER_BACKUP];
+    problems.extend(passed.iter().filter(|finding| shown.contains(&finding.code.as_str())).cloned());
     let mut subjects: BTreeMap<&str, usize> = BTreeMap::new();
     for finding in &passed {
         *subjects.entry(&finding.subject).or_default() += 1;

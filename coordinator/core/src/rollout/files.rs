@@ -44,6 +44,10 @@ pub(super) fn inputs(state: &State, rollout: &Rollout, step: &Step) -> Vec<(Stri
         (Action::SwitchRelease(_) | Action::StartService(_), _) => {
             vec![(GOES_BACK, (rollout.way_of(step.id) != Direction::Forward).then(String::new))]
         }
+        // The restore between two attempts at a migration is no rollback.
+        (Action::RestoreDatabase(_), _) => {
+            vec![(GOES_BACK, (rollout.way() == Direction::Restore).then(String::new))]
+        }
         _ => Vec::new(),
     };
     inputs.into_iter().filter_map(|(name, value)| Some((name.to_owned(), value?))).collect()

@@ -386,6 +386,8 @@ pub enum WayBack {
     Program(Vec<String>),
     /// SQL Server: a database snapshot, to which the database is reverted.
     Snapshot,
+    /// PostgreSQL: each plan takes `Copy` or `Dump`, by what a trial has found. Until then it stands for a dump.
+    Auto,
 }
 
 impl WayBack {

@@ -41,6 +41,8 @@ pub enum BackupMethod {
     Program,
     /// See [`super::WayBack::Snapshot`].
     Snapshot,
+    /// See [`super::WayBack::Auto`].
+    Auto,
 }
 
 /// What Lockkeeper can do with an engine. It has no default, so a new engine must answer every question.
@@ -100,6 +102,7 @@ const POSTGRES: Capabilities = Capabilities {
     instances: Instances::Servers,
     lockout: Door::Login,
     backup_methods: &[
+        ("auto", BackupMethod::Auto),
         ("dump", BackupMethod::Dump),
         ("copy", BackupMethod::Copy),
         ("program", BackupMethod::Program),

@@ -1,5 +1,6 @@
 //! Trials of an upgrade: what a host tries of a plan, what a later plan makes of it, and what speaks against beginning.
 
+mod backup;
 mod lost_rows;
 
 use crate::common::{SAMPLE, cluster, drive::BEFORE, member, observed, plan, version};
@@ -185,7 +186,7 @@ fn a_backup_that_no_trial_timed_is_called_so_and_a_copy_grows_with_the_database(
     let seen = Observed { trials, ..observed(&spec, "20.6.1", BEFORE) };
     let (plan, report) = plan(&spec, &seen, "26.5.0").unwrap_or_else(|report| panic!("{report}"));
     let backup = plan.steps.iter().find(|step| step.action.kind() == ActionKind::Backup).unwrap();
-    assert_eq!(backup.estimate, Millis(206_150), "41.23 GB");
+    assert_eq!(backup.estimate, Millis(206_650), "41.23 GB");
     assert!(report.tried.concat().ends_with("estimated at 200 MB/s"), "{:?}", report.tried);
 }
 

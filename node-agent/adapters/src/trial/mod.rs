@@ -338,7 +338,7 @@ impl Tries {
             Copied::NotApart(why) => return Err(open(HostCode::NotApart.failure(why))),
         };
         if let Some(trial) = self.known().get_mut(database) {
-            trial.bytes = copy.bytes();
+            (trial.bytes, trial.report.backup) = (copy.bytes(), copy.backup());
         }
         begins(TrialPart::UpgradeDatabase);
         match (run::Run { tries: self, order, database, copy: copy.as_ref(), image: Default::default() })

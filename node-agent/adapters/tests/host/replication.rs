@@ -138,7 +138,7 @@ async fn a_link_of_sql_server_that_was_cut_off_half_way_is_switched_again_and_no
     carry_out(&host, &on(4, &link)).await.unwrap_err();
     wrong("lost", "");
     let fewer = carry_out(&host, &on(5, &link)).await.unwrap_err();
-    assert!(fewer.text.contains("archive has 6 rows and had 7"), "{fewer}");
+    assert!(fewer.output.contains("archive has 6 rows and had 7"), "{fewer}");
     assert_eq!(host.precheck(&on(6, &link)).await, between);
     right("lost");
     carry_out(&host, &on(6, &link)).await.unwrap();

@@ -41,7 +41,7 @@ impl Postgres {
 impl Copies for Postgres {
     async fn room(&self, found: &Found) -> Answer<()> {
         match self.spec.way_back {
-            WayBack::Dump | WayBack::Snapshot => self.dump_room(found).await,
+            WayBack::Dump | WayBack::Auto | WayBack::Snapshot => self.dump_room(found).await,
             WayBack::Copy => self.server_room(found).await.map(drop),
             WayBack::Program(_) => Ok(()),
         }
@@ -57,7 +57,7 @@ impl Copies for Postgres {
         let (mut make, properties) = match self.spec.way_back {
             WayBack::Copy => self.copy_files(found, group, token).await?,
             WayBack::Program(_) => self.take_point(found).await?,
-            WayBack::Dump | WayBack::Snapshot => {
+            WayBack::Dump | WayBack::Auto | WayBack::Snapshot => {
                 let target = self.inspector(found).await?;
                 self.dump(&found.login, &directory.join(DUMP), &target, What::Everything).await?;
                 self.noted(found, &target).await?
@@ -110,7 +110,13 @@ impl Copies for Postgres {
 
     async fn is_on_primary(&self, set: &BackupSet) -> Answer<()> {
         let Some(copy) = copy_of(set) else { return Ok(()) };
-        super::lost_copy::is_lost(&self.find_current().await?, set, copy).await.map(drop)
+        let found = self.find_current().await?;
+        if super::copy_renamed::present_name(&found.primary.session, set).await?.as_ref()
+            == Some(&self.spec.name)
+        {
+            return Ok(());
+        }
+        super::lost_copy::is_lost(&found, set, copy).await.map(drop)
     }
 
     async fn forget(&self, set: &BackupSet, group: &ClusterId) -> Answer<()> {

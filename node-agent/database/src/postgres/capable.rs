@@ -18,7 +18,7 @@ use crate::{
     workspace::Workspace,
 };
 use async_trait::async_trait;
-use lockkeeper_core::cluster::WayBack;
+use lockkeeper_core::{cluster::WayBack, observe::BACKUP_ADVICE, plan::trial::faster_backup};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 /// Rows of the table that is dumped and restored.
@@ -69,7 +69,7 @@ impl Checks for Postgres {
         match self.spec.way_back {
             WayBack::Copy => acts.push(("copy the database's files", self.may_copy(found).await)),
             // A restore point comes back by a dump, too.
-            WayBack::Dump | WayBack::Program(_) | WayBack::Snapshot => {
+            WayBack::Dump | WayBack::Auto | WayBack::Program(_) | WayBack::Snapshot => {
                 acts.push(("work with the engine's programs", self.programs(found).await));
                 if restores {
                     acts.extend(self.come_back(found).await);
@@ -77,6 +77,7 @@ impl Checks for Postgres {
                 acts.push(("room for two copies", self.room(found).await));
             }
         }
+        acts.extend(self.backup_advice(found).await.map(|advice| (BACKUP_ADVICE, Ok(advice))));
         if matches!(self.spec.way_back, WayBack::Program(_)) {
             acts.push(("ask the backup program", self.could_save(found).await));
         }
@@ -93,6 +94,22 @@ impl Checks for Postgres {
 }
 
 impl Postgres {
+    /// For `check`: what would make the outage much shorter.
+    async fn backup_advice(&self, found: &Found) -> Option<String> {
+        if !matches!(self.spec.way_back, WayBack::Dump | WayBack::Auto) {
+            return None;
+        }
+        let advice = faster_backup(self.storage(found).await.ok()?.bytes)?;
+        match (self.may_copy(found).await, self.spec.way_back.is_dump()) {
+            (Ok(_), true) => Some(advice),
+            (Ok(_), false) => None,
+            (Err(refusal), true) => Some(format!("{advice}, but {}", refusal.text)),
+            (Err(refusal), false) => {
+                Some(format!("it is dumped during the outage, because {}", refusal.text))
+            }
+        }
+    }
+
     /// The structure goes the way of a backup. Where it does not come back, a table of our own tells whether that lies in this
     /// database or in the server.
     async fn come_back(&self, found: &Found) -> Vec<(&'static str, Answer<String>)> {

@@ -31,6 +31,9 @@ use lockkeeper_core::ids::{ClusterId, Token};
 /// Names the copy in what a set's database was made with.
 const COPY: &str = "copy";
 
+/// Names its number, which it keeps when a rollback renames it.
+pub(super) const OID: &str = "copy-oid";
+
 /// Names the positions of its sequences there.
 const SEQUENCES: &str = "sequences";
 
@@ -75,7 +78,7 @@ pub(super) async fn outline_like(session: &Session, proven: &str) -> Answer<Stri
 }
 
 /// Refuses unless the session's database is what `copy` was verified as. Sequences may stand further on.
-async fn as_verified(session: &Session, copy: &str, set: &BackupSet, proof: &Proof) -> Answer<()> {
+pub(super) async fn as_verified(session: &Session, copy: &str, set: &BackupSet, proof: &Proof) -> Answer<()> {
     let held = outline_like(session, &proof.content).await?;
     if held != proof.content {
         return Err(DatabaseCode::BackupDiffers
@@ -87,6 +90,15 @@ async fn as_verified(session: &Session, copy: &str, set: &BackupSet, proof: &Pro
         None => Ok(()),
         Some(name) => Err(DatabaseCode::BackupDiffers
             .refuse(format!("sequence {name} in {copy} was set back since the backup"))),
+    }
+}
+
+/// Refuses if the server has counted a write to the session's database, which is `copy`.
+pub(super) async fn unwritten(session: &Session, copy: &str) -> Answer<()> {
+    match session.value(WRITTEN, &[]).await?.as_str() {
+        "0" => Ok(()),
+        written => Err(DatabaseCode::BackupDiffers
+            .refuse(format!("the copy {copy} was modified: the server counts {written} written rows"))),
     }
 }
 
@@ -172,6 +184,10 @@ impl Postgres {
         self.leave();
         self.duplicate(found, &server, &self.spec.name, &name, &mark).await?;
         server.run(&format!("alter database {} allow_connections false", sql::name(&name))).await?;
+        make.insert(
+            OID.to_owned(),
+            server.value("select oid::text from pg_database where datname = $1", &[&name]).await?,
+        );
         make.insert(COPY.to_owned(), name);
         Ok((make, properties))
     }
@@ -224,12 +240,7 @@ impl Postgres {
             let live = self.target(instance, login, Purpose::ReadAll).await?;
             let (there, here) = futures::try_join!(catalog::read(&live), catalog::read(&beside))?;
             self.same(&there.whole().into_inventory(), &here.whole().into_inventory())?;
-            let written = beside.value(WRITTEN, &[]).await?;
-            if written != "0" {
-                return Err(DatabaseCode::BackupDiffers.refuse(format!(
-                    "the copy {copy} was modified: the server counts {written} written rows"
-                )));
-            }
+            unwritten(&beside, copy).await?;
             Ok((there.to_string(), text(&there.replicated()), subscriptions(&live).await?))
         };
         let compared = compared.await;

@@ -32,7 +32,7 @@ use crate::{
 use async_trait::async_trait;
 use lockkeeper_core::{
     cluster::{DatabaseSpec, WayBack},
-    plan::trial::{Outline, TrialPart},
+    plan::trial::{BackupChoice, Outline, TrialPart},
 };
 use secrecy::SecretString;
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
@@ -70,6 +70,7 @@ struct Copy {
     differences: Vec<String>,
     servers: Vec<(String, u16)>,
     bytes: u64,
+    backup: Option<BackupChoice>,
     locks: Locks,
     spec: DatabaseSpec,
     /// The role that stands in for the application's.
@@ -102,6 +103,10 @@ impl Locks {
 impl TrialCopy for Copy {
     fn bytes(&self) -> u64 {
         self.bytes
+    }
+
+    fn backup(&self) -> Option<BackupChoice> {
+        self.backup.clone()
     }
 
     fn values(&self) -> BTreeMap<String, SecretString> {
@@ -179,12 +184,17 @@ impl Copier for Postgres {
             Err(full) if found.trial_server.is_some() => Err(trial_server::of_trial_server(full)),
             room => room,
         }?;
+        let backup = self.choose_method().await?;
         let id = random(6);
         let name = format!("lk_trial_{id}");
         let mut slowed = Self::new(self.name.clone(), self.spec.clone(), self.means.clone());
         slowed.engine.rate = rate.map(Rate::megabytes);
         let copied = slowed.copy_live(&found, locks.copies(), &name, begins).await;
-        let forgotten = self.forget_dump().await;
+        let kept = match (&copied, &backup) {
+            (Ok(_), Some(BackupChoice::Copy { dump })) => self.keep_dump(dump).await,
+            _ => Ok(()),
+        };
+        let forgotten = self.forget_dump().await.and(kept);
         let handed = async {
             let bytes = copied?;
             forgotten?;
@@ -205,6 +215,7 @@ impl Copier for Postgres {
             differences,
             servers: self.instances()?.into_iter().map(|instance| (instance.host, instance.port)).collect(),
             bytes,
+            backup,
             locks,
             spec: self.spec.clone(),
             owner: hand_over::stand_in(&id),

@@ -14,6 +14,7 @@ mod confined;
 mod connect;
 #[cfg(unix)]
 mod copy;
+mod copy_renamed;
 mod digest;
 mod discover;
 #[cfg(unix)]
@@ -32,6 +33,8 @@ mod loss;
 mod lost_copy;
 mod managed;
 mod marked;
+#[cfg(unix)]
+mod method;
 mod moved;
 mod open;
 mod order;

@@ -5,6 +5,7 @@ use super::{
     Found, Postgres,
     clone::copy_of,
     connect,
+    copy_renamed::present_name,
     equal::Held,
     ledger::Server,
     restore::{DUMP, Source, drop_database},
@@ -28,6 +29,7 @@ use crate::{
 };
 use async_trait::async_trait;
 use lockkeeper_agent::host::Work;
+use lockkeeper_core::rollout::files::GOES_BACK;
 
 /// PostgreSQL cuts longer names without a word.
 const NAME_MAX: usize = 63;
@@ -45,14 +47,23 @@ impl Swaps for Postgres {
         self.prove_quiet(&found, None, SAMPLES).await?;
         // Whoever may not end the sessions that are tolerated learns it now, not after hours.
         turn_out(&found.primary.session, &self.spec.name).await?;
-        let beside = format!("lk_restore_{}_{}_{}", self.name, work.token.generation.0, work.token.index.0);
+        let mut beside =
+            format!("lk_restore_{}_{}_{}", self.name, work.token.generation.0, work.token.index.0);
         fits(&beside)?;
         let instance = &found.primary.instance;
         let server = Server::open(instance, &found.login, Purpose::Restore).await?.session;
         self.sweep_scratch(&server, &work.cluster).await?;
         let (dump, mark) = (set.directory.join(DUMP), self.scratch_mark(&work.cluster));
         let source = set.source(&dump);
-        if let Some(copy) = copy_of(set) {
+        let present = present_name(&server, set).await?;
+        if present.as_ref() == Some(&self.spec.name) {
+            return self.confirm_renamed(work, found, set, &proof).await;
+        }
+        let renames = work.inputs.contains_key(GOES_BACK) && present.as_deref() == copy_of(set);
+        if let Some(copy) = copy_of(set).filter(|_| renames) {
+            self.prepare_copy(&found, &server, (copy, source), (set, &proof)).await?;
+            copy.clone_into(&mut beside);
+        } else if let Some(copy) = copy_of(set) {
             let proof = self.retake_if_lost(&found, &server, set, copy, proof).await?;
             self.copy_back(&found, &server, (copy, source), (set, &proof), &beside, &mark).await?;
         } else if let Some(point) = RestorePoint::of(set) {
@@ -147,6 +158,16 @@ impl Postgres {
             }
         }
         Ok(())
+    }
+
+    /// An earlier attempt has made the copy the live database, and was not heard of.
+    async fn confirm_renamed(&self, work: &Work, found: Found, set: &BackupSet, proof: &Proof) -> Answer<()> {
+        self.is_pristine(&found, &self.spec.name, set, proof).await?;
+        let found = Self::with_ledger(found).await?;
+        match Restoring::begin(self, work, &found).await? {
+            Some(restoring) => restoring.finish(work, "the failed database of an earlier attempt").await,
+            None => Ok(()),
+        }
     }
 
     /// The names change hands in one transaction, in which the ledger goes on with the restored database.

@@ -139,6 +139,7 @@ fn way_back(table: &Section<'_>, engine: Option<Engine>) -> Option<WayBack> {
     // Which methods exist depends on the engine, whose error is already reported.
     engine?;
     match (chosen.map_or(Some(BackupMethod::Dump), |item| item.word(methods))?, command) {
+        (BackupMethod::Auto, None) => Some(WayBack::Auto),
         (BackupMethod::Dump, None) => Some(WayBack::Dump),
         (BackupMethod::Copy, None) => Some(WayBack::Copy),
         (BackupMethod::Snapshot, None) => Some(WayBack::Snapshot),

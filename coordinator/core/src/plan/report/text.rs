@@ -123,6 +123,7 @@ pub(super) fn text(report: &PlanReport, glyphs: Glyphs) -> String {
     field("window", &report.window);
     field("times", &report.times);
     field("trial", &report.tried);
+    field("backup", &report.backups);
     field("exclude", &report.exclude);
     field("halts", std::slice::from_ref(&report.stop));
     field("reverts", &[owed(report)]);

@@ -42,7 +42,9 @@ fn does(plan: &Plan, step: &Step) -> String {
                 Some(WayBack::Program(_)) => "let the backup program verify its restore point".to_owned(),
                 Some(WayBack::Copy) => "compare the server's copy with the database".to_owned(),
                 Some(WayBack::Snapshot) => "compare the snapshot with the database".to_owned(),
-                Some(WayBack::Dump) | None => "verify the backup with a test restore".to_owned(),
+                Some(WayBack::Dump | WayBack::Auto) | None => {
+                    "verify the backup with a test restore".to_owned()
+                }
             }
         }
         Action::ShutDoor(shut) => match plan.targets.databases.get(&shut.database).map(|d| d.door) {

@@ -2,6 +2,7 @@
 //!
 //! Pure: nothing is tried here. Of a plan only that counts which the upgrade of its databases needs.
 
+mod backup;
 mod blame;
 mod estimate;
 mod exempt;
@@ -14,6 +15,8 @@ mod setup;
 mod space;
 mod tried;
 
+pub(super) use backup::choose as choose_backups;
+pub use backup::faster_backup;
 pub(super) use estimate::timed;
 pub(super) use exempt::exempt_tables;
 pub use exempt::{EXEMPT_BYTES_MAX, written_tables};
@@ -21,7 +24,9 @@ pub(super) use expect::expect;
 pub use history::{TRIALS_KEPT, TrialHistory};
 pub use lost_rows::{LOST_ROWS_FEATURE, LostRows, TableLoss, table_losses};
 pub use pages::{PageDetail, PageFault, PageStatus, origin, untested};
-pub use report::{Outline, SchemaChange, StartState, TableOutline, TrialReport, WrittenFiles, changes};
+pub use report::{
+    BackupChoice, Outline, SchemaChange, StartState, TableOutline, TrialReport, WrittenFiles, changes,
+};
 pub use setup::{TrialSetup, TrialStart};
 pub use space::{SMALL_COPY, SPACE_CONFIRMED, parse_space};
 
@@ -43,12 +48,6 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// For how long a trial tells of the night to come: the data have grown by a few days' work then.
 pub const FRESH: Millis = Millis::from_secs(7 * 24 * 3_600);
-
-/// Bytes that a server is taken to copy in a millisecond, 200 MB/s. No trial can time that: a database in use is not copied.
-const COPIED_IN_A_MILLISECOND: u64 = 200_000;
-
-/// From this many bytes on, a dump and its test restore add a minute to the outage.
-pub(crate) const SLOW_DUMP: u64 = 1_000_000_000;
 
 /// What a host is told of a trial.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -344,6 +343,17 @@ pub fn order(
     })
 }
 
+impl TrialOrder {
+    /// The plan has a method for each backup that `cluster` leaves open. The trial finds out again which one serves.
+    pub fn reopen_backup_methods(&mut self, cluster: &crate::spec::ClusterSpec) {
+        for (name, spec) in &mut self.targets.databases {
+            if cluster.databases.get(name).is_some_and(|spec| spec.way_back == WayBack::Auto) {
+                spec.way_back = WayBack::Auto;
+            }
+        }
+    }
+}
+
 const REHEARSE: &str = "rehearse it on isolated clones: lockkeeper rehearse --help";
 
 /// The trials of the databases that a plan upgrades, in the plan's order; none unless every one of them counts.
@@ -417,7 +427,7 @@ pub(super) fn put_on(plan: &mut Plan, trials: &TrialHistory) -> Vec<String> {
         let way_back = plan.targets.databases.get(database).map(|spec| spec.way_back.clone());
         // Else the night makes its backup in another way than the trial, or at another speed.
         let alike = way_back.as_ref().is_some_and(WayBack::is_dump)
-            && trial.way_back.is_dump()
+            && matches!(trial.way_back, WayBack::Dump | WayBack::Auto)
             && trial.rate.is_none();
         for (part, took) in
             trial.took.iter().filter(|(part, _)| alike || **part == TrialPart::UpgradeDatabase)
@@ -430,9 +440,7 @@ pub(super) fn put_on(plan: &mut Plan, trials: &TrialHistory) -> Vec<String> {
         let untimed = match way_back {
             _ if alike => "",
             Some(WayBack::Copy) => {
-                for step in steps_for(plan, database, TrialPart::Backup) {
-                    step.estimate = step.estimate.max(Millis(trial.bytes / COPIED_IN_A_MILLISECOND));
-                }
+                backup::estimate_copy(plan, database, trial.bytes);
                 "; the upgrade's backup is not timed, but estimated at 200 MB/s"
             }
             _ => "; the upgrade's backup is not timed",
@@ -443,9 +451,16 @@ pub(super) fn put_on(plan: &mut Plan, trials: &TrialHistory) -> Vec<String> {
         lines.extend(trial.report.loss_warning());
         lines.extend(trial.report.pages_warning().map(str::to_owned));
         lines.extend(trial.report.files_warning(plan));
-        lines.extend(
-            plan.targets.databases.get(database).and_then(|spec| faster_backup(database, spec, trial.bytes)),
-        );
+        let spec = plan
+            .targets
+            .databases
+            .get(database)
+            .filter(|spec| spec.way_back.is_dump() && trial.way_back.is_dump());
+        if spec.is_some_and(|spec| {
+            spec.engine.capabilities().backup_methods.iter().any(|(_, it)| *it == BackupMethod::Auto)
+        }) {
+            lines.extend(faster_backup(trial.bytes).map(|advice| format!("{database}: {advice}")));
+        }
     }
     lines
 }
@@ -480,14 +495,4 @@ pub fn size(bytes: u64) -> String {
     } else {
         format!("{}.{} GB", megabytes / 1_000, megabytes / 100 % 10)
     }
-}
-
-/// A recommendation, if the server can copy a database that is too large for a quick dump.
-fn faster_backup(database: &DatabaseName, spec: &DatabaseSpec, bytes: u64) -> Option<String> {
-    let can_copy =
-        spec.engine.capabilities().backup_methods.iter().any(|(_, method)| *method == BackupMethod::Copy);
-    (can_copy && spec.way_back.is_dump() && bytes > SLOW_DUMP).then(|| {
-let time = Millis(bytes / COPIED_IN_A_MILLISECOND);
-format!("{database}: backup_method = \"copy\" would back it up in about {time}, if the server has space for {}", size(bytes))
-})
 }

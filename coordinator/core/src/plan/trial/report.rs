@@ -70,6 +70,25 @@ pub struct TrialReport {
     /// Whether the copy was only restored and checked: the engine cannot keep a migration from the live database.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub backup_only: bool,
+    /// With `backup_method = "auto"`: how the upgrade's backup can be made. None until the trial's own backup is verified.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub backup: Option<BackupChoice>,
+}
+
+/// See [`TrialReport::backup`].
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum BackupChoice {
+    /// The server can copy the database.
+    Copy {
+        /// Where the trial's host keeps its verified dump, for the loss of the server's disk.
+        dump: String,
+    },
+    /// It cannot.
+    Dump {
+        /// Why.
+        reason: String,
+    },
 }
 
 /// What a migration created, changed or removed, without logs and temporary files.
@@ -230,6 +249,9 @@ impl TrialReport {
     /// Cuts it to what the log keeps, without repeated lines.
     pub fn shorten(&mut self) {
         let clip = |text: &mut String| text.truncate(text.floor_char_boundary(TEXT_MAX));
+        if let Some(BackupChoice::Dump { reason }) = &mut self.backup {
+            clip(reason);
+        }
         self.more_changes += self.changes.len().saturating_sub(CHANGES_MAX) as u64;
         self.changes.truncate(CHANGES_MAX);
         self.changes.iter_mut().for_each(|change| clip(&mut change.detail));
