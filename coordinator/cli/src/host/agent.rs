@@ -75,7 +75,8 @@ pub async fn gathered(agents: usize) -> Result<(), String> {
                 let members = view["members"].as_array().into_iter().flatten();
                 let (heard, silent): (Vec<_>, Vec<_>) =
                     members.partition(|member| member["last_seen"].is_number());
-                if heard.len() >= agents {
+                // A founder answers a moment before it has enrolled itself.
+                if heard.len() >= agents && heard.len() + silent.len() > 0 {
                     return Ok(());
                 }
                 let silent = Vec::from_iter(silent.iter().filter_map(|member| member["name"].as_str()));
