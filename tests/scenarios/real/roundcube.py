@@ -45,7 +45,8 @@ class Roundcube(Product):
         downloads.debs(directory, "database", "mariadb-server")
         downloads.debs(directory, "mirror", *PACKAGES, *APACHE)
         new, *_, old = shell("apt-cache madison roundcube-core | cut -d'|' -f2").split()
-        shell(f"apt-get -qq download {' '.join(f'{name}={old}' for name in PACKAGES)}; dpkg-deb -R roundcube-core_{new}_all.deb ../tree", cwd=directory / "mirror")
+        older = " ".join(f"{name}={old}" for name in PACKAGES)
+        shell(f"apt-get -qq download {older}; dpkg-deb -R roundcube-core_{new}_all.deb ../tree", cwd=directory / "mirror")
         for engine in ["mysql", "pgsql"]:
             for suffix, statements in UPGRADES.items():
                 (directory / f"tree/usr/share/dbconfig-common/data/roundcube/upgrade/{engine}/{old}{suffix}").write_text(statements + "\n")

@@ -143,8 +143,11 @@ fn progress(rollout: &RolloutView, moment: &Moment) -> Vec<String> {
             None => "a rollback needs no restore".to_owned(),
         });
     }
-    let cause =
-        rollout.automatic_rollback.as_ref().map(|cause| format!("automatic rollback: {}", cause.text));
+    let cause = rollout.automatic_rollback.iter().flat_map(|cause| {
+        [format!("automatic rollback: {}", cause.text)]
+            .into_iter()
+            .chain(super::visible::block(&cause.output, SHOWN))
+    });
     let start = rollout.start_at.filter(|time| *time > moment.now && !back);
     let start = start.map(|time| format!("starts at {}", moment.full(time)));
     let responses = rollout.responses.as_ref().map(|found| match found.error_rate {

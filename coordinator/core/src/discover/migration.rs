@@ -78,7 +78,8 @@ impl Site<'_> {
             None => draft.suggest("query", literal("select VERSION from TABLE"), "if the vendor documents one; else a fingerprint of the catalog stands for the schema version"),
         }
         draft.table("parameters.upgrade");
-        if let Some((name, logins)) = application.packages().and_then(|packages| packages.dbconfig.as_ref()) {
+        let dbconfig = application.packages().and_then(|packages| packages.dbconfig.as_ref());
+        if let Some(super::Dbconfig { name, logins, upgrades: true }) = dbconfig {
             let source =
                 "the package's script; Lockkeeper applies its upgrades once, instead of on every member";
             draft.observed("command", list([DBCONFIG, name]), source);

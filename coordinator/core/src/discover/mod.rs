@@ -40,8 +40,8 @@ pub use product::Product;
 pub use proposal::{DATABASE_KEYS, Proposal};
 pub use site::{Given, Site};
 pub use survey::{
-    Arrival, DatabaseAnswers, Installation, PackageKind, Packages, Proxy, ProxyKind, Session, Subject,
-    Survey, Unit, Unknown,
+    Arrival, DatabaseAnswers, Dbconfig, Installation, PackageKind, Packages, Proxy, ProxyKind, Session,
+    Subject, Survey, Unit, Unknown,
 };
 pub use unexplained::{names_to_compare, unexplained};
 

@@ -163,9 +163,20 @@ pub struct Packages {
     pub script: String,
     /// Whether a repository has the owner.
     pub is_offered: bool,
-    /// If dbconfig-common migrates the database: the owner's name there, and the files in which it keeps the login.
+    /// How the owner uses Debian's dbconfig-common, if it does.
     #[serde(default)]
-    pub dbconfig: Option<(String, Vec<String>)>,
+    pub dbconfig: Option<Dbconfig>,
+}
+
+/// See [`Packages::dbconfig`].
+#[derive(Clone, Serialize, Deserialize)]
+pub struct Dbconfig {
+    /// The package's name there.
+    pub name: String,
+    /// The files in which it keeps the login.
+    pub logins: Vec<String>,
+    /// Whether the site lets it upgrade the database.
+    pub upgrades: bool,
 }
 
 /// The application as it runs on a host.

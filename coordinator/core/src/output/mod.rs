@@ -100,7 +100,14 @@ pub fn withhold(message: &mut String) {
     *message = public;
 }
 
-/// The same for every string of a JSON text. All else stays as it is, also the order of keys.
+/// A message without its output, for a text that operators read too.
+pub fn without(message: &str) -> String {
+    let mut own = message.to_owned();
+    withhold(&mut own);
+    own.replace(WITHHELD, "").replace(WITHHELD_QUOTATION, " (see the step's output)")
+}
+
+/// [`withhold`] for every string of a JSON text. All else stays as it is, also the order of keys.
 pub fn withheld_in_json(json: &str) -> String {
     let (mut shown, mut rest) = (String::with_capacity(json.len()), json);
     while let Some(at) = rest.find('"') {

@@ -84,8 +84,7 @@ pub fn way_back_in(rollout: &Rollout, member: &MemberName) -> String {
 
 /// The first line of a text, without any program's output.
 fn public(text: &str) -> String {
-    let mut text = text.to_owned();
-    crate::output::withhold(&mut text);
+    let text = crate::output::without(text);
     text.lines().next().unwrap_or_default().trim_end_matches('.').chars().take(DETAIL_MAX).collect()
 }
 

@@ -115,7 +115,7 @@ pub(super) async fn observe(survey: &mut Survey, mut unit: Unit, processes: &[Ru
     let mut packaged = package(survey, unit.words.first().map_or("", String::as_str)).await;
     let of_pages =
         survey.packages.iter().filter(|_| unit.runs_php()).filter_map(|found| found.dbconfig.as_ref());
-    packaged.extend(of_pages.flat_map(|(_, logins)| logins.iter().cloned()));
+    packaged.extend(of_pages.flat_map(|dbconfig| dbconfig.logins.iter().cloned()));
     let served = survey.pages.iter().filter(|_| unit.runs_php()).map(|(root, _)| root.clone()).collect();
     let leads = files::Leads { unit, named: configs.to_vec(), declared, packaged, served };
     let seen = survey.installation.clone();

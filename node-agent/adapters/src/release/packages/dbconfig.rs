@@ -135,35 +135,48 @@ fn apply(file: &Path, command: &mut Command, input: &[u8]) -> io::Result<()> {
     }
 }
 
+/// The site's settings under this name, and which of the installed `packages` uses them, with the variables of its `postinst`.
+/// Fails unless dbconfig-common upgrades that database.
+pub(super) fn managed<'p>(name: &str, packages: &'p [String]) -> io::Result<(Variables, &'p str, Variables)> {
+    let scripts = packages.iter().filter_map(|package| {
+        Some((package.as_str(), ask(&["dpkg-query", "--control-show", package, "postinst"]).ok()?))
+    });
+    let scripts = Vec::from_iter(scripts);
+    let Some((package, script)) = scripts.iter().find(|(_, script)| name_in(script) == Some(name)) else {
+        let used = Vec::from_iter(scripts.iter().filter_map(|(_, script)| name_in(script)));
+        return fail(format!(
+            "upgrade.command names {name:?} for dbconfig-common, but the packages of release.packages use {used:?}"
+        ));
+    };
+    let file = settings_file(name);
+    let settings = match fs::read_to_string(&file) {
+        Ok(text) => Variables::of(&text),
+        Err(error) if error.kind() == io::ErrorKind::PermissionDenied => {
+            return fail(format!("{file}: {error}; set upgrade.user = \"root\""));
+        }
+        Err(error) => return fail(format!("{file}: {error}")),
+    };
+    if !settings.upgrades() {
+        return fail(format!(
+            "dbc_install and dbc_upgrade in {file} are not both 'true'; set them, or name the vendor's command as upgrade.command"
+        ));
+    }
+    Ok((settings, package, Variables::of(script)))
+}
+
 /// Applies what the `postinst` of the installed release would have applied.
 pub(in crate::release) fn migrate(release: &Release, name: &str) -> io::Result<()> {
     let ReleaseKind::Deb(spec) = &release.kind else {
         return fail("dbconfig-common needs a release of deb packages".to_owned());
     };
-    let file = settings_file(name);
-    let settings = match fs::read_to_string(&file) {
-        Ok(text) => Variables::of(&text),
-        Err(error) => {
-            return fail(format!("{file}: {error}; check the name, and set upgrade.user = \"root\""));
-        }
-    };
-    if !settings.upgrades() {
-        return fail(format!(
-            "{file} turns dbconfig-common off; name the vendor's command as upgrade.command"
-        ));
-    }
+    let (file, (settings, calling, package)) = (settings_file(name), managed(name, &spec.names)?);
     let staged = Packaged::deb(release, spec).staged(&release.replaces, &release.version)?;
-    let changes = staged.map(|transaction| transaction.changes).unwrap_or_default();
-    let calling = spec.names.iter().find_map(|package| {
-        let postinst = ask(&["dpkg-query", "--control-show", package, "postinst"]).ok()?;
-        let installed = changes.get(package)?.old.as_ref()?;
-        (name_in(&postinst) == Some(name)).then(|| (Variables::of(&postinst), &installed.version))
-    });
-    let Some((package, installed)) = calling else {
-        return fail(format!("none of the upgraded packages in release.packages calls dbc_go {name}"));
+    let installed = staged.and_then(|mut transaction| transaction.changes.remove(calling)?.old);
+    let Some(installed) = installed.map(|old| old.version) else {
+        return fail(format!("the version of {calling} before the upgrade is not recorded"));
     };
     let directories = places(name).map(|place| place.join(settings.get("dbtype")));
-    let versions = pending(&directories, installed)?;
+    let versions = pending(&directories, &installed)?;
     writeln!(io::stdout(), "{} upgrades of {name} after {installed}", versions.len())?;
     for version in versions {
         let [script, statements @ ..] = directories.each_ref().map(|directory| directory.join(&version));

@@ -28,7 +28,7 @@ use super::{Kind, fail, note};
 use crate::exec::traced;
 use lockkeeper_core::{
     observe::FileFacts,
-    step::release::{Packages, Release, shared_version},
+    step::release::{Packages, Release, dbconfig_name, shared_version},
 };
 use manager::Manager;
 use serde::{Serialize, de::DeserializeOwned};
@@ -94,6 +94,9 @@ impl Kind for Packaged<'_> {
     fn check(&self) -> io::Result<()> {
         self.manager.check()?;
         self.expect_finished()?;
+        if let Some(name) = dbconfig_name(&self.spec.migration) {
+            dbconfig::managed(name, &self.spec.names)?;
+        }
         if !self.spec.migration.is_empty()
             && let Err(error) = traced::check()
         {

@@ -2,7 +2,7 @@
 
 use super::dbconfig::{self, Variables};
 use crate::spawn::Tool;
-use lockkeeper_core::discover::{PackageKind, Packages};
+use lockkeeper_core::discover::{Dbconfig, PackageKind, Packages};
 use std::path::Path;
 
 /// The packages behind a file.
@@ -104,13 +104,12 @@ async fn deb(file: &str, name: &str) -> Result<Owner, String> {
     let own = own.lines().filter_map(|line| line.split_whitespace().next());
     let mut configuration = Vec::from_iter(own.chain(by_ucf.map(|(_, file)| file.trim())).map(str::to_owned));
     let mut dbconfig = None;
-    if let Some(name) = dbconfig::name_in(&script)
-        && Variables::of(&text_if_present(&dbconfig::settings_file(name))?).upgrades()
-    {
+    if let Some(name) = dbconfig::name_in(&script) {
+        let upgrades = Variables::of(&text_if_present(&dbconfig::settings_file(name))?).upgrades();
         let include = Variables::of(&script).include().map(str::to_owned);
         let logins = Vec::from_iter(include.into_iter().chain([dbconfig::settings_file(name)]));
         configuration.extend(logins.iter().cloned());
-        dbconfig = Some((name.to_owned(), logins));
+        dbconfig = Some(Dbconfig { name: name.to_owned(), logins, upgrades });
     }
     let units = services(&["dpkg-query", "-L"], &each).await?;
     let packages =
