@@ -34,7 +34,7 @@ declare -A about=(
   [unattended]="releases that only look healthy, changes by hand, and automatic rollbacks of real Miniflux behind nginx and HAProxy, without a failed request"
   [existing-sites]="the same for Wagtail with uploads that nobody declared; rolling upgrades and reboots with a worker"
   [miniflux]="real Miniflux from discover to rollback, under a writing client"
-  [large-releases]="trial, upgrade and rollback of releases with 200,000 files; a database of 2 GB under load"
+  [large-releases]="trial, upgrade and rollback of releases with 200,000 files; databases of 2 GB under load"
   [real-products]="the same for fourteen products that are installed as their vendors document; prints a table row for each"
   [alfresco]="the Alfresco stand-in under Tomcat, as the zip guide and the playbooks install it"
   [samples]="the sample files of UWM, Prysm and Profisee on their stand-ins, with failed migrations; needs pwsh or micromamba"
@@ -120,7 +120,7 @@ run_group() {
   unattended) tests/existing-sites changed miniflux-nginx miniflux-haproxy ;;
   alfresco) tests/existing-sites alfresco-zip alfresco-playbook ;;
   existing-sites) tests/existing-sites rolling-nginx rolling-health held-haproxy held-nginx wagtail ;;
-  large-releases) tests/existing-sites large-deb large-in-place large-directories large-database ;;
+  large-releases) tests/existing-sites large-deb large-in-place large-directories large-postgres large-mariadb ;;
   miniflux) tests/real-products miniflux ;;
   real-products) tests/real-products ;;
   mixed-builds | schemas | writers) "tests/$1" ;;

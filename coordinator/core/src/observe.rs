@@ -371,6 +371,9 @@ pub const APPLICATION: &str = "application";
 /// The act of a [`Proof`] that says how the backup could be made faster.
 pub const BACKUP_ADVICE: &str = "choose a backup method";
 
+/// The act of a [`Proof`] by which an agent shows that it can copy the files of a database's tables.
+pub const COPY_TABLESPACES: &str = "copy a table's file";
+
 /// A harmless real act and what came of it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Proof {

@@ -127,12 +127,12 @@ impl Api {
             Err(report) => return Ok(Err(report.text())),
         };
         order.setup.follow(&profile, &plan, &member);
-        order.reopen_backup_methods(&config.spec);
         // Who names a trial server wants no copy beside the live database, not even one of its structure.
         let spared = plan.targets.databases.iter().filter(|(_, spec)| spec.trial_server.is_some());
         let mut checks = Preflight::new(self, state, &config, &profile, Some(&plan));
         checks.spared = spared.map(|(name, _)| name.clone()).collect();
         let (looks, findings) = checks.run().await;
+        order.reopen_backup_methods(&config.spec, &looks);
         order.setup.free_space =
             looks.values().flatten().flat_map(|facts| facts.free_space.clone()).collect();
         let in_the_way = match checks.decide(&looks, &findings) {

@@ -16,6 +16,7 @@ from .hosts import Host
 from .large import large
 from .miniflux import miniflux, pause
 from .odd import odd
+from .pause import added_outage
 from .removal import removal
 from .site import ROLLBACK, Site, Users, serve
 from .sized import sized
@@ -177,7 +178,8 @@ CASES = {
     **{f"held-{kind}": partial(held, kind) for kind in ["nginx", "haproxy"]},
     "files": files,
     **{f"large-{kind}": partial(large, kind) for kind in ["deb", "in-place", "directories"]},
-    "large-database": sized,
+    **{f"large-{engine}": partial(sized, engine) for engine in ["postgres", "mariadb"]},
+    **{f"pause-{engine}": partial(added_outage, engine) for engine in ["postgres", "mariadb"]},
     "guard": guard,
     "changed": changed,
     "odd": odd,

@@ -2,8 +2,10 @@
 
 from pathlib import Path
 
+from real import downloads
+
 from .hosts import Host, shell
-from .site import Site, serve
+from .site import PASSWORD, Site, serve
 
 # As in many packages, nothing asks whether this host should migrate or start.
 AFTER_INSTALL = """set -e
@@ -61,10 +63,23 @@ def image(builder: Host, version: str, name: str) -> None:
         podman save localhost/shop:{version}-1 >/mnt/shared/shop-{name}.podman""")
 
 
-def install_in_place(site: Site) -> tuple[list[Host], Host]:
+def with_mariadb(site: Site, members: list[Host], db: Host) -> str:
+    """Installs Debian's server and clients, and returns the application's URL."""
+    directory = site.cache / "downloads/shop"
+    if not (directory / "done").exists():
+        downloads.debs(directory, "server", "mariadb-server")
+        downloads.debs(directory, "client", "mariadb-client", "python3-pymysql")
+        (directory / "done").touch()
+    for host in site.hosts:
+        downloads.install_debs(host, f"/mnt/downloads/shop/{'client' if host in members else 'server'}")
+    site.mariadb(db, "shop")
+    return f"mysql://shop:{PASSWORD}@{db.address}/shop"
+
+
+def install_in_place(site: Site, engine: str = "postgres") -> tuple[list[Host], Host]:
     """Two members that serve 1.0 from /opt/shop, and the database's host."""
     *members, db = site.boot("w1", "w2", "db")
-    url = site.postgres(db, "shop")
+    url = site.postgres(db, "shop") if engine == "postgres" else with_mariadb(site, members, db)
     for version in ["1.0", "2.0", "3.0"]:
         (site.shared / f"shop-{version}").write_text(program(version))
     for member in members:

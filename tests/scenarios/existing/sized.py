@@ -1,4 +1,4 @@
-"""A large PostgreSQL database with only what `discover` writes: a failed upgrade and a good one, at 20 writes a second."""
+"""A large database with only what `discover` writes: a failed upgrade and a good one, at 20 writes a second."""
 
 import json
 import os
@@ -11,22 +11,33 @@ from .site import Site, Users, serve
 
 MEGABYTES = int(os.environ.get("LOCKKEEPER_TEST_MEGABYTES", "2000"))
 PATIENCE = 60
-# A row takes about 1 kB with its index.
-FILL = f"""set role shop; create table archive (id bigint primary key, body text);
-    insert into archive select n, repeat(md5(n::text), 29) from generate_series(1, {MEGABYTES * 1000}) n; vacuum analyze archive;
-    reset role; checkpoint"""
-CONTENT = "select count(*), sum(hashtextextended(id || body, 0)::numeric) from archive"
+SIZE = {
+    "postgres": "select pg_database_size(current_database())",
+    "mariadb": "select sum(data_length + index_length) from information_schema.tables where table_schema = database()",
+}
+CONTENT = {
+    "postgres": "select count(*), sum(hashtextextended(id || body, 0)::numeric) from archive",
+    "mariadb": "select count(*), sum(crc32(concat(id, body))) from archive",
+}
 # After the trial, so that only the real migration fails. By then it has changed the schema.
-FAIL = """create function fail() returns trigger language plpgsql as 'begin raise exception ''planted''; end';
-    create trigger fail before update on schema_migrations execute function fail()"""
+FAIL = "alter table schema_migrations add constraint planted check (version < 3)"
 
 
-def sized(site: Site) -> None:
-    members, db = packaging.install_in_place(site)
+def fill(engine: str, megabytes: int) -> str:
+    """Statements for a table of this size. A row takes about 1 kB."""
+    table, rows = "create table archive (id bigint primary key, body text)", megabytes * 1000
+    if engine == "mariadb":
+        return f"{table}; insert into archive select seq, repeat(md5(seq), 29) from seq_1_to_{rows}; analyze table archive"
+    return f"""set role shop; {table}; insert into archive select n, repeat(md5(n::text), 29) from generate_series(1, {rows}) n;
+        vacuum analyze archive; reset role; checkpoint"""
+
+
+def sized(engine: str, site: Site) -> None:
+    members, db = packaging.install_in_place(site, engine)
     site.nginx(db, members)
-    site.sql(FILL)
-    content = site.sql(CONTENT)
-    print(site.sql("select pg_size_pretty(pg_database_size(current_database()))")[0])
+    site.sql(fill(engine, MEGABYTES))
+    content = site.sql(CONTENT[engine])
+    print(f"{int(site.sql(SIZE[engine])[0]) / 1e6:.0f} MB")
     for command in site.discover("shop", packaging.IN_PLACE):
         site.type(command)
     took = json.loads(site.type("lockkeeper trial --to 3.0 --json"))["trials"]["main"]["took"]
@@ -45,13 +56,13 @@ def sized(site: Site) -> None:
         print(f"{len(failures)} of {len(sent.requests)} requests failed; the longest waited {sent.longest_wait():.1f} s")
         assert not failures, failures[:5]
         assert {request.name for request in sent.acknowledged()} <= set(site.sql("select name from notes"))
-        assert site.sql(CONTENT) == content
+        assert site.sql(CONTENT[engine]) == content
         return ending
 
-    site.sql(f"set role shop; {FAIL}")
+    site.sql(FAIL)
     ending = upgrade(4)
     assert "planted" in ending["failure"]["output"], ending
     serve(members, "1.0")
-    site.sql("drop function fail cascade")
+    site.sql("alter table schema_migrations drop constraint planted")
     upgrade(0)
     serve(members, "3.0")

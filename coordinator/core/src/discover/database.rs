@@ -209,7 +209,7 @@ impl Site<'_> {
         let executors = list(self.executors().map(|host| self.name(host)));
         draft.chosen("executors", executors, "members and the database's host; only they get the password");
         let bytes: Option<u64> = self.answers("size").first().and_then(|bytes| bytes.parse().ok());
-        if self.family() == Some(Family::Postgres) {
+        if self.family() == Some(Family::Postgres) || self.engine() == Some("mariadb") {
             draft.chosen(
                 "backup_method",
                 literal("auto"),

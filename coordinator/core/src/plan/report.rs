@@ -330,8 +330,7 @@ fn loss(plan: &Plan, voters: Option<&[MemberName]>) -> Vec<String> {
         all.push(format!("a step fails{}: {}", outage.unwrap_or_default(), plan.on_failure_text()));
     }
     if plan.strategy == Strategy::Offline && !plan.targets.databases.is_empty() && plan.adopt.is_none() {
-        let copied =
-            plan.targets.databases.iter().filter(|(_, spec)| spec.way_back == crate::spec::WayBack::Copy);
+        let copied = plan.targets.databases.iter().filter(|(_, spec)| spec.way_back.is_on_server());
         all.extend(copied.map(|(name, _)| {
             format!(
                 "the server of {name} loses its disk: the backup is lost too, and no rollback is possible"

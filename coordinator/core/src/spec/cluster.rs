@@ -386,14 +386,27 @@ pub enum WayBack {
     Program(Vec<String>),
     /// SQL Server: a database snapshot, to which the database is reverted.
     Snapshot,
-    /// PostgreSQL: each plan takes `Copy` or `Dump`, by what a trial has found. Until then it stands for a dump.
+    /// Each plan takes `Copy`, `Tablespaces` or `Dump`, by what a trial has found. Until then it stands for a dump.
     Auto,
+    /// MariaDB: a copy beside the database, whose large tables are copied as files and whose other tables come from a dump. Only
+    /// `Auto` leads to it.
+    Tablespaces {
+        /// The executor on the server's host. Any other dumps the whole database.
+        on: MemberName,
+        /// From which size of its file a table is large.
+        from_bytes: u64,
+    },
 }
 
 impl WayBack {
     /// Whether a set is whole in its directory, and is taken as a trial takes it.
     pub fn is_dump(&self) -> bool {
         *self == WayBack::Dump
+    }
+
+    /// Whether a set is lost with the server's disk.
+    pub const fn is_on_server(&self) -> bool {
+        matches!(self, WayBack::Copy | WayBack::Tablespaces { .. })
     }
 }
 

@@ -132,7 +132,7 @@ const MARIADB: Capabilities = Capabilities {
     title: "MariaDB",
     instances: Instances::Servers,
     lockout: Door::Login,
-    backup_methods: &[],
+    backup_methods: &[("auto", BackupMethod::Auto), ("dump", BackupMethod::Dump)],
     backups_on_executor: true,
     drops_failed_database: true,
     unclassified_differences: true,
@@ -153,8 +153,13 @@ const MARIADB: Capabilities = Capabilities {
     tested: true,
 };
 
-const MYSQL: Capabilities =
-    Capabilities { key: "mysql", title: "MySQL", instances: Instances::Server, ..MARIADB };
+const MYSQL: Capabilities = Capabilities {
+    key: "mysql",
+    title: "MySQL",
+    instances: Instances::Server,
+    backup_methods: &[],
+    ..MARIADB
+};
 
 const SQLSERVER: Capabilities = Capabilities {
     key: "sqlserver",

@@ -7,7 +7,7 @@ use crate::common::{
     night::{Night, code, main, resuming},
 };
 use lockkeeper_core::{
-    cluster::OnUpgraderLoss,
+    cluster::{OnUpgraderLoss, WayBack},
     identity::Role,
     plan::{ActionKind, Plan, SharedTarget},
     rollout::{Command, OutcomeResult, Owner, Status, StepPhase, apply, limits, state::GrantState, why},
@@ -207,6 +207,21 @@ fn a_set_is_put_back_where_it_lies() {
         let reads = if is_back { keeper } else { member("n3") };
         assert_eq!(restore.attempt.member, reads, "whole: {whole}");
         assert_eq!(night.ends(), if whole { "restored" } else { "completed" });
+    }
+}
+
+#[test]
+fn a_backup_of_files_is_taken_verified_and_restored_on_the_servers_host() {
+    for on in ["n1", "n2", "n3"].map(member) {
+        let mut night = Night::new(|plan| {
+            plan.targets.databases.get_mut(&main()).unwrap().way_back =
+                WayBack::Tablespaces { on: on.clone(), from_bytes: 1 };
+        });
+        assert_eq!(night.until(ActionKind::Backup).attempt.member, on);
+        assert_eq!(night.until(ActionKind::ProveBackup).attempt.member, on);
+        night.lose("24");
+        assert_eq!(night.restore_first(), "applied");
+        assert_eq!(night.until(ActionKind::RestoreDatabase).attempt.member, on);
     }
 }
 

@@ -29,8 +29,8 @@ pub trait Catalog: Protocol {
         Ok(Self::description(session).await?.into_inventory())
     }
 
-    /// Every row of the session's database, summed up by table.
-    async fn rows(session: &Session<Self>) -> Answer<Rows>;
+    /// Every row of the session's database, summed up by table; of the `sampled` tables only the first and last ones.
+    async fn rows(session: &Session<Self>, sampled: &[String]) -> Answer<Rows>;
 
     /// A line of a description as 0.2.0 hashed it when rows were compared by value.
     fn meaning(line: String) -> String {
@@ -38,7 +38,7 @@ pub trait Catalog: Protocol {
     }
 
     /// As [`Catalog::rows`], but of values and not of how they are stored; none where a copy is stored as the original is.
-    async fn values(_session: &Session<Self>) -> Answer<Option<Rows>> {
+    async fn values(_session: &Session<Self>, _sampled: &[String]) -> Answer<Option<Rows>> {
         Ok(None)
     }
 }
@@ -46,24 +46,40 @@ pub trait Catalog: Protocol {
 /// Begins the content of a database whose copy is equal and stored in another way.
 const BY_VALUE: &str = "values ";
 
+/// Marks a content that does not cover every row.
+pub(super) const SAMPLED: &str = "sampled ";
+
+fn prefix(by_value: bool, sampled: &[String]) -> String {
+    format!("{}{}", if by_value { BY_VALUE } else { "" }, if sampled.is_empty() { "" } else { SAMPLED })
+}
+
 /// Undoes in a copy's inventory what was changed on purpose when the copy was made.
 pub type Undo<'a> = &'a (dyn Fn(Inventory) -> Inventory + Sync);
 
 impl<E: Engine> LoginAdapter<E> {
     /// Compares objects and rows of the live database with those of the restored one.
-    pub(crate) async fn compare(&self, found: &Found<E>, scratch: &str, undo: Undo<'_>) -> Answer<Proven> {
+    pub(crate) async fn compare(
+        &self,
+        found: &Found<E>,
+        scratch: &str,
+        sampled: &[String],
+        undo: Undo<'_>,
+    ) -> Answer<Proven> {
         let live = self.inside(found, &self.spec.name, Purpose::ReadAll).await?;
         let restored = self.inside(found, scratch, Purpose::ReadAll).await?;
         let (there, beside) = futures::try_join!(E::inventory(&live), E::inventory(&restored))?;
         let beside = undo(beside);
         let otherwise = verify::same(&there, &beside, &self.name, &self.spec)?;
-        let (mut rows, mut copied) = futures::try_join!(E::rows(&live), E::rows(&restored))?;
-        let (mut prefix, mut how) = ("", "");
+        let (mut rows, mut copied) =
+            futures::try_join!(E::rows(&live, sampled), E::rows(&restored, sampled))?;
+        let mut by_value = false;
         if rows != copied
-            && let (Some(values), Some(others)) = futures::try_join!(E::values(&live), E::values(&restored))?
+            && let (Some(values), Some(others)) =
+                futures::try_join!(E::values(&live, sampled), E::values(&restored, sampled))?
         {
-            (rows, copied, prefix, how) = (values, others, BY_VALUE, ", by value");
+            (rows, copied, by_value) = (values, others, true);
         }
+        let (prefix, how) = (prefix(by_value, sampled), if by_value { ", by value" } else { "" });
         let differences = rows.differences(&copied);
         if !differences.is_empty() {
             return Err(DatabaseCode::BackupDiffers.refuse(differences.join("; ")));
@@ -73,14 +89,14 @@ impl<E: Engine> LoginAdapter<E> {
         let live = take(&Fingerprinter::default(), &there);
         Ok(Proven {
             told: format!("{} lines of catalog, {}{how}", there.lines(), rows.told()),
-            reprinted: Reprinted { copy: content.clone(), live, otherwise },
+            reprinted: Reprinted { copy: content.clone(), live, otherwise, sampled: sampled.to_vec() },
             content,
         })
     }
 
     /// Objects and rows of a database, as one text: read in the way in which `proven`, another such text, was read.
     pub(crate) async fn content(&self, found: &Found<E>, name: &str, proven: &str) -> Answer<String> {
-        Ok(self.contents(found, name, proven, &identity).await?.0)
+        Ok(self.contents(found, name, (proven, &[]), &identity).await?.0)
     }
 
     /// The same, and a second text that leaves no accepted difference out.
@@ -88,14 +104,15 @@ impl<E: Engine> LoginAdapter<E> {
         &self,
         found: &Found<E>,
         name: &str,
-        proven: &str,
+        (proven, sampled): (&str, &[String]),
         undo: Undo<'_>,
     ) -> Answer<(String, String)> {
         let session = self.inside(found, name, Purpose::ReadAll).await?;
-        let values = if proven.starts_with(BY_VALUE) { E::values(&session).await? } else { None };
-        let (prefix, rows) = match values {
-            Some(values) => (BY_VALUE, values),
-            None => ("", E::rows(&session).await?),
+        let values = if proven.starts_with(BY_VALUE) { E::values(&session, sampled).await? } else { None };
+        let prefix = prefix(values.is_some(), sampled);
+        let rows = match values {
+            Some(values) => values,
+            None => E::rows(&session, sampled).await?,
         };
         let Some(by) = Fingerprinter::of(proven) else {
             let meant = |line| Some(if prefix == BY_VALUE { E::meaning(line) } else { line });

@@ -1,6 +1,6 @@
 //! Whether anything was written in a database since an earlier reading.
 
-use super::{Engine, Found, Scope, nodes, session::Purpose};
+use super::{Engine, Found, Scope, content::SAMPLED, nodes, session::Purpose};
 use crate::{
     Answer,
     acts::{Change, LoginAdapter, SCAN_LIMIT, SCAN_MAX, Writes},
@@ -49,8 +49,8 @@ impl<E: Engine> Writes for LoginAdapter<E> {
     }
 
     async fn holds(&self, found: &Found<E>, proof: &Proof) -> Answer<(String, String, String)> {
-        let (content, whole) =
-            self.contents(found, &self.spec.name, &proof.content, &std::convert::identity).await?;
+        let proven = (proof.content.as_str(), proof.reprinted.sampled.as_slice());
+        let (content, whole) = self.contents(found, &self.spec.name, proven, &std::convert::identity).await?;
         Ok((content, proof.content.clone(), whole))
     }
 
@@ -68,6 +68,11 @@ impl<E: Engine> Writes for LoginAdapter<E> {
         };
         if content.is_empty() {
             return Ok(Written::Perhaps(UNPROVEN.to_owned()));
+        }
+        if content.contains(SAMPLED) {
+            return Ok(Written::Perhaps(
+                "it was written to, and is too large to be compared with its backup".to_owned(),
+            ));
         }
         Ok(Written::compared(&content, &self.content(found, &self.spec.name, &content).await?))
     }

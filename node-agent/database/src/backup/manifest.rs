@@ -123,6 +123,9 @@ pub struct Reprinted {
     /// What is not as it was once the set is restored.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub otherwise: Vec<String>,
+    /// Tables of which both texts cover only the first and last rows.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub sampled: Vec<String>,
 }
 
 impl Reprinted {

@@ -7,4 +7,6 @@ pub mod durable;
 pub mod manifest;
 pub mod set;
 pub mod space;
+#[cfg(unix)]
+mod trial_dump;
 pub mod verify;

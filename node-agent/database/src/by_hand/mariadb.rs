@@ -6,7 +6,7 @@ use crate::{
     mariadb::{FILES, Flavor, Lockout, loading, sql},
 };
 use lockkeeper_core::{
-    cluster::DatabaseSpec,
+    cluster::{DatabaseSpec, WayBack},
     ids::{DatabaseName, Token},
 };
 
@@ -208,12 +208,24 @@ pub fn restore(spec: &DatabaseSpec, set: &str) -> Vec<String> {
     );
     let made_like = format!("alter database {} character set 'CHARSET' collate 'COLLATION'", sql::name(live));
     lines.push(ask(spec, "", &made_like));
-    lines.push(format!(
-        "cat {} | {client} {} -D {}",
-        FILES.map(|file| word(&format!("{set}/{file}"))).join(" "),
-        loading(Flavor::declared(spec)).map(word).join(" "),
-        word(live)
-    ));
+    let load = |files: &[&str]| {
+        let files = Vec::from_iter(files.iter().map(|file| word(&format!("{set}/{file}"))));
+        let options = loading(Flavor::declared(spec)).map(word).join(" ");
+        format!("cat {} | {client} {options} -D {}", files.join(" "), word(live))
+    };
+    if matches!(spec.way_back, WayBack::Tablespaces { .. }) {
+        let moves = "select concat('rename table `COPY`.`', table_name, '` to `', table_name, '`;') \
+                     from information_schema.tables where table_schema = 'COPY'";
+        lines.extend([
+            "# COPY: the database under \"make\", \"copy\" in the manifest; the dump lacks the rows of its large tables".to_owned(),
+            format!("{client} -N -e {} | {client} -D {}", word(moves), word(live)),
+            load(&FILES[1..]),
+            "# only if the manifest names no copy, run this instead of the last two commands:".to_owned(),
+            format!("# {}", load(&FILES)),
+        ]);
+    } else {
+        lines.push(load(&FILES));
+    }
     lines.push(
         "# after unlocking the database, run each statement under \"properties\" in the manifest, with \
          the database for {database}"

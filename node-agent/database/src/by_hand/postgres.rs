@@ -38,7 +38,7 @@ pub fn backup(spec: &DatabaseSpec, dump: &str) -> String {
         WayBack::Program(command) => {
             format!("{} save by_hand_$(date +%s)   # write down the POINT that it prints", program(command))
         }
-        WayBack::Dump | WayBack::Auto | WayBack::Snapshot => {
+        WayBack::Dump | WayBack::Auto | WayBack::Snapshot | WayBack::Tablespaces { .. } => {
             let program = client("pg_dump", spec);
             format!("{program} --format=custom --file={} {}", word(dump), word(&spec.name))
         }
@@ -66,7 +66,7 @@ pub fn restored(spec: &DatabaseSpec, restored: &str, dump: &str) -> Vec<String> 
             lines.extend(self::restored(&by_dump, restored, &dump));
             lines
         }
-        WayBack::Dump | WayBack::Auto | WayBack::Snapshot => vec![
+        WayBack::Dump | WayBack::Auto | WayBack::Snapshot | WayBack::Tablespaces { .. } => vec![
             "# OWNER, ENCODING, COLLATE, CTYPE: under \"make\" in the manifest".to_owned(),
             psql(
                 spec,

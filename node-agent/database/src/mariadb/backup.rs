@@ -1,4 +1,4 @@
-//! Backup sets of MariaDB: a dump.
+//! Backup sets of MariaDB: a dump, whose large tables may be in a copy on the server instead.
 
 use super::{
     Found, MariaDb,
@@ -6,12 +6,14 @@ use super::{
     dump::{ActingAs, FILES},
     privileges,
     restore::{drop_database, made_with},
+    server_copy::{COPY, ServerCopy},
     sql,
 };
 use crate::{
     Answer, DatabaseCode,
-    acts::{Copies, Made, Proven},
+    acts::{Copies, Made, Proven, Reach as _},
     backup::{set::BackupSet, space},
+    purpose::Purpose,
 };
 use async_trait::async_trait;
 use lockkeeper_core::ids::{ClusterId, Token};
@@ -45,9 +47,10 @@ impl Copies for MariaDb {
         space::enough(&self.backups()?, self.size(found).await?)
     }
 
-    async fn take(&self, found: &Found, directory: &Path, group: &ClusterId, _token: Token) -> Answer<Made> {
-        self.dump(found, directory, &self.spec.name).await?;
+    async fn take(&self, found: &Found, directory: &Path, group: &ClusterId, token: Token) -> Answer<Made> {
+        let copy = self.dump_or_copy(found, directory, group, token).await?;
         let mut make = made_with(&found.server.session, &self.spec.name).await?;
+        make.extend(copy.map(|copy| (COPY.to_owned(), serde_json::json!(copy).to_string())));
         make.insert(HOLDS.to_owned(), "privileges on routines".to_owned());
         let names = format!(
             "select table_name from information_schema.tables where table_type = 'SEQUENCE' and table_schema = {}",
@@ -79,17 +82,34 @@ impl Copies for MariaDb {
             }
         }
         can_be_made_again(&found.server.session, &self.spec.name).await?;
+        if let Some(copy) = ServerCopy::of(set)? {
+            return self.prove_copy(found, set, &copy).await;
+        }
         let scratch = &self.scratch_name(&found.server.session, scratch, group);
         let definers = Definers::of(&found.server.session, &set.directory, scratch).await?;
         self.sweep_scratch(&found.server.session, group).await?;
         self.restore_as(found, set, (&FILES, ActingAs::StandIns), scratch, group).await?;
-        let compared = self.compare(found, scratch, &|copy| definers.put_back(copy)).await;
+        let compared = self.compare(found, scratch, &[], &|copy| definers.put_back(copy)).await;
         drop_database(&found.server.session, scratch).await?;
         let proven = compared?;
         Ok(Proven {
             told: format!("restored as {scratch} and dropped again, equal in {}", proven.told),
             ..proven
         })
+    }
+
+    async fn is_on_primary(&self, set: &BackupSet) -> Answer<()> {
+        let Some(copy) = ServerCopy::of(set)? else { return Ok(()) };
+        copy.places(&self.find_for(Purpose::Inspect).await?.server.session).await.map(drop)
+    }
+
+    async fn forget(&self, set: &BackupSet, group: &ClusterId) -> Answer<()> {
+        let Some(copy) = ServerCopy::of(set)? else { return Ok(()) };
+        let session = &self.find_for(Purpose::Restore).await?.server.session;
+        if self.copies(session, group).await?.contains(&copy.database) {
+            drop_database(session, &copy.database).await?;
+        }
+        Ok(())
     }
 }
 

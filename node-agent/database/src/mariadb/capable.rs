@@ -49,7 +49,7 @@ const LEFT_LOGINS: &str = "
         and cast(substring(user, 10, 10) as unsigned) < unix_timestamp() - 3600";
 
 /// Tables of the whole server beside what the server keeps in mind of them. A partition counts like a table.
-const TABLES: &str = "
+pub(super) const TABLES: &str = "
     select greatest(
         (select count(*) from information_schema.tables
          where table_type = 'BASE TABLE' and table_schema not regexp '^lk_(check|trial)_'),
@@ -71,6 +71,8 @@ impl Checks for MariaDb {
             acts.push(("dump and restore the structure", self.structure(found).await));
         }
         acts.push(("room for two copies", self.room(found).await));
+        // Without an answer the database is dumped.
+        acts.extend(self.try_method(found).await.ok().flatten().map(|(act, seen)| (act, Ok(seen))));
         if let Err(refusal) = super::invokers::none_in_views(&found.server.session, &self.spec.name).await {
             acts.push(("keep its rights from the application", Err(refusal)));
         }
@@ -267,7 +269,7 @@ async fn see_writes(session: &Session) -> Answer<String> {
         }
         Some([tables, cache]) => Err(DatabaseCode::Unsupported.refuse(format!(
             "the server has {tables} tables and partitions and a table_definition_cache of {cache}; it would forget when one was \
-             written, and a good backup would be refused. Databases that rollbacks have kept count too. Raise it, and in the \
+             written, and a good backup would be refused. Copies and databases that rollbacks have kept count too. Raise it, and in the \
              server's configuration as well: set global table_definition_cache = {}",
             tables * 3
         ))),

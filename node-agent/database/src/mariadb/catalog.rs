@@ -26,6 +26,11 @@ const OBJECTS: &str = "
     union all select 'trigger', trigger_name from information_schema.triggers where event_object_schema = database()
     union all select 'event', event_name from information_schema.events where event_schema = database()";
 
+/// The columns of each table's primary key.
+const PRIMARY_KEYS: &str = "
+    select table_name, column_name from information_schema.statistics
+    where table_schema = database() and index_name = 'PRIMARY' order by seq_in_index";
+
 /// What the database gives to new tables.
 const DEFAULTS: &str = "
     select concat(default_character_set_name, ' ', default_collation_name) from information_schema.schemata
@@ -61,6 +66,26 @@ async fn shown(session: &Session) -> Answer<(Vec<Shown>, Vec<String>)> {
     Ok((objects, exact_defaults(session, &database, &tables).await?))
 }
 
+/// A digest of the first and last rows of each of these tables.
+async fn samples(session: &Session, sampled: &[String]) -> Answer<Vec<(String, String)>> {
+    let mut all = Vec::new();
+    if sampled.is_empty() {
+        return Ok(all);
+    }
+    let database = session.value("select database()").await?;
+    let keys = session.texts::<2>(PRIMARY_KEYS).await?;
+    for table in
+        tables::all(session, &database).await?.into_iter().filter(|table| sampled.contains(&table.name))
+    {
+        let key = Vec::from_iter(
+            keys.iter().filter(|[of, _]| *of == table.name).map(|[_, column]| column.as_str()),
+        );
+        let ends = session.texts::<2>(&table.sample(&key)).await?;
+        all.push((table.name, format!("first and last rows {}", ends.concat().join(" "))));
+    }
+    Ok(all)
+}
+
 #[async_trait]
 impl Catalog for Maria {
     /// Reads what the session's database is made of.
@@ -92,12 +117,13 @@ impl Catalog for Maria {
 
     /// Reads every row of the session's database. The server's own checksum does not depend on the rows' order; its 32 bits a
     /// table find what went wrong by accident, and the set's BLAKE3 is against everything else.
-    async fn rows(session: &Session) -> Answer<Rows> {
+    async fn rows(session: &Session, sampled: &[String]) -> Answer<Rows> {
         let tables = "select table_name from information_schema.tables where table_schema = database() \
                       and table_type <> 'VIEW' order by 1, binary table_name";
-        let mut all = Vec::new();
+        let mut all = samples(session, sampled).await?;
         let rounded = super::galera::rounded_sequences(session).await?;
-        for table in session.column(tables).await?.into_iter().filter(|table| !rounded.contains(table)) {
+        let is_read = |table: &String| !rounded.contains(table) && !sampled.contains(table);
+        for table in session.column(tables).await?.into_iter().filter(is_read) {
             let quoted = sql::name(&table);
             let count = session.value(&format!("select count(*) from {quoted}")).await?;
             let sums = session.texts::<2>(&format!("checksum table {quoted} extended")).await?;
@@ -116,13 +142,13 @@ impl Catalog for Maria {
         without_database(&line).split('\n').map(without_old_format).collect::<Vec<_>>().join("\n")
     }
 
-    async fn values(session: &Session) -> Answer<Option<Rows>> {
-        let mut all = Vec::new();
+    async fn values(session: &Session, sampled: &[String]) -> Answer<Option<Rows>> {
+        let mut all = samples(session, sampled).await?;
         let database = session.value("select database()").await?;
         let rounded = super::galera::rounded_sequences(session).await?;
-        for table in
-            tables::all(session, &database).await?.into_iter().filter(|table| !rounded.contains(&table.name))
-        {
+        let is_read =
+            |table: &tables::Table| !rounded.contains(&table.name) && !sampled.contains(&table.name);
+        for table in tables::all(session, &database).await?.into_iter().filter(is_read) {
             let [count, sum] =
                 session.texts::<2>(&table.digest()).await?.into_iter().next().unwrap_or_default();
             all.push((table.name, format!("{count} rows, {sum}")));

@@ -11,6 +11,7 @@ use super::{
     inventory::DEFINER,
     marks,
     programs::acting_as,
+    references::TIES,
     relay::{asks_of, pass},
     restore::{drop_database, made_as, made_with},
     session::Session,
@@ -27,12 +28,13 @@ use crate::{
     relay::{self, ClientTls, Refused, Route},
     throttle::{Rate, Throttle},
     trial::{add_rows, loaded, outline, random},
+    workspace::Workspace,
 };
 use async_trait::async_trait;
 use lockkeeper_core::{
     cluster::DatabaseSpec,
     inventory::Inventory,
-    plan::trial::{Outline, TrialPart},
+    plan::trial::{BackupChoice, Outline, TrialPart},
 };
 use secrecy::SecretString;
 use std::{
@@ -46,16 +48,6 @@ const LET_GO_WITHIN: u32 = 30;
 
 /// Seconds for which a copy is waited for while the server takes back what was broken off in it.
 const DROP_WITHIN: u32 = 3600;
-
-/// What would tie a copy to rows outside of it. Its foreign key would keep others from deleting their own rows, and a table of an
-/// engine such as FEDERATED or MERGE is the live one under another name.
-const TIES: &str = "
-    select concat('the foreign key ', constraint_name, ' refers to the database ', unique_constraint_schema)
-    from information_schema.referential_constraints
-    where constraint_schema = {database} and binary unique_constraint_schema <> constraint_schema
-    union all select concat('the table ', table_name, ' is of the engine ', engine) from information_schema.tables
-    where table_schema = {database}
-      and upper(engine) not in ('INNODB', 'ARIA', 'MYISAM', 'MEMORY', 'CSV', 'ARCHIVE', 'BLACKHOLE', 'ROCKSDB') order by 1";
 
 /// What acts as somebody else than `{account}`.
 const OTHERS: &str = "
@@ -102,6 +94,7 @@ struct Copy {
     listed: Vec<crate::instance::Instance>,
     bytes: u64,
     differences: Vec<String>,
+    backup: Option<BackupChoice>,
     /// Keeps others from trying the same.
     alone: Found,
 }
@@ -110,6 +103,10 @@ struct Copy {
 impl TrialCopy for Copy {
     fn bytes(&self) -> u64 {
         self.bytes
+    }
+
+    fn backup(&self) -> Option<BackupChoice> {
+        self.backup.clone()
     }
 
     /// With the copy's own name: tools put the one that they are told before their tables.
@@ -205,7 +202,11 @@ impl Copier for MariaDb {
         server_room(&found.server.session, bytes).await?;
         let name = marks::name(&found.server.session, &format!("lk_trial_{}", random(6)), &self.trial_mark());
         let login = Login::new(name, SecretString::from(random(32)));
-        let copied = self.copy_live(&login, rate, begins).await;
+        let backup = self.choose_method(&found).await?;
+        let copied = match (self.copy_live(&login, rate, begins).await, &backup) {
+            (Ok(()), Some(BackupChoice::Tablespaces { dump, .. })) => self.keep_dump(dump).await,
+            (copied, _) => copied,
+        };
         self.forget_dump()?;
         copied?;
         if let Some(why) = self.hand_over(&found.server.session, &login.user).await? {
@@ -227,6 +228,7 @@ impl Copier for MariaDb {
         Ok(Copied::Ready(Box::new(Copy {
             route,
             differences,
+            backup,
             login,
             listed: self.listed()?,
             bytes,
@@ -340,12 +342,15 @@ impl MariaDb {
             session.run(&statement).await?;
         }
         self.copy_plugin(session, copy, &verifier).await?;
-        for file in FILES[1..].iter().map(|file| directory.join(file)) {
+        // The dump itself stays as it is, because it may be kept.
+        let changed = Workspace::below(&self.means.data)?;
+        for name in &FILES[1..] {
+            let file = directory.join(name);
             let text = std::fs::read(&file).map_err(|error| place("read", &file, &error))?;
-            durable::write_private(&file, &acting_as(&text, copy))
-                .map_err(|error| place("write", &file, &error))?;
+            changed.write(name, &acting_as(&text, copy))?;
         }
-        self.load(&found, &directory, &FILES, copy, ActingAs::Dumped).await?;
+        self.load(&found, &directory, &FILES[..1], copy, ActingAs::Dumped).await?;
+        self.load(&found, changed.path(), &FILES[1..], copy, ActingAs::Dumped).await?;
         // Everything in the copy acts as the trial's login.
         let own = |text: String| String::from_utf8_lossy(&acting_as(text.as_bytes(), copy)).into_owned();
         let alike =

@@ -64,9 +64,9 @@ const BROKEN_VIEW: [&str; 2] = ["1356", "1449"];
 
 /// What is dumped.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Content {
-    /// Everything.
-    Whole,
+pub(super) enum Content<'t> {
+    /// Everything but the rows of these tables.
+    WithoutRowsOf(&'t [String]),
     /// Everything while users write: all rows as of one moment, and therefore only six digits of a FLOAT.
     #[cfg_attr(windows, expect(dead_code, reason = "no trials there"))]
     InUse,
@@ -77,7 +77,7 @@ pub(super) enum Content {
 impl MariaDb {
     /// Dumps the database `name` into three files of `directory`.
     pub(super) async fn dump(&self, found: &Found, directory: &Path, name: &str) -> Answer<()> {
-        self.dump_content(found, directory, name, Content::Whole).await
+        self.dump_content(found, directory, name, Content::WithoutRowsOf(&[])).await
     }
 
     /// The same, of all or of a part.
@@ -86,7 +86,7 @@ impl MariaDb {
         found: &Found,
         directory: &Path,
         name: &str,
-        content: Content,
+        content: Content<'_>,
     ) -> Answer<()> {
         let session = &found.server.session;
         let views = format!(
@@ -95,8 +95,14 @@ impl MariaDb {
         );
         let views = session.column(&views).await?;
         let all = tables::all(session, name).await?;
-        let whole = content == Content::Whole;
-        let rounded: Vec<&Table> = all.iter().filter(|table| whole && table.is_rounded()).collect();
+        let (exact, rowless) = match content {
+            Content::WithoutRowsOf(tables) => (true, BTreeSet::from_iter(tables)),
+            Content::InUse | Content::Structure => (false, BTreeSet::new()),
+        };
+        let rounded: Vec<&Table> = all
+            .iter()
+            .filter(|table| exact && table.is_rounded() && !rowless.contains(&table.name))
+            .collect();
         let [tables, programs, looks] = FILES.map(|file| directory.join(file));
         // One moment for all tables that know moments; for others, that nobody writes was proven before. A table whose column
         // counts by a sequence cannot be filled under locks, which would have to name the sequence as well. Bytes are written as they
@@ -107,7 +113,7 @@ impl MariaDb {
         }
         let mut acting = PROGRAMS.to_vec();
         match content {
-            Content::Whole | Content::InUse => acting.push("--events"),
+            Content::WithoutRowsOf(_) | Content::InUse => acting.push("--events"),
             Content::Structure => rows.push("--no-data"),
         }
         // These go into the file of options, as a command line has a limit.
@@ -117,7 +123,8 @@ impl MariaDb {
         let (skip, definition) = session
             .flavor()
             .pick(("ignore-table-data", "--no-create-info"), ("ignore-table", "--add-drop-table"));
-        let without: String = without.chain(rounded.iter().map(|table| option(skip, &table.name))).collect();
+        let skipped = rounded.iter().map(|table| &table.name).chain(rowless);
+        let without: String = without.chain(skipped.map(|table| option(skip, table))).collect();
         self.run_dump_with(&[&rows[..], &[&into(&tables), NAMES, name]].concat(), &without, found).await?;
         for table in rounded {
             let part = directory.join("rows.part");

@@ -3,6 +3,16 @@
 use super::{session::Session, sql};
 use crate::{Answer, DatabaseCode};
 
+/// What would tie a copy to rows outside of it. Its foreign key would keep others from deleting their own rows, and a table of an
+/// engine such as FEDERATED or MERGE is the live one under another name.
+pub const TIES: &str = "
+    select concat('the foreign key ', constraint_name, ' refers to the database ', unique_constraint_schema)
+    from information_schema.referential_constraints
+    where constraint_schema = {database} and binary unique_constraint_schema <> constraint_schema
+    union all select concat('the table ', table_name, ' is of the engine ', engine) from information_schema.tables
+    where table_schema = {database}
+      and upper(engine) not in ('INNODB', 'ARIA', 'MYISAM', 'MEMORY', 'CSV', 'ARCHIVE', 'BLACKHOLE', 'ROCKSDB') order by 1";
+
 /// Tables of others with keys that refer to the database.
 const REFERRING: &str = "
     select distinct table_schema, table_name from information_schema.key_column_usage

@@ -46,9 +46,9 @@ async fn look(server: &Session, ours: &BTreeSet<String>) -> Answer<ServerTraces>
     let named =
         async |pattern| server.column(&format!("{DATABASES} where schema_name regexp '{pattern}'")).await;
     let mut found = ServerTraces::default();
-    found
-        .kept
-        .extend(named("^lk_restore_|__failed_").await?.iter().map(|name| format!("the database {name}")));
+    found.kept.extend(
+        named("^lk_(restore|copy)_|__failed_").await?.iter().map(|name| format!("the database {name}")),
+    );
     let tables = format!("select table_name from information_schema.tables where table_schema = '{LEDGER}'");
     let (own_tables, other_tables): (Vec<_>, Vec<_>) = (server.column(&tables).await?.into_iter())
         .partition(|table| BY_DATABASE.contains(&table.as_str()) || SHARED.contains(&table.as_str()));

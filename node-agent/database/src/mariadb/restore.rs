@@ -6,7 +6,7 @@ use crate::{
     backup::{set::BackupSet, space},
 };
 use lockkeeper_core::ids::ClusterId;
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, path::Path};
 
 /// Longest name of a database, in characters; all of ours are ASCII.
 pub(super) const NAME_MAX: usize = 64;
@@ -57,14 +57,24 @@ impl MariaDb {
                 marks::comment(session, &self.scratch_mark(group))
             ))
             .await?;
-        // Asked first: a question that is given up would leave the session in the middle of an answer.
-        let places = std::future::ready(disks::places(session).await);
-        let filled =
-            space::unless_full(places, self.load(found, &set.directory, files, name, acting)).await.flatten();
+        let filled = self.load_within_room(found, &set.directory, (files, acting), name).await;
         if filled.is_err() {
             drop_database(session, name).await?;
         }
         filled
+    }
+
+    /// Loads these files of a dump, and ends before the server's disk is full.
+    pub(super) async fn load_within_room(
+        &self,
+        found: &Found,
+        directory: &Path,
+        (files, acting): (&[&str], ActingAs),
+        name: &str,
+    ) -> Answer<()> {
+        // Asked first: a question that is given up would leave the session in the middle of an answer.
+        let places = std::future::ready(disks::places(&found.server.session).await);
+        space::unless_full(places, self.load(found, directory, files, name, acting)).await.flatten()
     }
 
     /// Drops what this group left of scratch databases of this database, whoever crashed over them.

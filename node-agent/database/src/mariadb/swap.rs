@@ -4,12 +4,12 @@
 //! The failed database keeps its tables. What acts on them (triggers, routines, events, views) cannot move: it is dumped
 //! into a directory beside the set, and made anew in the live database from the set.
 
+mod beside;
 mod moves;
 
 use super::{
     Found, MariaDb,
     backup::{holds_privileges, sequences},
-    definers::Definers,
     dump::{ActingAs, FILES},
     marks,
     privileges::{note_routines, on_routines},
@@ -27,10 +27,7 @@ use crate::{
 };
 use async_trait::async_trait;
 use lockkeeper_agent::host::Work;
-use lockkeeper_core::{
-    ids::{ClusterId, Token},
-    inventory::Fingerprinter,
-};
+use lockkeeper_core::ids::Token;
 
 /// Tables of a database, and sequences, which are tables too.
 const TABLES: &str = "
@@ -47,7 +44,7 @@ const PROGRAMS: &str = "
 /// Where a set was restored beside, as far as foreign keys still refer to it: one whose table is missing has nothing to follow.
 const LEFT_BEHIND: &str = "
     select distinct referenced_table_schema from information_schema.key_column_usage
-    where table_schema = {database} and referenced_table_schema regexp '^lk_restore_'";
+    where table_schema = {database} and referenced_table_schema regexp '^lk_(restore|copy)_'";
 
 /// What stands between the name of a failed database and the number of its grant.
 const FAILED: &str = "__failed_";
@@ -136,8 +133,6 @@ impl MariaDb {
     ) -> Answer<()> {
         let session = &found.server.session;
         let live = self.spec.name.as_str();
-        let beside = format!("lk_restore_{}_{}_{}", self.name, work.token.generation.0, work.token.index.0);
-        let beside = self.scratch_name(session, &beside, &work.cluster);
         self.sweep_scratch(session, &work.cluster).await?;
         // A column that counts by a sequence names it with its database, so the copy needs that of the live one.
         // Galera refuses the default cache.
@@ -147,7 +142,7 @@ impl MariaDb {
             let place = format!("{}.{}", sql::name(live), sql::name(&name));
             session.run(&format!("create sequence if not exists {place} nocache")).await?;
         }
-        self.restore_beside(found, set, proof, &beside, &work.cluster).await?;
+        let beside = self.beside(work, found, set, proof).await?;
         let kept = set.directory.with_file_name(format!("{}.{failed}", set.manifest.set));
         durable::make_private_dir(&kept).map_err(|error| {
             DatabaseCode::BackupPlace.refuse(format!("cannot create {}: {error}", kept.display()))
@@ -177,42 +172,6 @@ impl MariaDb {
         drop_database(session, &beside).await?;
         act.finish(work, "move-tables", &format!("{moved} tables, the failed ones to {failed}")).await
     }
-
-    /// Restores a set as `beside`, and compares that with what was proven.
-    async fn restore_beside(
-        &self,
-        found: &Found,
-        set: &BackupSet,
-        proof: &Proof,
-        beside: &str,
-        group: &ClusterId,
-    ) -> Answer<()> {
-        // 0.2.0 verified its sets with the definers of the dump.
-        let acting =
-            if Fingerprinter::of(&proof.content).is_some() { ActingAs::StandIns } else { ActingAs::Dumped };
-        self.restore_as(found, set, (&FILES[..2], acting), beside, group).await?;
-        // A view may name its own database, and then needs what the upgrade has broken there. The live database is compared in any
-        // case when everything is back, and the failed tables are kept.
-        if let Err(refusal) = self.load(found, &set.directory, &FILES[2..], beside, acting).await {
-            tracing::warn!(%refusal, "the backup's views cannot be created in the scratch database; it is compared after the swap");
-            return Ok(());
-        }
-        let definers = Definers::of(&found.server.session, &set.directory, beside).await?;
-        match self
-            .contents(found, beside, &proof.content, &|copy| definers.put_back(copy))
-            .await
-            .map(|(content, _)| content)
-        {
-            Ok(content) if content == proof.content => Ok(()),
-            other => {
-                drop_database(&found.server.session, beside).await?;
-                Err(DatabaseCode::BackupDiffers.refuse(format!(
-                    "restored as {beside}, backup {} has content checksum {}; it was verified with {}",
-                    set.manifest.set, other?, proof.content
-                )))
-            }
-        }
-    }
 }
 
 async fn tables(session: &Session, database: &str) -> Answer<Vec<String>> {
@@ -220,7 +179,7 @@ async fn tables(session: &Session, database: &str) -> Answer<Vec<String>> {
 }
 
 /// Drops what cannot move, of a database whose door is shut and which has a dump of it.
-async fn drop_programs(session: &Session, database: &str) -> Answer<()> {
+pub(super) async fn drop_programs(session: &Session, database: &str) -> Answer<()> {
     for [kind, name] in session.texts::<2>(&sql::about(PROGRAMS, database)).await? {
         let drop = format!("drop {kind} if exists {}.{}", sql::name(database), sql::name(&name));
         if kind == "package" {

@@ -133,14 +133,33 @@ impl Table {
 
     /// Asks for the number of rows and a sum over the values of each: the order of rows does not matter, nor how they are stored.
     pub fn digest(&self) -> String {
+        format!("select count(*), coalesce(sum({}), 0) from {}", self.row_hash(), self.place())
+    }
+
+    /// The same for the first and the last hundred rows by its primary `key`. Without a key, for those that are stored first.
+    pub fn sample(&self, key: &[&str]) -> String {
+        let end = |direction: &str| {
+            let order = Vec::from_iter(
+                key.iter().map(|column| format!("{}.{} {direction}", self.place(), sql::name(column))),
+            );
+            let order = match order.join(", ").as_str() {
+                "" => "use index ()".to_owned(),
+                order => format!("force index (primary) order by {order}"),
+            };
+            format!("(select {} hash from {} {order} limit 100)", self.row_hash(), self.place())
+        };
+        format!(
+            "select count(*), coalesce(sum(hash), 0) from ({} union all {}) ends",
+            end("asc"),
+            end("desc")
+        )
+    }
+
+    fn row_hash(&self) -> String {
         let stored = self.columns.iter().filter(|column| !column.is_virtual);
         let values = stored.map(Column::value).chain(self.hidden());
         let values: Vec<String> = values.map(|value| format!("ifnull({value}, '-')")).collect();
-        format!(
-            "select count(*), coalesce(sum(cast(conv(left(md5(concat_ws(' ', {})), 16), 16, 10) as unsigned)), 0) from {}",
-            values.join(", "),
-            self.place()
-        )
+        format!("cast(conv(left(md5(concat_ws(' ', {})), 16), 16, 10) as unsigned)", values.join(", "))
     }
 
     /// The table with all its history.

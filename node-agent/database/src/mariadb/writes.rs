@@ -118,7 +118,7 @@ async fn table_ids(session: &Session, database: &str) -> Answer<Vec<String>> {
     let pattern = database.replace(|letter: char| !letter.is_ascii_alphanumeric() && letter != '_', "%");
     let query = format!(
         "select table_id from information_schema.innodb_sys_tables where name like {}
-           and name not regexp '^(lockkeeper/|lk_(check|trial|scratch|restore)_)' order by 1",
+           and name not regexp '^(lockkeeper/|lk_(check|trial|scratch|restore|copy)_)' order by 1",
         sql::literal(&format!("{}/%", pattern.replace('_', "\\_")))
     );
     session.column(&session.flavor().system_views(&query)).await

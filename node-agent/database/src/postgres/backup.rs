@@ -41,7 +41,9 @@ impl Postgres {
 impl Copies for Postgres {
     async fn room(&self, found: &Found) -> Answer<()> {
         match self.spec.way_back {
-            WayBack::Dump | WayBack::Auto | WayBack::Snapshot => self.dump_room(found).await,
+            WayBack::Dump | WayBack::Auto | WayBack::Snapshot | WayBack::Tablespaces { .. } => {
+                self.dump_room(found).await
+            }
             WayBack::Copy => self.server_room(found).await.map(drop),
             WayBack::Program(_) => Ok(()),
         }
@@ -57,7 +59,7 @@ impl Copies for Postgres {
         let (mut make, properties) = match self.spec.way_back {
             WayBack::Copy => self.copy_files(found, group, token).await?,
             WayBack::Program(_) => self.take_point(found).await?,
-            WayBack::Dump | WayBack::Auto | WayBack::Snapshot => {
+            WayBack::Dump | WayBack::Auto | WayBack::Snapshot | WayBack::Tablespaces { .. } => {
                 let target = self.inspector(found).await?;
                 self.dump(&found.login, &directory.join(DUMP), &target, What::Everything).await?;
                 self.noted(found, &target).await?
@@ -104,7 +106,7 @@ impl Copies for Postgres {
         Ok(Proven {
             told: format!("restored as {scratch} and dropped again, equal in {told}"),
             content: held.content,
-            reprinted: Reprinted { copy: held.inside, live, otherwise },
+            reprinted: Reprinted { copy: held.inside, live, otherwise, sampled: Vec::new() },
         })
     }
 

@@ -69,7 +69,11 @@ impl Checks for Postgres {
         match self.spec.way_back {
             WayBack::Copy => acts.push(("copy the database's files", self.may_copy(found).await)),
             // A restore point comes back by a dump, too.
-            WayBack::Dump | WayBack::Auto | WayBack::Program(_) | WayBack::Snapshot => {
+            WayBack::Dump
+            | WayBack::Auto
+            | WayBack::Program(_)
+            | WayBack::Snapshot
+            | WayBack::Tablespaces { .. } => {
                 acts.push(("work with the engine's programs", self.programs(found).await));
                 if restores {
                     acts.extend(self.come_back(found).await);

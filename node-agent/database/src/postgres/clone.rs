@@ -249,7 +249,7 @@ impl Postgres {
         Ok(Proven {
             told: format!("the server's own copy {copy} is equal in {told}"),
             content: held.clone(),
-            reprinted: Reprinted { copy: held.clone(), live: held, otherwise },
+            reprinted: Reprinted { copy: held.clone(), live: held, otherwise, sampled: Vec::new() },
         })
     }
 

@@ -183,7 +183,7 @@ impl Postgres {
                 quoted(&said)
             ),
             content: held.clone(),
-            reprinted: Reprinted { copy: held.clone(), live: held, otherwise },
+            reprinted: Reprinted { copy: held.clone(), live: held, otherwise, sampled: Vec::new() },
         })
     }
 
@@ -265,7 +265,8 @@ impl Postgres {
         let Compared { held, mut otherwise, .. } = recovered?;
         otherwise.retain(|line| !proof.reprinted.otherwise.contains(line));
         otherwise.extend(proof.reprinted.otherwise);
-        let reprinted = Reprinted { copy: held.inside, live: proof.reprinted.live, otherwise };
+        let reprinted =
+            Reprinted { copy: held.inside, live: proof.reprinted.live, otherwise, sampled: Vec::new() };
         let (set, proof) = (set.clone(), Proof { content: held.content, reprinted, ..proof });
         blocking(move || set.keep_proof(&proof)).await
     }

@@ -65,7 +65,7 @@ impl Copies for SqlServer {
         self.prove_quiet(found, None, 1).await?;
         if let Some(snapshot) = snapshot::of(set) {
             self.only_snapshot(found, snapshot).await?;
-            let proven = self.compare(found, snapshot, &identity).await?;
+            let proven = self.compare(found, snapshot, &[], &identity).await?;
             return Ok(Proven {
                 told: format!("{snapshot} is the only snapshot, equal in {}", proven.told),
                 ..proven
@@ -74,7 +74,7 @@ impl Copies for SqlServer {
         self.sweep_scratch(found, group).await?;
         self.restore_as(found, set, scratch, group).await?;
         let compared = match check_pages(&found.server.session, scratch).await {
-            Ok(()) => self.compare(found, scratch, &identity).await,
+            Ok(()) => self.compare(found, scratch, &[], &identity).await,
             Err(refusal) => Err(refusal),
         };
         let dropped = self.drop_beside(found, scratch, group).await;

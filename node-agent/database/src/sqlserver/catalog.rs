@@ -49,8 +49,8 @@ impl Catalog for MsSql {
         ])))
     }
 
-    /// Reads every row of the session's database. The checksum does not depend on their order.
-    async fn rows(session: &Session) -> Answer<Rows> {
+    /// Reads every row of the session's database. The checksum does not depend on their order. No backup here samples a table.
+    async fn rows(session: &Session, _sampled: &[String]) -> Answer<Rows> {
         let mut all = Vec::new();
         for [schema, table] in session.texts::<2>(TABLES).await? {
             let place = format!("{}.{}", name(&schema), name(&table));

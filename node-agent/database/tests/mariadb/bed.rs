@@ -1,7 +1,7 @@
 //! A small application database on a server of its own, and adapters for it.
 
 pub use crate::steps::*;
-use lockkeeper_core::cluster::{AdminLogin, DatabaseSpec, Door, Engine, Infrastructure, SecretRef};
+use lockkeeper_core::cluster::{AdminLogin, DatabaseSpec, Door, Engine, Infrastructure, SecretRef, WayBack};
 use lockkeeper_database::{Means, mariadb::MariaDb};
 pub use lockkeeper_kit::mariadb::{Server, engine, is_mysql, mysql_programs, pick, spelled};
 use std::{
@@ -76,13 +76,20 @@ impl Bed {
             access: Default::default(),
             backups: home.path().join("backups").to_string_lossy().into_owned(),
             executors: Vec::new(),
-            way_back: lockkeeper_core::cluster::WayBack::Dump,
+            way_back: WayBack::Dump,
             jobs: None,
             trial_server: None,
             accept_differences: Vec::new(),
             unproven: String::new(),
         };
         Self { server, spec, home }
+    }
+
+    /// Its backups copy the files of tables from this size on. With 0, only the first and last rows of each are compared.
+    pub fn by_files(mut self, from_bytes: u64) -> Self {
+        self.spec.way_back =
+            WayBack::Tablespaces { on: lockkeeper_core::ids::MemberName::new("n1").unwrap(), from_bytes };
+        self
     }
 
     /// The adapter of one member's agent.

@@ -10,14 +10,24 @@ const BULK: &str = "
     insert into bulk select repeat(md5(seq), 250) from seq_1_to_15000";
 
 /// A disk of 150 MB.
-struct SmallDisk(TempDir);
+pub struct SmallDisk(TempDir);
 
 fn mount(words: &[&str], at: &Path) {
     assert!(Command::new("mount").args(words).arg(at).status().unwrap().success());
 }
 
 impl SmallDisk {
-    fn new() -> Self {
+    pub fn path(&self) -> &Path {
+        self.0.path()
+    }
+
+    /// Changes its size, so that this many bytes are free.
+    pub fn leave(&self, bytes: u64) {
+        let (free, size) = lockkeeper_database::backup::space::room(self.path()).unwrap();
+        mount(&["-o", &format!("remount,size={}", size - free + bytes)], self.path());
+    }
+
+    pub fn new() -> Self {
         let disk = Self(tempfile::tempdir().unwrap());
         mount(&["-t", "tmpfs", "-o", "size=150m", "log"], disk.0.path());
         disk

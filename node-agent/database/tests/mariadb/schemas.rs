@@ -3,6 +3,7 @@
 
 use super::bed::*;
 use crate::judge::{Judge, all_come_back, applications, schemas};
+use lockkeeper_core::rollout::files::GOES_BACK;
 use lockkeeper_database::{Copied, DatabaseAdapter};
 use regex::bytes::Regex;
 use secrecy::ExposeSecret;
@@ -23,7 +24,7 @@ pub fn ours() -> PathBuf {
 }
 
 /// Notes how the application's database reads.
-fn judge(bed: &Bed) -> Judge {
+pub fn judge(bed: &Bed) -> Judge {
     Judge::new(engine(), bed.server.socket().display().to_string(), bed.home())
 }
 
@@ -82,6 +83,13 @@ async fn comes_back(file: PathBuf) -> Result<String, String> {
     all_the_way(&bed).await
 }
 
+/// The same with every table that can be copied as a file.
+async fn comes_back_by_files(file: PathBuf) -> Result<String, String> {
+    let bed = Bed::with(&["--table-definition-cache=4000"]).by_files(0);
+    fill(&bed, &file);
+    all_the_way(&bed).await
+}
+
 /// The same of what a bed holds.
 pub async fn all_the_way(bed: &Bed) -> Result<String, String> {
     let judge = judge(bed);
@@ -112,11 +120,19 @@ pub async fn all_the_way(bed: &Bed) -> Result<String, String> {
     rollout.try_step(&bed.adapter("n2"), "n2", Do::Mint, token(20)).await?;
     rollout.try_step(&executor, "n1", Do::Admit, token(20)).await?;
     vandalise(bed, &rollout).await;
-    for (what, index) in [(Do::Close, 20), (Do::Restore, 33), (Do::Open, 34)] {
+    for (what, index) in [(Do::Close, 20), (Do::Restore, 33)] {
         rollout.try_step(&executor, "n1", what, token(index)).await?;
     }
+    // That restore has copied the server's copy, as before a second attempt at the migration. A rollback moves it.
+    let copy = bed.databases("lk\\_copy");
+    if !copy.is_empty() {
+        rollout.inputs.insert(GOES_BACK.to_owned(), String::new());
+        rollout.try_step(&executor, "n1", Do::Restore, token(34)).await?;
+        assert_eq!(bed.databases("lk\\_copy"), "", "the copy was not moved");
+    }
+    rollout.try_step(&executor, "n1", Do::Open, token(35)).await?;
     assert_eq!(executor.facts("").await.unwrap().schema, fingerprint, "the restore changed the fingerprint");
-    judge.same()
+    judge.same().map(|same| if copy.is_empty() { same } else { format!("{same}, by files") })
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -127,6 +143,11 @@ async fn every_schema_comes_back_as_it_was() {
 #[tokio::test(flavor = "multi_thread")]
 async fn real_applications_come_back_as_they_were() {
     all_come_back(applications(engine()), comes_back).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn real_applications_and_our_schemas_come_back_from_tablespaces() {
+    all_come_back([schemas(&ours()), applications(engine())].concat(), comes_back_by_files).await;
 }
 
 #[test]

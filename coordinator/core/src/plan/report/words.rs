@@ -40,7 +40,9 @@ fn does(plan: &Plan, step: &Step) -> String {
         Action::ProveBackup(proof) => {
             match plan.targets.databases.get(&proof.database).map(|d| &d.way_back) {
                 Some(WayBack::Program(_)) => "let the backup program verify its restore point".to_owned(),
-                Some(WayBack::Copy) => "compare the server's copy with the database".to_owned(),
+                Some(WayBack::Copy | WayBack::Tablespaces { .. }) => {
+                    "compare the server's copy with the database".to_owned()
+                }
                 Some(WayBack::Snapshot) => "compare the snapshot with the database".to_owned(),
                 Some(WayBack::Dump | WayBack::Auto) | None => {
                     "verify the backup with a test restore".to_owned()

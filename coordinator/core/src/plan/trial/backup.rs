@@ -1,10 +1,14 @@
 //! The backup of an upgrade: the method that `backup_method = "auto"` comes to, and how long it will take.
 
-use super::{BackupChoice, FRESH, Trial, TrialHistory, TrialPart, TrialWay, size, steps_for, utc};
+use super::{
+    BackupChoice, CopiedTables, FRESH, Trial, TrialHistory, TrialOrder, TrialPart, TrialWay, size, steps_for,
+    utc,
+};
 use crate::{
-    ids::DatabaseName,
-    plan::{ActionKind, Plan, Target},
-    spec::WayBack,
+    ids::{DatabaseName, MemberName},
+    observe::{COPY_TABLESPACES, Looks, Proof},
+    plan::{ActionKind, Plan, SharedTarget, Target},
+    spec::{ClusterSpec, WayBack},
     time::Millis,
 };
 
@@ -16,6 +20,32 @@ const LEAST: Millis = Millis(500);
 
 /// Above this size, a dump and its test restore use up much of the time that held requests can wait.
 const SLOW_DUMP: u64 = 100_000_000;
+
+/// From this size on, a table's file is copied faster than its rows are dumped, restored and compared.
+pub const LARGE_TABLE: u64 = 1 << 20;
+
+/// What MariaDB takes to dump and create an empty table, and again to compare it.
+const EACH_TABLE: Millis = Millis(10);
+
+impl TrialOrder {
+    /// The plan has a method for each backup that `cluster` leaves open. The trial finds out again which one serves, and is told
+    /// of an executor that has shown in `looks` that it can copy the server's files.
+    pub fn reopen_backup_methods(&mut self, cluster: &ClusterSpec, looks: &Looks) {
+        for (name, spec) in &mut self.targets.databases {
+            if cluster.databases.get(name).is_some_and(|spec| spec.way_back == WayBack::Auto) {
+                let shows = |proof: &Proof| {
+                    proof.subject == name.as_str() && proof.act == COPY_TABLESPACES && proof.seen.is_ok()
+                };
+                let able =
+                    looks.iter().find(|(_, facts)| facts.iter().flat_map(|facts| &facts.proofs).any(shows));
+                spec.way_back = able.map_or(WayBack::Auto, |(on, _)| WayBack::Tablespaces {
+                    on: on.clone(),
+                    from_bytes: LARGE_TABLE,
+                });
+            }
+        }
+    }
+}
 
 fn copy_time(bytes: u64) -> Millis {
     Millis(LEAST.0 + bytes / COPIED_IN_A_MILLISECOND)
@@ -61,21 +91,29 @@ pub(in crate::plan) fn choose(plan: &mut Plan, trials: &TrialHistory) -> Vec<Str
             None => by_dump("no trial has shown that the server can copy it"),
             Some((_, BackupChoice::Dump { reason })) => by_dump(reason),
             Some((trial, BackupChoice::Copy { dump })) => {
-                let dumped = [TrialPart::Backup, TrialPart::ProveBackup]
-                    .iter()
-                    .filter_map(|part| trial.took.get(part));
-                let why = format!(
-                    "the server's own copy; a verified dump would take {} of the outage",
-                    Millis(dumped.map(|took| took.0).sum())
-                );
-                let risk = format!(
-                    "if the server's disk is lost before, during or after the outage, the copy is lost too. What is left \
-                     is the trial's verified dump, {dump} on {}, without all that was written since {}",
-                    trial.on,
-                    utc(trial.began)
-                );
                 estimate_copy(plan, &database, trial.bytes);
-                (WayBack::Copy, [why, risk])
+                (WayBack::Copy, on_server("the server's own copy", trial, dump))
+            }
+            Some((_, BackupChoice::Tablespaces { tables, .. }))
+                if !is_executor(plan, &database, &tables.on) =>
+            {
+                by_dump(&format!(
+                    "{}, which can copy the server's files, does not manage it in this plan",
+                    tables.on
+                ))
+            }
+            Some((trial, BackupChoice::Tablespaces { dump, tables })) => {
+                estimate_tablespaces(plan, &database, trial, tables);
+                let CopiedTables { on, copied, dumped, .. } = tables;
+                let how = format!(
+                    "a copy on the server, for which {on} copies {} of files and dumps the other {}",
+                    size(*copied),
+                    size(*dumped)
+                );
+                (
+                    WayBack::Tablespaces { on: on.clone(), from_bytes: LARGE_TABLE },
+                    on_server(&how, trial, dump),
+                )
             }
         };
         let target = Target::Database(database.clone());
@@ -85,6 +123,41 @@ pub(in crate::plan) fn choose(plan: &mut Plan, trials: &TrialHistory) -> Vec<Str
         plan.targets.databases.entry(database).and_modify(|spec| spec.way_back = method);
     }
     lines
+}
+
+fn is_executor(plan: &Plan, database: &DatabaseName, member: &MemberName) -> bool {
+    let target = SharedTarget::Database(database.clone());
+    plan.policy.executors.iter().any(|(of, all)| *of == target && all.contains(member))
+}
+
+/// Why a backup is kept on the server, and what that risks.
+fn on_server(how: &str, trial: &Trial, dump: &str) -> [String; 2] {
+    let dumped = [TrialPart::Backup, TrialPart::ProveBackup].iter().filter_map(|part| trial.took.get(part));
+    [
+        format!(
+            "{how}; a verified dump would take {} of the outage",
+            Millis(dumped.map(|took| took.0).sum())
+        ),
+        format!(
+            "if the server's disk is lost before, during or after the outage, the copy is lost too. What is left \
+             is the trial's verified dump, {dump} on {}, without all that was written since {}",
+            trial.on,
+            utc(trial.began)
+        ),
+    ]
+}
+
+/// The tables that are still dumped take their share of what the trial has measured. They are restored within the backup's step.
+fn estimate_tablespaces(plan: &mut Plan, database: &DatabaseName, trial: &Trial, tables: &CopiedTables) {
+    let parts = [TrialPart::Backup, TrialPart::ProveBackup];
+    let whole: u64 = parts.iter().filter_map(|part| trial.took.get(part)).map(|took| took.0).sum();
+    let share = whole.saturating_mul(tables.dumped.min(trial.bytes) / 1_000) / (trial.bytes / 1_000).max(1);
+    let each = tables.count.saturating_mul(EACH_TABLE.0);
+    for (part, time) in parts.into_iter().zip([copy_time(tables.copied).0.saturating_add(share), LEAST.0]) {
+        steps_for(plan, database, part)
+            .into_iter()
+            .for_each(|step| step.estimate = Millis(time.saturating_add(each)));
+    }
 }
 
 /// No trial can time the server's copy, because that needs the database for itself.

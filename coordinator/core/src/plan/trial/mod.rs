@@ -16,7 +16,7 @@ mod space;
 mod tried;
 
 pub(super) use backup::choose as choose_backups;
-pub use backup::faster_backup;
+pub use backup::{LARGE_TABLE, faster_backup};
 pub(super) use estimate::timed;
 pub(super) use exempt::exempt_tables;
 pub use exempt::{EXEMPT_BYTES_MAX, written_tables};
@@ -25,7 +25,8 @@ pub use history::{TRIALS_KEPT, TrialHistory};
 pub use lost_rows::{LOST_ROWS_FEATURE, LostRows, TableLoss, table_losses};
 pub use pages::{PageDetail, PageFault, PageStatus, origin, untested};
 pub use report::{
-    BackupChoice, Outline, SchemaChange, StartState, TableOutline, TrialReport, WrittenFiles, changes,
+    BackupChoice, CopiedTables, Outline, SchemaChange, StartState, TableOutline, TrialReport, WrittenFiles,
+    changes,
 };
 pub use setup::{TrialSetup, TrialStart};
 pub use space::{SMALL_COPY, SPACE_CONFIRMED, parse_space};
@@ -343,17 +344,6 @@ pub fn order(
     })
 }
 
-impl TrialOrder {
-    /// The plan has a method for each backup that `cluster` leaves open. The trial finds out again which one serves.
-    pub fn reopen_backup_methods(&mut self, cluster: &crate::spec::ClusterSpec) {
-        for (name, spec) in &mut self.targets.databases {
-            if cluster.databases.get(name).is_some_and(|spec| spec.way_back == WayBack::Auto) {
-                spec.way_back = WayBack::Auto;
-            }
-        }
-    }
-}
-
 const REHEARSE: &str = "rehearse it on isolated clones: lockkeeper rehearse --help";
 
 /// The trials of the databases that a plan upgrades, in the plan's order; none unless every one of them counts.
@@ -427,7 +417,7 @@ pub(super) fn put_on(plan: &mut Plan, trials: &TrialHistory) -> Vec<String> {
         let way_back = plan.targets.databases.get(database).map(|spec| spec.way_back.clone());
         // Else the night makes its backup in another way than the trial, or at another speed.
         let alike = way_back.as_ref().is_some_and(WayBack::is_dump)
-            && matches!(trial.way_back, WayBack::Dump | WayBack::Auto)
+            && matches!(trial.way_back, WayBack::Dump | WayBack::Auto | WayBack::Tablespaces { .. })
             && trial.rate.is_none();
         for (part, took) in
             trial.took.iter().filter(|(part, _)| alike || **part == TrialPart::UpgradeDatabase)
@@ -442,6 +432,9 @@ pub(super) fn put_on(plan: &mut Plan, trials: &TrialHistory) -> Vec<String> {
             Some(WayBack::Copy) => {
                 backup::estimate_copy(plan, database, trial.bytes);
                 "; the upgrade's backup is not timed, but estimated at 200 MB/s"
+            }
+            Some(WayBack::Tablespaces { .. }) => {
+                "; the copying of files is not timed, but estimated at 200 MB/s"
             }
             _ => "; the upgrade's backup is not timed",
         };

@@ -84,11 +84,31 @@ pub enum BackupChoice {
         /// Where the trial's host keeps its verified dump, for the loss of the server's disk.
         dump: String,
     },
-    /// It cannot.
+    /// An executor can copy the files of its large tables.
+    Tablespaces {
+        /// As for `Copy`.
+        dump: String,
+        /// Who, and how much.
+        tables: CopiedTables,
+    },
+    /// Neither is possible or worthwhile.
     Dump {
         /// Why.
         reason: String,
     },
+}
+
+/// See [`BackupChoice::Tablespaces`].
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct CopiedTables {
+    /// The executor on the server's host.
+    pub on: crate::ids::MemberName,
+    /// Bytes of the files that it would copy.
+    pub copied: u64,
+    /// Bytes of the other tables.
+    pub dumped: u64,
+    /// The number of all tables.
+    pub count: u64,
 }
 
 /// What a migration created, changed or removed, without logs and temporary files.

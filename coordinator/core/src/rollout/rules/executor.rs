@@ -5,6 +5,7 @@ use crate::{
     ids::{DatabaseName, MemberName},
     plan::{Action, SharedTarget, Step},
     rollout::{apply::upgrade_step, command::Command, next::Facts, state::Rollout, word::Word},
+    spec::WayBack,
 };
 
 /// Hands a step to the executor of its target, or first the target to who should do the step. That is not `never`.
@@ -27,7 +28,7 @@ pub(super) fn assign(
 }
 
 /// The agent that should do a step at a shared target. A backup set is read by who keeps it; another may try while that one is not
-/// heard of, as the directory may be shared. For all else the present executor stays as long as it is heard of and has what the
+/// heard of, as the directory may be shared. A backup of files is taken on the server's host. For all else the present executor stays as long as it is heard of and has what the
 /// step needs.
 fn for_step(
     rollout: &Rollout,
@@ -43,6 +44,12 @@ fn for_step(
     let by_member = needs_files(step) && candidates.iter().filter(named).any(has_files);
     let may = |m: &MemberName| Some(m) != never && (has_files(m) || !by_member);
     let keeper = match &step.action {
+        Action::Backup(set) => {
+            match rollout.plan.targets.databases.get(&set.database).map(|spec| &spec.way_back) {
+                Some(WayBack::Tablespaces { on, .. }) => Some(on).filter(named),
+                _ => None,
+            }
+        }
         Action::ProveBackup(set) | Action::RestoreDatabase(set) => {
             rollout.keeper(&set.database).filter(named)
         }

@@ -1,7 +1,10 @@
 //! What `backup_method = "auto"` comes to.
 
 use super::*;
-use lockkeeper_core::plan::trial::BackupChoice;
+use lockkeeper_core::{
+    observe::{COPY_TABLESPACES, HostFacts, Looks, Proof},
+    plan::trial::{BackupChoice, CopiedTables, LARGE_TABLE},
+};
 
 fn automatic(trials: &[Trial]) -> (Plan, PlanReport) {
     let mut spec = cluster(SAMPLE);
@@ -59,7 +62,50 @@ fn a_later_trial_chooses_again() {
     for (written, tried) in [(WayBack::Auto, WayBack::Auto), (WayBack::Copy, WayBack::Copy)] {
         spec.databases.get_mut(&main()).unwrap().way_back = written;
         let mut order = trial::order(&plan, &member("n2"), &spec.trial).unwrap();
-        order.reopen_backup_methods(&spec);
+        order.reopen_backup_methods(&spec, &Looks::new());
         assert_eq!(order.targets.databases[&main()].way_back, tried);
     }
+}
+
+#[test]
+fn a_trial_is_told_which_agent_has_copied_a_file_of_this_database() {
+    let mut spec = cluster(SAMPLE);
+    spec.databases.get_mut(&main()).unwrap().way_back = WayBack::Auto;
+    let look = |name: &str, subject: &str, seen: Result<String, String>| {
+        let proof = Proof {
+            subject: subject.into(),
+            act: COPY_TABLESPACES.into(),
+            seen,
+            by: String::new(),
+            warns: false,
+        };
+        (member(name), Ok(HostFacts { proofs: vec![proof], ..HostFacts::default() }))
+    };
+    let looks = [
+        look("n1", "other", Ok("".into())),
+        look("n2", "main", Err("".into())),
+        look("n3", "main", Ok("".into())),
+    ];
+    let mut order = trial::order(&automatic(&[]).0, &member("n2"), &spec.trial).unwrap();
+    order.reopen_backup_methods(&spec, &looks.into());
+    assert_eq!(
+        order.targets.databases[&main()].way_back,
+        WayBack::Tablespaces { on: member("n3"), from_bytes: LARGE_TABLE }
+    );
+}
+
+#[test]
+fn files_are_copied_only_by_an_executor_and_the_other_tables_take_their_share_of_the_dump() {
+    let planned = |on: &str| {
+        let mut trial = found(TrialVerdict::Succeeded, Millis(1_000), None);
+        let tables =
+            CopiedTables { on: member(on), copied: 2_000_000_000, dumped: trial.bytes / 100, count: 50 };
+        trial.report.backup = Some(BackupChoice::Tablespaces { dump: "/backups/trial-main".into(), tables });
+        let (plan, _) = automatic(&[trial]);
+        let backup = plan.steps.iter().find(|step| step.action.kind() == ActionKind::Backup).unwrap();
+        (plan.targets.databases[&main()].way_back.clone(), backup.estimate.0)
+    };
+    let by_files = WayBack::Tablespaces { on: member("n3"), from_bytes: LARGE_TABLE };
+    assert_eq!(planned("n3"), (by_files, 500 + 10_000 + 3_600 + 500));
+    assert_eq!(planned("gone"), (WayBack::Dump, 120_000));
 }

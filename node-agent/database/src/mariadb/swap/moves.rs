@@ -80,7 +80,9 @@ impl MariaDb {
             "select table_name, table_comment from information_schema.tables
              where table_schema = {{database}} and table_name in ('{MOVING_OUT}', '{MOVING_IN}')"
         );
-        for scratch in &self.scratch_databases(session, &work.cluster).await? {
+        let mut sources = self.scratch_databases(session, &work.cluster).await?;
+        sources.extend(self.copies(session, &work.cluster).await?);
+        for scratch in &sources {
             let Some(Restoring { act, .. }) = Restoring::begin(self, work, found).await? else { break };
             match session.texts(&sql::about(&markers, scratch)).await?.first() {
                 Some([marker, failed]) if session.column(&kept).await?.contains(failed) => {
