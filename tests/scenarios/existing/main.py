@@ -15,6 +15,7 @@ from testkit import kit
 
 from .cases import CASES, bare
 from .hosts import shell
+from .packaging import download_mariadb
 from .site import Site
 
 
@@ -51,6 +52,8 @@ def main() -> bool:
         return play(options.cases[0], CASES.get(options.cases[0], bare), cache, options.keep)
     for part in ["base", *({"alfresco", "earlier", "miniflux", "wagtail"} & {case.split("-")[0] for case in options.cases})]:
         subprocess.run(["tests/scenarios/existing/prepare", cache, part], check=True)
+    if any(case.endswith("-mariadb") for case in options.cases):
+        download_mariadb(cache)
     alone = [kit(), "isolated", sys.executable, "-Bum", "existing.main", "--inside", *["--keep"] * options.keep]
     return not [case for case in options.cases if subprocess.call([*alone, case])]
 

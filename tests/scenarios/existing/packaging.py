@@ -63,13 +63,17 @@ def image(builder: Host, version: str, name: str) -> None:
         podman save localhost/shop:{version}-1 >/mnt/shared/shop-{name}.podman""")
 
 
-def with_mariadb(site: Site, members: list[Host], db: Host) -> str:
-    """Installs Debian's server and clients, and returns the application's URL."""
-    directory = site.cache / "downloads/shop"
+def download_mariadb(cache: Path) -> None:
+    """Fetches Debian's server and clients. A site has no network."""
+    directory = cache / "downloads/shop"
     if not (directory / "done").exists():
         downloads.debs(directory, "server", "mariadb-server")
         downloads.debs(directory, "client", "mariadb-client", "python3-pymysql")
         (directory / "done").touch()
+
+
+def with_mariadb(site: Site, members: list[Host], db: Host) -> str:
+    """Installs them, and returns the application's URL."""
     for host in site.hosts:
         downloads.install_debs(host, f"/mnt/downloads/shop/{'client' if host in members else 'server'}")
     site.mariadb(db, "shop")
