@@ -5,7 +5,7 @@ use crate::{
     Answer, Refusal,
     door::{
         ledger::{ActStatus, GrantState, LedgerRows},
-        sessions::{self, SAMPLES, Sessions, Whom},
+        sessions::{self, Sessions, Whom},
     },
     evidence,
     purpose::Purpose,
@@ -89,7 +89,9 @@ where
         // The holder's sessions are judged by their login alone, so nobody needs to know who can write.
         let writers = BTreeSet::new();
         let judge = self.judge(found.login(), &writers, Some(login));
-        let ended = sessions::end(found.session(), &self.spec.name, &judge, Whom::Holder, SAMPLES).await?;
+        // The second reading is for a login to another database, which the server may not have shown.
+        let samples = found.session().finish_logins(&self.spec.name).await?.max(2);
+        let ended = sessions::end(found.session(), &self.spec.name, &judge, Whom::Holder, samples).await?;
         for seen in &ended {
             tracing::info!(database = %self.name, session = %seen, "session ended because the migration attempt was closed");
         }
@@ -161,7 +163,7 @@ where
         };
         let reading = self.prove_quiet(found, None, 1).await?;
         let done = evidence::done(format!(
-            "{}: migration attempt {} closed after {SAMPLES} checks without a session of {login}, which \
+            "{}: migration attempt {} closed, with no session left of {login}, which \
              is {kept}; 0 prepared transactions{}{}",
             self.spec.name,
             work.token,

@@ -7,7 +7,7 @@ use super::{
 };
 use crate::{
     Answer,
-    door::sessions::{DatabaseSession, Sessions},
+    door::sessions::{DatabaseSession, SAMPLES, Sessions},
     lock_wait::Blocker,
 };
 use async_trait::async_trait;
@@ -85,6 +85,11 @@ pub trait Activity: Logins {
         Ok(())
     }
 
+    /// See [`Sessions::finish_logins`].
+    async fn readings(_session: &Session<Self>) -> Answer<u32> {
+        Ok(SAMPLES)
+    }
+
     /// What it has counted of `logins`; none if it does not count.
     async fn login_activity(
         _session: &Session<Self>,
@@ -138,6 +143,10 @@ impl<E: Activity> Sessions for Session<E> {
 
     async fn end(&self, seen: &DatabaseSession) -> Answer<()> {
         super::nodes::end(self, seen).await
+    }
+
+    async fn finish_logins(&self, _database: &str) -> Answer<u32> {
+        E::readings(self).await
     }
 
     async fn prepared(&self, database: &str) -> Answer<Vec<String>> {

@@ -4,7 +4,7 @@ use super::{Maria, by_login, galera, managed, principals::Lockout, session::Sess
 use crate::{
     Answer, DatabaseCode,
     advisory::{Activity, Counting, LoginActivity, Place, Scope, logins::Account},
-    door::sessions::{DatabaseSession, PROGRAM, Sessions as _},
+    door::sessions::{DatabaseSession, PROGRAM, SAMPLES, Sessions as _},
     lock_wait::Blocker,
     managed::PROVIDERS_SESSION,
 };
@@ -53,6 +53,12 @@ const EVENT: &str = "event";
 impl Activity for Maria {
     async fn everybody(session: &Session) -> Answer<Vec<DatabaseSession>> {
         Ok(Self::placed(session, "").await?.into_iter().map(|(seen, _place)| seen).collect())
+    }
+
+    /// MariaDB lists a login by name before it reads the account; see [`SESSIONS`]. MySQL does not, and another Galera node learns
+    /// of a locked account later.
+    async fn readings(session: &Session) -> Answer<u32> {
+        Ok(if session.is_mysql() || galera::is_node(session).await? { SAMPLES } else { 1 })
     }
 
     async fn placed(session: &Session, database: &str) -> Answer<Vec<(DatabaseSession, Place)>> {

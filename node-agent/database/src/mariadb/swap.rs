@@ -22,7 +22,7 @@ use crate::{
     Answer, DatabaseCode, FailedDatabase,
     acts::{Acting, Restoring, Swaps},
     backup::{durable, manifest::Proof, set::BackupSet},
-    door::sessions::SAMPLES,
+    door::sessions::Sessions as _,
     kept::{sign, within},
 };
 use async_trait::async_trait;
@@ -64,7 +64,7 @@ fn failed_name(live: &str, token: Token) -> String {
 #[async_trait]
 impl Swaps for MariaDb {
     async fn swap(&self, work: &Work, found: Found, set: &BackupSet, proof: Proof) -> Answer<()> {
-        self.prove_quiet(&found, None, SAMPLES).await?;
+        self.prove_quiet(&found, None, found.server.session.finish_logins(&self.spec.name).await?).await?;
         let live = self.spec.name.as_str();
         let failed = failed_name(live, work.token);
         self.finish_move(work, &found).await?;

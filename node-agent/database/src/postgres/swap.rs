@@ -23,7 +23,7 @@ use crate::{
     blocking,
     door::{
         ledger::DoorRow,
-        sessions::{SAMPLE_GAP, SAMPLES, Sessions},
+        sessions::{SAMPLE_GAP, Sessions},
     },
     kept::{sign, within},
 };
@@ -44,7 +44,7 @@ const KEPT: &str = "select datconnlimit::text, coalesce(shobj_description(oid, '
 #[async_trait]
 impl Swaps for Postgres {
     async fn swap(&self, work: &Work, found: Found, set: &BackupSet, proof: Proof) -> Answer<()> {
-        self.prove_quiet(&found, None, SAMPLES).await?;
+        self.prove_quiet(&found, None, found.primary.session.finish_logins(&self.spec.name).await?).await?;
         // Whoever may not end the sessions that are tolerated learns it now, not after hours.
         turn_out(&found.primary.session, &self.spec.name).await?;
         let mut beside =
