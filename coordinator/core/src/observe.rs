@@ -374,6 +374,15 @@ pub const BACKUP_ADVICE: &str = "choose a backup method";
 /// The act of a [`Proof`] by which an agent shows that it can copy the files of a database's tables.
 pub const COPY_TABLESPACES: &str = "copy a table's file";
 
+/// The first agent that has shown that.
+pub fn copier(looks: &Looks, database: &DatabaseName) -> Option<MemberName> {
+    let shows = |proof: &Proof| {
+        proof.subject == database.as_str() && proof.act == COPY_TABLESPACES && proof.seen.is_ok()
+    };
+    let able = looks.iter().find(|(_, facts)| facts.iter().flat_map(|facts| &facts.proofs).any(shows));
+    able.map(|(member, _)| member.clone())
+}
+
 /// A harmless real act and what came of it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Proof {

@@ -132,7 +132,9 @@ impl Api {
         let mut checks = Preflight::new(self, state, &config, &profile, Some(&plan));
         checks.spared = spared.map(|(name, _)| name.clone()).collect();
         let (looks, findings) = checks.run().await;
-        order.reopen_backup_methods(&config.spec, &looks);
+        order.reopen_backup_methods(&config.spec, |database| {
+            lockkeeper_core::observe::copier(&looks, database)
+        });
         order.setup.free_space =
             looks.values().flatten().flat_map(|facts| facts.free_space.clone()).collect();
         let in_the_way = match checks.decide(&looks, &findings) {

@@ -95,7 +95,7 @@ fn free_space_is_asked_for_where_a_large_copy_cannot_be_measured() {
         let hosts = [host("web", 1, &[["units", "", unit], ["database", "client", &answers]])];
         let remote = Site::new(&hosts, &given("shop", &[])).unwrap().proposal();
         assert_eq!(is_asked(&remote), asked);
-        assert!(!remote.cluster_file().contains("backup_method"));
+        assert!(remote.cluster_file().contains("backup_method = \"auto\""));
     }
 }
 

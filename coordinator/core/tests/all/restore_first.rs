@@ -212,7 +212,7 @@ fn a_set_is_put_back_where_it_lies() {
 
 #[test]
 fn a_backup_of_files_is_taken_verified_and_restored_on_the_servers_host() {
-    for on in ["n1", "n2", "n3"].map(member) {
+    for on in ["db1", "n3"].map(member) {
         let mut night = Night::new(|plan| {
             plan.targets.databases.get_mut(&main()).unwrap().way_back =
                 WayBack::Tablespaces { on: on.clone(), from_bytes: 1 };

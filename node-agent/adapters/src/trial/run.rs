@@ -92,8 +92,13 @@ impl Run<'_> {
     pub(super) async fn all(&self) -> Outcome<String> {
         self.report(|report| (report.notes, report.staging) = (self.copy.differences(), true));
         let mut sandbox = self.sandbox();
+        let began = clock::boot();
         self.stage(&mut sandbox).await?;
+        self.report(|report| {
+            report.stage_took = self.order.release.as_ref().map(|_| clock::boot().since(began))
+        });
         let before = self.outline().await?;
+        self.report(|report| report.tables = Some(before.len() as u64));
         let mut catalog = None;
         if self.order.setup.local {
             self.copy.admit_application();

@@ -63,7 +63,7 @@ impl MariaDb {
                 let all = session.texts::<2>(&super::sql::about(SIZES, live)).await?;
                 let others = all.iter().filter(|[table, _]| !large.contains_key(table));
                 let dumped = others.filter_map(|[_, bytes]| bytes.parse::<u64>().ok()).sum();
-                let tables = CopiedTables { on: on.clone(), copied, dumped, count: all.len() as u64 };
+                let tables = CopiedTables { on: on.clone(), copied, dumped };
                 return Ok(Some(BackupChoice::Tablespaces { dump: self.kept_dump()?, tables }));
             }
             (None, _) => {

@@ -2,6 +2,7 @@
 //!
 //! An import verifies the checksum of every page. The binary log does not carry the files, so a server with such a log cannot do this.
 
+#[cfg_attr(unix, path = "tablespaces/unix.rs")]
 #[cfg_attr(windows, path = "tablespaces/windows.rs")]
 mod files;
 

@@ -241,7 +241,7 @@ async fn a_trial_chooses_files_for_a_large_database_and_keeps_a_dump_that_brings
     bed.server.sql("appdb", LARGE);
     let judge = judge(&bed);
     let Some(BackupChoice::Tablespaces { dump, tables }) = choice(&bed).await else { panic!("it is large") };
-    assert!(tables.copied > 20_000_000 && tables.dumped < 1_000_000 && tables.count == 5, "{tables:?}");
+    assert!(tables.copied > 20_000_000 && tables.dumped < 1_000_000, "{tables:?}");
 
     bed.server.sql("", "drop database appdb; create database appdb character set utf8mb4");
     for name in ["tables.sql", "programs.sql", "views.sql"] {

@@ -6,7 +6,6 @@ use super::{
 };
 use crate::{
     ids::{DatabaseName, MemberName},
-    observe::{COPY_TABLESPACES, Looks, Proof},
     plan::{ActionKind, Plan, SharedTarget, Target},
     spec::{ClusterSpec, WayBack},
     time::Millis,
@@ -27,21 +26,21 @@ pub const LARGE_TABLE: u64 = 1 << 20;
 /// What MariaDB takes to dump and create an empty table, and again to compare it.
 const EACH_TABLE: Millis = Millis(10);
 
+/// What PostgreSQL takes to copy the files of an empty table and its indexes.
+const EACH_COPIED_TABLE: Millis = Millis(2);
+
 impl TrialOrder {
     /// The plan has a method for each backup that `cluster` leaves open. The trial finds out again which one serves, and is told
-    /// of an executor that has shown in `looks` that it can copy the server's files.
-    pub fn reopen_backup_methods(&mut self, cluster: &ClusterSpec, looks: &Looks) {
+    /// of the `copier`: an executor that can copy the files of a database's server.
+    pub fn reopen_backup_methods(
+        &mut self,
+        cluster: &ClusterSpec,
+        copier: impl Fn(&DatabaseName) -> Option<MemberName>,
+    ) {
         for (name, spec) in &mut self.targets.databases {
             if cluster.databases.get(name).is_some_and(|spec| spec.way_back == WayBack::Auto) {
-                let shows = |proof: &Proof| {
-                    proof.subject == name.as_str() && proof.act == COPY_TABLESPACES && proof.seen.is_ok()
-                };
-                let able =
-                    looks.iter().find(|(_, facts)| facts.iter().flat_map(|facts| &facts.proofs).any(shows));
-                spec.way_back = able.map_or(WayBack::Auto, |(on, _)| WayBack::Tablespaces {
-                    on: on.clone(),
-                    from_bytes: LARGE_TABLE,
-                });
+                spec.way_back = copier(name)
+                    .map_or(WayBack::Auto, |on| WayBack::Tablespaces { on, from_bytes: LARGE_TABLE });
             }
         }
     }
@@ -49,6 +48,10 @@ impl TrialOrder {
 
 fn copy_time(bytes: u64) -> Millis {
     Millis(LEAST.0 + bytes / COPIED_IN_A_MILLISECOND)
+}
+
+fn for_tables(trial: &Trial, each: Millis) -> u64 {
+    trial.report.tables.unwrap_or(0).saturating_mul(each.0)
 }
 
 /// What a database of this size that is dumped would gain, if its server can copy it. None if that is little.
@@ -91,7 +94,7 @@ pub(in crate::plan) fn choose(plan: &mut Plan, trials: &TrialHistory) -> Vec<Str
             None => by_dump("no trial has shown that the server can copy it"),
             Some((_, BackupChoice::Dump { reason })) => by_dump(reason),
             Some((trial, BackupChoice::Copy { dump })) => {
-                estimate_copy(plan, &database, trial.bytes);
+                estimate_copy(plan, &database, trial);
                 (WayBack::Copy, on_server("the server's own copy", trial, dump))
             }
             Some((_, BackupChoice::Tablespaces { tables, .. }))
@@ -152,7 +155,7 @@ fn estimate_tablespaces(plan: &mut Plan, database: &DatabaseName, trial: &Trial,
     let parts = [TrialPart::Backup, TrialPart::ProveBackup];
     let whole: u64 = parts.iter().filter_map(|part| trial.took.get(part)).map(|took| took.0).sum();
     let share = whole.saturating_mul(tables.dumped.min(trial.bytes) / 1_000) / (trial.bytes / 1_000).max(1);
-    let each = tables.count.saturating_mul(EACH_TABLE.0);
+    let each = for_tables(trial, EACH_TABLE);
     for (part, time) in parts.into_iter().zip([copy_time(tables.copied).0.saturating_add(share), LEAST.0]) {
         steps_for(plan, database, part)
             .into_iter()
@@ -161,8 +164,9 @@ fn estimate_tablespaces(plan: &mut Plan, database: &DatabaseName, trial: &Trial,
 }
 
 /// No trial can time the server's copy, because that needs the database for itself.
-pub(super) fn estimate_copy(plan: &mut Plan, database: &DatabaseName, bytes: u64) {
-    for (part, time) in [(TrialPart::Backup, copy_time(bytes)), (TrialPart::ProveBackup, LEAST)] {
+pub(super) fn estimate_copy(plan: &mut Plan, database: &DatabaseName, trial: &Trial) {
+    let copy = Millis(copy_time(trial.bytes).0.saturating_add(for_tables(trial, EACH_COPIED_TABLE)));
+    for (part, time) in [(TrialPart::Backup, copy), (TrialPart::ProveBackup, LEAST)] {
         steps_for(plan, database, part).into_iter().for_each(|step| step.estimate = time);
     }
 }

@@ -38,6 +38,8 @@ pub(super) fn put_on(plan: &mut Plan, trial: &Trial) {
             && switch.release.is_some()
         {
             step.estimate = took;
+        } else if let (ActionKind::StageRelease, Some(took)) = (kind, trial.report.stage_took) {
+            step.estimate = took;
         } else if step.estimate == kind.properties().limits.1 || (kind == ActionKind::Drain && expects_drains)
         {
             step.estimate = usual(kind, stays).unwrap_or(step.estimate);

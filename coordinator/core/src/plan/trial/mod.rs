@@ -430,7 +430,7 @@ pub(super) fn put_on(plan: &mut Plan, trials: &TrialHistory) -> Vec<String> {
         let untimed = match way_back {
             _ if alike => "",
             Some(WayBack::Copy) => {
-                backup::estimate_copy(plan, database, trial.bytes);
+                backup::estimate_copy(plan, database, trial);
                 "; the upgrade's backup is not timed, but estimated at 200 MB/s"
             }
             Some(WayBack::Tablespaces { .. }) => {

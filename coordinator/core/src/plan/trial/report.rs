@@ -40,6 +40,12 @@ pub struct TrialReport {
     /// What installing the release took, where that is more than changing a link.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub switch_took: Option<crate::time::Millis>,
+    /// What staging the release took.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub stage_took: Option<crate::time::Millis>,
+    /// How many tables the database has before the migration.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub tables: Option<u64>,
     /// What the sandbox or the copy refused.
     pub refused: Vec<String>,
     /// What differs from the rollout, or was not tried.
@@ -107,8 +113,6 @@ pub struct CopiedTables {
     pub copied: u64,
     /// Bytes of the other tables.
     pub dumped: u64,
-    /// The number of all tables.
-    pub count: u64,
 }
 
 /// What a migration created, changed or removed, without logs and temporary files.
@@ -263,6 +267,7 @@ impl TrialReport {
     /// Removes what agents below feature 10 cannot store.
     pub fn forget_newer(&mut self) {
         (self.start_writes, self.started_units, self.local_files, self.switch_took) = Default::default();
+        (self.stage_took, self.tables) = (None, None);
         self.pages.iter_mut().for_each(|page| (page.old_detail, page.new_detail) = (None, None));
     }
 

@@ -2,7 +2,7 @@
 
 use super::*;
 use lockkeeper_core::{
-    observe::{COPY_TABLESPACES, HostFacts, Looks, Proof},
+    observe::{COPY_TABLESPACES, HostFacts, Looks, Proof, copier},
     plan::trial::{BackupChoice, CopiedTables, LARGE_TABLE},
 };
 
@@ -56,13 +56,23 @@ fn the_forecast_is_that_of_the_chosen_method() {
 }
 
 #[test]
+fn many_tables_make_the_forecast_of_a_copy_longer() {
+    let outage = |tables| {
+        let mut trial = found(TrialVerdict::Succeeded, Millis(1_000), Some(true));
+        trial.report.tables = Some(tables);
+        automatic(&[trial]).1.forecast.outage.0
+    };
+    assert_eq!(outage(2_000) - outage(0), 4_000);
+}
+
+#[test]
 fn a_later_trial_chooses_again() {
     let (plan, _) = automatic(&[found(TrialVerdict::Succeeded, Millis(1_000), Some(true))]);
     let mut spec = cluster(SAMPLE);
     for (written, tried) in [(WayBack::Auto, WayBack::Auto), (WayBack::Copy, WayBack::Copy)] {
         spec.databases.get_mut(&main()).unwrap().way_back = written;
         let mut order = trial::order(&plan, &member("n2"), &spec.trial).unwrap();
-        order.reopen_backup_methods(&spec, &Looks::new());
+        order.reopen_backup_methods(&spec, |_| None);
         assert_eq!(order.targets.databases[&main()].way_back, tried);
     }
 }
@@ -81,13 +91,13 @@ fn a_trial_is_told_which_agent_has_copied_a_file_of_this_database() {
         };
         (member(name), Ok(HostFacts { proofs: vec![proof], ..HostFacts::default() }))
     };
-    let looks = [
+    let looks = Looks::from([
         look("n1", "other", Ok("".into())),
         look("n2", "main", Err("".into())),
         look("n3", "main", Ok("".into())),
-    ];
+    ]);
     let mut order = trial::order(&automatic(&[]).0, &member("n2"), &spec.trial).unwrap();
-    order.reopen_backup_methods(&spec, &looks.into());
+    order.reopen_backup_methods(&spec, |database| copier(&looks, database));
     assert_eq!(
         order.targets.databases[&main()].way_back,
         WayBack::Tablespaces { on: member("n3"), from_bytes: LARGE_TABLE }
@@ -98,8 +108,8 @@ fn a_trial_is_told_which_agent_has_copied_a_file_of_this_database() {
 fn files_are_copied_only_by_an_executor_and_the_other_tables_take_their_share_of_the_dump() {
     let planned = |on: &str| {
         let mut trial = found(TrialVerdict::Succeeded, Millis(1_000), None);
-        let tables =
-            CopiedTables { on: member(on), copied: 2_000_000_000, dumped: trial.bytes / 100, count: 50 };
+        let tables = CopiedTables { on: member(on), copied: 2_000_000_000, dumped: trial.bytes / 100 };
+        trial.report.tables = Some(50);
         trial.report.backup = Some(BackupChoice::Tablespaces { dump: "/backups/trial-main".into(), tables });
         let (plan, _) = automatic(&[trial]);
         let backup = plan.steps.iter().find(|step| step.action.kind() == ActionKind::Backup).unwrap();
