@@ -11,7 +11,7 @@ use std::{
 };
 use tokio::sync::oneshot;
 
-/// How long a change waits for others. Steps of one stage begin a few commits apart.
+/// How long a drain waits for others, which begin a few commits apart. Users wait for all other changes, and those come one by one.
 const GATHER: Duration = Duration::from_millis(250);
 
 struct Change {
@@ -33,11 +33,14 @@ impl Nginx {
     pub(super) async fn change(&self, server: Option<(String, bool)>) -> Result<(), Failure> {
         let (nginx, instance) = (self.clone(), self.instance().await?.clone());
         let (file, (done, outcome)) = (self.file(&instance), oneshot::channel());
+        let drains = server.as_ref().is_some_and(|(_, down)| *down);
         let change = Change { file: file.clone(), server, done };
         WAITING.lock().unwrap_or_else(PoisonError::into_inner).push(change);
         // A task of its own, so that a cancelled step leaves no untested file behind.
         tokio::spawn(async move {
-            tokio::time::sleep(GATHER).await;
+            if drains {
+                tokio::time::sleep(GATHER).await;
+            }
             let lock = files::lock(&instance.directory).await;
             let mut changes: Vec<Change> = WAITING
                 .lock()
