@@ -63,6 +63,7 @@ impl Shape {
                 format!("on_failure = \"rollback\"\nlongest_outage = \"{}s\"", self.lost_after * 3)
             }
             Story::Alone => "on_failure = \"rollback\"\nlongest_outage = \"12s\"".to_owned(),
+            Story::Packages if self.witness => "on_failure = \"rollback\"".to_owned(),
             _ => String::new(),
         };
         let mut text = SAMPLE
@@ -103,6 +104,12 @@ impl Shape {
             }
             let stays = "until = [{ tcp = \"127.0.0.1:8888\" }], stays = true, resumes = ";
             profile = PROFILE.replace("\"generic\"", "\"staying\"").replace("resumes = ", stays);
+        }
+        if self.story == Story::Packages {
+            text = text.replace("\"generic\"", "\"packaged\"").replace("{release}/bin/", "/usr/bin/");
+            profile = PROFILE
+                .replace("\"generic\"", "\"packaged\"")
+                .replace("\n[release]\n", "\n[release]\nkind = \"deb\"\npackages = [\"kinto\"]\n");
         }
         if let Story::Product(product) = self.story {
             (text, profile) = (product.cluster(&text), product.profile());

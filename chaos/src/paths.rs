@@ -73,11 +73,12 @@ pub enum Path {
     SetAside,
     ExcludedAlone,
     Reinstated,
+    SwitchedEarly,
 }
 
 impl Path {
     /// Every path.
-    pub const ALL: [Path; 59] = [
+    pub const ALL: [Path; 60] = [
         Path::FaultInGrant,
         Path::FaultOnHolder,
         Path::LeaderChangedInGrant,
@@ -137,6 +138,7 @@ impl Path {
         Path::SetAside,
         Path::ExcludedAlone,
         Path::Reinstated,
+        Path::SwitchedEarly,
     ];
 
     /// The words in tables.
@@ -200,6 +202,7 @@ impl Path {
             Path::SetAside => "failed member set aside",
             Path::ExcludedAlone => "silent member excluded automatically",
             Path::Reinstated => "new release put back in service",
+            Path::SwitchedEarly => "release switched while the migration ran",
             Path::InstanceExcluded => "dead database server excluded",
         }
     }
@@ -304,6 +307,7 @@ impl Evidence<'_> {
                     && self.events("restore by") == 0
                     && self.bed.people.outcome() == Some(Outcome::Restored)
             }
+            Path::SwitchedEarly => self.switched_early(),
             Path::StayEnded => self.fact(|fact| *fact == Fact::StayEnded),
             Path::StayedInVain => self.fact(|f| *f == Fact::Stayed) && !self.fact(|f| *f == Fact::StayEnded),
         }
@@ -384,6 +388,13 @@ impl Evidence<'_> {
                     .iter()
                     .any(|(holder, began, ended)| o.who == *holder && (*began..*ended).contains(&o.at))
         })
+    }
+
+    fn switched_early(&self) -> bool {
+        let from_begin = self.lines.iter().skip_while(|line| !matches!(line.fact, Fact::UpgradeBegan { .. }));
+        from_begin
+            .take_while(|line| !matches!(line.fact, Fact::UpgradeEnded { .. } | Fact::HolderOut { .. }))
+            .any(|line| matches!(line.fact, Fact::Linked { .. }))
     }
 
     /// Somebody started the application by hand, and the database did not let it in.

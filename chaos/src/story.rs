@@ -35,11 +35,13 @@ pub enum Story {
     Unattended,
     /// The same with one lasting failure, while no operator acts.
     Alone,
+    /// An upgrade of packages, which the other members install while the migration runs.
+    Packages,
 }
 
 impl Story {
     /// Every story, in the order of their seeds.
-    pub const ALL: [Story; 14] = [
+    pub const ALL: [Story; 15] = [
         Story::Upgrade,
         Story::Restart,
         Story::Ladder,
@@ -54,6 +56,7 @@ impl Story {
         Story::Failover,
         Story::Unattended,
         Story::Alone,
+        Story::Packages,
     ];
 
     /// The story of a seed.
@@ -80,7 +83,8 @@ impl Story {
             | Story::Stay
             | Story::Failover
             | Story::Unattended
-            | Story::Alone => NEW.0,
+            | Story::Alone
+            | Story::Packages => NEW.0,
         }
     }
 
@@ -97,7 +101,8 @@ impl Story {
             | Story::Stay
             | Story::Failover
             | Story::Unattended
-            | Story::Alone => self.target(),
+            | Story::Alone
+            | Story::Packages => self.target(),
         }
     }
 
@@ -114,7 +119,8 @@ impl Story {
             | Story::Stay
             | Story::Failover
             | Story::Unattended
-            | Story::Alone => Strategy::Offline,
+            | Story::Alone
+            | Story::Packages => Strategy::Offline,
         }
     }
 }

@@ -10,8 +10,8 @@ use lockkeeper_chaos::{
     sweep::{light, table::table},
 };
 
-/// With those of the later stories 3,500: each path of [`MUST`] is taken by 30 and more. How long they take is in `docs/internals/simulation.md`.
-const SEEDS: u64 = 3_500 - STORIES.len() as u64 * STORY_SEEDS;
+/// With those of the later stories 3,700: each path of [`MUST`] is taken by 30 and more. How long they take is in `docs/internals/simulation.md`.
+const SEEDS: u64 = 3_700 - STORIES.len() as u64 * STORY_SEEDS;
 
 /// Seeds that take each of [`MUST`], at least.
 const TAKEN_MIN: usize = 20;
@@ -45,7 +45,7 @@ const MUST: [Path; 23] = [
 
 /// Seeds of each later story, and the path that each of them is there for.
 const STORY_SEEDS: u64 = 200;
-const STORIES: [(Story, Path); 8] = [
+const STORIES: [(Story, Path); 9] = [
     (Story::Restart, Path::Completed),
     (Story::Ladder, Path::Completed),
     (Story::Twin, Path::TwinRefused),
@@ -54,6 +54,7 @@ const STORIES: [(Story, Path); 8] = [
     (Story::Stay, Path::StayEnded),
     (Story::Unattended, Path::RolledBackAlone),
     (Story::Alone, Path::ExcludedAlone),
+    (Story::Packages, Path::SwitchedEarly),
 ];
 
 #[test]
@@ -68,7 +69,7 @@ fn every_later_story_keeps_every_invariant_and_ends() {
     }
 }
 
-/// These seeds come on top of the 3,500.
+/// These seeds come on top of the 3,700.
 #[test]
 fn a_database_that_fails_over_keeps_every_invariant_and_ends() {
     let first = Story::Failover.before() + 1;
@@ -83,7 +84,7 @@ fn a_database_that_fails_over_keeps_every_invariant_and_ends() {
     }
 }
 
-/// Seeds of each product's own plan. They are longer than others, and come on top of the 3,500.
+/// Seeds of each product's own plan. They are longer than others, and come on top of the 3,700.
 const PRODUCT_SEEDS: u64 = 60;
 
 /// Faults that `docs/internals/matrix.md` names for every product.

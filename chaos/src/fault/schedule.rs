@@ -143,6 +143,10 @@ impl Schedule {
                 faults.truncate(2);
                 faults.push(failure(seed, lost));
             }
+            Story::Packages => {
+                faults.truncate(2);
+                faults.push(at_own_step(seed, &[ActionKind::SwitchRelease], lost));
+            }
             Story::Stay => faults.extend(in_the_stay(seed, lost)),
             Story::Failover => {
                 // With more, few runs would reach their last steps while faults last.

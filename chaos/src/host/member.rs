@@ -69,17 +69,20 @@ impl FakeHost {
     }
 
     pub(super) async fn switch(&self, step: &SwitchRelease, by: &EffectId) -> Acted {
-        self.wait(self.chance(1..30)).await;
-        self.land(by, |world, site| {
-            let version = step.version.to_string();
-            if let Some(s) = world.sites.get_mut(site) {
-                s.link.clone_from(&version);
-            }
-            world.note(Some(site), Some(by), Fact::Linked { version });
-            true
-        });
+        self.wait(self.chance(if step.release.is_some() { 50..900 } else { 1..30 })).await;
+        self.link(step.version.as_str(), by);
         self.wait(self.chance(1..10)).await;
         Ok(())
+    }
+
+    pub(super) fn link(&self, version: &str, by: &EffectId) {
+        self.land(by, |world, site| {
+            if let Some(s) = world.sites.get_mut(site) {
+                version.clone_into(&mut s.link);
+            }
+            world.note(Some(site), Some(by), Fact::Linked { version: version.to_owned() });
+            true
+        });
     }
 
     pub(super) fn prove_switched(&self, step: &SwitchRelease) -> Postcheck {

@@ -50,6 +50,9 @@ impl FakeHost {
     ) -> Acted {
         self.reach(Thing::Database).await?;
         self.wait(self.chance(1..60)).await;
+        if let Some(release) = &step.installs {
+            self.link(release.version.as_str(), by);
+        }
         let name = name(by);
         self.land(by, |world, site| {
             world.end_first_start(site);

@@ -19,6 +19,7 @@ mod manual;
 mod migration;
 pub mod observed;
 mod order;
+mod overlap;
 pub mod planner;
 mod plausible;
 mod probes;

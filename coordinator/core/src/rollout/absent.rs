@@ -54,7 +54,9 @@ fn is_harmless(rollout: &Rollout, member: &MemberName, way: Direction) -> bool {
     };
     let has_switched = own(way, ActionKind::SwitchRelease).any(|step| rollout.is_done(step.id));
     let mut switches = own(Direction::Forward, ActionKind::SwitchRelease).peekable();
-    let never_switched = switches.peek().is_some() && !switches.any(|step| rollout.is_tried(step.id));
+    let never_switched = switches.peek().is_some()
+        && !switches.any(|step| rollout.is_tried(step.id))
+        && !may_have_installed(rollout, member);
     let fits = has_switched || (way == Direction::Restore && never_switched);
     let is_stopped = if rollout.excluded.has(member) {
         !rollout.excluded.may_run.contains(member)
@@ -69,6 +71,29 @@ fn is_harmless(rollout: &Rollout, member: &MemberName, way: Direction) -> bool {
         // No database is unlocked while an excluded member may run.
         Direction::Forward | Direction::Restore => fits && unlocks.all(|step| rollout.is_done(step.id)),
     }
+}
+
+/// Whether the member has had a migration that switches its release first.
+fn may_have_installed(rollout: &Rollout, member: &MemberName) -> bool {
+    let installs = |step: &Step| step.installs_release() && rollout.is_tried(step.id);
+    let holds = |step: &Step| {
+        step.grant
+            .as_ref()
+            .and_then(|database| rollout.grants.get(database))
+            .is_some_and(|grant| grant.member == *member)
+    };
+    let has_failed = |step: &Step| {
+        rollout
+            .incidents
+            .failed_attempts
+            .iter()
+            .any(|failed| failed.step == step.id && failed.member == *member)
+    };
+    let was_lost =
+        rollout.incidents.halts.iter().any(
+            |halt| matches!(&halt.cause, HaltCause::UpgraderLost { member: lost, .. } if lost == member),
+        );
+    rollout.plan.steps.iter().any(|step| installs(step) && (was_lost || holds(step) || has_failed(step)))
 }
 
 /// An operator who takes over from a lost migrating node has asked for the upgrade to end without it.

@@ -141,6 +141,11 @@ impl Step {
         }
     }
 
+    /// Whether it is a migration whose member switches to the new release first.
+    pub const fn installs_release(&self) -> bool {
+        matches!(&self.action, Action::UpgradeDatabase(upgrade) if upgrade.installs.is_some())
+    }
+
     /// Whether a command of the profile or a person changes the member's host, so that nobody knows what is there afterwards.
     pub fn may_install(&self) -> bool {
         let changes = match &self.action {

@@ -42,6 +42,7 @@ mod observed;
 mod other_writes;
 mod outage;
 mod output;
+mod overlap;
 mod page;
 mod page_actions;
 mod people;

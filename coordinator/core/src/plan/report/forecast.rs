@@ -27,7 +27,7 @@ fn forecast_after(plan: &Plan, served_until: Option<StepId>, spared: u64) -> For
         return Forecast { outage: Millis(0), total: longest(plan.steps.iter()) };
     }
     let (steps, ending_stay) = split(plan);
-    let ends = ends(steps.iter());
+    let ends = ends(steps.iter(), |step| plan.runs_beside(step));
     let end = |step: &Step| ends.get(&step.id).copied().unwrap_or(0);
 
     let begin_of_outage = steps
@@ -95,14 +95,17 @@ pub(crate) fn outage(plan: &Plan) -> Millis {
 /// How long some steps of one way take, in their order: side by side where they may be, members of a serial run one
 /// after another.
 pub(crate) fn longest<'a>(steps: impl Iterator<Item = &'a Step> + Clone) -> Millis {
-    let ends = ends(steps.clone());
+    let ends = ends(steps.clone(), |_| None);
     let beside = steps.clone().filter(|s| s.serial.is_none()).filter_map(|s| ends.get(&s.id)).max();
     let passes: u64 = steps.filter(|s| s.serial.is_some()).map(|s| s.estimate.0).sum();
     Millis(beside.copied().unwrap_or(0).saturating_add(passes))
 }
 
-/// When each step ends, if nothing but its order keeps it waiting.
-fn ends<'a>(steps: impl Iterator<Item = &'a Step>) -> BTreeMap<StepId, u64> {
+/// When each step ends, if nothing but its order keeps it waiting. One that runs `beside` another counts as ended when both have.
+fn ends<'a>(
+    steps: impl Iterator<Item = &'a Step>,
+    beside: impl Fn(&Step) -> Option<&'a Step>,
+) -> BTreeMap<StepId, u64> {
     let mut ends: BTreeMap<StepId, u64> = BTreeMap::new();
     // When everything up to a step has ended; edges lead to earlier steps only.
     let mut all_end: BTreeMap<StepId, u64> = BTreeMap::new();
@@ -112,7 +115,9 @@ fn ends<'a>(steps: impl Iterator<Item = &'a Step>) -> BTreeMap<StepId, u64> {
         let first = step.after_any.iter().filter_map(|a| ends.get(a)).min();
         let before = step.after.iter().filter_map(|a| ends.get(a)).chain(barrier).chain(first);
         let begin = before.max().copied().unwrap_or(0);
-        let end = begin.saturating_add(step.estimate.0);
+        let early =
+            beside(step).and_then(|other| Some(ends.get(&other.id)?.saturating_sub(other.estimate.0)));
+        let end = early.unwrap_or(begin).saturating_add(step.estimate.0).max(begin);
         ends.insert(step.id, end);
         latest = end.max(latest);
         all_end.insert(step.id, latest);

@@ -96,6 +96,24 @@ pub(in crate::rollout) fn upgrade_step<'a>(
     rollout.plan.steps.iter().find(is)
 }
 
+/// A switch beside a migration has failed. Once the migration no longer runs, its login must not last as long as the halt.
+pub(super) fn close_in_halt(rollout: &mut Rollout) {
+    if !rollout.automatic.recovers
+        || rollout.halted().is_none()
+        || !rollout.is_stopped_by_failure()
+        || rollout.is_migrating()
+    {
+        return;
+    }
+    let tried = rollout.plan.steps.iter().filter(|step| step.installs_release() && rollout.is_tried(step.id));
+    let migrated = Vec::from_iter(tried.filter_map(|step| step.grant.clone()));
+    for (_, grant) in rollout.grants.iter_mut().filter(|(database, _)| migrated.contains(database)) {
+        if grant.state == GrantState::Open {
+            grant.state = GrantState::Closing;
+        }
+    }
+}
+
 /// The holder is proven out. If the upgrade is not done, the steps of the grant start anew with the next one, and
 /// an attempt whose holder was lost gets its verdict.
 pub(super) fn closed(rollout: &mut Rollout, at: &At<'_>, database: &DatabaseName) {

@@ -142,6 +142,7 @@ pub(super) fn outcome(
             }
         }
     }
+    grant::close_in_halt(rollout);
     Ok(())
 }
 

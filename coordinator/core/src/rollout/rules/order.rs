@@ -6,10 +6,11 @@ use crate::{
     ids::StepId,
     plan::{Direction, Step, Target},
     rollout::{
+        absent::unguarded_key,
         apply::grant_first_step,
         next::Facts,
         rejection::Rejection,
-        state::{Rollout, StepPhase},
+        state::{GrantState, Rollout, StepPhase},
         word::Word,
     },
 };
@@ -18,9 +19,22 @@ use std::collections::{BTreeMap, BTreeSet};
 /// Everything before a step is settled. A way back moreover waits until nothing of the way forward is under way.
 pub(super) fn refuses<'a>(survey: &Survey<'a>, step: &Step) -> Option<Refusal<'a>> {
     let (rollout, id) = (survey.rollout, step.id);
-    let waits_for = rollout.passed_over_for(step).or_else(|| survey.frontier.open_before(rollout, step))?;
+    let in_order = || survey.frontier.open_before(rollout, beside(rollout, step).unwrap_or(step));
+    let waits_for = rollout.passed_over_for(step).or_else(in_order)?;
     let rejection = Rejection::NotReady { step: id, waits_for };
     Some(Refusal::new(rejection, move |facts, text| wait(rollout, facts, id, waits_for, text)))
+}
+
+/// The step whose place in the order this one shares now. The migrating member's own switch keeps its place. So does that of a
+/// member without a boot guard: if it went silent half-way, the rollout could go neither on nor back without it.
+fn beside<'a>(rollout: &'a Rollout, step: &Step) -> Option<&'a Step> {
+    let other = rollout.plan.runs_beside(step).filter(|_| rollout.automatic.recovers)?;
+    let Some(database) = &other.grant else { return Some(other) };
+    let grant = rollout.grants.get(database).filter(|grant| grant.state == GrantState::Open)?;
+    let has_begun = matches!(rollout.phase(other.id)?, StepPhase::Assigned { .. } | StepPhase::Done { .. });
+    let Target::Member(member) = &step.target else { return None };
+    (has_begun && *member != grant.member && !rollout.outputs.contains_key(&unguarded_key(member)))
+        .then_some(other)
 }
 
 /// A way back waits for what is under way; when its agent is gone, only a person can end that.

@@ -282,8 +282,18 @@ impl Oracle {
             assert!(list == &plan.restore, "restore_is_final: {kind} after a restore");
         }
         // Shutting waits for nothing; everything else for all that the plan puts before it, however far before.
-        let open =
-            before_in_plan(list, id).into_iter().find(|earlier| !old.steps[earlier].phase.is_settled());
+        let may_be_open = |earlier: &Step| match (&step.action, &earlier.action) {
+            (Action::StageRelease(own), Action::StageRelease(_)) => !own.tree.is_empty(),
+            // Beside another member's migration, which nobody can abort any more.
+            (Action::SwitchRelease(own), Action::UpgradeDatabase(_) | Action::CloseGrant(_)) => {
+                let holder = earlier.grant.as_ref().and_then(|database| self.running.get(database));
+                own.release.is_some() && self.no_return && holder.is_some_and(|(holder, _)| holder != member)
+            }
+            _ => false,
+        };
+        let is_open =
+            |id: &StepId| !old.steps[id].phase.is_settled() && !old.step(*id).is_some_and(may_be_open);
+        let open = before_in_plan(list, id).into_iter().find(is_open);
         assert!(
             open.is_none() || step.grant.is_some() && kind == ActionKind::CloseGrant,
             "order: step {id} ({kind}) began before step {open:?}"

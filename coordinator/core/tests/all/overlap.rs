@@ -1,0 +1,211 @@
+//! Members stage side by side, and install their packages while the migration runs.
+
+use crate::{
+    common::{
+        cluster,
+        drive::{BEFORE, Group, bad, good, original, person},
+        member,
+        night::{Night, code, main},
+        observed, plan, version,
+    },
+    linux::{DEB, site},
+    trial::tried,
+};
+use ActionKind::{CloseGrant, OpenDoor, StageRelease, StopService, SwitchRelease, UpgradeDatabase};
+use lockkeeper_core::{
+    identity::Role,
+    ids::MemberName,
+    plan::{
+        ActionKind, Observed, Strategy, Target,
+        trial::{Trial, TrialReport, TrialVerdict, TrialWay},
+    },
+    rollout::{
+        Assignment, Command, OutcomeResult,
+        absent::unguarded_key,
+        automatic::{RECOVERY_FEATURE, UNATTENDED_FEATURE},
+    },
+    time::Millis,
+};
+
+const UNATTENDED: &str = "policy.on_failure = \"rollback\"\n";
+
+fn start(text: &str, feature: u32) -> Night {
+    let mut group = Group::new(text);
+    group.learn(feature);
+    group.approve_and_start(&group.plan("26.5.0"));
+    Night { group }
+}
+
+fn night(policy: &str) -> Night {
+    start(&format!("{policy}{}", site(DEB)), RECOVERY_FEATURE)
+}
+
+/// What is under way of this kind, once the leader has had its turn.
+fn running(night: &mut Night, kind: ActionKind) -> Vec<Assignment> {
+    night.group.lead();
+    night.group.assignments().into_iter().filter(|it| it.step.action.kind() == kind).collect()
+}
+
+fn operator(night: &mut Night, command: Command) -> String {
+    code(&night.group.commit(Some(&person("ola", Role::Operator)), command))
+}
+
+fn stop_without_guard(night: &mut Night) {
+    for _ in 0..3 {
+        let stop = night.until(StopService);
+        let captured = original(&stop.step.action).to_owned();
+        night.group.must(None, Command::OwedIntent { attempt: stop.attempt.clone(), captured });
+        let mut result = good(&stop);
+        if let OutcomeResult::Done { outputs, .. } = &mut result {
+            outputs.insert(unguarded_key(&stop.attempt.member), String::new());
+        }
+        night.group.outcome(&stop.attempt, result);
+    }
+}
+
+fn dies(night: &mut Night, dead: &MemberName) {
+    night.group.up.remove(dead);
+    night.group.leader = night.group.up.first().unwrap().clone();
+    night.group.clock += 60_000;
+    night.group.work(|_| false);
+}
+
+fn after_trial(report: TrialReport) -> Observed {
+    let spec = cluster(&site(DEB));
+    let mut seen = observed(&spec, "20.6.1", BEFORE);
+    let way = TrialWay::of(&plan(&spec, &seen, "26.5.0").unwrap().0);
+    seen.trials.add(&main(), &Trial { way, report, ..tried(TrialVerdict::Succeeded, Millis(1)) });
+    seen
+}
+
+#[test]
+fn the_others_switch_once_the_migration_has_begun_and_the_unlock_waits_for_all() {
+    let mut night = night("");
+    let migration = night.until(UpgradeDatabase);
+    let early = running(&mut night, SwitchRelease);
+    assert_eq!(early.len(), 2);
+    assert!(early.iter().all(|switch| switch.attempt.member != migration.attempt.member));
+    night.group.finish(&early[0]);
+    night.group.finish(&migration);
+    for kind in [CloseGrant, SwitchRelease] {
+        let mut all = running(&mut night, kind);
+        all.retain(|step| step.attempt != early[1].attempt);
+        assert_eq!(all.len(), 1, "{kind}");
+        night.group.finish(&all[0]);
+    }
+    assert!(running(&mut night, OpenDoor).is_empty());
+    assert_eq!(night.ends(), "completed");
+}
+
+#[test]
+fn nobody_switches_while_an_abort_is_possible() {
+    let mut night = night("");
+    let admission = night.until(ActionKind::AdmitHolder);
+    night.group.finish(&admission);
+    let (rollout, other) = (night.rollout(), night.another());
+    let is_theirs = |target: &Target| *target == Target::Member(other.clone());
+    let switch = rollout.plan.steps.iter().find(|s| s.action.kind() == SwitchRelease && is_theirs(&s.target));
+    let assign = Command::Assign { rollout: rollout.id, step: switch.unwrap().id, member: other };
+    assert_ne!(code(&night.group.commit(None, assign)), "applied");
+    assert_eq!(operator(&mut night, Command::Abort { reason: "not now".into() }), "applied");
+    assert_eq!(night.ends(), "aborted");
+}
+
+#[test]
+fn links_older_agents_and_hosts_without_a_guard_wait_for_the_migration() {
+    let mut unguarded = night("");
+    stop_without_guard(&mut unguarded);
+    let links = start(&site(r#"kind = "directories", directory = "/opt/shop""#), RECOVERY_FEATURE);
+    for mut night in [links, start(&site(DEB), UNATTENDED_FEATURE), unguarded] {
+        night.until(UpgradeDatabase);
+        assert!(running(&mut night, SwitchRelease).is_empty());
+        assert_eq!(night.ends(), "completed");
+    }
+}
+
+#[test]
+fn a_failed_migration_or_switch_takes_every_member_back() {
+    for fails in [UpgradeDatabase, SwitchRelease] {
+        let mut night = night(UNATTENDED);
+        night.until(UpgradeDatabase);
+        let failed = running(&mut night, fails).remove(0);
+        night.group.outcome(&failed.attempt, bad(None));
+        assert_eq!(night.ends(), "restored", "{fails}");
+        let ended = &night.group.state.history[0];
+        let back = ended.plan.restore.iter().filter(|step| step.action.kind() == SwitchRelease);
+        assert_eq!(back.filter(|step| ended.is_done(step.id)).count(), 3);
+    }
+}
+
+#[test]
+fn an_operator_retries_a_switch_that_failed_during_the_migration_or_goes_back() {
+    for (end, has_run) in [("completed", true), ("restored", true), ("completed", false), ("restored", false)]
+    {
+        let mut night = night("");
+        let migration = night.until(UpgradeDatabase);
+        let failed = running(&mut night, SwitchRelease).remove(0);
+        night.group.outcome(&failed.attempt, bad(None));
+        night
+            .group
+            .outcome(&migration.attempt, if has_run { good(&migration) } else { OutcomeResult::Dropped });
+        night.group.left = if has_run { "26" } else { BEFORE }.into();
+        night.group.work(|_| false);
+        assert!(night.halted());
+        night.group.left = "26".into();
+        let command = match end {
+            "completed" => Command::Retry { step: failed.step.id },
+            _ => Command::Restore { reason: "it cannot be installed".into(), accept_loss: Some(17) },
+        };
+        assert_eq!(operator(&mut night, command), "applied", "{end}");
+        assert_eq!(night.ends(), end);
+    }
+}
+
+#[test]
+fn a_member_that_dies_in_its_switch_is_left_behind() {
+    let mut night = night(UNATTENDED);
+    night.until(UpgradeDatabase);
+    assert_eq!(running(&mut night, SwitchRelease).len(), 2);
+    dies(&mut night, &member("job"));
+    assert_eq!(night.group.state.history[0].status().word(), "completed");
+    assert!(night.group.state.excluded.contains_key(&member("job")));
+}
+
+#[test]
+fn no_backup_is_restored_under_a_lost_migrating_node_that_would_boot_the_new_release() {
+    let mut night = night(UNATTENDED);
+    stop_without_guard(&mut night);
+    let holder = night.until(UpgradeDatabase).attempt.member;
+    night.group.left = "25".into();
+    dies(&mut night, &holder);
+    assert!(night.group.state.excluded.is_empty() && night.halted());
+}
+
+#[test]
+fn members_stage_side_by_side_if_a_trial_names_the_digest() {
+    for (release, at_once) in [("", 1), ("digest", 3)] {
+        let mut group = Group::new(&site(DEB));
+        group.learn(RECOVERY_FEATURE);
+        let seen = after_trial(TrialReport { release: release.into(), ..TrialReport::default() });
+        group.approve_and_start(&group.planned(&seen, Strategy::Offline, &version("26.5.0"), None));
+        assert_eq!(running(&mut Night { group }, StageRelease).len(), at_once);
+    }
+}
+
+#[test]
+fn the_forecast_counts_staging_once_and_only_the_part_of_a_switch_that_outlasts_the_migration() {
+    let forecast = |stage, switch| {
+        let (stage_took, switch_took) = (Some(Millis(stage)), Some(Millis(switch)));
+        let seen = after_trial(TrialReport {
+            release: "digest".into(),
+            stage_took,
+            switch_took,
+            ..TrialReport::default()
+        });
+        plan(&cluster(&site(DEB)), &seen, "26.5.0").unwrap().1.forecast
+    };
+    let (quick, hour) = (forecast(0, 0), 3_600_000);
+    assert_eq!(forecast(hour, 0).total.0 - quick.total.0, hour);
+    assert_eq!(forecast(hour, 1_000).outage, quick.outage);
+    assert_eq!(forecast(0, 2 * hour).outage.0 - forecast(0, hour).outage.0, hour);
+}
