@@ -59,13 +59,21 @@ pub(crate) struct Steps {
     pub engines: Engines,
     /// How far the proofs of running attempts are. Lost with the agent, and then begun anew: that is only slower.
     proofs: Mutex<BTreeMap<String, Progress>>,
+    /// Held by the step that marks the ledgers first; see [`Steps::mark_effect`].
+    marking: tokio::sync::Mutex<()>,
 }
 
 impl Steps {
     pub(crate) fn new(settings: Settings) -> Self {
         crate::exec::launch::like_service::use_program(&settings.program);
         let units = Units::new(&settings.program, settings.data_dir.join("spool"));
-        Self { units, engines: Engines::new(&settings), settings, proofs: Mutex::default() }
+        Self {
+            units,
+            engines: Engines::new(&settings),
+            settings,
+            proofs: Mutex::default(),
+            marking: tokio::sync::Mutex::default(),
+        }
     }
 
     pub(crate) fn attempt(&self, work: &Work) -> AttemptDir {

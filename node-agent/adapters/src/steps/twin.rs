@@ -70,7 +70,14 @@ impl Steps {
     }
 
     /// Marks an effect in the ledgers before it is begun.
+    ///
+    /// Drains that are handed out together have the same mark. They let one write it and then find it there, instead of queueing
+    /// for the ledger's lock.
     pub(crate) async fn mark_effect(&self, work: &Work) -> Result<(), Failure> {
+        let first = matches!(work.action, Action::Drain(_)).then(|| self.marking.try_lock());
+        if matches!(first, Some(Err(_))) {
+            drop(tokio::time::timeout(LOOK_WITHIN, self.marking.lock()).await);
+        }
         let answer = match duty(&self.engines, work)? {
             Duty::Nothing => Ok(()),
             Duty::Look(adapters) => lenient(adapters.iter().map(|a| a.look_group(work)).collect()).await,

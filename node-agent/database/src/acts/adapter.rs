@@ -311,6 +311,10 @@ where
         }
         let (found, _silent) = self.find_renamed(Purpose::Ledger).await?;
         let found = Self::with_ledger(found).await?;
+        // With nothing to write, no lock is needed.
+        if found.ledger().await?.may_act(&work.cluster, &self.name, &work.marks, work.token)?.is_none() {
+            return Ok(());
+        }
         let act = self.begin(&found).await?;
         match act.rows().may_act(&work.cluster, &self.name, &work.marks, work.token)? {
             Some(mark) => act.mark(&work.cluster, work.me.as_str(), mark).await,
