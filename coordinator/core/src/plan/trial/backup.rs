@@ -14,8 +14,11 @@ use crate::{
 /// Bytes that a server's disk is taken to copy: 200 MB/s.
 const COPIED_IN_A_MILLISECOND: u64 = 200_000;
 
-/// What the server's copy and its verification each take for an empty database.
+/// What the server's copy of an empty database takes.
 const LEAST: Millis = Millis(500);
+
+/// What verifying the copy takes. It does not read every row.
+const VERIFICATION: Millis = Millis(200);
 
 /// Above this size, a dump and its test restore use up much of the time that held requests can wait.
 const SLOW_DUMP: u64 = 100_000_000;
@@ -151,12 +154,19 @@ fn on_server(how: &str, trial: &Trial, dump: &str) -> [String; 2] {
 }
 
 /// The tables that are still dumped take their share of what the trial has measured. They are restored within the backup's step.
-fn estimate_tablespaces(plan: &mut Plan, database: &DatabaseName, trial: &Trial, tables: &CopiedTables) {
+pub(super) fn estimate_tablespaces(
+    plan: &mut Plan,
+    database: &DatabaseName,
+    trial: &Trial,
+    tables: &CopiedTables,
+) {
     let parts = [TrialPart::Backup, TrialPart::ProveBackup];
     let whole: u64 = parts.iter().filter_map(|part| trial.took.get(part)).map(|took| took.0).sum();
     let share = whole.saturating_mul(tables.dumped.min(trial.bytes) / 1_000) / (trial.bytes / 1_000).max(1);
     let each = for_tables(trial, EACH_TABLE);
-    for (part, time) in parts.into_iter().zip([copy_time(tables.copied).0.saturating_add(share), LEAST.0]) {
+    for (part, time) in
+        parts.into_iter().zip([copy_time(tables.copied).0.saturating_add(share), VERIFICATION.0])
+    {
         steps_for(plan, database, part)
             .into_iter()
             .for_each(|step| step.estimate = Millis(time.saturating_add(each)));
@@ -166,7 +176,7 @@ fn estimate_tablespaces(plan: &mut Plan, database: &DatabaseName, trial: &Trial,
 /// No trial can time the server's copy, because that needs the database for itself.
 pub(super) fn estimate_copy(plan: &mut Plan, database: &DatabaseName, trial: &Trial) {
     let copy = Millis(copy_time(trial.bytes).0.saturating_add(for_tables(trial, EACH_COPIED_TABLE)));
-    for (part, time) in [(TrialPart::Backup, copy), (TrialPart::ProveBackup, LEAST)] {
+    for (part, time) in [(TrialPart::Backup, copy), (TrialPart::ProveBackup, VERIFICATION)] {
         steps_for(plan, database, part).into_iter().for_each(|step| step.estimate = time);
     }
 }

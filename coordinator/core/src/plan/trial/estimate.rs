@@ -4,19 +4,30 @@
 
 use super::{Trial, TrialHistory, counting};
 use crate::{
-    plan::{Action, ActionKind, Plan, auto::Timed},
+    plan::{Action, ActionKind, Plan, Targets, auto::Timed},
+    spec::BalancerKind,
     time::Millis,
 };
 
 /// What a step usually takes that does not depend on the data.
-fn usual(kind: ActionKind, stays: bool) -> Option<Millis> {
+fn usual(action: &Action, targets: &Targets, stays: bool) -> Option<Millis> {
     use ActionKind as K;
-    Some(Millis(match kind {
+    let balancer = match action {
+        Action::Drain(server) | Action::Admit(server) => targets.balancers.get(&server.balancer),
+        _ => None,
+    };
+    let reloads = balancer.is_some_and(|spec| matches!(spec.kind, BalancerKind::Nginx { .. }));
+    Some(Millis(match action.kind() {
         K::MintCredential | K::SwitchRelease => 20,
+        K::Drain if reloads => 500,
+        K::Admit if reloads || balancer.is_some_and(|spec| spec.admit_at_once) => 300,
         K::Drain | K::ProveNoWriters | K::AdmitHolder | K::OpenDoor => 100,
         K::CloseGrant if stays => 100,
-        K::ShutDoor => 300,
-        K::StopService | K::Admit => 1_000,
+        K::ShutDoor => 150,
+        K::CloseGrant => 400,
+        K::StopService => 500,
+        // The balancer's own health check comes first.
+        K::Admit => 1_000,
         _ => return None,
     }))
 }
@@ -42,7 +53,7 @@ pub(super) fn put_on(plan: &mut Plan, trial: &Trial) {
             step.estimate = took;
         } else if step.estimate == kind.properties().limits.1 || (kind == ActionKind::Drain && expects_drains)
         {
-            step.estimate = usual(kind, stays).unwrap_or(step.estimate);
+            step.estimate = usual(&step.action, &plan.targets, stays).unwrap_or(step.estimate);
         }
     }
 }

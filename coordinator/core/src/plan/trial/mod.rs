@@ -434,6 +434,9 @@ pub(super) fn put_on(plan: &mut Plan, trials: &TrialHistory) -> Vec<String> {
                 "; the upgrade's backup is not timed, but estimated at 200 MB/s"
             }
             Some(WayBack::Tablespaces { .. }) => {
+                if let Some(BackupChoice::Tablespaces { tables, .. }) = &trial.report.backup {
+                    backup::estimate_tablespaces(plan, database, trial, tables);
+                }
                 "; the copying of files is not timed, but estimated at 200 MB/s"
             }
             _ => "; the upgrade's backup is not timed",

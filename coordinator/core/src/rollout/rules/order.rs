@@ -25,16 +25,20 @@ pub(super) fn refuses<'a>(survey: &Survey<'a>, step: &Step) -> Option<Refusal<'a
     Some(Refusal::new(rejection, move |facts, text| wait(rollout, facts, id, waits_for, text)))
 }
 
-/// The step whose place in the order this one shares now. The migrating member's own switch keeps its place. So does that of a
-/// member without a boot guard: if it went silent half-way, the rollout could go neither on nor back without it.
+/// The step whose place in the order this one shares now. The migrating member's own switch waits for its migration.
+///
+/// A member without a boot guard keeps its place: if it went silent half-way, the rollout could go neither on nor back without it.
 fn beside<'a>(rollout: &'a Rollout, step: &Step) -> Option<&'a Step> {
     let other = rollout.plan.runs_beside(step).filter(|_| rollout.automatic.recovers)?;
     let Some(database) = &other.grant else { return Some(other) };
-    let grant = rollout.grants.get(database).filter(|grant| grant.state == GrantState::Open)?;
-    let has_begun = matches!(rollout.phase(other.id)?, StepPhase::Assigned { .. } | StepPhase::Done { .. });
+    let grant = rollout.grants.get(database).filter(|grant| grant.state != GrantState::Closed)?;
     let Target::Member(member) = &step.target else { return None };
-    (has_begun && *member != grant.member && !rollout.outputs.contains_key(&unguarded_key(member)))
-        .then_some(other)
+    let may = match rollout.phase(other.id)? {
+        StepPhase::Assigned { .. } => *member != grant.member && grant.state == GrantState::Open,
+        StepPhase::Done { .. } => true,
+        StepPhase::Pending | StepPhase::Failed { .. } | StepPhase::NotNeeded => false,
+    };
+    (may && !rollout.outputs.contains_key(&unguarded_key(member))).then_some(other)
 }
 
 /// A way back waits for what is under way; when its agent is gone, only a person can end that.

@@ -285,10 +285,11 @@ impl Oracle {
         let may_be_open = |earlier: &Step| match (&step.action, &earlier.action) {
             (Action::StageRelease(own), Action::StageRelease(_)) => !own.tree.is_empty(),
             // Beside another member's migration, which nobody can abort any more.
-            (Action::SwitchRelease(own), Action::UpgradeDatabase(_) | Action::CloseGrant(_)) => {
-                let holder = earlier.grant.as_ref().and_then(|database| self.running.get(database));
+            (Action::SwitchRelease(own), Action::UpgradeDatabase(upgrade)) => {
+                let holder = self.running.get(&upgrade.database);
                 own.release.is_some() && self.no_return && holder.is_some_and(|(holder, _)| holder != member)
             }
+            (Action::SwitchRelease(own), Action::CloseGrant(_)) => own.release.is_some() && self.no_return,
             _ => false,
         };
         let is_open =

@@ -3,14 +3,20 @@
 use super::*;
 use lockkeeper_core::{
     observe::{COPY_TABLESPACES, HostFacts, Looks, Proof, copier},
-    plan::trial::{BackupChoice, CopiedTables, LARGE_TABLE},
+    plan::{
+        Timings,
+        trial::{BackupChoice, CopiedTables, LARGE_TABLE},
+    },
 };
 
+/// The last upgrade took no time, which must not count for the backup: the database may have grown.
 fn automatic(trials: &[Trial]) -> (Plan, PlanReport) {
     let mut spec = cluster(SAMPLE);
     spec.databases.get_mut(&main()).unwrap().way_back = WayBack::Auto;
     let all = Vec::from_iter(trials.iter().cloned().map(known));
-    let seen = Observed { trials: TrialHistory::default().with(&all), ..observed(&spec, "20.6.1", BEFORE) };
+    let mut seen = observed(&spec, "20.6.1", BEFORE);
+    seen.earlier = vec![Timings::new(&plan(&spec, &seen, "26.5.0").unwrap().0, |_| Some(Millis(1)))];
+    seen.trials = TrialHistory::default().with(&all);
     plan(&spec, &seen, "26.5.0").unwrap_or_else(|report| panic!("{report}"))
 }
 
@@ -52,7 +58,7 @@ fn the_forecast_is_that_of_the_chosen_method() {
         [ActionKind::Backup, ActionKind::ProveBackup]
             .map(|kind| plan.steps.iter().find(|step| step.action.kind() == kind).unwrap().estimate.0)
     };
-    assert_eq!([estimates(false), estimates(true)], [[120_000, 240_000], [206_650, 500]]);
+    assert_eq!([estimates(false), estimates(true)], [[120_000, 240_000], [206_650, 200]]);
 }
 
 #[test]
