@@ -1,6 +1,7 @@
 """A benchmark: what the size of a database and the number of its tables add to the outage. It judges no time."""
 
 import json
+import re
 import time
 from collections import Counter
 
@@ -10,6 +11,13 @@ from .sized import fill
 
 MEGABYTES, TABLES = 1000, 2000
 MANY = "".join(f"create table t{n} (id serial primary key, name text unique); insert into t{n} (name) values ('a');" for n in range(TABLES))
+
+
+def peak_memory(site: Site) -> float:
+    """The most that any agent has had in memory since it started, in megabytes, without its mapped files."""
+    status = [host.run("cat /proc/$(systemctl show --value -p MainPID lockkeeper)/status") for host in site.hosts]
+    sizes = [{key: int(size) for key, size in re.findall(r"(\w+):\s+(\d+) kB", text)} for text in status]
+    return max(size["VmHWM"] - size["RssFile"] for size in sizes) / 1000
 
 
 def outage(site: Site, version: str, title: str) -> float:
@@ -24,7 +32,7 @@ def outage(site: Site, version: str, title: str) -> float:
             longest[step["action"]] = max(longest[step["action"]], step["ended"] - step["began"])
     steps = ", ".join(f"{action} {took / 1000:.2f}" for action, took in longest.most_common() if took >= 50)
     forecast = plan["forecast"]["outage"] / 1000
-    print(f"* {title}: {seconds:.1f} s, forecast {forecast:.1f} s ({forecast / seconds - 1:+.0%}); {steps}")
+    print(f"* {title}: {seconds:.1f} s, forecast {forecast:.1f} s ({forecast / seconds - 1:+.0%}); {steps}; agents up to {peak_memory(site):.0f} MB")
     return seconds
 
 
