@@ -118,6 +118,11 @@ async fn verify(scene: &Scene, name: &str, reading: Reading) -> Result<Exit, Cli
         } else {
             out::data(&line(&shown))?;
             out::data(&format!("{bytes} bytes read; every file matches the manifest\n"))?;
+            if set.manifest.make.contains_key("copy") {
+                out::say(
+                    "its copy on the database server was not checked; lockkeeper rollback --dry-run does that",
+                );
+            }
         }
         return Ok(if shown.proven_at.is_some() { Exit::Done } else { Exit::Changes });
     }

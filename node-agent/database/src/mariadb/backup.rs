@@ -100,7 +100,12 @@ impl Copies for MariaDb {
 
     async fn is_on_primary(&self, set: &BackupSet) -> Answer<()> {
         let Some(copy) = ServerCopy::of(set)? else { return Ok(()) };
-        copy.places(&self.find_for(Purpose::Inspect).await?.server.session).await.map(drop)
+        let session = &self.find_for(Purpose::Inspect).await?.server.session;
+        // Tables that a restore has moved into the database may be written.
+        if copy.places(session).await?.iter().all(|place| *place == copy.database) {
+            copy.holder(session).await?;
+        }
+        Ok(())
     }
 
     async fn forget(&self, set: &BackupSet, group: &ClusterId) -> Answer<()> {

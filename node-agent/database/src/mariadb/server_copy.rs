@@ -206,11 +206,13 @@ impl MariaDb {
         definers::forget(session, name).await?;
         let proven = compared?;
         let (files, sampled) = (copy.tables.len(), copy.sampled.len());
-        let told = format!(
-            "kept as {name}, equal in {}; {files} tables were imported as files with every page's checksum verified, and of \
-             the {sampled} largest only the first and last rows were compared",
+        let mut told = format!(
+            "kept as {name}, equal in {}; tables imported as files, with every page's checksum verified: {files}",
             proven.told
         );
+        if sampled > 0 {
+            told += &format!("; of which compared only in their first and last rows: {sampled}");
+        }
         Ok(Proven { told, ..proven })
     }
 }

@@ -129,6 +129,7 @@ async fn a_restore_refuses_a_changed_large_table_and_takes_a_changed_small_one_f
         let (mut rollout, set) = backed_up(&executor).await;
         assert_eq!(set.proof().unwrap().unwrap().reprinted.sampled, ["large"]);
         bed.server.sql(COPY, damage);
+        assert_eq!(executor.check_set(&set).await.err().map(|refusal| refusal.code.as_str()), code);
         rollout.inputs.insert(GOES_BACK.to_owned(), String::new());
         match code {
             Some(code) => assert_eq!(
