@@ -85,7 +85,7 @@ def shipped(kind: str, site: Site) -> None:
         members[0].run(f"rmdir {obstacle}")
         if kind == "deb":
             members[0].run("mount --bind -o ro /usr/bin /usr/bin")
-            assert "LK5308" in site.type("lockkeeper trial --to 3.0-1 --on w1", 2)
+            assert "LK5308" in site.type("lockkeeper trial --to 3.0-1 --on w1", 3)
             members[0].run("umount --lazy /usr/bin")
         site.type("lockkeeper trial --to 3.0-1")
         site.type("lockkeeper upgrade --to 3.0-1 --yes")

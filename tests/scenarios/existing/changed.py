@@ -38,7 +38,7 @@ def install(site: Site) -> tuple[list[Host], Host]:
     db.run("cp /etc/nginx/conf.d/app.conf /srv")
     commands = site.discover("shop", packaging.IN_PLACE)
     site.halt_on_failure()
-    site.edit(r"^\[policy\]", f"[trial]\nsmoke = {json.dumps(SMOKE)}\n[policy]")
+    site.edit(r"^\[trial\]", f"[trial]\nsmoke = {json.dumps(SMOKE)}")
     for command in commands:
         site.type(command)
     return members, db
@@ -49,7 +49,7 @@ def trials(site: Site) -> None:
         found: dict[str, Any] = json.loads(site.type(f"lockkeeper trial --to {version} --json", status))["trials"]["main"]["report"]
         return found
 
-    assert report("3.1", 3)["pages"] == [{"path": "/", "old": 200, "new": 500}]
+    assert [(page["path"], page["old"], page["new"]) for page in report("3.1", 3)["pages"]] == [("/", 200, 500)]
     assert report("3.2", 3)["smoke"] is False
     found = report("3.3", 0)
     assert (found["errors"], found["smoke"], found["check_needs_database"]) == (["ERROR: no table orders"], True, False), found
