@@ -182,11 +182,12 @@ fn sheet(known: Known<'_>, rollout: &Rollout, hands: &dyn Hands) -> RolloutSheet
         let key = key.as_ref()?;
         owed.iter().find(|o| o.key == key.0).map(|o| o.captured.as_str())
     };
-    let back = plan
-        .undo
-        .iter()
-        .filter_map(|step| captured(&step.settles).map(|value| hand(step, Some(value))))
-        .collect();
+    // From the point of no return any member may have the new release. Switching one that has not does no harm.
+    let switches =
+        |step: &&Step| step.action.kind() == ActionKind::SwitchRelease && rollout.no_return().is_some();
+    let reverts =
+        plan.undo.iter().filter_map(|step| captured(&step.settles).map(|value| hand(step, Some(value))));
+    let back = plan.restore.iter().filter(switches).map(|step| hand(step, None)).chain(reverts).collect();
     // By hand the tool enters by a way of its own, also where Lockkeeper had let the holder in.
     let is_left = |step: &Step| !rollout.is_settled(step.id);
     let lets_in = |step: &Step| {

@@ -9,12 +9,13 @@ use crate::{
         observed, plan, version,
     },
     linux::{DEB, site},
+    stay::Echo,
     trial::tried,
 };
 use ActionKind::{CloseGrant, OpenDoor, StageRelease, StopService, SwitchRelease, UpgradeDatabase};
 use lockkeeper_core::{
     identity::Role,
-    ids::MemberName,
+    ids::{MemberName, StepId},
     plan::{
         ActionKind, Observed, Strategy, Target,
         trial::{Trial, TrialReport, TrialVerdict, TrialWay},
@@ -25,6 +26,7 @@ use lockkeeper_core::{
         automatic::{RECOVERY_FEATURE, UNATTENDED_FEATURE},
     },
     time::Millis,
+    view::breakglass::{HandStep, Known, breakglass},
 };
 
 const UNATTENDED: &str = "policy.on_failure = \"rollback\"\n";
@@ -179,6 +181,21 @@ fn no_backup_is_restored_under_a_lost_migrating_node_that_would_boot_the_new_rel
     night.group.left = "25".into();
     dies(&mut night, &holder);
     assert!(night.group.state.excluded.is_empty() && night.halted());
+}
+
+#[test]
+fn the_manual_runbook_switches_back_before_it_unlocks() {
+    let links = start(&site(r#"kind = "directories", directory = "/opt/shop""#), RECOVERY_FEATURE);
+    for (mut night, from) in [(night(""), UpgradeDatabase), (links, OpenDoor)] {
+        for (at, switches) in [(ActionKind::Backup, 0), (from, 3)] {
+            night.until(at);
+            let known = Known { committed: &night.group.state, last: &night.group.state };
+            let back = breakglass(known, &Echo).rollout.unwrap().back;
+            let kind = |step: &HandStep| night.rollout().step(StepId(step.step)).unwrap().action.kind();
+            let first = Vec::from_iter(back.iter().map(kind).take(switches + 1));
+            assert_eq!(first, [vec![SwitchRelease; switches], vec![OpenDoor]].concat(), "{at}");
+        }
+    }
 }
 
 #[test]

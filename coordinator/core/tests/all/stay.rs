@@ -266,7 +266,7 @@ fn the_last_member_that_is_left_waits_for_nobody() {
 }
 
 /// Answers with what it was asked for.
-struct Echo;
+pub struct Echo;
 
 impl Hands for Echo {
     fn act(&self, _: &Plan, action: &Action, _: Option<&str>) -> Vec<String> {
