@@ -3,7 +3,10 @@
 use super::{Scene, parse};
 use crate::{error::CliError, exit::Exit, out};
 use lockkeeper_core::{cluster::read_cluster, profile::ProfileCatalog};
-use lockkeeper_database::backup::{manifest::Manifest, set::BackupSet};
+use lockkeeper_database::backup::{
+    manifest::{COPY, Manifest},
+    set::BackupSet,
+};
 use lockkeeper_proto::client::operator::ViewKind;
 use serde::{Deserialize, Serialize};
 use std::{collections::BTreeSet, path::PathBuf};
@@ -118,7 +121,7 @@ async fn verify(scene: &Scene, name: &str, reading: Reading) -> Result<Exit, Cli
         } else {
             out::data(&line(&shown))?;
             out::data(&format!("{bytes} bytes read; every file matches the manifest\n"))?;
-            if set.manifest.make.contains_key("copy") {
+            if set.manifest.make.contains_key(COPY) {
                 out::say(
                     "its copy on the database server was not checked; lockkeeper rollback --dry-run does that",
                 );

@@ -9,6 +9,9 @@ use std::{collections::BTreeMap, fmt};
 /// Version of the manifest's format.
 pub const FORMAT: u32 = 1;
 
+/// The key of [`Manifest::make`] under which a set names its copy on the database server.
+pub const COPY: &str = "copy";
+
 /// What is in a set, and of when.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Manifest {

@@ -6,13 +6,13 @@ use super::{
     dump::{ActingAs, FILES},
     privileges,
     restore::{drop_database, made_with},
-    server_copy::{COPY, ServerCopy},
+    server_copy::ServerCopy,
     sql,
 };
 use crate::{
     Answer, DatabaseCode,
     acts::{Copies, Made, Proven, Reach as _},
-    backup::{set::BackupSet, space},
+    backup::{manifest::COPY, set::BackupSet, space},
     purpose::Purpose,
 };
 use async_trait::async_trait;

@@ -17,7 +17,7 @@ use super::{
 use crate::{
     Answer, DatabaseCode,
     acts::Proven,
-    backup::{set::BackupSet, space},
+    backup::{manifest::COPY, set::BackupSet, space},
 };
 use lockkeeper_core::{
     cluster::WayBack,
@@ -25,9 +25,6 @@ use lockkeeper_core::{
 };
 use serde::{Deserialize, Serialize};
 use std::{collections::BTreeMap, path::Path};
-
-/// Under which name a set describes its copy.
-pub(super) const COPY: &str = "copy";
 
 /// Copied files are compared row by row, the smallest first, until they add up to so many times the size from which a table is
 /// copied.

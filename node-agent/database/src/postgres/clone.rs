@@ -21,17 +21,14 @@ use crate::{
     acts::{Made, Proven, Reach},
     backup::{
         compare::Description,
-        manifest::{Proof, Reprinted},
+        manifest::{COPY, Proof, Reprinted},
         set::BackupSet,
     },
     door::login::LOGIN_MAX,
 };
 use lockkeeper_core::ids::{ClusterId, Token};
 
-/// Names the copy in what a set's database was made with.
-const COPY: &str = "copy";
-
-/// Names its number, which it keeps when a rollback renames it.
+/// Names the copy's number, which it keeps when a rollback renames it.
 pub(super) const OID: &str = "copy-oid";
 
 /// Names the positions of its sequences there.
