@@ -202,28 +202,17 @@ impl MariaDb {
         Ok(told)
     }
 
-    /// In two databases of its own, which are dropped again whatever happens.
     async fn dump_and_restore(&self, found: &Found) -> Answer<String> {
         let session = &found.server.session;
         for name in session.column(session.flavor().pick(LEFT, mysql::OLD_CHECKS)).await? {
             drop_database(session, &name).await?;
         }
-        let from = format!("{PREFIX}{}", uuid::Uuid::now_v7().simple());
-        let to = format!("{from}_r");
-        let done = self.through(found, &from, &to).await;
-        for name in [&from, &to] {
-            drop_database(session, name).await?;
-        }
-        done
+        let (from, to) = check_names();
+        in_databases(session, [&from, &to], self.through(found, &from, &to)).await
     }
 
     async fn through(&self, found: &Found, from: &str, to: &str) -> Answer<String> {
         let session = &found.server.session;
-        let now = session.value("select unix_timestamp()").await?;
-        for name in [from, to] {
-            let comment = marks::comment(session, &format!("lockkeeper check {now}"));
-            session.run(&format!("create database {} {comment}", sql::name(name))).await?;
-        }
         let table = |name: &str| format!("{}.lk_check", sql::name(name));
         session
             .run(&format!("create table {} (id integer primary key, text text, share float)", table(from)))
@@ -257,6 +246,34 @@ async fn drop_login(session: &Session, login: &str) -> Answer<()> {
 
 pub(super) fn place(act: &str, directory: &Path, error: &std::io::Error) -> Refusal {
     DatabaseCode::BackupPlace.refuse(format!("cannot {act} {}: {error}", directory.display()))
+}
+
+/// New names for the two databases between which a check copies a table.
+pub(super) fn check_names() -> (String, String) {
+    let from = format!("{PREFIX}{}", uuid::Uuid::now_v7().simple());
+    let to = format!("{from}_r");
+    (from, to)
+}
+
+/// Creates these databases for a `check`, and drops them again whatever happens.
+pub(super) async fn in_databases(
+    session: &Session,
+    names: [&str; 2],
+    check: impl Future<Output = Answer<String>>,
+) -> Answer<String> {
+    let done = async {
+        let now = session.value("select unix_timestamp()").await?;
+        let comment = marks::comment(session, &format!("lockkeeper check {now}"));
+        for name in names {
+            session.run(&format!("create database {} {comment}", sql::name(name))).await?;
+        }
+        check.await
+    };
+    let done = done.await;
+    for name in names {
+        drop_database(session, name).await?;
+    }
+    done
 }
 
 /// When a table falls out of the cache, the server forgets when it was written, and a good backup is called stale.

@@ -8,10 +8,9 @@ mod files;
 
 use super::{
     Found, MariaDb,
-    capable::{PREFIX, TABLES},
-    disks, marks,
+    capable::{TABLES, check_names, in_databases},
+    disks,
     references::TIES,
-    restore::drop_database,
     session::Session,
     sql,
 };
@@ -146,15 +145,11 @@ impl MariaDb {
     /// Copies a table between two databases of its own, which it drops again.
     pub(super) async fn try_tablespaces(&self, found: &Found) -> Answer<String> {
         let session = &found.server.session;
-        let from = format!("{PREFIX}{}", uuid::Uuid::now_v7().simple());
-        let to = format!("{from}_r");
+        let data = data_directory(session).await?.unwrap_or_default();
+        Directory::open(&data, &self.spec.name)?;
+        let (from, to) = check_names();
         let tried = async {
-            let data = data_directory(session).await?.unwrap_or_default();
-            Directory::open(&data, &self.spec.name)?;
-            let now = session.value("select unix_timestamp()").await?;
             for name in [&from, &to].map(|name| sql::name(name)) {
-                let comment = marks::comment(session, &format!("lockkeeper check {now}"));
-                session.run(&format!("create database {name} {comment}")).await?;
                 session.run(&format!("create table {name}.t (id int primary key) engine = InnoDB")).await?;
             }
             session.run(&format!("insert into {}.t values (7)", sql::name(&from))).await?;
@@ -169,11 +164,7 @@ impl MariaDb {
                 None => Err(DatabaseCode::BackupDiffers.refuse("an imported test table has other rows")),
             }
         };
-        let tried = tried.await;
-        for name in [&from, &to] {
-            drop_database(session, name).await?;
-        }
-        tried
+        in_databases(session, [&from, &to], tried).await
     }
 }
 
