@@ -53,6 +53,12 @@ fn copy_time(bytes: u64) -> Millis {
     Millis(LEAST.0 + bytes / COPIED_IN_A_MILLISECOND)
 }
 
+/// What the trial's dump and its verification took.
+fn dump_time(trial: &Trial) -> Millis {
+    let took = [TrialPart::Backup, TrialPart::ProveBackup].iter().filter_map(|part| trial.took.get(part));
+    Millis(took.map(|took| took.0).sum())
+}
+
 fn for_tables(trial: &Trial, each: Millis) -> u64 {
     trial.report.tables.unwrap_or(0).saturating_mul(each.0)
 }
@@ -138,12 +144,8 @@ fn is_executor(plan: &Plan, database: &DatabaseName, member: &MemberName) -> boo
 
 /// Why a backup is kept on the server, and what that risks.
 fn on_server(how: &str, trial: &Trial, dump: &str) -> [String; 2] {
-    let dumped = [TrialPart::Backup, TrialPart::ProveBackup].iter().filter_map(|part| trial.took.get(part));
     [
-        format!(
-            "{how}; a verified dump would take {} of the outage",
-            Millis(dumped.map(|took| took.0).sum())
-        ),
+        format!("{how}; a verified dump would take {} of the outage", dump_time(trial)),
         format!(
             "if the server's disk is lost before, during or after the outage, the copy is lost too. What is left \
              is the trial's verified dump, {dump} on {}, without all that was written since {}",
@@ -161,7 +163,7 @@ pub(super) fn estimate_tablespaces(
     tables: &CopiedTables,
 ) {
     let parts = [TrialPart::Backup, TrialPart::ProveBackup];
-    let whole: u64 = parts.iter().filter_map(|part| trial.took.get(part)).map(|took| took.0).sum();
+    let whole = dump_time(trial).0;
     let share = whole.saturating_mul(tables.dumped.min(trial.bytes) / 1_000) / (trial.bytes / 1_000).max(1);
     let each = for_tables(trial, EACH_TABLE);
     for (part, time) in
