@@ -15,7 +15,7 @@ use lockkeeper_core::{
     },
     rollout::files::GOES_BACK,
 };
-use lockkeeper_database::{Copied, DatabaseAdapter as _, backup::set::BackupSet, mariadb::MariaDb};
+use lockkeeper_database::{DatabaseAdapter as _, backup::set::BackupSet, mariadb::MariaDb};
 use std::{
     path::{Path, PathBuf},
     process::Stdio,
@@ -216,16 +216,6 @@ async fn a_copy_ends_before_the_disk_is_full_and_passes_once_there_is_room() {
     assert_eq!(bed.databases("lk"), "lk_copy_main_1_14");
 }
 
-async fn choice(bed: &Bed) -> Option<BackupChoice> {
-    let adapter = bed.adapter("n1");
-    let copier = adapter.copier().unwrap();
-    let Copied::Ready(copy) = copier.copy(None, &|_| {}).await.unwrap() else { panic!("no copy") };
-    let choice = copy.backup();
-    drop(copy);
-    copier.clean().await.unwrap();
-    choice
-}
-
 async fn shows_that_it_can(bed: &Bed) -> bool {
     let acts = bed.adapter("n1").own_capabilities().await;
     acts.iter().any(|(act, seen)| *act == COPY_TABLESPACES && seen.is_ok())
@@ -234,14 +224,16 @@ async fn shows_that_it_can(bed: &Bed) -> bool {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_trial_chooses_files_for_a_large_database_and_keeps_a_dump_that_brings_it_back() {
     let mut bed = Bed::new();
-    assert_eq!((choice(&bed).await, shows_that_it_can(&bed).await), (None, false));
+    assert_eq!((choice(&bed.adapter("n1")).await, shows_that_it_can(&bed).await), (None, false));
     bed.spec.way_back = WayBack::Auto;
     assert!(shows_that_it_can(&bed).await);
     let bed = bed.by_files(LARGE_TABLE);
-    assert!(matches!(choice(&bed).await, Some(BackupChoice::Dump { .. })), "it is small");
+    assert!(matches!(choice(&bed.adapter("n1")).await, Some(BackupChoice::Dump { .. })), "it is small");
     bed.server.sql("appdb", LARGE);
     let judge = judge(&bed);
-    let Some(BackupChoice::Tablespaces { dump, tables }) = choice(&bed).await else { panic!("it is large") };
+    let Some(BackupChoice::Tablespaces { dump, tables }) = choice(&bed.adapter("n1")).await else {
+        panic!("it is large")
+    };
     assert!(tables.copied > 20_000_000 && tables.dumped < 1_000_000, "{tables:?}");
 
     bed.server.sql("", "drop database appdb; create database appdb character set utf8mb4");

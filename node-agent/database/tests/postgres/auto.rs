@@ -7,30 +7,22 @@ use super::{
 use lockkeeper_core::{
     cluster::WayBack, observe::BACKUP_ADVICE, plan::trial::BackupChoice, rollout::files::GOES_BACK,
 };
-use lockkeeper_database::{Copied, DatabaseAdapter as _, backup::set::BackupSet, postgres::Postgres};
+use lockkeeper_database::{DatabaseAdapter as _, backup::set::BackupSet, postgres::Postgres};
 use std::path::{Path, PathBuf};
 
 const COPY: &str = "lk_copy_main_1_12";
 
-async fn choice(bed: &Bed) -> Option<BackupChoice> {
-    let adapter = bed.adapter("n1");
-    let copier = adapter.copier().unwrap();
-    let Copied::Ready(copy) = copier.copy(None, &|_| {}).await.unwrap() else { panic!("no copy") };
-    let choice = copy.backup();
-    drop(copy);
-    copier.clean().await.unwrap();
-    choice
-}
-
 #[tokio::test(flavor = "multi_thread")]
 async fn a_trial_keeps_a_dump_that_brings_the_database_back_without_lockkeeper() {
     let mut bed = Bed::new();
-    assert_eq!(choice(&bed).await, None);
+    assert_eq!(choice(&bed.adapter("n1")).await, None);
     bed.spec.way_back = WayBack::Auto;
-    choice(&bed).await;
+    choice(&bed.adapter("n1")).await;
     bed.server.sql("appdb", "insert into record (body) values ('after the first trial')");
     let before = bed.server.sql("appdb", CONTENT);
-    let Some(BackupChoice::Copy { dump }) = choice(&bed).await else { panic!("the server can copy") };
+    let Some(BackupChoice::Copy { dump }) = choice(&bed.adapter("n1")).await else {
+        panic!("the server can copy")
+    };
     assert_eq!(std::fs::read_dir(&bed.spec.backups).unwrap().count(), 1);
 
     bed.server.sql("postgres", "drop database appdb with (force)");

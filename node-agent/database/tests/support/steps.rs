@@ -8,10 +8,11 @@ use lockkeeper_core::{
     plan::{
         Action, Targets,
         action::{DatabaseAction, SchemaJudge},
+        trial::BackupChoice,
     },
     rollout::ClientAddress,
 };
-use lockkeeper_database::{DatabaseAdapter, ProgramEnd, ProgramRun, Programs, Secrets};
+use lockkeeper_database::{Copied, DatabaseAdapter, ProgramEnd, ProgramRun, Programs, Secrets};
 pub use lockkeeper_kit::wait::until as wait_for;
 use secrecy::SecretString;
 use std::{
@@ -207,6 +208,16 @@ pub async fn dies_after(adapter: &dyn DatabaseAdapter, work: &Work, polls: u32) 
         })
     })
     .await
+}
+
+/// The backup method that a trial finds.
+pub async fn choice(adapter: &dyn DatabaseAdapter) -> Option<BackupChoice> {
+    let copier = adapter.copier().unwrap();
+    let Copied::Ready(copy) = copier.copy(None, &|_| {}).await.unwrap() else { panic!("no copy") };
+    let choice = copy.backup();
+    drop(copy);
+    copier.clean().await.unwrap();
+    choice
 }
 
 /// Looks as an agent does: what is not so yet, such as a standby that has not replayed, is looked at again.
