@@ -83,7 +83,10 @@ pub const ADDED_PARAMETERS: [(&str, &[&str]); 7] = [
 ];
 
 /// Parameters that were added after 0.4.0, as (profile, key).
-pub const NEWEST_PARAMETERS: [(&str, &str); 8] = [
+pub const NEWEST_PARAMETERS: [(&str, &str); 11] = [
+    ("linux", "release.project"),
+    ("linux", "release.env_files"),
+    ("linux", "release.services"),
     ("alfresco-v2", "release.archive"),
     ("alfresco-v2", "release.additions"),
     ("alfresco-v2", "release.java"),

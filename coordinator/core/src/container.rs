@@ -61,6 +61,18 @@ pub struct ContainerRun {
 }
 
 impl ContainerRun {
+    /// What `docker run` would be told for an image, with options by their long names.
+    pub fn of(image: String, options: Vec<(&str, String)>, command: Vec<String>) -> Self {
+        let options = options.into_iter().map(|(name, value)| (name.to_owned(), Some(value))).collect();
+        Self {
+            engine: "docker".to_owned(),
+            start: ["docker", "run"].map(str::to_owned).into(),
+            options,
+            image,
+            command,
+        }
+    }
+
     /// None if the command is something else.
     pub fn parse(argv: &[String]) -> Option<Self> {
         let engine =

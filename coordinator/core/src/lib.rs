@@ -6,6 +6,7 @@
 pub mod audit;
 pub mod cluster;
 pub mod command_line;
+pub mod compose;
 pub mod container;
 pub mod decode;
 pub mod discover;

@@ -276,6 +276,8 @@ pub struct Substitute<'a> {
     pub password: &'a str,
     /// `HOST:PORT` of the server, if the application connects to a pooler; else empty.
     pub server: &'a str,
+    /// The same for a login to a Unix socket, at which the server may take no password.
+    pub instead_of_socket: &'a str,
 }
 
 impl Substitute<'_> {
@@ -284,10 +286,12 @@ impl Substitute<'_> {
         let logins = find(text)
             .into_iter()
             .filter(|login| login.database.is_empty() || login.database == self.database);
-        let (host, port) = self.server.rsplit_once(':').unwrap_or_default();
         let places = logins.flat_map(|login| {
+            let is_socket = login.host.starts_with('/') && login.engine == Some(Engine::Postgres);
+            let server = if is_socket { self.instead_of_socket } else { self.server };
+            let (host, port) = server.rsplit_once(':').unwrap_or_default();
             let (host_at, with_port) = login.host_at.unzip();
-            let host = if with_port == Some(true) { self.server } else { host.trim_matches(['[', ']']) };
+            let host = if with_port == Some(true) { server } else { host.trim_matches(['[', ']']) };
             [
                 (login.user_at, self.user),
                 (login.password_at, self.password),
@@ -327,7 +331,7 @@ mod tests {
     use super::*;
 
     const TEMPORARY: Substitute<'_> =
-        Substitute { database: "shop", user: "lk", password: "new", server: "" };
+        Substitute { database: "shop", user: "lk", password: "new", server: "", instead_of_socket: "" };
 
     #[test]
     fn the_login_is_found_and_replaced_in_each_format() {

@@ -1,9 +1,10 @@
 //! What a database's adapter needs of this host: its secrets and its programs.
 
 use crate::{
+    compose::clients,
     exec::{Job, direct},
     secret,
-    spawn::{End, priority::Priority},
+    spawn::{End, Tool, priority::Priority},
 };
 use async_trait::async_trait;
 use lockkeeper_core::{cluster::SecretRef, time::Millis};
@@ -50,5 +51,17 @@ impl Programs for HostPrograms {
             | End::Refuted(_) => None,
         };
         Ok(ProgramEnd { status, stdout: result.stdout, stderr: result.stderr })
+    }
+
+    async fn run_client(&self, image: &str, run: ProgramRun) -> Result<ProgramEnd, String> {
+        if image.is_empty() || Tool::find("docker").is_none() {
+            return self.run(run).await;
+        }
+        let (run, client) = clients::in_image(image, &run);
+        let end = self.run(run).await?;
+        if end.status.is_some() {
+            client.ended();
+        }
+        Ok(end)
     }
 }

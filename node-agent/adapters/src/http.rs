@@ -68,6 +68,11 @@ impl<'a> Ask<'a> {
     }
 }
 
+/// What to connect to for a host's name. A trial's sandbox has no daemon, and knows a service's name itself.
+pub(crate) async fn container_address(host: &str) -> String {
+    lockkeeper_database::containers::resolve(host).await.unwrap_or_else(|_| host.to_owned())
+}
+
 /// Asks for a page, or hands JSON over. No error holds the URL.
 pub async fn exchange(url: &Url, ask: Ask<'_>) -> Result<Answer, String> {
     let method = match ask {
@@ -76,6 +81,11 @@ pub async fn exchange(url: &Url, ask: Ask<'_>) -> Result<Answer, String> {
         Ask { put: false, .. } => Method::POST,
     };
     let (mut builder, mut url) = (client(url, ask).await?, url.clone());
+    if let Some(name) = url.domain().filter(|name| lockkeeper_core::compose::service_at(name).is_some()) {
+        let addresses = tokio::net::lookup_host((container_address(name).await, 0)).await;
+        let addresses = addresses.map_err(|_| format!("no container of {name} is running"))?;
+        builder = builder.resolve_to_addrs(name, &Vec::from_iter(addresses));
+    }
     if let Some(name) = ask.server_name {
         let host = format!(
             "{}:{}",

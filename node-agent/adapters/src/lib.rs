@@ -10,6 +10,7 @@ pub mod balancer;
 pub mod by_hand;
 pub mod clock;
 pub mod code;
+pub mod compose;
 mod database_means;
 pub mod exec;
 pub mod facts;

@@ -28,6 +28,12 @@ impl Instance {
         }
         Ok(Self { host: host.to_owned(), port, tls: None })
     }
+
+    /// Its host, or the address that its container has now.
+    pub(crate) async fn address(&self) -> Answer<String> {
+        let found = crate::containers::resolve(&self.host).await;
+        found.map_err(|error| DatabaseCode::Unreachable.refuse(format!("{self} cannot be reached: {error}")))
+    }
 }
 
 impl std::fmt::Display for Instance {

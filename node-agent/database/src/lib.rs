@@ -8,6 +8,7 @@ mod advisory;
 mod authority;
 pub mod backup;
 pub mod by_hand;
+pub mod containers;
 mod disks;
 pub mod door;
 mod evidence;
@@ -231,6 +232,11 @@ pub struct ProgramEnd {
 pub trait Programs: Send + Sync {
     /// Runs to the end; the error says that it could not be started.
     async fn run(&self, run: ProgramRun) -> Result<ProgramEnd, String>;
+
+    /// The same for a client program that may come from this image.
+    async fn run_client(&self, _image: &str, run: ProgramRun) -> Result<ProgramEnd, String> {
+        self.run(run).await
+    }
 }
 
 /// What every adapter needs of its surroundings.

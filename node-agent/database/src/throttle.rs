@@ -58,7 +58,7 @@ impl Throttle {
             |error| DatabaseCode::Program.refuse(format!("cannot open a port for rate limiting: {error}"));
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.map_err(refused)?;
         let address = listener.local_addr().map_err(refused)?;
-        let server = (instance.host.clone(), instance.port);
+        let server = (instance.address().await?, instance.port);
         let task = tokio::spawn(async move {
             let mut sessions = JoinSet::new();
             while let Ok((client, _)) = listener.accept().await {

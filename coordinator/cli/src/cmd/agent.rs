@@ -79,6 +79,10 @@ enum Command {
         /// This node's agent.toml.
         #[arg(long, value_name = "FILE", default_value = lockkeeper_agent::settings::FILE)]
         config: PathBuf,
+        /// Before Docker's daemon starts, with its data directory: keep it from starting the application's containers
+        /// if the guard refuses. Called again, start them once the guard allows it.
+        #[arg(long, value_name = "DIRECTORY", conflicts_with = "command")]
+        containers: Option<PathBuf>,
         /// The application's start command.
         #[arg(value_name = "CMD", last = true)]
         command: Vec<OsString>,
@@ -170,7 +174,16 @@ pub async fn run(scene: &Scene, args: Args) -> Result<Exit, CliError> {
         // Started from `main`, or by a person.
         #[cfg(windows)]
         Command::Service { .. } => Ok(Exit::Usage),
-        Command::Guard { config, command } => guarded(scene, &config, &command).await,
+        Command::Guard { config, containers, command } => {
+            let exit = guarded(scene, &config, &command).await?;
+            let Some(data_root) = containers.filter(|_| config.exists()) else { return Ok(exit) };
+            match home::settings(scene, &config)? {
+                Ok(settings) => {
+                    crate::node::containers::enforce(&settings, &data_root, exit == Exit::Done).await
+                }
+                Err(exit) => Ok(exit),
+            }
+        }
         Command::Restart(args) => restart::run(scene, args).await,
         Command::Removable(args) => removable::run(scene, args).await,
         Command::DiscardReleases { store } => lockkeeper_adapters::release::discard_store(&store)

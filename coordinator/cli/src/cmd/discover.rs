@@ -17,13 +17,13 @@ use lockkeeper_core::{
         Basis, DATABASE_KEYS, Given, NATIVE_HASH, PASSWORD_FILE, PLAIN_PASSWORD, Proposal, RULES_SCRIPT,
         SCRAM_HASH, SHA2_HASH, SQL_FILE,
     },
-    setup::service_name,
+    setup::{THIS_HOST, service_name},
 };
 use lockkeeper_database::{door::scram, mariadb::mysql_verifier};
 use secrecy::{ExposeSecret as _, SecretString};
 use std::{fs, path::PathBuf};
 
-/// Read a running site over ssh and write its configuration.
+/// Read a running site and write its configuration.
 ///
 /// Observes the application's units, installation, database and balancer, and recognises known products. Writes
 /// cluster.toml and hosts.toml with the source of each value. In a terminal it asks about what is guessed or missing;
@@ -31,12 +31,13 @@ use std::{fs, path::PathBuf};
 #[derive(Debug, clap::Args)]
 #[command(after_long_help = HELP)]
 pub struct Args {
-    /// ssh destinations: the application's hosts, its workers, and the hosts of its database and balancer.
-    #[arg(value_name = "HOST", required = true)]
+    /// ssh destinations: the application's hosts, its workers, and the hosts of its database and balancer. `.` is this
+    /// host, without ssh.
+    #[arg(value_name = "HOST", default_value = THIS_HOST)]
     hosts: Vec<String>,
-    /// The systemd service that serves users.
+    /// The systemd service that serves users, or the Docker Compose project (default: the only project that uses a database).
     #[arg(long, value_name = "NAME", value_parser = service_name)]
-    unit: String,
+    unit: Option<String>,
     /// The application's database, if it is not found: postgres://HOST[:PORT]/NAME, or mariadb:// or mysql://.
     #[arg(long, value_name = "URL")]
     database: Option<String>,
@@ -71,11 +72,12 @@ pub struct Args {
 
 const HELP: &str = "\
 Changes: nothing on any host; a temporary copy of this program runs there. Here cluster.toml, hosts.toml and pg_hba.sh, and with mode 0600 database.password and login.sql.
-Needs: ssh to every host without a prompt, as root or with passwordless sudo.
+Needs: root or passwordless sudo on every host, and ssh without a prompt to all but this one.
 Ctrl-C: ends this command only; the files are written last.
-Exit codes: 0 written; 1 error; 2 written, and you must confirm or fill in something.
+Exit codes: 0 written; 1 error; 2 written, and you must confirm, fill in or correct something.
 
 Example:
+  lockkeeper discover
   lockkeeper discover web1 web2 db1 lb --unit mlflow";
 
 const SETUP: &str = "lockkeeper setup hosts.toml";
@@ -105,8 +107,9 @@ pub async fn run(args: Args) -> Result<Exit, CliError> {
         .map_err(|fault| refused(format!("--database: {fault}")))?;
     let products = if args.no_products { Vec::new() } else { products::load(args.products.as_deref())? };
     let remotes = Remotes::new(args.package.as_deref())?;
-    out::say(&format!("reading {}", visible::line(&args.hosts.join(", "))));
-    let given = Given { unit: args.unit.clone(), database, products };
+    let hosts = Vec::from_iter(args.hosts.iter().map(|host| read::shown(host)));
+    out::say(&format!("reading {}", visible::line(&hosts.join(", "))));
+    let given = Given { unit: args.unit.clone().unwrap_or_default(), database, products };
     let mut proposal = read::proposal(&remotes, &args.hosts, given.clone(), &args.config).await?;
     take_answers(&args, &mut proposal, |key| DATABASE_KEYS.contains(&key))?;
     if let Some(database) = proposal.settled_database() {
@@ -131,7 +134,8 @@ pub async fn run(args: Args) -> Result<Exit, CliError> {
     } else {
         report(&proposal, place.as_deref())
     })?;
-    Ok(if proposal.values().any(|value| value.missing) { Exit::Changes } else { Exit::Done })
+    let is_open = proposal.values().any(|value| value.missing) || !proposal.obstacles().is_empty();
+    Ok(if is_open { Exit::Changes } else { Exit::Done })
 }
 
 /// For some of the keys: those of `--answer`, and then those of a person in a terminal.
@@ -219,7 +223,11 @@ fn report(proposal: &Proposal, place: Option<&str>) -> String {
         .into_iter()
         .chain(first.iter().map(String::as_str))
         .chain([SETUP, "lockkeeper upgrade --to VERSION"]);
-    let sections: [(String, Vec<String>); 9] = [
+    let obstacles = proposal
+        .obstacles()
+        .into_iter()
+        .map(|fault| format!("{}: {}; {}", fault.code, fault.message, fault.help));
+    let sections: [(String, Vec<String>); 10] = [
         ("Observed".to_owned(), lines(Basis::Observed)),
         (format!("Documented for {}", proposal.products.join(" and ")), lines(Basis::Documented)),
         ("Chosen".to_owned(), lines(Basis::Chosen)),
@@ -231,6 +239,7 @@ fn report(proposal: &Proposal, place: Option<&str>) -> String {
         ("setup offers to prepare the database. To do that yourself".to_owned(), by_hand.to_vec()),
         ("Guessed; confirm the lines marked FILL IN by removing their #".to_owned(), lines(Basis::Guessed)),
         ("Missing; complete the lines marked FILL IN".to_owned(), lines(Basis::Missing)),
+        ("No upgrade can be planned until this is corrected".to_owned(), obstacles.collect()),
         ("Next".to_owned(), next.map(str::to_owned).collect()),
     ];
     let texts = sections.iter().filter(|(_, lines)| !lines.is_empty()).map(|(title, lines)| {

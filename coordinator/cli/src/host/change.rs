@@ -3,7 +3,7 @@
 use super::{
     Change, Waiting,
     agent::{self, command},
-    database, look,
+    containers, database, look,
     record::{self, APPLIED, DIRECTORY, PROGRAM, Record, SECRETS, SETTINGS, UNIT, WAITING, about},
 };
 use crate::{
@@ -13,6 +13,7 @@ use crate::{
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use lockkeeper_adapters::{balancer::Nginx, spawn::Tool, survey::sql::Administrator};
 use lockkeeper_core::{
+    compose::GUARD_UNIT,
     discover::{Family, PackageKind},
     setup::{Upstream, removal::Entry},
 };
@@ -77,6 +78,9 @@ async fn package(record: &Record, kind: PackageKind, encoded: &str) -> Result<()
 async fn guard(record: &Record, unit: &str) -> Result<(), String> {
     let service = look::service(unit)?;
     record.add(&Entry::Guard(service.clone()))?;
+    if unit == GUARD_UNIT {
+        return containers::enable().await;
+    }
     if agent::knows(&["guard", "enable"]).await {
         return command(&["lockkeeper", "guard", "enable", &service]).await;
     }
@@ -146,8 +150,13 @@ pub async fn make(change: Change) -> Result<(), String> {
         Change::Rules(port, lines) => {
             database::add_rules(&Administrator::new(Family::Postgres, port), record, &lines).await
         }
-        Change::Login(family, port, sql) => {
-            database::create_login(&Administrator::new(family, port), record, &sql).await
+        Change::Login(server, sql) => {
+            database::create_login(
+                &Administrator::new(server.dialect, server.port).inside(&server.service),
+                record,
+                &sql,
+            )
+            .await
         }
         Change::Start => start(record).await,
         Change::Restart => {

@@ -125,6 +125,13 @@ fn without_secrets(text: &str) -> String {
     Vec::from_iter(pieces).join("'")
 }
 
+fn login_entry(server: &Administrator) -> Entry {
+    match server.service.as_str() {
+        "" => Entry::Login(server.family, server.port),
+        service => Entry::ServiceLogin(server.family, service.to_owned()),
+    }
+}
+
 pub async fn create_login(server: &Administrator, record: &Record, sql: &str) -> Result<(), String> {
     // The statements might change the password of a login that somebody has created meanwhile.
     if !logins(server).await?.is_empty() {
@@ -135,7 +142,7 @@ pub async fn create_login(server: &Administrator, record: &Record, sql: &str) ->
         server.run("", &logins(server).await?.concat()).await?;
         return Err(without_secrets(&why));
     }
-    record.add(&Entry::Login(server.family, server.port))
+    record.add(&login_entry(server))
 }
 
 pub async fn remove_login(server: &Administrator, record: &Record) -> Result<(), String> {
@@ -151,5 +158,5 @@ pub async fn remove_login(server: &Administrator, record: &Record) -> Result<(),
     let dropped = server.run("", &logins(server).await?.concat()).await;
     dropped
         .map_err(|why| format!("{why}\nto leave the login and finish the removal, add --keep-database"))?;
-    record.forget(|entry| *entry == Entry::Login(server.family, server.port))
+    record.forget(|entry| *entry == login_entry(server))
 }

@@ -39,6 +39,9 @@ pub fn service(unit: &str) -> Result<String, String> {
 }
 
 async fn application(unit: &str) -> Result<Application, String> {
+    if unit == lockkeeper_core::compose::GUARD_UNIT {
+        return super::containers::standing().await;
+    }
     let manager = Systemd::default().manager;
     let facts = |unit: &str| manager.unit(unit).map_err(|refusal| CliError::from(refusal).to_string());
     if facts(unit)?.load != "loaded" {
@@ -129,8 +132,13 @@ pub async fn host(host: &Host, server: Option<&Database>) -> Result<Found, Strin
         }
     }
     if let Some(server) = server {
-        seen.database =
-            Some(database::look(&Administrator::new(server.dialect, server.port), &server.rules).await);
+        seen.database = Some(
+            database::look(
+                &Administrator::new(server.dialect, server.port).inside(&server.service),
+                &server.rules,
+            )
+            .await,
+        );
     }
     Ok(Found { seen, systemd: true, ..found })
 }

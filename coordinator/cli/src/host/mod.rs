@@ -8,6 +8,8 @@ mod agent;
 #[cfg(unix)]
 mod change;
 #[cfg(unix)]
+mod containers;
+#[cfg(unix)]
 mod database;
 mod error;
 #[cfg(unix)]
@@ -81,8 +83,8 @@ pub enum Observation {
         configs: Vec<String>,
     },
     Names(BTreeSet<String>),
-    /// Those of the database server with this port.
-    Sessions(Family, u16),
+    /// Those of the database server with this port, and the name that leads to its container if it has one.
+    Sessions(Family, u16, String),
     Database(Box<Questions>),
     Responses(Vec<discover::Request>),
 }
@@ -125,7 +127,7 @@ pub enum Change {
     /// Adds these lines to the `pg_hba.conf` of the server with this port.
     Rules(u16, Vec<String>),
     /// Runs these statements, unless the login exists.
-    Login(Family, u16, String),
+    Login(Database, String),
     Start,
     Restart,
     Found {

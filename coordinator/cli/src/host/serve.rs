@@ -97,7 +97,9 @@ async fn observe(observation: Observation) -> Survey {
             Survey { arrival, ..survey::site(&unit, &configs).await }
         }
         Observation::Names(names) => survey::resolve(names).await,
-        Observation::Sessions(family, port) => Administrator::new(family, port).sessions().await,
+        Observation::Sessions(family, port, service) => {
+            Administrator::new(family, port).inside(&service).sessions().await
+        }
         Observation::Database(questions) => survey::sql::ask(&questions).await,
         Observation::Responses(requests) => survey::probe(&requests).await,
     }

@@ -1,9 +1,12 @@
-//! The way to the hosts: the system's own `ssh`, with the user's configuration, keys and known hosts.
+//! The way to the hosts: the system's own `ssh`, with the user's configuration, keys and known hosts. The host that the command runs on needs none.
 
 use super::{HostError, Refusal, Request};
 use crate::{error::CliError, version::VERSION};
 use base64::{Engine as _, engine::general_purpose::STANDARD};
-use lockkeeper_core::{discover::PackageKind, setup::Host};
+use lockkeeper_core::{
+    discover::PackageKind,
+    setup::{Host, THIS_HOST},
+};
 use serde::de::DeserializeOwned;
 use std::{
     cell::{OnceCell, RefCell},
@@ -68,8 +71,10 @@ impl Connection {
         );
         // Nobody is asked for a password or a host's key: a question in the middle of four hosts has no answer.
         let options = "-T -o BatchMode=yes -o ConnectTimeout=15 -o ServerAliveInterval=15 --";
-        let mut ssh = Command::new("ssh");
-        ssh.args(options.split(' ')).args([target, &command]).kill_on_drop(true);
+        let mut ssh = Command::new(if target == THIS_HOST { "sh" } else { "ssh" });
+        let before =
+            if target == THIS_HOST { vec!["-c"] } else { options.split(' ').chain([target]).collect() };
+        ssh.args(before).arg(command).kill_on_drop(true);
         let mut ssh = ssh.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn()?;
         let (answers, mut errors) =
             ssh.stdout.take().zip(ssh.stderr.take()).ok_or(io::ErrorKind::BrokenPipe)?;
@@ -165,6 +170,8 @@ impl Remotes {
                 let (code, said) = connection.end().await;
                 let doing = if code == Some(255) {
                     format!("reach it with `ssh {target}`")
+                } else if target == THIS_HOST {
+                    "become root; run this command with sudo".into()
                 } else {
                     "become root there".into()
                 };

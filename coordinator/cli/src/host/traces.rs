@@ -12,6 +12,7 @@ use lockkeeper_adapters::{
     spawn::{End, Tool},
 };
 use lockkeeper_core::{
+    compose::GUARD_UNIT,
     setup::removal::{AgentSeen, Entry, Places, Traces, Why},
     view::StatusView,
 };
@@ -23,7 +24,7 @@ use std::{
 /// What an agent writes into its data directory, except what is kept. The identity goes first.
 pub const AGENTS_FILES: &str = "identity pki raft.redb journal evidence quarantine isolation.json peers.json guard.json \
     guard-open.json founding.json spool run lock hold health nlb services grants by-hand trials.json trial-output self-test \
-    release-in-use";
+    release-in-use containers-held";
 /// The directories there whose content is kept.
 pub const KEPT: [(&str, Why); 3] =
     [("backups", Why::Backup), ("migration-files", Why::Backup), ("site-files", Why::SiteFiles)];
@@ -71,6 +72,7 @@ async fn present() -> Result<BTreeSet<Entry>, String> {
     all.extend(
         guarded.chain(own.filter_map(|name| Some(name.strip_prefix(PREFIX)?.to_owned()))).map(Entry::Guard),
     );
+    all.extend(Path::new(UNITS).join(GUARD_UNIT).exists().then(|| Entry::Guard(GUARD_UNIT.to_owned())));
     Ok(all)
 }
 

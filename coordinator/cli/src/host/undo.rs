@@ -30,6 +30,9 @@ async fn upstream(name: &str, command: &[String]) -> Result<(), String> {
 
 async fn entry(record: &Record, entry: Entry) -> Result<(), String> {
     match &entry {
+        Entry::Guard(unit) if unit == lockkeeper_core::compose::GUARD_UNIT => {
+            super::containers::disable().await
+        }
         Entry::Guard(unit) => {
             guards::disable(&Systemd::default(), unit).map(drop).map_err(|error| error.to_string())
         }
@@ -40,6 +43,9 @@ async fn entry(record: &Record, entry: Entry) -> Result<(), String> {
         }
         Entry::Login(family, port) => {
             database::remove_login(&Administrator::new(*family, *port), record).await
+        }
+        Entry::ServiceLogin(family, service) => {
+            database::remove_login(&Administrator::new(*family, 0).inside(service), record).await
         }
         Entry::Rule(port, rule) => {
             database::remove_rule(&Administrator::new(Family::Postgres, *port), record, rule).await

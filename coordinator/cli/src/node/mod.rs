@@ -3,6 +3,7 @@
 
 mod application;
 mod confirmations;
+pub mod containers;
 mod error;
 #[cfg(windows)]
 pub mod firewall;

@@ -2,6 +2,7 @@
 
 use super::survey::{Survey, Unit};
 use crate::{
+    compose::Container,
     container::ContainerRun,
     document::looks_secret,
     login::{self, Login},
@@ -30,6 +31,8 @@ pub(super) struct Application<'a> {
     /// Its command, with variables as they are written.
     pub words: Vec<String>,
     pub container: Option<ContainerRun>,
+    /// Its container, if Compose runs it.
+    pub composed: Option<&'a Container>,
 }
 
 /// Where a login stands.
@@ -43,7 +46,7 @@ pub(super) enum Origin<'a> {
 impl<'a> Origin<'a> {
     pub(super) const fn text(self) -> &'a str {
         match self {
-            Origin::Environment => "the unit's environment",
+            Origin::Environment => "its environment",
             Origin::File(file) => file,
             Origin::Argument => "ExecStart",
         }
@@ -53,7 +56,7 @@ impl<'a> Origin<'a> {
 impl<'a> Application<'a> {
     pub(super) fn new(host: &'a Survey, unit: &'a Unit) -> Self {
         let words = unit.words.clone();
-        Self { host, unit, container: ContainerRun::parse(&words), words }
+        Self { host, unit, container: ContainerRun::parse(&words), composed: host.container(&unit.id), words }
     }
 
     pub(super) fn program(&self) -> &str {
@@ -165,7 +168,7 @@ impl<'a> Application<'a> {
         let mut all: Vec<_> = found.into_iter().map(|login| (login, Origin::Environment)).collect();
         let stage = environment.get("RAILS_ENV").or_else(|| environment.get("RACK_ENV"));
         let section = format!("\n{}:", stage.map_or("production", String::as_str));
-        for (file, text) in &self.host.installation.files {
+        for (file, text) in self.composed.map_or(&self.host.installation.files, |own| &own.files) {
             let text = text.trim();
             if !self.unit.environment_files.contains(file) && !option("--env-file").any(|own| own == file) {
                 // Rails lists its other environments too, and often first.

@@ -162,11 +162,13 @@ impl Site<'_> {
                 }));
             }
             let is_unread = |program: &&str| UNREAD.contains(program);
-            draft.notes.extend(host.listeners().map(|socket| socket.program).find(is_unread).map(
-                |program| {
-                    format!("{program} runs on {}, and its configuration was not read", self.name(host))
-                },
-            ));
+            let own = host.listeners().filter(|socket| host.container(socket.unit).is_none());
+            draft.notes.extend(own.map(|socket| socket.program).find(is_unread).map(|program| {
+                format!(
+                    "{program} runs on {}; its configuration was not read, and it cannot hold requests",
+                    self.name(host)
+                )
+            }));
         }
     }
 

@@ -11,11 +11,18 @@ use percent_encoding::percent_decode_str;
 use std::{collections::BTreeMap, str::FromStr};
 
 impl Family {
-    fn of_program(program: &str) -> Option<Self> {
+    pub(super) fn of_program(program: &str) -> Option<Self> {
         match program {
             "postgres" | "postmaster" => Some(Family::Postgres),
             "mariadbd" | "mysqld" => Some(Family::Mysql),
             _ => None,
+        }
+    }
+
+    const fn usual_port(self) -> u16 {
+        match self {
+            Family::Postgres => 5432,
+            Family::Mysql => 3306,
         }
     }
 
@@ -31,13 +38,13 @@ impl Family {
         login.engine.map(|engine| if engine == Engine::Postgres { Family::Postgres } else { Family::Mysql })
     }
 
-    /// Answers a line for each session over TCP: its client, login and database, with tabs between them.
+    /// Answers a line for each session: its client, login and database, with tabs between them. At a Unix socket the client is `localhost`.
     pub const fn sessions_question(self) -> &'static str {
         match self {
             Family::Postgres => {
                 "set search_path = pg_catalog, pg_temp;\n\
-                select concat_ws(chr(9), host(client_addr) || ':' || client_port, usename, datname) from pg_stat_activity \
-                where client_addr is not null and concat(usename, datname) !~ '[[:cntrl:]]';\n"
+                select concat_ws(chr(9), coalesce(host(client_addr) || ':' || client_port, 'localhost'), usename, datname) from pg_stat_activity \
+                where client_port is not null and pid <> pg_backend_pid() and datname is not null and concat(usename, datname) !~ '[[:cntrl:]]';\n"
             }
             Family::Mysql => {
                 "select host, user, db from information_schema.processlist where db is not null;\n"
@@ -233,6 +240,8 @@ impl Search<'_> {
     }
 
     fn by_flag(&self, named: &NamedDatabase) -> Target {
+        let service = self.application.server_named(&named.host).map(|server| server.host());
+        let named = &NamedDatabase { host: service.unwrap_or_else(|| named.host.clone()), ..named.clone() };
         // The password goes to no other server than the one that it is for.
         let login =
             self.login_to(&named.name).filter(|login| self.leads_to(login, (&named.host, named.port)));
@@ -244,6 +253,42 @@ impl Search<'_> {
             "--database".to_owned(),
         );
         Target { family: Some(named.family), host: named.host.clone(), ..target }
+    }
+
+    /// A service of its own project.
+    fn by_project(&self) -> Option<Target> {
+        let found = self.logins.iter().find_map(|(login, origin)| {
+            Some((self.application.server_named(login.server().0)?, login, origin))
+        });
+        let (server, login, origin) = found?;
+        let family = server.family()?;
+        Some(Target {
+            family: Some(family),
+            host: server.host(),
+            port: if login.has_port() { login.server().1 } else { family.usual_port() },
+            name: login.database.clone(),
+            login: Some(login.clone()),
+            user: login.user.clone(),
+            basis: Basis::Observed,
+            source: format!("{}, which names the service {}", origin.text(), server.service()),
+        })
+    }
+
+    /// For an application whose account the server on its host knows at a Unix socket, without a password.
+    fn by_socket(&self) -> Option<Target> {
+        let first = self.application.host;
+        let sessions = first.database_servers().into_keys().flat_map(|port| {
+            let own = first.sessions(port).filter(|(client, at, (user, _))| {
+                (*client, *at, *user) == ("localhost", 0, &first.installation.account)
+            });
+            own.map(move |(.., session)| (port, session))
+        });
+        let ((port, (user, name)), distinct) = commonest(sessions)?;
+        let source = "a session of its account at the server's socket".to_owned();
+        Some(Target {
+            user: user.to_owned(),
+            ..self.target(("localhost", port), name, None, Basis::observed_if(distinct == 1), source)
+        })
     }
 
     fn by_session(&self) -> Option<Target> {
@@ -362,8 +407,10 @@ pub(super) fn find<'a>(
     let search = Search { hosts, application, logins: application.logins() };
     named
         .map(|named| search.by_flag(named))
+        .or_else(|| search.by_project())
         .or_else(|| search.by_session())
         .or_else(|| search.by_connection())
         .or_else(|| search.by_configuration())
+        .or_else(|| search.by_socket())
         .or_else(|| search.by_host())
 }

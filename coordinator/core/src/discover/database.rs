@@ -4,11 +4,12 @@ use super::{
     Family, Product, SQL_FILE, Site, Target,
     connection::logged_in,
     draft::{Basis, Draft, list, literal, table},
-    kernel::is_local,
+    kernel::{LOOPBACK, is_local},
     migration::TOOLS,
     survey::Survey,
 };
 use crate::{
+    compose::Container,
     plan::trial::{SMALL_COPY, size},
     provider::{self, Provider},
     spec::Engine,
@@ -26,6 +27,8 @@ pub struct Questions {
     pub family: Family,
     /// Its port.
     pub port: u16,
+    /// The name that leads to its container; empty if it has none.
+    pub service: String,
     /// The database.
     pub name: String,
     /// Statements that only read.
@@ -54,18 +57,24 @@ impl Site<'_> {
         let with = |login| Questions {
             family,
             port: target.port,
+            service: self.database_container().map(Container::host).unwrap_or_default(),
             name: target.name.clone(),
             sql: self.statements(),
             login,
         };
         // Without a name, the server would answer for another database.
         let server = self.database_host().filter(|_| !target.name.is_empty()).map(|host| (host, with(None)));
-        let own = target.login.iter().map(|login| ApplicationLogin {
-            unit: self.application.unit.id.clone(),
-            host: target.host.clone(),
-            user: login.user.clone(),
-            password: login.password.clone(),
-        });
+        // A container's login may work only from that container's network.
+        let own = target
+            .login
+            .iter()
+            .filter(|_| self.application.composed.is_none() || !is_local(&target.host))
+            .map(|login| ApplicationLogin {
+                unit: self.application.unit.id.clone(),
+                host: target.host.clone(),
+                user: login.user.clone(),
+                password: login.password.clone(),
+            });
         server.into_iter().chain(own.map(|login| (self.first(), with(Some(login))))).collect()
     }
 
@@ -77,6 +86,18 @@ impl Site<'_> {
     pub fn database_host(&self) -> Option<&Survey> {
         let target = self.target.as_ref()?;
         self.hosts.iter().find(|host| host.is_reached(self.first(), &target.host))
+    }
+
+    /// The server's container, if it has one.
+    pub(super) fn database_container(&self) -> Option<&Container> {
+        let (host, target) = (self.database_host()?, self.target.as_ref()?);
+        host.container(&target.host).or_else(|| host.server_at(target.port))
+    }
+
+    /// Whether the only member reaches the server at an address that no other host could use.
+    pub(super) fn has_local_database(&self) -> bool {
+        self.members().count() == 1
+            && self.target.as_ref().is_some_and(|target| is_local(self.first().resolved(&target.host)))
     }
 
     /// As a cluster file names it.
@@ -206,6 +227,13 @@ impl Site<'_> {
             }
             None => self.infrastructure(draft),
         }
+        if let Some(server) = self.database_container() {
+            draft.observed(
+                "client_image",
+                literal(&server.image),
+                "the server's own, for pg_dump and its like",
+            );
+        }
         let executors = list(self.executors().map(|host| self.name(host)));
         draft.chosen("executors", executors, "members and the database's host; only they get the password");
         let bytes: Option<u64> = self.answers("size").first().and_then(|bytes| bytes.parse().ok());
@@ -271,7 +299,13 @@ impl Site<'_> {
         };
         let through =
             target.port == 6432 || self.database_host().is_some_and(|host| host.listeners().any(is_pooler));
-        if target.basis != Basis::Chosen
+        let is_served = running.contains_key(&target.port);
+        if self.has_local_database() && !through && (is_served || self.database_container().is_some()) {
+            let is_named = crate::compose::service_at(&target.host).is_some()
+                || target.host.parse::<core::net::IpAddr>().is_ok();
+            let instance = if is_named { target.instance() } else { format!("{LOOPBACK}:{}", target.port) };
+            draft.put(target.basis, "instances", list([instance]), source);
+        } else if target.basis != Basis::Chosen
             && (through || is_local(self.first().resolved(&target.host)) || target.host.contains(','))
         {
             let why = format!(
@@ -318,7 +352,13 @@ impl Site<'_> {
         let superusers = self.answers("superuser");
         let user = self.target.as_ref().map_or("", |target| &target.user);
         if superusers.contains(&user) {
-            draft.notes.push(format!("the application's login {user} is a superuser, which cannot be locked out: take that right from it"));
+            draft.observed(
+                "application",
+                literal(user),
+                "its login, which is a superuser; it is switched off for the lockout",
+            );
+            let why = "the migration runs as a superuser too, so it could lift the lockout";
+            draft.chosen("accept_sysadmin", literal("the application is a superuser already"), why);
         }
         let logins = |names: &[&str]| {
             format!("[{}]", names.iter().map(|name| table([("login", name)])).collect::<Vec<_>>().join(", "))
@@ -336,6 +376,11 @@ impl Site<'_> {
         }
     }
 
+    fn runs_container_at(&self, host: &Survey, address: &str) -> bool {
+        let own = host.containers.iter().filter(|one| self.units_of(host).contains(&one.host().as_str()));
+        own.flat_map(|one| &one.addresses).any(|own| own == address)
+    }
+
     /// Who else uses the database, and which others the application has.
     fn clients(&self, draft: &mut Draft, target: &Target) {
         let mut notes = BTreeSet::new();
@@ -347,10 +392,10 @@ impl Site<'_> {
         notes.extend(others.map(|name| {
             format!("the configuration also names the database {name}; add it if an upgrade migrates it")
         }));
-        let unknown = self
-            .answers("client")
-            .into_iter()
-            .filter(|client| !is_local(client) && !self.executors().any(|host| host.is(client)));
+        let unknown = self.answers("client").into_iter().filter(|client| {
+            !is_local(client)
+                && !self.executors().any(|host| host.is(client) || self.runs_container_at(host, client))
+        });
         notes.extend(unknown.map(|client| format!("{client} is connected to the database and is no member; name it too if it runs the application")));
         for host in self.hosts {
             for (socket, (user, name)) in logged_in(self.hosts, host) {
@@ -400,7 +445,24 @@ impl Site<'_> {
                     .to_owned(),
             );
         }
-        for host in self.executors().filter(|host| !has(host, dump)) {
+        let has_image = |host: &Survey| self.database_container().is_some() && has(host, &["docker"]);
+        if self.database_container().is_some()
+            && let Some(rules) = self.rules().filter(|rules| !rules.is_empty())
+        {
+            draft
+                .notes
+                .push(format!("add to the pg_hba.conf of the server's container: {}", rules.join("; ")));
+        }
+        let is_on_own_host = self.database_host().is_some_and(|host| self.is_member(host))
+            && self.database_container().is_none();
+        if let Some(main) = self.application.composed.filter(|_| is_on_own_host && family == Family::Postgres)
+        {
+            draft.notes.push(format!(
+                "a migration connects from the network of {} with a temporary login: pg_hba.conf must admit all logins to {} from there",
+                main.project.name, target.name
+            ));
+        }
+        for host in self.executors().filter(|host| !has(host, dump) && !has_image(host)) {
             draft.notes.push(format!(
                 "install the database's client programs on {}: backups and trials need {}",
                 self.name(host),

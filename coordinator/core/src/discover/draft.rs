@@ -73,7 +73,7 @@ impl Value {
     }
 }
 
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default)]
 pub(super) struct Draft {
     all: Vec<Value>,
     pub notes: Vec<String>,
@@ -174,6 +174,17 @@ impl Draft {
 
     pub(super) fn remove(&mut self, is_unwanted: impl Fn(&str) -> bool) {
         self.all.retain(|value| !is_unwanted(&value.key));
+    }
+
+    /// Its text with every guess confirmed. None if a value is missing.
+    pub(super) fn confirmed(&self) -> Option<String> {
+        let mut draft = self.clone();
+        draft
+            .all
+            .iter_mut()
+            .filter(|value| value.basis == Basis::Guessed)
+            .for_each(|value| value.basis = Basis::Chosen);
+        draft.all.iter().all(|value| value.basis != Basis::Missing).then(|| draft.text())
     }
 
     pub(super) fn text(&self) -> String {

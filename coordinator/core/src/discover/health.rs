@@ -6,6 +6,7 @@ use super::{
     draft::{Basis, Draft, list, literal},
     pools::{Check, paths, pools},
 };
+use crate::compose::Container;
 
 const USUAL: [&str; 9] = [
     "/health/ready",
@@ -132,7 +133,20 @@ impl Health<'_> {
         };
         let Some(port) = port else { return format!("http://localhost{path}") };
         let is_open = self.site.entrances(self.site.first()).contains(&Entrance::Port(port));
-        format!("http://{}:{port}{path}", if is_open { own_host } else { "127.0.0.1" })
+        let unpublished = self.site.application.composed.filter(|main| main.published.is_empty() && !is_open);
+        let local = unpublished.map_or("127.0.0.1".to_owned(), Container::host);
+        format!("http://{}:{port}{path}", if is_open { own_host } else { &local })
+    }
+
+    /// The key and the address that tell when a first start in a container like `main` serves. It needs no published port.
+    pub(super) fn inside(&self, main: &Container) -> Option<(&'static str, String)> {
+        let outer = self.entrance.port()?;
+        let port =
+            main.published.iter().find(|(_, own, _)| *own == outer).map_or(outer, |(.., inner)| *inner);
+        Some(match self.path().filter(|(path, ..)| path.starts_with('/') && self.body(path).is_some()) {
+            Some((path, ..)) => ("until", format!("http://{}:{port}{path}", main.host())),
+            None => ("until_tcp", format!("{}:{port}", main.host())),
+        })
     }
 
     fn asked(&self, path: &str) -> String {
@@ -221,6 +235,9 @@ impl Health<'_> {
 
     /// The health check's URL for a process on the member.
     pub(super) fn local_url(&self) -> Option<String> {
+        if let Some(main) = self.site.application.composed {
+            return self.inside(main).filter(|(key, _)| *key == "until").map(|(_, url)| url);
+        }
         self.entrance.port().and(self.path()).map(|(path, ..)| self.url(&path, "127.0.0.1"))
     }
 

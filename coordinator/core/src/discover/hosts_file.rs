@@ -4,6 +4,7 @@ use super::{
     PASSWORD_FILE, SQL_FILE, Site,
     draft::{Draft, list, literal},
 };
+use crate::setup::THIS_HOST;
 use core::net::SocketAddr;
 use std::collections::BTreeSet;
 
@@ -15,6 +16,48 @@ impl Site<'_> {
         if names_unit {
             draft.chosen("unit", literal(self.application.unit.id.trim_end_matches(".service")), "--unit");
         }
+        if !self.is_self_contained() {
+            self.isolation(&mut draft);
+        }
+        for host in self
+            .hosts
+            .iter()
+            .filter(|host| host.address().is_some_and(|address| address.to_string() != host.ssh))
+        {
+            draft.table(&self.table_of(host));
+            let why = if host.ssh == THIS_HOST {
+                "the host that setup runs on, without ssh"
+            } else {
+                "as you named it"
+            };
+            draft.chosen("ssh", literal(&host.ssh), why);
+        }
+        for (host, unit) in self.members().filter_map(|host| Some((host, self.launcher(host)?))) {
+            draft.table(&self.table_of(host));
+            draft.observed(
+                "unit",
+                literal(&unit.id),
+                "it starts the project at a boot, and gets the boot guard",
+            );
+        }
+        if let Some((host, target, family)) = self.administered() {
+            draft.table("database");
+            draft.observed("host", literal(self.name(host)), "the server runs there");
+            draft.observed("port", literal(target.port), "its port");
+            draft.observed("engine", literal(family.as_str()), "its protocol");
+            draft.chosen("login", literal(SQL_FILE), "setup shows it and asks, before it creates the login");
+            if let Some(server) = self.database_container() {
+                draft.observed("service", literal(server.host()), "its container, whose client setup uses");
+            } else if let Some(rules) = self.rules().filter(|rules| !rules.is_empty()) {
+                draft.observed("rules", list(rules), "pg_hba.conf lacks them");
+            }
+        }
+        draft.table("secrets");
+        draft.chosen("database", literal(format!("file:{PASSWORD_FILE}")), "generated");
+        draft
+    }
+
+    fn isolation(&self, draft: &mut Draft) {
         draft.table("isolation");
         let clients = self.hosts.iter().filter_map(|host| host.arrival.from);
         let clients: BTreeSet<String> =
@@ -35,26 +78,5 @@ impl Site<'_> {
         if let Some(server) = server.filter(|server| !server.ip().is_loopback()) {
             draft.chosen("forbidden", list([server.to_string()]), "the database");
         }
-        for host in self
-            .hosts
-            .iter()
-            .filter(|host| host.address().is_some_and(|address| address.to_string() != host.ssh))
-        {
-            draft.table(&self.table_of(host));
-            draft.chosen("ssh", literal(&host.ssh), "as you named it");
-        }
-        if let Some((host, target, family)) = self.administered() {
-            draft.table("database");
-            draft.observed("host", literal(self.name(host)), "the server runs there");
-            draft.observed("port", literal(target.port), "its port");
-            draft.observed("engine", literal(family.as_str()), "its protocol");
-            draft.chosen("login", literal(SQL_FILE), "setup shows it and asks, before it creates the login");
-            if let Some(rules) = self.rules().filter(|rules| !rules.is_empty()) {
-                draft.observed("rules", list(rules), "pg_hba.conf lacks them");
-            }
-        }
-        draft.table("secrets");
-        draft.chosen("database", literal(format!("file:{PASSWORD_FILE}")), "generated");
-        draft
     }
 }

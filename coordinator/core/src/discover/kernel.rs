@@ -41,8 +41,14 @@ pub(super) struct Socket<'a> {
     pub program: &'a str,
 }
 
+pub(super) const LOOPBACK: core::net::IpAddr = core::net::IpAddr::V4(core::net::Ipv4Addr::LOCALHOST);
+
+/// Whether only processes of the same host get there.
 pub(super) fn is_local(host: &str) -> bool {
-    host == "localhost" || host.starts_with('/') || is_loopback(host)
+    ["localhost", "host.docker.internal"].contains(&host)
+        || host.starts_with('/')
+        || is_loopback(host)
+        || crate::compose::service_at(host).is_some()
 }
 
 /// Reads `HOST:PORT`, also as `[::ffff:10.0.0.1]:80` or `127.0.0.53%lo:53`.

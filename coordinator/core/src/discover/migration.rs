@@ -104,6 +104,7 @@ impl Site<'_> {
         let listing = || self.first().installation.listing(&application.unit.directory);
         let mut variables = None;
         match (application.scripted(), tool) {
+            _ if let Some(main) = application.composed => self.migration_in_project(draft, main),
             (Some(call), _) => draft.observed(
                 "command",
                 list(call),
@@ -166,7 +167,17 @@ impl Site<'_> {
         } else if self.target.is_some() && self.own_logins().next().is_none() {
             draft.notes.push("the application's login was not recognised in its configuration, so the migration needs upgrade.environment; or name the file with --config".to_owned());
         }
-        if let Some(names) = variables {
+        // The server takes no password at its socket.
+        if is_postgres && self.has_local_database() && self.own_logins().next().is_none() {
+            let names = ["PGUSER", "PGPASSWORD", "PGHOST"].into_iter();
+            let values =
+                table(names.zip(["{credential.user}", "{credential.password}", "{credential.host}"]));
+            draft.chosen(
+                "environment",
+                values,
+                "libpq takes them where the application names no user and no host",
+            );
+        } else if let Some(names) = variables {
             draft.chosen(
                 "environment",
                 table(names.iter().zip(["{credential.user}", "{credential.password}"])),

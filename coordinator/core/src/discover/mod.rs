@@ -6,7 +6,9 @@
 mod accounts;
 mod application;
 mod balancers;
+mod checked;
 mod connection;
+mod containers;
 mod data;
 mod database;
 mod deployed;
@@ -32,6 +34,7 @@ mod units;
 
 pub use crate::setup::Family;
 pub use connection::{NamedDatabase, Target};
+pub use containers::application_unit;
 pub use database::{ApplicationLogin, Questions};
 pub use draft::{Basis, Value};
 pub use health::Request;

@@ -53,8 +53,16 @@ impl Site<'_> {
             )];
         };
         let sudo = if host.arrival.by_sudo { "sudo " } else { "" };
-        let there =
-            |command: String| format!("ssh {} {}", quoted(&host.ssh), quoted(&format!("{sudo}{command}")));
+        let there = |command: String| match host.ssh.as_str() {
+            crate::setup::THIS_HOST => format!("{sudo}{command}"),
+            ssh => format!("ssh {} {}", quoted(ssh), quoted(&format!("{sudo}{command}"))),
+        };
+        if let Some(server) = self.database_container() {
+            return vec![format!(
+                "# run {SQL_FILE} as a superuser in the container of the service {}",
+                server.service()
+            )];
+        }
         let mut commands = Vec::new();
         if let Some(rules) = self.rules().filter(|rules| !rules.is_empty()) {
             let lines: Vec<String> = rules.iter().map(|rule| quoted(rule)).collect();

@@ -189,11 +189,24 @@ impl Product {
         let has = |wanted: &[&str]| self.entries().any(|(key, ..)| wanted.contains(&key));
         let kind = draft.get("parameters.release.kind").map(|kind| kind.value.clone());
         // A package, an image or a link says by itself how it is installed, and which version it has.
-        let is_in_place = has(&["release.kind"]) || kind.is_none_or(|kind| kind == literal("in-place"));
-        let is_scripted =
-            draft.get("parameters.upgrade.command").is_some_and(|command| command.basis == Basis::Observed);
+        let is_composed = site.application.composed.is_some();
+        let is_in_place =
+            !is_composed && (has(&["release.kind"]) || kind.is_none_or(|kind| kind == literal("in-place")));
+        // A command for an installation on the host may name what no container has.
+        let lacks = |(key, value, _): (&str, &Value, _)| {
+            key == "upgrade.command" && placeholders.fill(key, value).1.is_some()
+        };
+        let is_scripted = (is_composed && self.entries().any(lacks))
+            || draft
+                .get("parameters.upgrade.command")
+                .is_some_and(|command| command.basis == Basis::Observed);
         let is_used = |key: &str| match key {
             "release.path" | "release.install" | "version.command" | "version.file" => is_in_place,
+            _ if is_composed
+                && ["release.", "service.", "accounts."].iter().any(|table| key.starts_with(table)) =>
+            {
+                false
+            }
             _ => !is_scripted || !(key == "upgrade.command" || key.starts_with("upgrade.until")),
         };
         let replaced: [(&[&str], &[&str]); 3] = [

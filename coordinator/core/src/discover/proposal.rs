@@ -7,6 +7,7 @@ use super::{
 };
 use crate::{
     cluster::read_cluster,
+    compose::FIRST_START,
     fault::{Fault, FaultCode},
     profile::{ProfileCatalog, model::ParameterKind},
 };
@@ -33,6 +34,9 @@ pub const DATABASE_KEYS: [&str; 3] =
     ["databases.main.engine", "databases.main.instances", "databases.main.name"];
 
 const SCRIPTED: &str = "parameters.release.migration";
+
+const MIGRATION: &str = "parameters.upgrade.command";
+const UNTIL: &str = "parameters.upgrade.until";
 
 const READY_URL: &str = "parameters.ready.http";
 const READY_STATUS: &str = "parameters.ready.status";
@@ -146,7 +150,9 @@ impl Proposal {
     /// As `--json` prints it. `next` has the commands up to a running cluster.
     pub fn json(&self, next: &[String]) -> serde_json::Value {
         let values: Vec<&Value> = self.values().collect();
-        json!({"values": values, "notes": self.notes(), "products": self.products, "sql": self.sql, "next": next})
+        let obstacles =
+            self.obstacles().into_iter().map(|fault| json!({"code": fault.code, "message": fault.message}));
+        json!({"values": values, "obstacles": Vec::from_iter(obstacles), "notes": self.notes(), "products": self.products, "sql": self.sql, "next": next})
     }
 
     /// `y` confirms a guess. Otherwise yes and no are hardly meant as values.
@@ -179,7 +185,7 @@ impl Proposal {
 
     /// Whether the key also says which call is skipped in the scripts of packages.
     fn names_scripted_migration(&self, key: &str) -> bool {
-        key == "parameters.upgrade.command"
+        key == MIGRATION
             && self.cluster.get("parameters.release.packages").is_some()
             && !self.values().any(|value| value.key == SCRIPTED)
     }
@@ -252,6 +258,15 @@ impl Proposal {
             } else if status.source != ANSWERED {
                 draft.remove(|other| other == READY_STATUS);
             }
+        }
+        // Any other command ends by itself.
+        if key == MIGRATION
+            && draft.get(key).is_some_and(|old| old.value == list([FIRST_START]) && old.value != value)
+        {
+            let proposed =
+                draft.values().filter(|other| other.key.starts_with(UNTIL) && other.source != ANSWERED);
+            let proposed = Vec::from_iter(proposed.map(|other| other.key.clone()));
+            draft.remove(|other| proposed.iter().any(|key| key == other));
         }
         draft.chosen(key, value, source);
         Ok(())

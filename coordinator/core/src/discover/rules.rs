@@ -1,6 +1,6 @@
 //! The lines that PostgreSQL's `pg_hba.conf` lacks.
 
-use super::Site;
+use super::{Site, kernel::LOOPBACK, survey::Survey};
 use core::net::IpAddr;
 
 /// Whose logins a line admits.
@@ -39,7 +39,14 @@ fn field(name: &str) -> Option<String> {
 
 impl Site<'_> {
     fn needed_rules(&self) -> impl Iterator<Item = (Admits, IpAddr)> {
-        self.executors().filter_map(|host| Some((host, host.address()?))).flat_map(|(host, address)| {
+        let address = |host: &Survey| {
+            if self.has_local_database() && self.database_container().is_none() {
+                Some(LOOPBACK)
+            } else {
+                host.address()
+            }
+        };
+        self.executors().filter_map(move |host| Some((host, address(host)?))).flat_map(|(host, address)| {
             let all = [Admits::Admin, Admits::Migration, Admits::Trial];
             all.into_iter()
                 .take(if self.is_member(host) { 3 } else { 1 })

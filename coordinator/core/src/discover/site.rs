@@ -6,12 +6,12 @@ use super::{
     connection::{self, logged_in},
     draft::{Basis, Draft, list, literal, name, table},
     gateway::gateways,
-    kernel::is_local,
+    kernel::{LOOPBACK, is_local},
     pools::server_names,
     survey::{Subject, Survey, Unit},
     units::may_be_application,
 };
-use crate::login::Login;
+use crate::{login::Login, setup::THIS_HOST};
 use core::net::{IpAddr, SocketAddr};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -68,6 +68,18 @@ fn names(hosts: &[Survey]) -> Result<BTreeMap<&str, String>, String> {
     Ok(names)
 }
 
+/// What may have hidden the application, each part after a semicolon.
+pub(super) fn unread(hosts: &[Survey]) -> String {
+    let each = hosts.iter().flat_map(|host| {
+        let own = host
+            .unknown
+            .iter()
+            .filter(|unknown| [Subject::Units, Subject::Containers].contains(&unknown.subject));
+        own.map(|unknown| format!("; on {} {unknown}", host.hostname))
+    });
+    each.collect()
+}
+
 impl<'a> Site<'a> {
     /// Fails if no host runs the unit, or two are the same.
     pub fn new(hosts: &'a [Survey], given: &'a Given) -> Result<Self, String> {
@@ -81,14 +93,13 @@ impl<'a> Site<'a> {
             let hint = crate::document::closest(unit, known)
                 .map(|other| format!("; did you mean {other}?"))
                 .unwrap_or_default();
-            let unread = hosts.iter().flat_map(|host| {
-                let own = host.unknown.iter().filter(|unknown| unknown.subject == Subject::Units);
-                own.map(|unknown| format!("; on {} {unknown}", host.ssh))
-            });
-            format!("{unit} was not seen running on any of these hosts{hint}{}", String::from_iter(unread))
+            format!("{unit} was not seen running on any of these hosts{hint}{}", unread(hosts))
         })?;
         let target = connection::find(hosts, &application, given.database.as_ref());
         let units_on = |host: &'a Survey| {
+            if let Some(main) = application.composed {
+                return (host.ssh.as_str(), Application::services_on(main, host));
+            }
             let is_own = |session: &(&str, &str)| {
                 target.as_ref().is_some_and(|target| *session == (&*target.user, &*target.name))
             };
@@ -108,6 +119,8 @@ impl<'a> Site<'a> {
         let (logins, names) = (application.logins(), names(hosts)?);
         let mut site = Self { hosts, given, application, logins, target, products: Vec::new(), units, names };
         site.products = given.products.iter().filter(|product| product.is_on(&site)).collect();
+        // Those profiles are for an installation on the host.
+        site.products.retain(|product| product.profile.is_none() || site.application.composed.is_none());
         site.products.sort_by_key(|product| product.rank());
         if site.products.first().is_some_and(|product| product.profile.is_some()) {
             site.products.truncate(1);
@@ -164,6 +177,9 @@ impl<'a> Site<'a> {
 
     /// Several applications may run under the same unit of a server, so the name of a product or of what is deployed is better.
     pub(super) fn cluster_name(&self) -> String {
+        if let Some(main) = self.application.composed {
+            return name(&main.project.name);
+        }
         let deployed = || {
             let own = file_name(self.application.root()?.0).trim_end_matches(".war");
             (!["html", "www", "ROOT"].contains(&own)).then_some(own)
@@ -192,15 +208,20 @@ impl<'a> Site<'a> {
             let why = "--unit, and active units that start or serve it, use its database login, or share its files or packages";
             // A worker may be known only by its connections.
             let is_whole = !self.first().is_unknown(|subject| *subject == Subject::Sockets);
-            draft.put(Basis::observed_if(is_whole), "units", list(self.units_of(self.first())), why);
+            if application.composed.is_none() {
+                draft.put(Basis::observed_if(is_whole), "units", list(self.units_of(self.first())), why);
+            }
             if !roles.is_empty() {
                 draft.observed(
                     "roles",
-                    table(roles.iter().map(|(units, role)| (role, units.join(" ")))),
+                    table(roles.iter().map(|(units, role)| (role, self.service_names(units).join(" ")))),
                     "members with other units",
                 );
             }
-            let version = application.release(&mut draft, &self.members().collect::<Vec<_>>());
+            let version = match application.composed {
+                Some(main) => self.project(&mut draft, main),
+                None => application.release(&mut draft, &self.members().collect::<Vec<_>>()),
+            };
             self.migration(&mut draft);
             draft.table("parameters.ready");
             match self.health() {
@@ -232,6 +253,24 @@ impl<'a> Site<'a> {
         }
     }
 
+    /// Whether the site is one host with its database, of which a clone could harm nothing.
+    pub(super) fn is_self_contained(&self) -> bool {
+        self.hosts.len() == 1 && self.has_local_database()
+    }
+
+    /// Whether the site is only the host that `discover` runs on, and the application answers on its loopback.
+    fn is_private(&self) -> bool {
+        let (first, units) = (self.first(), self.units_of(self.first()));
+        let on_loopback =
+            |address: &str| is_local(address) || address.parse().is_ok_and(|ip: IpAddr| ip.is_unspecified());
+        self.hosts.len() == 1
+            && first.ssh == THIS_HOST
+            && first
+                .listeners()
+                .filter(|socket| units.contains(&socket.unit))
+                .all(|socket| on_loopback(socket.local.0))
+    }
+
     pub(super) fn table_of(&self, host: &Survey) -> String {
         format!("{}.{}", if self.is_member(host) { "members" } else { "witnesses" }, self.name(host))
     }
@@ -241,8 +280,16 @@ impl<'a> Site<'a> {
         let (mut roles, main) = (BTreeMap::new(), self.application.unit.id.as_str());
         for host in self.hosts {
             draft.table(&self.table_of(host));
-            let address = host.address().map(|address| SocketAddr::new(address, AGENT_PORT).to_string());
-            draft.observed("address", literal(address), "the address that ssh reached");
+            let (address, source) = match host.ssh == THIS_HOST {
+                _ if self.is_private() => (Some(LOOPBACK), "no other host has to reach this agent"),
+                true => (host.address(), "this host's address"),
+                false => (host.address(), "the address that ssh reached"),
+            };
+            draft.observed(
+                "address",
+                literal(address.map(|address| SocketAddr::new(address, AGENT_PORT).to_string())),
+                source,
+            );
             let units = self.units_of(host);
             if self.is_member(host) && units != self.units_of(self.first()) {
                 let kind = if units.contains(&main) { "web" } else { "worker" };
@@ -271,7 +318,7 @@ impl<'a> Site<'a> {
                     self.name(host)
                 ));
             }
-            if !host.programs.contains("nft") {
+            if !host.programs.contains("nft") && !self.is_self_contained() {
                 draft.notes.push(format!(
                     "install nftables on {}, so that a clone of it can be isolated",
                     self.name(host)
@@ -281,7 +328,7 @@ impl<'a> Site<'a> {
                 .notes
                 .extend(host.unknown.iter().map(|unknown| format!("on {}, {unknown}", self.name(host))));
         }
-        if self.hosts.len() < 3 {
+        if self.hosts.len() == 2 {
             draft.notes.push("with fewer than three hosts, losing one stops an upgrade: name a third, such as the database's".to_owned());
         }
         roles

@@ -1,6 +1,7 @@
 //! What was observed on one host. What could not be observed is in [`Survey::unknown`], with the reason.
 
 use super::kernel::HeldSocket;
+use crate::{compose::Container, setup::THIS_HOST};
 use core::{fmt, net::IpAddr};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -21,6 +22,8 @@ pub struct Survey {
     pub units: Vec<Unit>,
     /// Those of its processes.
     pub sockets: Vec<HeldSocket>,
+    /// Those of Docker Compose's projects.
+    pub containers: Vec<Container>,
     /// The web servers and balancers that run.
     pub proxies: Vec<Proxy>,
     /// The tools that are installed, of those that Lockkeeper uses.
@@ -237,6 +240,8 @@ pub enum Subject {
     Units,
     /// The sockets, and which processes hold them.
     Sockets,
+    /// The containers, or some of them.
+    Containers,
     /// The configuration of one that runs.
     Proxy(ProxyKind),
     /// Which package owns this file.
@@ -271,6 +276,7 @@ impl fmt::Display for Unknown {
         match &self.subject {
             Subject::Addresses => f.write_str("the host's addresses"),
             Subject::Units => f.write_str("the units"),
+            Subject::Containers => f.write_str("containers"),
             Subject::Sockets => f.write_str("the ports and connections"),
             Subject::Proxy(ProxyKind::Haproxy) => f.write_str("the configuration of a running HAProxy"),
             Subject::Proxy(ProxyKind::Nginx) => f.write_str("the configuration of a running nginx"),
@@ -320,7 +326,8 @@ impl Survey {
 
     /// Whether a configuration file of the application was read here.
     pub fn has_read(&self, file: &str) -> bool {
-        self.installation.file(file).is_some()
+        let mut mounted = self.containers.iter().flat_map(|one| &one.files);
+        self.installation.file(file).is_some() || mounted.any(|(path, _)| path == file)
     }
 
     pub(super) fn proxies(&self, kind: ProxyKind) -> impl Iterator<Item = &Proxy> {
@@ -329,7 +336,9 @@ impl Survey {
 
     /// Its address: the one that ssh came to, else its first.
     pub fn address(&self) -> Option<IpAddr> {
-        self.arrival.to.iter().chain(&self.addresses).copied().find(|address| !address.is_loopback())
+        let outer =
+            self.arrival.to.iter().chain(&self.addresses).copied().find(|address| !address.is_loopback());
+        outer.or((self.ssh == THIS_HOST).then_some(super::kernel::LOOPBACK))
     }
 
     /// Whether this is its address or name.

@@ -12,6 +12,7 @@ use super::{
     rolling, stay,
 };
 use crate::{
+    compose::FIRST_START,
     fault::{Fault, FaultCode},
     ids::{DatabaseName, Digest, MemberName},
     path::lies_in,
@@ -215,6 +216,9 @@ impl<'a> Build<'a> {
                 units if units.is_empty() => return Err(problem("the service names no unit")),
                 units => ServiceSpec::Systemd { units, wait: scope.duration(wait)?, log: scope.text(log)? },
             },
+            Some(ServiceTemplate::Compose { wait, .. }) => {
+                ServiceSpec::Compose { project: scope.project()?, wait: scope.duration(wait)? }
+            }
             Some(ServiceTemplate::Windows { sc, appcmd, sites, pools, services, wait, log }) => {
                 let service = WindowsService {
                     sc: scope.list(sc)?,
@@ -385,6 +389,9 @@ impl<'a> Build<'a> {
                 .help(format!("write labels = {{ role = {role:?} }}, or no role for a member that has all"));
             return Err(Problem::Fault(Box::new(fault)));
         };
+        if command.argv == [FIRST_START] && until.is_none() {
+            return Err(problem("a first start does not end by itself, so it needs upgrade.until"));
+        }
         let scope = self.scope().of_database(database);
         let (query, after) = match &self.input.profile.schema {
             Some(schema) => (scope.text(&schema.query)?, scope.text(&schema.after)?.trim().to_owned()),

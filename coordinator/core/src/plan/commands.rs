@@ -59,7 +59,9 @@ impl PlannedCommand {
         }
         let planned = Self::new("migrate", &command, true);
         match step.installs.as_deref().map(|release| &release.kind) {
-            Some(ReleaseKind::Image(_)) if command.user.is_empty() && !command.unit.is_empty() => {
+            Some(ReleaseKind::Image(image))
+                if command.user.is_empty() && (!command.unit.is_empty() || image.compose.is_some()) =>
+            {
                 Self { user: "user of the container".to_owned(), query: None, ..planned }
             }
             _ => planned,
@@ -212,6 +214,15 @@ fn of_service(service: &ServiceSpec, starts: bool) -> Vec<PlannedCommand> {
                 purpose,
                 &[&["systemctl".to_owned(), verb.to_owned()], &units[..]].concat(),
             )]
+        }
+        ServiceSpec::Compose { project, .. } if starts => {
+            vec![PlannedCommand::program(
+                "start",
+                &project.for_services(&[&crate::compose::UP[..], &["--detach"]].concat()),
+            )]
+        }
+        ServiceSpec::Compose { project, .. } => {
+            vec![PlannedCommand::program("stop", &project.for_services(&["stop"]))]
         }
         ServiceSpec::Windows(windows) => {
             vec![

@@ -69,7 +69,7 @@ impl Doubts {
                     [start, stop, status].into_iter().for_each(|command| self.command(command));
                 }
                 ServiceSpec::Windows(service) => self.windows(service),
-                ServiceSpec::Systemd { .. } => {}
+                ServiceSpec::Systemd { .. } | ServiceSpec::Compose { .. } => {}
             },
             Action::UpgradeDatabase(upgrade) => {
                 self.command(&upgrade.command);

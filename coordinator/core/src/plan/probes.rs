@@ -62,6 +62,17 @@ pub(super) fn probe_of(
 
 /// The health check of a worker, which answers no requests.
 pub(super) fn units_active(scope: &Scope<'_>) -> Result<Vec<Probe>, Unfilled> {
+    if scope.services_of_role()?.is_some() {
+        let project = scope.project()?;
+        let runs = |service: &String| Probe::Command {
+            command: CommandSpec::plain(
+                project.command(["ps", "--services", "--status=running", service]),
+                limits::COMMAND,
+            ),
+            contains: service.clone(),
+        };
+        return Ok(project.services.iter().map(runs).collect());
+    }
     let active = |unit| Probe::Command {
         command: CommandSpec::plain(
             vec!["systemctl".to_owned(), "is-active".to_owned(), unit],

@@ -162,7 +162,10 @@ pub(crate) fn command_spec(
     }
     let unit = super::units::service_name(&scope.text(&command.unit)?)?;
     let is_in_container = kind == CommandKind::Migration
-        && matches!(scope.text(&scope.profile.release.kind).as_deref(), Ok("podman" | "docker"));
+        && matches!(
+            scope.text(&scope.profile.release.kind).as_deref(),
+            Ok("podman" | "docker" | super::release::COMPOSE)
+        );
     // A unit or a container brings its own default.
     let accounts = &scope.spec.accounts;
     let user = if unit.is_empty() && !is_in_container {

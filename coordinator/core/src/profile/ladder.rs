@@ -40,6 +40,17 @@ pub enum Ladder {
 }
 
 impl Ladder {
+    /// Two versions of which the second may follow the first.
+    pub fn example(&self) -> Option<(Version, Version)> {
+        match self {
+            Ladder::Any => Version::new("1").ok().zip(Version::new("2").ok()),
+            Ladder::Only { from, to } => Some((from.last()?.clone(), to.clone())),
+            Ladder::Rungs { versions, .. } => {
+                versions.last_chunk().map(|[from, to]| (from.clone(), to.clone()))
+            }
+        }
+    }
+
     /// Whether it says itself which of its versions are the newer ones.
     pub const fn has_order(&self) -> bool {
         match self {

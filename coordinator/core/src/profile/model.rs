@@ -205,6 +205,13 @@ pub enum ServiceTemplate {
         /// A log that it writes.
         log: Template,
     },
+    /// By Docker Compose, in the release's project.
+    Compose {
+        /// By role, the services of its members instead of the release's, with spaces between them.
+        roles: TableTemplate,
+        /// How long a stop or a start may take.
+        wait: Template,
+    },
     /// By the tools of Windows.
     Windows {
         /// The service manager's tool.

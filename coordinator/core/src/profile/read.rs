@@ -186,9 +186,10 @@ fn release(top: &Section<'_>, context: &Context) -> Option<ReleaseLayout> {
         Some(context.text_or(&table, "root", "", member))
     };
     let list = |key, place| table.get(key).and_then(|item| context.list(&item, place)).unwrap_or_default();
-    let [path, image, variable] =
-        ["path", "image", "variable"].map(|key| context.text_or(&table, key, "", Place::PLAIN));
-    let [packages, files, data] = ["packages", "files", "data"].map(|key| list(key, Place::PLAIN));
+    let [path, image, variable, project] =
+        ["path", "image", "variable", "project"].map(|key| context.text_or(&table, key, "", Place::PLAIN));
+    let [packages, files, data, env_files, services] =
+        ["packages", "files", "data", "env_files", "services"].map(|key| list(key, Place::PLAIN));
     let install = list("install", member.with_versions());
     let migration = list("migration", member.with_versions().with_runtime(RuntimeUse::Arguments));
     let each = context.text_or(&table, "each", "{version}", Place::PLAIN.of_member().with_versions());
@@ -222,6 +223,9 @@ fn release(top: &Section<'_>, context: &Context) -> Option<ReleaseLayout> {
         image,
         files,
         variable,
+        project,
+        env_files,
+        services,
         assemble,
     })
 }
@@ -301,6 +305,7 @@ fn service(table: &Section<'_>, context: &Context) -> Option<ServiceTemplate> {
         ("command", Kind::Command),
         ("windows", Kind::Windows),
         ("systemd", Kind::Systemd),
+        ("compose", Kind::Compose),
     ];
     let kind = table.need("kind", "write kind = \"process\", \"command\" or \"windows\"");
     let Some(kind) = kind.and_then(|item| item.word(&kinds)) else {
@@ -323,6 +328,10 @@ fn service(table: &Section<'_>, context: &Context) -> Option<ServiceTemplate> {
             Some(ServiceTemplate::Command { start: start?, stop: stop?, status: status?, log })
         }
         Kind::Windows => windows(table, context),
+        Kind::Compose => Some(ServiceTemplate::Compose {
+            roles: table_or_empty(table, "roles", context, Place::PLAIN),
+            wait: context.text_or(table, "wait", "2min", Place::PLAIN),
+        }),
         Kind::Systemd => {
             let units = table
                 .need("units", "write units = [\"NAME\"]")
@@ -343,6 +352,7 @@ enum Kind {
     Command,
     Windows,
     Systemd,
+    Compose,
 }
 
 fn windows(table: &Section<'_>, context: &Context) -> Option<ServiceTemplate> {

@@ -6,6 +6,7 @@ use super::{
     template::Template,
 };
 use crate::{
+    compose::Project,
     spec::{ClusterSpec, CommandKind},
     step::{
         assembly::Assembly,
@@ -16,6 +17,9 @@ use crate::{
 
 /// The kind of a profile that names none.
 pub(super) const DIRECTORIES: &str = "directories";
+
+/// The kind of an image that a Compose project runs.
+pub(super) const COMPOSE: &str = "compose";
 
 /// Where packages and the digests of images are kept.
 const STORE: &str = "/var/lib/lockkeeper-releases";
@@ -35,7 +39,7 @@ pub struct ReleaseLayout {
     pub own: Vec<Template>,
     /// Paths in an installation that are the site's.
     pub data: Vec<Template>,
-    /// `directories`, `in-place`, `deb`, `rpm`, `podman` or `docker`.
+    /// `directories`, `in-place`, `deb`, `rpm`, `podman`, `docker` or `compose`.
     pub kind: Template,
     /// See [`InPlace::path`].
     pub path: Template,
@@ -51,6 +55,12 @@ pub struct ReleaseLayout {
     pub files: Vec<Template>,
     /// See [`Image::variable`].
     pub variable: Template,
+    /// See [`Project::name`].
+    pub project: Template,
+    /// See [`Project::env_files`].
+    pub env_files: Vec<Template>,
+    /// See [`Project::services`].
+    pub services: Vec<Template>,
     /// How a directory is built from an archive.
     pub assemble: Option<AssemblyTemplate>,
 }
@@ -141,6 +151,24 @@ impl Scope<'_> {
         Ok([self.list(&self.profile.release.own)?, self.data()?].concat())
     }
 
+    /// The Compose project, for a release of that kind.
+    pub(crate) fn project(&self) -> Result<Project, Unfilled> {
+        let layout = &self.profile.release;
+        let paths = |list: Vec<String>| list.into_iter().map(absolute).collect::<Result<Vec<_>, _>>();
+        let services = match self.services_of_role()? {
+            Some(own) => own,
+            None => self.list(&layout.services)?,
+        };
+        let services = filled(services, "release.services")?;
+        Ok(Project {
+            name: name(self.text(&layout.project)?)?,
+            directory: absolute(self.text(&layout.root)?)?,
+            files: paths(filled(self.list(&layout.files)?, "release.files")?)?,
+            env_files: paths(self.list(&layout.env_files)?)?,
+            services: services.into_iter().map(name).collect::<Result<_, _>>()?,
+        })
+    }
+
     /// The change to `version` on this member; none for directories behind a link.
     pub(crate) fn release(
         &self,
@@ -194,11 +222,19 @@ impl Scope<'_> {
                     .map(absolute)
                     .collect::<Result<_, _>>()?,
                 variable: self.text(&layout.variable)?,
+                compose: None,
+            }),
+            COMPOSE => ReleaseKind::Image(Image {
+                engine: "docker".to_owned(),
+                name: untagged(self.text(&layout.image)?)?,
+                files: Vec::new(),
+                variable: String::new(),
+                compose: Some(self.project()?),
             }),
             other => {
                 return Err(Unfilled::NotA(
                     other.to_owned(),
-                    "a kind of release: directories, in-place, deb, rpm, podman or docker",
+                    "a kind of release: directories, in-place, deb, rpm, podman, docker or compose",
                 ));
             }
         };
@@ -237,7 +273,11 @@ fn relative(path: String) -> Result<String, Unfilled> {
 fn name(text: String) -> Result<String, Unfilled> {
     let plain = text.starts_with(|c: char| c.is_ascii_alphanumeric())
         && text.chars().all(|c| c.is_ascii_alphanumeric() || "._-+:/".contains(c));
-    if plain { Ok(text) } else { Err(Unfilled::NotA(text, "the name of a package or image")) }
+    if plain {
+        Ok(text)
+    } else {
+        Err(Unfilled::NotA(text, "the name of a package, image, project or service"))
+    }
 }
 
 fn untagged(image: String) -> Result<String, Unfilled> {

@@ -50,8 +50,22 @@ impl Scope<'_> {
         }
     }
 
-    /// Whether this member's role lacks the unit that serves users.
+    /// This member's services, if Compose runs the application and its role has others than the release names.
+    pub(crate) fn services_of_role(&self) -> Result<Option<Vec<String>>, Unfilled> {
+        let Some(ServiceTemplate::Compose { roles, .. }) = self.choose(&self.profile.service) else {
+            return Ok(None);
+        };
+        let (role, roles) = (self.member.and_then(|(_, spec)| spec.labels.get("role")), self.table(roles)?);
+        Ok(role
+            .and_then(|role| roles.get(role))
+            .map(|own| own.split_whitespace().map(str::to_owned).collect()))
+    }
+
+    /// Whether this member's role lacks the unit or the service that serves users.
     pub(crate) fn is_worker(&self) -> bool {
+        if let Ok(Some(own)) = self.services_of_role() {
+            return self.list(&self.profile.release.services).is_ok_and(|usual| usual.first() != own.first());
+        }
         self.main_unit().is_some_and(|main| self.units().is_ok_and(|own| !own.contains(&main)))
     }
 }
@@ -60,6 +74,12 @@ impl Profile {
     /// A member's units, if the profile names them.
     pub fn units(&self, spec: &ClusterSpec, member: &MemberName) -> Vec<String> {
         Scope::new(self, spec).of_member(member).units().unwrap_or_default()
+    }
+
+    /// Whether Docker's daemon may start the old release on a member that has missed an upgrade. An only member misses none.
+    pub fn needs_container_guard(&self, spec: &ClusterSpec) -> bool {
+        spec.members.len() > 1
+            && matches!(Scope::new(self, spec).choose(&self.service), Some(ServiceTemplate::Compose { .. }))
     }
 
     /// Whether a member may be elected to migrate.

@@ -161,6 +161,9 @@ impl fmt::Display for Deed {
             Deed::Install => f.write_str("install lockkeeper"),
             Deed::Secret(name) => write!(f, "write secrets/{name}"),
             Deed::Settings(_) => f.write_str("write agent.toml"),
+            Deed::Guard(unit) if unit == crate::compose::GUARD_UNIT => {
+                write!(f, "add the boot guard of the application's containers, {unit}")
+            }
             Deed::Guard(unit) => write!(f, "add the boot guard to {unit}"),
             Deed::Upstream(Upstream { name, .. }) => {
                 write!(f, "move the servers of nginx upstream {name} to an included file")

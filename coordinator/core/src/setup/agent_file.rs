@@ -2,6 +2,7 @@
 
 use super::{Host, Hosts};
 use crate::document::Document;
+use core::net::SocketAddr;
 
 /// How a file begins that setup may write anew.
 pub(super) const MARK: &str = "# Made by `lockkeeper setup`";
@@ -11,10 +12,19 @@ pub fn agent_file(hosts: &Hosts, host: &Host) -> String {
     let list = |all: &[String]| all.iter().map(|one| format!("\"{one}\"")).collect::<Vec<_>>().join(", ");
     let (allow, forbidden) = (list(&hosts.isolation.allow), list(&hosts.isolation.forbidden));
     let (name, address) = (&host.name, &host.address);
-    format!(
+    let start = format!(
         "{MARK}, which undoes what is changed here. Delete this line to keep a change.\n\
          name      = \"{name}\"\n\
-         advertise = \"{address}\"\n\n\
+         advertise = \"{address}\"\n"
+    );
+    let is_private =
+        hosts.hosts.len() == 1 && address.parse().is_ok_and(|address: SocketAddr| address.ip().is_loopback());
+    let start = if is_private { format!("{start}listen    = \"{address}\"\n") } else { start };
+    if allow.is_empty() {
+        return start;
+    }
+    format!(
+        "{start}\n\
          [isolation]                          # with whom a copy of this machine may still talk\n\
          allow     = [{allow}]\n\
          forbidden = [{forbidden}]\n"

@@ -16,6 +16,8 @@ pub struct Database {
     pub host: MemberName,
     /// Its port.
     pub port: u16,
+    /// The name that leads to its container; empty if it has none.
+    pub service: String,
     /// Which client reaches it.
     pub dialect: Family,
     /// The file with the statements that create the login `lockkeeper`, relative to `hosts.toml`.
@@ -65,8 +67,18 @@ pub(super) fn read(top: &Section<'_>, hosts: &[&Host]) -> Option<Database> {
     let login = login.and_then(|item| item.filled().map(str::to_owned));
     let rules = table.get("rules").and_then(|item| item.list()).unwrap_or_default();
     let rules = rules.iter().filter_map(|item| rule(item, dialect)).collect();
+    let service = table.get("service").and_then(|item| service(&item)).unwrap_or_default();
     table.finish();
-    Some(Database { host: host?, port: port?, dialect: dialect?, login: login?, rules })
+    Some(Database { host: host?, service, port: port?, dialect: dialect?, login: login?, rules })
+}
+
+fn service(item: &Item<'_>) -> Option<String> {
+    let text = item.filled()?;
+    if crate::compose::service_at(text).is_none() || !crate::document::is_host(text) {
+        let fault = Fault::new(FaultCode::BadText, format!("{:?} names no service", item.path()));
+        item.fault(fault.found(format!("{text:?}")).allowed("SERVICE.PROJECT.compose"));
+    }
+    Some(text.to_owned())
 }
 
 fn known_host(item: &Item<'_>, hosts: &[&Host]) -> Option<MemberName> {

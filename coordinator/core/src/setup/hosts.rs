@@ -83,6 +83,9 @@ impl Hosts {
             if is_member && host.units.is_empty() {
                 host.units = profile.units(spec, &host.name);
             }
+            if is_member && profile.needs_container_guard(spec) {
+                host.units.push(crate::compose::GUARD_UNIT.to_owned());
+            }
             let own = spec.balancers.values().filter(|balancer| balancer.executors.contains(&host.name));
             host.upstreams = own
                 .filter_map(|balancer| match &balancer.kind {

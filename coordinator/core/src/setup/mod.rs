@@ -21,3 +21,6 @@ pub use holder::Holder;
 pub use hosts::{Host, Hosts, Isolation, Upstream};
 pub use read::{named_files, read_hosts};
 pub use service_name::{NoService, service_name};
+
+/// Instead of an ssh destination: the host on which the command runs.
+pub const THIS_HOST: &str = ".";

@@ -50,7 +50,6 @@ fn hosts(top: &Section<'_>, cluster: Option<&ClusterSpec>) -> Option<Hosts> {
     let text = |key| top.get(key).and_then(|item| item.filled().map(str::to_owned));
     let (cluster_file, profile_file) = (text("cluster_file"), text("profile_file"));
     let shared_unit = top.get("unit").and_then(|item| unit(&item));
-    let isolation = isolation(top);
     let members = agents(top, "members", shared_unit.as_deref(), given.map(|spec| &spec.members));
     let witnesses = agents(top, "witnesses", None, given.map(|spec| &spec.witnesses));
     if members.is_empty() && !top.document().failed() {
@@ -59,6 +58,9 @@ fn hosts(top: &Section<'_>, cluster: Option<&ClusterSpec>) -> Option<Hosts> {
                 .help("write [members.n1] with its address for every host that runs the application"),
         );
     }
+    // A copy of a site that is one host may have nobody to talk to.
+    let is_alone = members.len() + witnesses.len() == 1 && top.get("isolation").is_none();
+    let isolation = if is_alone { Isolation::default() } else { isolation(top) };
     let people = people(top);
     let secrets = secrets(top);
     let all: Vec<Placed> = members.into_iter().chain(witnesses).collect();

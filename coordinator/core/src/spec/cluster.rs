@@ -351,6 +351,9 @@ pub struct Access {
     /// The command that makes them drop their clients, before the database is unlocked: a pooler holds statements back meanwhile.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub pooler_reset: Vec<String>,
+    /// The image in which a host with Docker runs the engine's client programs; empty: they are the host's own.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub client_image: String,
     /// SQL Server: for each member the account of Windows that is enabled for its grant, in place of a minted login. No two
     /// members have the same, so that one who lost its grant cannot come back under another's.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]

@@ -215,6 +215,13 @@ pub enum ServiceSpec {
         #[serde(default, skip_serializing_if = "String::is_empty")]
         log: String,
     },
+    /// Services of a Docker Compose project.
+    Compose {
+        /// Which.
+        project: crate::compose::Project,
+        /// How long a stop or a start may take.
+        wait: Millis,
+    },
 }
 
 /// What Windows keeps of an application: sites and pools of its web server, and services. At least one of them.

@@ -113,7 +113,8 @@ pub(super) fn service(step: &ServiceAction, starts: bool) -> Vec<Precondition> {
     let mut needs = match (&step.service, starts) {
         (ServiceSpec::Process { command: run, .. } | ServiceSpec::Command { start: run, .. }, true)
         | (ServiceSpec::Command { stop: run, .. }, false) => command(run),
-        (ServiceSpec::Process { .. }, false) | (ServiceSpec::Windows(_) | ServiceSpec::Systemd { .. }, _) => {
+        (ServiceSpec::Process { .. }, false)
+        | (ServiceSpec::Windows(_) | ServiceSpec::Systemd { .. } | ServiceSpec::Compose { .. }, _) => {
             Vec::new()
         }
     };
@@ -153,7 +154,13 @@ pub(super) fn health_check(step: &Prove) -> Vec<Precondition> {
         Probe::Command { command: run, .. } => command(run),
         _ => Vec::new(),
     });
-    let addresses: Vec<String> = step.probes.iter().filter_map(Probe::address).map(str::to_owned).collect();
+    // A service's name leads to no other host.
+    let addresses = step
+        .probes
+        .iter()
+        .filter_map(Probe::address)
+        .filter(|address| !crate::compose::is_service_address(address));
+    let addresses: Vec<String> = addresses.map(str::to_owned).collect();
     programs
         .chain((!addresses.is_empty()).then_some(Precondition::Host(HostCondition::OwnAddress(addresses))))
         .collect()

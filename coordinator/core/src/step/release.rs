@@ -1,6 +1,6 @@
 //! Releases that are not directories behind a link: how a host fetches, installs and recognises them.
 
-use crate::version::Version;
+use crate::{compose::Project, version::Version};
 use serde::{Deserialize, Serialize};
 
 /// The output by which the first member to stage a release tells the others its digest.
@@ -32,7 +32,7 @@ pub enum ReleaseKind {
     Deb(Packages),
     /// RPM packages.
     Rpm(Packages),
-    /// A container image that a unit runs.
+    /// A container image that a unit or a Compose project runs.
     Image(Image),
 }
 
@@ -78,6 +78,9 @@ pub struct Image {
     pub files: Vec<String>,
     /// The variable that holds the tag alone; empty: the files have `NAME:TAG`.
     pub variable: String,
+    /// The Compose project that runs it, instead of a unit. `files` and `variable` are then empty.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub compose: Option<Project>,
 }
 
 impl ReleaseKind {
@@ -88,6 +91,14 @@ impl ReleaseKind {
 }
 
 impl Release {
+    /// The Compose project that runs it, if one does.
+    pub const fn project(&self) -> Option<&Project> {
+        match &self.kind {
+            ReleaseKind::Image(image) => image.compose.as_ref(),
+            _ => None,
+        }
+    }
+
     /// What staging it does, for people.
     pub fn staging(&self) -> String {
         let Self { version, replaces, .. } = self;
@@ -177,6 +188,7 @@ mod tests {
                 name: "shop/app".into(),
                 files: vec![],
                 variable: variable.into(),
+                compose: None,
             };
             image.tags(text).into_iter().map(|at| &text[at]).collect()
         };

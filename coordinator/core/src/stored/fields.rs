@@ -71,7 +71,7 @@ fn profile_feature(command: &Command) -> u32 {
         return NEW_NAMES_FEATURE;
     }
     match crate::profile::read_profile("profile", profile) {
-        Ok(profile) if profile.release.assemble.is_some() => FEATURE,
+        Ok(profile) if profile.release.assemble.is_some() || !profile.release.services.is_empty() => FEATURE,
         Ok(profile) if profile.uses_keys_of_0_4 => FILES_FEATURE,
         Ok(profile) if profile.uses_new_names => NEW_NAMES_FEATURE,
         _ => FEATURE_BASE,

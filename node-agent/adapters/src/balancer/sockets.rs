@@ -15,8 +15,13 @@ pub(crate) struct Socket {
 }
 
 /// All sockets in this process's network namespace.
-#[cfg(unix)]
 pub(crate) fn all() -> io::Result<Vec<Socket>> {
+    of_process("self")
+}
+
+/// The same for a process by its name in `/proc`.
+#[cfg(unix)]
+pub(crate) fn of_process(process: &str) -> io::Result<Vec<Socket>> {
     use procfs_core::{
         ExplicitSystemInfo, FromReadSI as _,
         net::{TcpNetEntries, TcpState},
@@ -27,7 +32,7 @@ pub(crate) fn all() -> io::Result<Vec<Socket>> {
     let plain = |address: SocketAddr| SocketAddr::new(address.ip().to_canonical(), address.port());
     let mut all = Vec::new();
     for table in ["tcp", "tcp6"] {
-        let file = match std::fs::File::open(format!("/proc/net/{table}")) {
+        let file = match std::fs::File::open(format!("/proc/{process}/net/{table}")) {
             Err(error) if table == "tcp6" && error.kind() == io::ErrorKind::NotFound => continue,
             file => file?,
         };
@@ -47,7 +52,7 @@ pub(crate) fn all() -> io::Result<Vec<Socket>> {
 }
 
 #[cfg(windows)]
-pub(crate) fn all() -> io::Result<Vec<Socket>> {
+pub(crate) fn of_process(_: &str) -> io::Result<Vec<Socket>> {
     Err(io::Error::new(io::ErrorKind::Unsupported, "counting connections needs Linux"))
 }
 

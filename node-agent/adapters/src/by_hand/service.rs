@@ -2,9 +2,12 @@
 
 use super::shell;
 use crate::windows::application::{Part, parts};
-use lockkeeper_core::plan::{
-    Plan,
-    action::{CommandSpec, ServiceAction, ServiceSpec},
+use lockkeeper_core::{
+    compose::UP,
+    plan::{
+        Plan,
+        action::{CommandSpec, ServiceAction, ServiceSpec},
+    },
 };
 
 pub fn stop(plan: &Plan, action: &ServiceAction) -> Vec<String> {
@@ -22,6 +25,13 @@ pub fn stop(plan: &Plan, action: &ServiceAction) -> Vec<String> {
         }
         ServiceSpec::Windows(service) => on_windows(parts(service), Part::stop),
         ServiceSpec::Systemd { units, .. } => systemctl("stop", units),
+        ServiceSpec::Compose { project, .. } => vec![
+            format!(
+                "docker update --restart=no $({})",
+                line(&project.for_services(&["ps", "--all", "--quiet"]))
+            ),
+            line(&project.for_services(&["stop"])),
+        ],
     }
 }
 
@@ -49,6 +59,10 @@ pub fn start(plan: &Plan, action: &ServiceAction, captured: Option<&str>) -> Vec
         }
         ServiceSpec::Windows(service) => on_windows(parts(service).into_iter().rev().collect(), Part::start),
         ServiceSpec::Systemd { units, .. } => systemctl("restart", units),
+        // A new container has the project's restart policy again.
+        ServiceSpec::Compose { project, .. } => {
+            vec![line(&project.for_services(&[&UP[..], &["--detach", "--force-recreate"]].concat()))]
+        }
     }
 }
 
@@ -59,7 +73,11 @@ fn on_windows<'a>(parts: Vec<Part<'a>>, tell: impl Fn(&Part<'a>) -> Vec<String>)
     parts.iter().flat_map(|part| [line(tell(part)), line(part.look())]).collect()
 }
 
+fn line(words: &[String]) -> String {
+    words.iter().map(|word| shell::word(word)).collect::<Vec<_>>().join(" ")
+}
+
 fn systemctl(verb: &str, units: &[String]) -> Vec<String> {
-    let units = units.iter().map(|unit| shell::word(unit)).collect::<Vec<_>>().join(" ");
+    let units = line(units);
     vec![format!("systemctl {verb} {units}"), format!("systemctl is-active {units}")]
 }

@@ -23,7 +23,7 @@ mod undeclared;
 mod writers;
 
 #[cfg(unix)]
-pub(crate) use modes::{as_user, launch};
+pub(crate) use modes::{as_user, launch, order};
 
 use super::{Job, account::RunAs};
 use crate::systemd::{environment::Environment, service::Service};
@@ -44,6 +44,9 @@ pub(crate) struct Login {
     pub password: String,
     /// See [`Substitute::server`].
     pub server: String,
+    /// See [`Substitute::instead_of_socket`].
+    #[serde(default)]
+    pub instead_of_socket: String,
 }
 
 impl Login {
@@ -57,6 +60,7 @@ impl Login {
             user: &self.user,
             password: &self.password,
             server: &self.server,
+            instead_of_socket: &self.instead_of_socket,
         }
     }
 }
@@ -122,7 +126,11 @@ pub(crate) struct Launch {
 }
 
 /// Arguments and environment of a mode.
-fn call(program: &Path, mode: &str, order: &impl Serialize) -> Result<(Vec<String>, Environment), String> {
+pub(crate) fn call(
+    program: &Path,
+    mode: &str,
+    order: &impl Serialize,
+) -> Result<(Vec<String>, Environment), String> {
     let order = serde_json::to_string(order).map_err(|error| error.to_string())?;
     if order.len() > VARIABLE_MAX {
         return Err(format!("the command and its unit's settings are longer than {VARIABLE_MAX} bytes"));

@@ -134,7 +134,17 @@ impl Inspector {
         facts.trials = self.tries.told(query.trial.as_ref());
         // A loopback address in a session list is the server's, which may be any host.
         let is_own = |ip: IpAddr| !ip.to_canonical().is_loopback() && machine::is_own(ip.to_canonical());
-        let own = query.addresses.iter().filter(|address| address.parse().is_ok_and(is_own));
+        let of_containers = if query.addresses.is_empty() {
+            Vec::new()
+        } else {
+            lockkeeper_database::containers::own_addresses().await
+        };
+        let is_container =
+            |ip: IpAddr| !ip.is_loopback() && of_containers.contains(&ip.to_canonical().to_string());
+        let own = query
+            .addresses
+            .iter()
+            .filter(|address| address.parse().is_ok_and(|ip| is_own(ip) || is_container(ip)));
         facts.addresses = (!query.addresses.is_empty()).then(|| own.cloned().collect());
         facts.output = query.output.as_ref().and_then(|output| self.output(output));
         if let Some(offset) = query.trial_output {

@@ -50,6 +50,8 @@ struct Config {
 pub(crate) struct UnpackedImage {
     pub(crate) directory: PathBuf,
     config: Config,
+    /// How a Compose project runs it.
+    pub(crate) composed: Option<Container>,
 }
 
 async fn printed(argv: &[&str]) -> Result<String, String> {
@@ -71,7 +73,11 @@ impl UnpackedImage {
         unpacked
             .and_then(|result| result.judge(&format!("unpacking {reference}"), &[]))
             .map_err(|failure| failure.message())?;
-        Ok(Self { directory, config: serde_json::from_str(&config).map_err(|error| error.to_string())? })
+        Ok(Self {
+            directory,
+            config: serde_json::from_str(&config).map_err(|error| error.to_string())?,
+            composed: None,
+        })
     }
 
     /// `USER[:GROUP]` as numbers, by the image's own accounts, and the home directory.
@@ -151,6 +157,7 @@ impl UnpackedImage {
         // Nothing publishes its ports here.
         for probe in until.iter_mut().flat_map(|until| &mut until.probes) {
             if let Probe::Http { url: address, .. } | Probe::Tcp { address, .. } = probe
+                && !lockkeeper_core::compose::is_service_address(address)
                 && let Some((outer, inner)) =
                     run.ports().find(|(outer, _)| *outer == lockkeeper_core::step::endpoint(address).1)
             {

@@ -5,6 +5,7 @@ mod fingerprint;
 pub(crate) mod image;
 mod judge;
 pub(crate) mod login_file;
+pub(crate) mod one_off;
 pub(crate) mod pooler;
 pub(crate) mod steps;
 mod watch;
@@ -24,11 +25,12 @@ use crate::{
 use image::UnpackedImage;
 use lockkeeper_agent::host::{Failure, Proof};
 use lockkeeper_core::{
+    compose::{FIRST_START, Project},
     observe::APPLICATION,
     plan::{Targets, trial::WrittenFiles},
     step::{
         action::{CommandSpec, CredentialDelivery, UpgradeDatabase},
-        release::{Image, ReleaseKind},
+        release::{Image, Release, ReleaseKind},
     },
     time::Millis,
     version::Version,
@@ -94,6 +96,10 @@ impl Place<'_> {
             launch.command.env.insert("SYSTEMD_OFFLINE".to_owned(), "1".to_owned());
             job.env.insert("SYSTEMD_OFFLINE".to_owned(), "1".to_owned());
         }
+        if let Some(project) = step.installs.as_deref().and_then(|release| release.project()) {
+            job = self.in_project(launch, project, user, job).await?;
+            return Ok(self.after_switch(installs.filter(|_| self.image.is_none()), job));
+        }
         if !unit.is_empty() {
             let mut service = Service::read(unit).await.map_err(|failure| failure.message())?;
             match step.installs.as_deref().map(|release| (&release.kind, &release.version)) {
@@ -118,21 +124,63 @@ impl Place<'_> {
         } else {
             job = launch.job(self.program, job)?;
         }
+        Ok(self.after_switch(installs, job))
+    }
+
+    fn after_switch(&self, installs: Option<Box<Release>>, job: Job) -> Job {
         if installs.is_none() {
-            return Ok(job);
+            return job;
         }
         let Command { argv, dir, .. } = Command::of(&job);
         let task = Task::Migrate(Box::new(Migration { installs, saves: self.saves.clone(), argv, dir }));
-        Ok(Job { argv: task.argv(self.program), dir: String::new(), shell: false, ..job })
+        Job { argv: task.argv(self.program), dir: String::new(), shell: false, ..job }
+    }
+
+    /// The job that runs the launch's command as the project's first service.
+    async fn in_project(
+        &self,
+        mut launch: Launch,
+        project: &Project,
+        user: &str,
+        mut job: Job,
+    ) -> Result<Job, String> {
+        launch.command.argv.retain(|word| word != FIRST_START || job.argv.len() > 1);
+        match self.image.and_then(|image| Some((image, image.composed.as_ref()?))) {
+            Some((image, container)) => {
+                launch.command = self.in_unpacked(image, container, user, launch.command, &mut job).await?;
+                launch.job(self.program, job)
+            }
+            None => one_off::OneOff::new(project, launch, user, self.credential.clone(), &job)
+                .job(self.program, job),
+        }
+    }
+
+    async fn in_unpacked(
+        &self,
+        image: &UnpackedImage,
+        container: &Container,
+        user: &str,
+        command: Command,
+        job: &mut Job,
+    ) -> Result<Command, String> {
+        let login = command.login.clone();
+        Ok(Command { login, ..image.command(container, user, command, self.program, &mut job.until).await? })
     }
 
     /// Takes it out of the job's variables.
     fn login(&self, step: &UpgradeDatabase, job: &mut Job) -> Login {
         let spec = self.targets.databases.get(&step.database);
         let [user, password, server] = Login::VARIABLES.map(|name| job.env.remove(name).unwrap_or_default());
-        let server =
-            if spec.is_some_and(|spec| !spec.access.poolers.is_empty()) { server } else { String::new() };
-        Login { database: spec.map(|spec| spec.name.clone()).unwrap_or_default(), user, password, server }
+        let is_pooled = spec.is_some_and(|spec| !spec.access.poolers.is_empty());
+        let database = spec.map(|spec| spec.name.clone()).unwrap_or_default();
+        let instead_of_socket = server.clone();
+        Login {
+            database,
+            user,
+            password,
+            server: if is_pooled { server } else { String::new() },
+            instead_of_socket,
+        }
     }
 
     /// Turns the launch's command into that of the engine, or of what stands in for it.
@@ -150,11 +198,7 @@ impl Place<'_> {
         }
         let (container, command) = (Container::of(&service)?, launch.command.clone());
         if let Some(unpacked) = self.image {
-            let login = command.login.clone();
-            launch.command = Command {
-                login,
-                ..unpacked.command(&container, user, command, self.program, &mut job.until).await?
-            };
+            launch.command = self.in_unpacked(unpacked, &container, user, command, job).await?;
             return Ok(());
         }
         // The container chooses these names, so they must not become variables of the engine, which is root.

@@ -6,7 +6,9 @@ use tokio::net::TcpStream;
 
 /// Connects once and closes again.
 pub async fn look(address: &str, timeout: Millis) -> Sight {
-    match tokio::time::timeout(timeout.into(), TcpStream::connect(address)).await {
+    let (host, port) = lockkeeper_core::step::endpoint(address);
+    let connect = async { TcpStream::connect((crate::http::container_address(host).await, port)).await };
+    match tokio::time::timeout(timeout.into(), connect).await {
         Err(_) => Sight::Missed(format!("tcp {address}: no answer within {timeout}")),
         Ok(Err(error)) => Sight::Missed(format!("tcp {address}: {error}")),
         Ok(Ok(_)) => Sight::Passed(format!("tcp {address}: accepted")),

@@ -120,16 +120,21 @@ impl Kind for Tagged<'_> {
             for at in self.spec.tags(&text).into_iter().rev() {
                 text.replace_range(at, self.release.version.as_str());
             }
-            let real = trusted::resolve(Path::new(file)).map_err(about(file))?;
-            let Some(original) = Root::at(&real)?.open(b"")? else { return fail(format!("{file} is gone")) };
-            // A copy has the original's owner and permissions.
-            let new = PathBuf::from(format!("{}.lockkeeper-new", real.display()));
-            Writer::at(&new)?.replace(b"", &original)?;
-            let copy = trusted::itself(&new)?;
-            fs::write(&copy, text)?;
-            platform::sync_file(&copy)?;
-            record::rename(&new, &real)?;
+            rewrite(file, &text)?;
         }
         Ok(())
     }
+}
+
+/// Gives a file of the site another text, at once.
+pub(super) fn rewrite(file: &str, text: &str) -> io::Result<()> {
+    let real = trusted::resolve(Path::new(file)).map_err(about(file))?;
+    let Some(original) = Root::at(&real)?.open(b"")? else { return fail(format!("{file} is gone")) };
+    // A copy has the original's owner and permissions.
+    let new = PathBuf::from(format!("{}.lockkeeper-new", real.display()));
+    Writer::at(&new)?.replace(b"", &original)?;
+    let copy = trusted::itself(&new)?;
+    fs::write(&copy, text)?;
+    platform::sync_file(&copy)?;
+    record::rename(&new, &real)
 }

@@ -5,6 +5,7 @@
 //! in a trial's sandbox. A rollback is a switch to the version that staging has kept.
 
 pub mod clean_up;
+mod composed;
 pub mod directories;
 mod image;
 mod in_place;
@@ -17,6 +18,7 @@ mod task;
 mod tree;
 pub mod version;
 
+pub(crate) use composed::future_config;
 pub(crate) use in_place::{Installation, is_same_build};
 pub use migration_files::MigrationFiles;
 pub(crate) use store::Held;
@@ -94,7 +96,10 @@ fn kind(release: &Release) -> Box<dyn Kind + '_> {
         ReleaseKind::InPlace(spec) => Box::new(Installation { release, spec }),
         ReleaseKind::Deb(spec) => Box::new(packages::Packaged::deb(release, spec)),
         ReleaseKind::Rpm(spec) => Box::new(packages::Packaged::rpm(release, spec)),
-        ReleaseKind::Image(spec) => Box::new(image::Tagged { release, spec }),
+        ReleaseKind::Image(spec) => match &spec.compose {
+            Some(project) => Box::new(composed::Composed { release, image: &spec.name, project }),
+            None => Box::new(image::Tagged { release, spec }),
+        },
     }
 }
 

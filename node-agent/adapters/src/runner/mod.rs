@@ -69,7 +69,7 @@ enum Mode {
 #[derive(Debug, thiserror::Error)]
 enum RunnerError {
     #[error(
-        "usage: step-runner --spool DIR | --apart DIR | --release TASK | --launch | --as-user | --detach | --become"
+        "usage: step-runner --spool DIR | --apart DIR | --release TASK | --launch | --as-user | --one-off | --detach | --become"
     )]
     Usage,
     #[error("reading the job: {0}")]
@@ -135,6 +135,8 @@ fn mode(args: &[OsString]) -> Result<Mode, RunnerError> {
         ([Some("--launch")], None) => Ok(Mode::Launch(crate::exec::launch::launch)),
         #[cfg(unix)]
         ([Some("--as-user")], None) => Ok(Mode::Launch(crate::exec::launch::as_user)),
+        #[cfg(unix)]
+        ([Some("--one-off")], None) => Ok(Mode::Launch(crate::migration::one_off::run)),
         ([Some("--detach")], None) => Ok(Mode::Detach),
         ([Some("--become")], None) => Ok(Mode::Become),
         _ => Err(RunnerError::Usage),

@@ -4,6 +4,7 @@
 use super::{command, process::ProcessService};
 use crate::{
     clock,
+    compose::services::{self as composed, Wanted},
     exec::{Job, direct},
     service_state::ServiceState,
     spawn::proc,
@@ -50,6 +51,7 @@ impl Beside {
             },
             ServiceSpec::Windows(service) => application::state(service).await,
             ServiceSpec::Systemd { units, .. } => systemd::state(units).await,
+            ServiceSpec::Compose { project, .. } => composed::state(project, Wanted::All).await,
         }
     }
 
@@ -65,6 +67,9 @@ impl Beside {
                 result.judge_all(&stop.argv.join(" "), &stop).map(drop)
             }
             ServiceSpec::Windows(service) => application::stop(service).await,
+            ServiceSpec::Compose { project, wait } => {
+                composed::stop(project, *wait).await.map_err(super::compose_failed)
+            }
             ServiceSpec::Systemd { units, wait, .. } => {
                 self.settings.units(units.clone(), *wait, None).stop().await.map(drop)
             }

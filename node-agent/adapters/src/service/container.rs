@@ -1,13 +1,15 @@
-//! The container that a unit runs.
+//! The container that a unit or a Compose project runs.
 
 use crate::{
+    compose::config,
     systemd::{environment::Environment, service::Service},
     trusted,
 };
-use lockkeeper_core::container::ContainerRun;
+use lockkeeper_core::{compose, container::ContainerRun};
 use std::path::{Path, PathBuf};
 
 /// See the module.
+#[derive(Clone)]
 pub(crate) struct Container {
     pub run: ContainerRun,
     /// Those that the unit gives it.
@@ -17,6 +19,22 @@ pub(crate) struct Container {
 }
 
 impl Container {
+    /// The one that Compose would make of `service`, with the volumes and ports that its `present` container has.
+    pub(crate) fn of_service(service: &config::Service, present: &compose::Container) -> Self {
+        let entrypoint = service.entrypoint.as_ref().map(|words| serde_json::json!(words).to_string());
+        let mut options = vec![("--user", service.user.clone()), ("--workdir", service.working_dir.clone())];
+        options.extend(entrypoint.map(|words| ("--entrypoint", words)));
+        options.extend(
+            present.mounts.iter().map(|mount| ("--volume", format!("{}:{}", mount.source, mount.target))),
+        );
+        options.extend(
+            present.published.iter().map(|(_, outer, inner)| ("--publish", format!("{outer}:{inner}"))),
+        );
+        let run =
+            ContainerRun::of(service.image.clone(), options, service.command.clone().unwrap_or_default());
+        Self { run, variables: service.variables(), dir: PathBuf::from("/") }
+    }
+
     pub(crate) fn of(service: &Service) -> Result<Self, String> {
         let of_unit = service.environment(Environment::new()).map_err(|error| error.to_string())?;
         let start = service.start.last().ok_or_else(|| {

@@ -54,16 +54,18 @@ impl Steps {
     /// What ends the health check after a start, whatever its probes say. `passed` are those, once they have passed.
     pub(super) async fn refutes_start(&self, work: &Work, passed: Option<&[Probe]>) -> Option<Failure> {
         let expected = work.expected.as_ref()?;
-        // systemd restarts a unit that has crashed, which is never seen as stopped.
-        let by_systemd = matches!(expected.service.service, ServiceSpec::Systemd { .. });
+        // systemd and Docker restart what has crashed, which is never seen as stopped.
+        let is_restarted =
+            matches!(expected.service.service, ServiceSpec::Systemd { .. } | ServiceSpec::Compose { .. });
         if let (Ok(state @ ServiceState::Stopped { .. }), _)
         | (Ok(state @ ServiceState::Partly { .. }), true) =
-            (self.state(work, &expected.service).await, by_systemd)
+            (self.state(work, &expected.service).await, is_restarted)
         {
             let log = match &expected.service.service {
                 ServiceSpec::Process { log, .. } | ServiceSpec::Command { log, .. } => log,
                 ServiceSpec::Windows(service) => &service.log,
                 ServiceSpec::Systemd { .. } => "in the journal",
+                ServiceSpec::Compose { .. } => "in docker compose logs",
             };
             let log = if log.is_empty() { String::new() } else { format!("; its log is {log}") };
             return Some(

@@ -17,3 +17,7 @@ mod units;
 mod untouched;
 
 pub use crate::service_state::ServiceState;
+
+fn compose_failed(why: String) -> lockkeeper_agent::host::Failure {
+    crate::HostCode::CommandFailed.failure(why)
+}

@@ -7,6 +7,7 @@ use super::{
 };
 use crate::{
     HostCode,
+    compose::services::{self as composed, Wanted},
     exec::Job,
     probe::log::Mark,
     service_state::ServiceState,
@@ -93,6 +94,14 @@ impl Steps {
             ServiceSpec::Systemd { units, wait, .. } => {
                 systemd::state(&self.units_due(work, units, *wait)).await
             }
+            ServiceSpec::Compose { project, .. } => {
+                let wanted = match work.action {
+                    Action::StopService(_) => Wanted::Stopped,
+                    Action::StartService(_) | Action::Prove(_) => Wanted::Main,
+                    _ => Wanted::All,
+                };
+                composed::state(project, wanted).await
+            }
         })
     }
 
@@ -160,6 +169,9 @@ impl Steps {
                 self.settings.units(units.clone(), *wait, Some(work.rollout)).stop().await
             }
             ServiceSpec::Windows(service) => application::stop(service).await.map(|()| String::new()),
+            ServiceSpec::Compose { project, wait } => {
+                composed::stop(project, *wait).await.map(|()| String::new()).map_err(super::compose_failed)
+            }
         }
     }
 
@@ -251,11 +263,19 @@ impl Steps {
                 if !stays_stopped
                     && matches!(
                         action.service,
-                        ServiceSpec::Command { .. } | ServiceSpec::Systemd { .. }
+                        ServiceSpec::Command { .. }
+                            | ServiceSpec::Systemd { .. }
+                            | ServiceSpec::Compose { .. }
                     ) =>
             {
                 self.note_stopped(work, &action.service)?;
                 Precheck::Ready { captured: STOPPED.to_owned() }
+            }
+            // Compose replaces what runs another image, and leaves the rest.
+            ServiceState::Running { .. }
+                if !stays_stopped && matches!(action.service, ServiceSpec::Compose { .. }) =>
+            {
+                Precheck::Ready { captured: RUNNING.to_owned() }
             }
             ServiceState::Running { version, evidence } => {
                 match self.differs(work, action, version.as_deref())? {
@@ -337,6 +357,10 @@ impl Steps {
                 self.mark_log(&service.log)?;
                 application::start(service).await?;
             }
+            ServiceSpec::Compose { project, wait } => {
+                let only_main = super::units::first_units(work).is_some_and(|first| !first.is_empty());
+                composed::start(project, only_main, *wait).await.map_err(super::compose_failed)?;
+            }
         }
         Ok(String::new())
     }
@@ -369,9 +393,26 @@ impl Steps {
                     Some(found) => Postcheck::Refuted(HostCode::ServiceState.failure(found)),
                 }
             }
+            (ServiceState::Running { version: Some(version), .. }, ServiceSpec::Compose { .. })
+                if version != action.version.as_str() =>
+            {
+                Postcheck::Refuted(
+                    HostCode::ServiceState.failure(format!("its container runs version {version}")),
+                )
+            }
+            (
+                state @ (ServiceState::Stopped { .. } | ServiceState::Partly { .. }),
+                ServiceSpec::Compose { .. },
+            ) => Postcheck::Refuted(
+                HostCode::ServiceNotStarted
+                    .failure(format!("it did not stay up: {state}; see docker compose logs")),
+            ),
             (
                 ServiceState::Running { evidence, .. },
-                ServiceSpec::Command { .. } | ServiceSpec::Windows(_) | ServiceSpec::Systemd { .. },
+                ServiceSpec::Command { .. }
+                | ServiceSpec::Windows(_)
+                | ServiceSpec::Systemd { .. }
+                | ServiceSpec::Compose { .. },
             ) => Postcheck::Proven(reading_back(work, attempt.done(evidence)?, RUNNING)),
             (
                 state @ (ServiceState::Stopped { .. } | ServiceState::Partly { .. }),

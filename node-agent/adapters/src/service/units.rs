@@ -37,7 +37,10 @@ impl Steps {
                 let is_known = !matches!(systemd::state(&names).await, ServiceState::Unknown { .. });
                 is_known.then_some((names, stop.timeout))?
             }
-            ServiceSpec::Command { .. } | ServiceSpec::Process { .. } | ServiceSpec::Windows(_) => {
+            ServiceSpec::Command { .. }
+            | ServiceSpec::Process { .. }
+            | ServiceSpec::Windows(_)
+            | ServiceSpec::Compose { .. } => {
                 return None;
             }
         };
@@ -71,6 +74,11 @@ impl Steps {
     /// After the health check has passed: starts the workers and timers that have waited for that. Returns a line for people.
     pub(super) async fn start_held_back(&self, work: &Work) -> Result<String, Failure> {
         let Some(expected) = &work.expected else { return Ok(String::new()) };
+        if let ServiceSpec::Compose { project, wait } = &expected.service.service
+            && project.services.len() > 1
+        {
+            crate::compose::services::start(project, false, *wait).await.map_err(super::compose_failed)?;
+        }
         match self.units_behind(work, &expected.service.service).await {
             Some(units) => units.start_held_back().await,
             None => Ok(String::new()),

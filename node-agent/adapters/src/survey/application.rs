@@ -19,7 +19,7 @@ use std::{collections::BTreeSet, fs, time::Duration};
 /// Its files may be on a share that hangs.
 const FILES_WITHIN: Duration = Duration::from_secs(120);
 const MOUNTS: &str = "/proc/self/mountinfo";
-const NOBODY: u32 = 65534;
+pub(super) const NOBODY: u32 = 65534;
 /// These name the account or the host, and would be taken for parts of a database login.
 const OF_SYSTEM: [&str; 4] = ["USER", "LOGNAME", "USERNAME", "HOSTNAME"];
 

@@ -2,6 +2,7 @@
 //! observation is a value, or else the reason why it is unknown.
 
 mod application;
+mod containers;
 mod files;
 mod network;
 mod reader;
@@ -27,7 +28,7 @@ use std::{fs, path::Path};
 const WITHIN: Millis = Millis::from_secs(10);
 
 /// The tools of which `discover` says that they are missing.
-const PROGRAMS: [&str; 5] = ["pg_dump", "mariadb", "mariadb-dump", "mysqldump", "nft"];
+const PROGRAMS: [&str; 6] = ["docker", "pg_dump", "mariadb", "mariadb-dump", "mysqldump", "nft"];
 
 /// Units, sockets and balancers, and the processes behind them. `also` is a unit that systemd may not have loaded.
 async fn host(also: Option<&str>) -> (Survey, Vec<census::Running>) {
@@ -54,7 +55,7 @@ async fn host(also: Option<&str>) -> (Survey, Vec<census::Running>) {
 
 /// The host, and the application if `unit` runs there. `configs` are files that a person has named.
 pub async fn site(unit: &str, configs: &[String]) -> Survey {
-    let (mut survey, processes) = host(Some(unit)).await;
+    let (mut survey, processes) = host(Some(unit).filter(|unit| !unit.is_empty())).await;
     survey.programs.extend(PROGRAMS.into_iter().filter(|name| Tool::find(name).is_some()).map(str::to_owned));
     survey.unit_files = survey.take(Subject::Units, container_units()).unwrap_or_default();
     survey.pages = pages(survey.document_roots());
@@ -64,6 +65,7 @@ pub async fn site(unit: &str, configs: &[String]) -> Survey {
     if let Some(unit) = survey.unit(unit).filter(|unit| unit.is_active).cloned() {
         application::observe(&mut survey, unit, &processes, configs).await;
     }
+    containers::observe(&mut survey, &processes, configs).await;
     survey
 }
 

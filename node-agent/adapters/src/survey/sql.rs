@@ -2,12 +2,14 @@
 //!
 //! Only those programs know a distribution's sockets and the administrator's option files.
 
-use super::application::account;
+use super::application::{NOBODY, account};
 use crate::{
-    exec::launch::account::setpriv,
+    compose::{self, docker},
+    exec::launch::{Identity, account::setpriv},
     spawn::{Tool, census},
     systemd::inventory,
 };
+use lockkeeper_core::compose::service_at;
 use lockkeeper_core::discover::{
     ApplicationLogin, DatabaseAnswers, Family, Questions, Session, Subject, Survey,
 };
@@ -27,17 +29,75 @@ pub struct Administrator {
     pub port: u16,
     /// Its socket, or of PostgreSQL the directory of that, if it is not the client's usual one.
     pub socket: Option<String>,
+    /// The name that leads to its container; empty if it has none.
+    pub service: String,
 }
 
 impl Administrator {
     /// With the socket that root's environment names for the client.
     pub fn new(family: Family, port: u16) -> Self {
         let variable = if family == Family::Postgres { "PGHOST" } else { "MYSQL_UNIX_PORT" };
-        Self { family, port, socket: std::env::var_os(variable).and_then(|path| path.into_string().ok()) }
+        Self {
+            family,
+            port,
+            socket: std::env::var_os(variable).and_then(|path| path.into_string().ok()),
+            service: String::new(),
+        }
+    }
+
+    /// The same in the container that this name leads to, unless it is empty.
+    pub fn inside(self, service: &str) -> Self {
+        Self { service: service.to_owned(), ..self }
+    }
+
+    /// The container's own client, as the superuser that its variables have made.
+    async fn client_inside(&self, database: &str, options: &[&str]) -> Result<Tool, String> {
+        let project = service_at(&self.service).unwrap_or_default().0;
+        let own = compose::containers(project)
+            .await?
+            .into_iter()
+            .find(|one| one.runs() && !one.is_one_off && one.host() == self.service);
+        let own = own.ok_or_else(|| format!("no container of {} is running", self.service))?;
+        let setting = async |names: &[&str]| {
+            let find = |end: &str| names.iter().find_map(|name| own.environment.get(&format!("{name}{end}")));
+            match (find(""), find("_FILE")) {
+                (None, Some(file)) => {
+                    Ok(docker(["exec", &own.id, "cat", file]).printed().await?.trim_end().to_owned())
+                }
+                (value, _) => Ok::<_, String>(value.cloned().unwrap_or_default()),
+            }
+        };
+        // Values are passed by name, since arguments are public.
+        let exec = |names: &[&str], program: &[&str]| {
+            let names = Vec::from_iter(names.iter().map(|name| format!("--env={name}")));
+            let start = ["exec", "--interactive"]
+                .into_iter()
+                .chain(names.iter().map(String::as_str))
+                .chain([own.id.as_str()]);
+            docker(start.chain(program.iter().chain(options).copied()))
+        };
+        if self.family == Family::Postgres {
+            let user = Some(setting(&["POSTGRES_USER"]).await?).filter(|user| !user.is_empty());
+            let psql = exec(&["PGUSER", "PGPASSWORD", "PGDATABASE", "PGOPTIONS"], &["psql", "-XAtqw"]);
+            let psql = psql
+                .env("PGUSER", user.unwrap_or("postgres".to_owned()))
+                .env("PGPASSWORD", setting(&["POSTGRES_PASSWORD"]).await?);
+            return Ok(psql.env("PGDATABASE", if database.is_empty() { "postgres" } else { database }));
+        }
+        let is_mariadb = docker(["exec", &own.id, "mariadb", "--version"]).succeeds().await?;
+        let chosen = (!database.is_empty()).then(|| format!("--database={database}"));
+        let program = [if is_mariadb { "mariadb" } else { "mysql" }, "-BN", "--user=root"]
+            .into_iter()
+            .chain(chosen.as_deref());
+        let password = setting(&["MARIADB_ROOT_PASSWORD", "MYSQL_ROOT_PASSWORD"]).await?;
+        Ok(exec(&["MYSQL_PWD"], &Vec::from_iter(program)).env("MYSQL_PWD", password))
     }
 
     /// Its client with these options; in its usual database if `database` is empty.
     async fn client(&self, database: &str, options: &[&str]) -> Result<Tool, String> {
+        if !self.service.is_empty() {
+            return self.client_inside(database, options).await;
+        }
         if self.family == Family::Postgres {
             let psql = Tool::new(
                 ["runuser", "-u", "postgres", "--", "psql", "-XAtqw"].iter().chain(options).copied(),
@@ -115,7 +175,12 @@ async fn rows(client: Tool, sql: &str) -> Result<Vec<String>, String> {
 /// The application's configuration chooses the server, so its client gets none of root's files and passwords.
 async fn as_application(questions: &Questions, login: &ApplicationLogin) -> Result<Vec<String>, String> {
     let (ApplicationLogin { unit, host, user, password }, name) = (login, &questions.name);
-    let shown = inventory::running(unit).await.map_err(|failure| failure.message())?;
+    // A container's account need not exist on the host.
+    let shown = if service_at(unit).is_some() {
+        None
+    } else {
+        Some(inventory::running(unit).await.map_err(|failure| failure.message())?)
+    };
     let processes = census::all().map_err(|error| error.to_string())?;
     let own = Vec::from_iter(processes.iter().filter(|process| process.unit == *unit));
     let port = &questions.port.to_string();
@@ -138,17 +203,26 @@ async fn as_application(questions: &Questions, login: &ApplicationLogin) -> Resu
         }
     };
     Tool::find(&words[0]).ok_or_else(|| format!("{} is not installed", words[0]))?;
-    let client = Tool::new([setpriv(&account(&shown, &own)), words].concat()).env("HOME", "/nonexistent");
+    let client = Tool::new(
+        [
+            setpriv(&shown.map_or(Identity { uid: NOBODY, gid: NOBODY, groups: Vec::new() }, |shown| {
+                account(&shown, &own)
+            })),
+            words,
+        ]
+        .concat(),
+    )
+    .env("HOME", "/nonexistent");
     rows(variables.into_iter().fold(client, |client, (name, value)| client.env(name, value)), &questions.sql)
         .await
 }
 
 /// Asks the application's database.
 pub async fn ask(questions: &Questions) -> Survey {
-    let Questions { family, port, name, sql, login } = questions;
+    let Questions { family, port, service, name, sql, login } = questions;
     let rows = match login {
         Some(login) => as_application(questions, login).await,
-        None => Administrator::new(*family, *port).ask(name, sql).await,
+        None => Administrator::new(*family, *port).inside(service).ask(name, sql).await,
     };
     let (mut survey, by_administrator) = (Survey::default(), login.is_none());
     survey.database =

@@ -81,7 +81,7 @@ pub(crate) fn units_of(service: &ServiceSpec) -> Vec<String> {
     match service {
         ServiceSpec::Systemd { units, .. } => units.clone(),
         ServiceSpec::Command { start, .. } => started_by(start).and_then(Result::ok).unwrap_or_default(),
-        ServiceSpec::Process { .. } | ServiceSpec::Windows(_) => Vec::new(),
+        ServiceSpec::Process { .. } | ServiceSpec::Windows(_) | ServiceSpec::Compose { .. } => Vec::new(),
     }
 }
 

@@ -6,17 +6,21 @@ use super::{
     run::{Outcome, Run, append},
 };
 use crate::{
-    HostCode,
+    HostCode, compose,
     exec::direct,
     files::{blocking, on_files, tree::release_hash},
     migration::image::{self, UnpackedImage},
     release::{self, Held, Installation, Task, directories::stage, steps::site_files::warnings},
     sandbox::Apart,
+    service::container::Container,
     spawn::transcript,
 };
 use lockkeeper_core::{
+    compose::Project,
+    document::is_host,
+    login,
     plan::{
-        action::{OnAgentLoss, StageRelease},
+        action::{CredentialDelivery, OnAgentLoss, StageRelease},
         trial::TrialVerdict,
     },
     step::release::{Release, ReleaseKind},
@@ -119,7 +123,11 @@ impl Run<'_> {
             ReleaseKind::Image(spec) => {
                 let unpacked =
                     UnpackedImage::unpack(spec, &new.version, self.tries.place.join("image")).await;
-                let unpacked = unpacked.map_err(|why| open(HostCode::NotApart.failure(why)))?;
+                let mut unpacked = unpacked.map_err(|why| open(HostCode::NotApart.failure(why)))?;
+                if let Some(project) = &spec.compose {
+                    let container = self.composed(new, project, sandbox).await;
+                    unpacked.composed = Some(container.map_err(|why| open(HostCode::NotApart.failure(why)))?);
+                }
                 sandbox
                     .seen_at
                     .push((self.image.get_or_init(|| unpacked).directory.clone(), image::ROOT.into()));
@@ -133,6 +141,38 @@ impl Run<'_> {
             ReleaseKind::Deb(_) | ReleaseKind::Rpm(_) => {}
         }
         Ok(())
+    }
+
+    /// The container that the project would make. The name by which that reaches the database is made to lead to the copy.
+    async fn composed(
+        &self,
+        new: &Release,
+        project: &Project,
+        sandbox: &mut Apart,
+    ) -> Result<Container, String> {
+        let (config, present) =
+            tokio::try_join!(release::future_config(new, project), compose::main_container(project))?;
+        let container = Container::of_service(config.service(project.main())?, &present);
+        let name = self.order.targets.databases.get(self.database).map(|spec| &spec.name);
+        let variables =
+            String::from_iter(container.variables.iter().map(|(name, value)| format!("{name}={value}\n")));
+        let files = self.order.upgrades.iter().flat_map(|step| match &step.credential {
+            CredentialDelivery::Application { files, .. } => files.as_slice(),
+            _ => &[],
+        });
+        let texts = files.filter_map(|file| crate::trusted::read_to_string(file).ok()).chain([variables]);
+        for login in texts
+            .flat_map(|text| login::find(&text))
+            .filter(|login| login.database.is_empty() || Some(&login.database) == name)
+        {
+            let (host, port) = login.server();
+            if is_host(host) {
+                // Without a port of its own, a login has that of the copy's server.
+                sandbox.hosts.push(host.to_owned());
+                sandbox.servers.extend(login.has_port().then(|| (host.to_owned(), port)));
+            }
+        }
+        Ok(container)
     }
 
     /// Switches to the new release before the migration would, so that what the migration writes can be told apart.

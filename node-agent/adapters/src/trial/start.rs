@@ -11,6 +11,7 @@ use crate::{
         launch::{Command, Launch},
     },
     files::blocking,
+    migration::image::UnpackedImage,
     probe,
     sandbox::Apart,
     service::container::Container,
@@ -47,6 +48,17 @@ impl Run<'_> {
                 None => return Ok(self.after_stop(sandbox, stop, command).await),
             },
             (None, ServiceSpec::Systemd { units, .. }) => units.clone(),
+            (None, ServiceSpec::Compose { project, .. }) => {
+                let Some((image, container)) =
+                    self.image.get().and_then(|image| Some((image, image.composed.as_ref()?)))
+                else {
+                    return Ok(Err("its image was not unpacked".to_owned()));
+                };
+                if self.order.setup.settings.services.is_empty() {
+                    self.report(|report| report.started_units = vec![project.main().to_owned()]);
+                }
+                return Ok(self.image_job(image, container, start).await);
+            }
             (None, ServiceSpec::Windows(_)) => return Ok(Err("it is a Windows service".to_owned())),
         };
         let is_service =
@@ -101,21 +113,23 @@ impl Run<'_> {
         beside: Vec<Service>,
         start: &TrialStart,
     ) -> Result<Job, String> {
+        match self.image.get() {
+            Some(image) => self.image_job(image, &Container::of(&service)?, start).await,
+            None => Launch { service: Some(service), beside, ..Launch::default() }
+                .job(&self.tries.program, Job::look(Vec::new(), start.within)),
+        }
+    }
+
+    async fn image_job(
+        &self,
+        image: &UnpackedImage,
+        container: &Container,
+        start: &TrialStart,
+    ) -> Result<Job, String> {
         let (program, mut job) = (&self.tries.program, Job::look(Vec::new(), start.within));
-        let launch = match self.image.get() {
-            Some(image) => {
-                job.until = Some(start.until.clone());
-                let container = Container::of(&service)?;
-                Launch {
-                    command: image
-                        .command(&container, "", Command::default(), program, &mut job.until)
-                        .await?,
-                    ..Launch::default()
-                }
-            }
-            None => Launch { service: Some(service), beside, ..Launch::default() },
-        };
-        launch.job(program, job)
+        job.until = Some(start.until.clone());
+        let command = image.command(container, "", Command::default(), program, &mut job.until).await?;
+        Launch { command, ..Launch::default() }.job(program, job)
     }
 }
 

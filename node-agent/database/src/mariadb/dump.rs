@@ -249,8 +249,10 @@ impl MariaDb {
         found: &Found,
         input: Option<&Path>,
     ) -> Answer<()> {
-        let (_workspace, options) =
-            Workspace::with_password(&self.means.data, &(options(found) + more_options))?;
+        let (_workspace, options) = Workspace::with_password(
+            &self.means.data,
+            &(options(found, &found.server.instance.address().await?) + more_options),
+        )?;
         let mut argv = vec![self.means.bin.join(program).to_string_lossy().into_owned()];
         // This one must come first; files of the host's own are not read then.
         argv.push(format!("--defaults-file={}", options.display()));
@@ -263,7 +265,10 @@ impl MariaDb {
         let end = self
             .means
             .programs
-            .run(ProgramRun { argv, env, input: input.map(Path::to_owned), timeout: PROGRAM_LIMIT })
+            .run_client(
+                &self.spec.access.client_image,
+                ProgramRun { argv, env, input: input.map(Path::to_owned), timeout: PROGRAM_LIMIT },
+            )
             .await
             .map_err(|why| DatabaseCode::Program.refuse(format!("{program} cannot be started: {why}")))?;
         match end.status {
@@ -300,7 +305,7 @@ fn quoted(text: &str) -> String {
 }
 
 /// Where and as whom the programs connect.
-fn options(found: &Found) -> String {
+fn options(found: &Found, address: &str) -> String {
     let (instance, login) = (&found.server.instance, &found.login);
     let flavor = found.server.session.flavor();
     let tls = match &instance.tls {
@@ -313,7 +318,7 @@ fn options(found: &Found) -> String {
     format!(
         "[client]\nprotocol=tcp\nhost={}\nport={}\nuser={}\npassword={}\n{tls}default-character-set=utf8mb4\n\
          max-allowed-packet=1G\n",
-        quoted(&instance.host),
+        quoted(address),
         instance.port,
         quoted(&login.user),
         quoted(login.password.expose_secret())

@@ -163,7 +163,9 @@ async fn log_in(
 }
 
 async fn greeted(route: &Route) -> io::Result<(TcpStream, Packet)> {
-    let mut server = TcpStream::connect((route.instance.host.as_str(), route.instance.port)).await?;
+    let mut server =
+        TcpStream::connect((crate::containers::resolve(&route.instance.host).await?, route.instance.port))
+            .await?;
     server.set_nodelay(true)?;
     let greeting = Packet::read(&mut server).await?;
     Ok((server, greeting))

@@ -87,7 +87,7 @@ async fn connect(
     login: &Login,
     purpose: Purpose,
 ) -> Result<Answer<Session>, Error> {
-    let mut conn = Conn::new(options(instance, database, login)).await?;
+    let mut conn = log_in(instance, database, login).await?;
     let version: String = conn.query_first("select version()").await?.unwrap_or_default();
     if let Err(refusal) = check_version(instance, &version) {
         return Ok(Err(refusal));
@@ -101,7 +101,7 @@ async fn connect(
 /// Logs in once, so that MySQL caches the password. Until then a client needs TLS or the server's RSA key, which most drivers do not
 /// fetch by default. If this fails, the client's own login reports why.
 pub(super) async fn cache_password(instance: &Instance, login: &Login) {
-    let once = async { Conn::new(options(instance, None, login)).await?.disconnect().await };
+    let once = async { log_in(instance, None, login).await?.disconnect().await };
     if !matches!(tokio::time::timeout(CONNECT_LIMIT, once).await, Ok(Ok(()))) {
         tracing::debug!(login = login.user, "the server has not cached the password");
     }
@@ -133,7 +133,12 @@ fn settings(flavor: Flavor, purpose: Purpose) -> Vec<String> {
     settings
 }
 
-fn options(instance: &Instance, database: Option<&str>, login: &Login) -> Opts {
+async fn log_in(instance: &Instance, database: Option<&str>, login: &Login) -> Result<Conn, Error> {
+    let address = crate::containers::resolve(&instance.host).await?;
+    Conn::new(options(instance, &address, database, login)).await
+}
+
+fn options(instance: &Instance, address: &str, database: Option<&str>, login: &Login) -> Opts {
     let tls = instance.tls.as_ref().map(|tls| {
         SslOpts::default()
             .with_root_certs(vec![PathBuf::from(&tls.ca).into()])
@@ -142,7 +147,7 @@ fn options(instance: &Instance, database: Option<&str>, login: &Login) -> Opts {
             .with_danger_tls_hostname_override(tls.any_name.then_some(ANY_NAME))
     });
     OptsBuilder::default()
-        .ip_or_hostname(&instance.host)
+        .ip_or_hostname(address)
         .tcp_port(instance.port)
         .prefer_socket(false)
         .user(Some(&login.user))

@@ -174,7 +174,7 @@ impl Postgres {
         argv.extend(arguments.iter().map(|&argument| argument.to_owned()));
         argv.push(file.to_string_lossy().into_owned());
         let mut env = BTreeMap::from([
-            ("PGHOST".to_owned(), instance.host.clone()),
+            ("PGHOST".to_owned(), instance.address().await?),
             ("PGPORT".to_owned(), instance.port.to_string()),
             ("PGUSER".to_owned(), login.user.clone()),
             ("PGOPTIONS".to_owned(), options),
@@ -210,10 +210,11 @@ impl Postgres {
 
     /// What a program printed that ended well. `program` is what people are told of it.
     pub(super) async fn ran(&self, program: &str, run: ProgramRun) -> Answer<String> {
+        let is_client = ["pg_dump", "pg_restore"].iter().any(|client| program.ends_with(client));
         let end = self
             .means
             .programs
-            .run(run)
+            .run_client(if is_client { &self.spec.access.client_image } else { "" }, run)
             .await
             .map_err(|why| DatabaseCode::Program.refuse(format!("{program} cannot be started: {why}")))?;
         match end.status {

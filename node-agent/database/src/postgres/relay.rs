@@ -214,7 +214,8 @@ async fn connect(instance: &Instance) -> io::Result<Box<dyn Stream>> {
         let socket = format!("{}/.s.PGSQL.{}", instance.host, instance.port);
         return Ok(Box::new(UnixStream::connect(socket).await?));
     }
-    let mut server = TcpStream::connect((instance.host.as_str(), instance.port)).await?;
+    let mut server =
+        TcpStream::connect((crate::containers::resolve(&instance.host).await?, instance.port)).await?;
     server.set_nodelay(true)?;
     let Some(tls) = &instance.tls else { return Ok(Box::new(server)) };
     server.write_all(&[0, 0, 0, 8]).await?;

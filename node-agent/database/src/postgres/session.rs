@@ -177,7 +177,7 @@ impl Session {
     ) -> Answer<Option<Self>> {
         let mut config = Config::new();
         config
-            .host(&instance.host)
+            .host(instance.address().await?)
             .port(instance.port)
             .user(&login.user)
             .password(login.password.expose_secret())

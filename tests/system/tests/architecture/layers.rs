@@ -12,7 +12,7 @@ const SOURCE: &str = "node-agent/adapters/src";
 const ORDER: &str = "
     clock code template mountinfo trusted service_state tls http
     spawn
-    systemd exec secret notify mail database_means isolation windows files probe
+    systemd exec compose secret notify mail database_means isolation windows files probe
     steps service release balancer by_hand
     sandbox migration trial
     survey facts

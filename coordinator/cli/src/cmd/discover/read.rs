@@ -5,10 +5,19 @@ use crate::{
     host::{HostError, Observation, Remotes, Request, together},
 };
 use futures::future::join_all;
-use lockkeeper_core::discover::{Given, Proposal, Site, Survey};
+use lockkeeper_core::{
+    compose::Container,
+    discover::{Given, Proposal, Site, Survey, application_unit},
+    setup::THIS_HOST,
+};
+
+/// What messages call a host.
+pub(super) fn shown(ssh: &str) -> &str {
+    if ssh == THIS_HOST { "this host" } else { ssh }
+}
 
 async fn observe(remotes: &Remotes, ssh: &str, observation: Observation) -> Result<Survey, HostError> {
-    let survey = remotes.ask_at((ssh, ssh), Request::Observe(observation), "read it").await?;
+    let survey = remotes.ask_at((shown(ssh), ssh), Request::Observe(observation), "read it").await?;
     Ok(Survey { ssh: ssh.to_owned(), ..survey })
 }
 
@@ -39,7 +48,8 @@ async fn sessions(remotes: &Remotes, site: &Site<'_>, hosts: &[Survey]) -> Resul
     let ask = async |host: &Survey| {
         let mut all = observe(remotes, &host.ssh, Observation::Names(site.names_to_resolve(host))).await?;
         for (port, family) in host.database_servers() {
-            all.absorb(observe(remotes, &host.ssh, Observation::Sessions(family, port)).await?);
+            let service = host.server_at(port).map(Container::host).unwrap_or_default();
+            all.absorb(observe(remotes, &host.ssh, Observation::Sessions(family, port, service)).await?);
         }
         Ok(all)
     };
@@ -66,6 +76,7 @@ pub(super) async fn proposal(
     configs: &[String],
 ) -> Result<Proposal, CliError> {
     let mut hosts = surveys(remotes, targets, &given.unit, configs).await?;
+    given.unit = application_unit(&hosts, &given.unit).map_err(refused)?;
     if let Some(unit) = Site::new(&hosts, &given).map_err(refused)?.better_unit().map(str::to_owned) {
         given.unit = unit;
         hosts = surveys(remotes, targets, &given.unit, configs).await?;

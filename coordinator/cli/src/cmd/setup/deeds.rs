@@ -46,7 +46,7 @@ pub async fn on_host(
         Deed::NewUpstream(upstream, _) => Change::Upstream { upstream: upstream.clone(), create: true },
         Deed::Hold(holder) => Change::Hold(holder.clone()),
         Deed::Rules(database, lines) => Change::Rules(database.port, lines.clone()),
-        Deed::Login(database) => Change::Login(database.dialect, database.port, local.login()?.to_owned()),
+        Deed::Login(database) => Change::Login(database.clone(), local.login()?.to_owned()),
         Deed::Start => Change::Start,
         Deed::Renew(name) => Change::Renew(name.to_string()),
         Deed::Restart => Change::Restart,

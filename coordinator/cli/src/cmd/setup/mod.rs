@@ -22,7 +22,7 @@ use lockkeeper_core::setup::{Act, Deed, Seen, next, unfit};
 use std::path::PathBuf;
 use told::Told;
 
-/// Install Lockkeeper on all hosts over ssh and form a cluster.
+/// Install Lockkeeper on all hosts and form a cluster.
 ///
 /// hosts.toml lists the hosts, their ssh addresses and the operators. Each host gets the program, agent.toml,
 /// secrets and the boot guard. The first member creates the cluster and the others join. Then the cluster
@@ -67,8 +67,8 @@ pub struct Args {
 const HELP: &str = "\
 Changes: on each host what is listed above; here the root certificate at --ca-out, the first admin's
   context in the directory of contexts, and a directory for each person. An agent that is installed
-  is never replaced by another build. Needs: ssh to every host without a prompt (keys, known hosts),
-  as root or with passwordless sudo.
+  is never replaced by another build. Needs: root or passwordless sudo on every host, and ssh without a
+  prompt (keys, known hosts) to all but the one with ssh = \".\", which is this one.
 Ctrl-C: an action already started on a host finishes there. Run the same command again to continue.
 Exit codes: 0 done, or nothing to change; 1 error; 2 with --dry-run: something would be changed; 3
   done, but `doctor` finds a blocking problem, or --remove is refused (LK7312); 64 it has to ask, and

@@ -364,6 +364,10 @@ fn access(table: &Section<'_>, engine: Option<Engine>) -> Access {
         application: application.to_owned(),
         upgrade_connections: get(|can| can.connection_limit, "upgrade_connections")
             .and_then(|item| item.number(1..=UPGRADE_CONNECTIONS_MAX)),
+        client_image: get(|can| can.poolers, "client_image")
+            .and_then(|item| item.filled())
+            .unwrap_or_default()
+            .to_owned(),
         poolers: poolers.iter().filter_map(pooler).collect(),
         pooler_reset: get(|can| can.poolers, "pooler_reset")
             .and_then(|item| item.texts())

@@ -137,7 +137,10 @@ fn start(steps: &[&Step]) -> Result<TrialStart, String> {
     }
     let log = match service {
         ServiceSpec::Process { log, .. } => log.clone(),
-        ServiceSpec::Command { .. } | ServiceSpec::Windows(_) | ServiceSpec::Systemd { .. } => String::new(),
+        ServiceSpec::Command { .. }
+        | ServiceSpec::Windows(_)
+        | ServiceSpec::Systemd { .. }
+        | ServiceSpec::Compose { .. } => String::new(),
     };
     let until = Until {
         probes,

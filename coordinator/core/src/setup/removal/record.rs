@@ -32,6 +32,8 @@ pub enum Entry {
     LineEnd(u16),
     /// The login `lockkeeper` on the server with this port.
     Login(Family, u16),
+    /// The same on the server in the container that this name leads to.
+    ServiceLogin(Family, String),
     /// A removal has begun.
     RemovalBegun,
     /// It needs the database no more, so the login may be gone.
@@ -63,11 +65,15 @@ impl Entry {
                 Self::Rule(port.parse().ok()?, rule.to_owned())
             }
             "line-end" => Self::LineEnd(rest.parse().ok()?),
-            "login" => {
-                let (engine, port) = rest.split_once(' ')?;
+            "login" | "service-login" => {
+                let (engine, place) = rest.split_once(' ')?;
                 let dialect =
                     [Family::Postgres, Family::Mysql].into_iter().find(|one| one.as_str() == engine)?;
-                Self::Login(dialect, port.parse().ok()?)
+                if word == "login" {
+                    Self::Login(dialect, place.parse().ok()?)
+                } else {
+                    Self::ServiceLogin(dialect, place.to_owned())
+                }
             }
             "removal-begun" => Self::RemovalBegun,
             "removal-database-done" => Self::DatabaseDone,
@@ -93,6 +99,7 @@ impl Entry {
             Self::Rule(port, rule) => format!("rule {port} {rule}"),
             Self::LineEnd(port) => format!("line-end {port}"),
             Self::Login(dialect, port) => format!("login {} {port}", dialect.as_str()),
+            Self::ServiceLogin(dialect, service) => format!("service-login {} {service}", dialect.as_str()),
             Self::RemovalBegun => "removal-begun".to_owned(),
             Self::DatabaseDone => "removal-database-done".to_owned(),
             Self::LoginStays => "removal-login-stays".to_owned(),
@@ -113,7 +120,7 @@ impl Entry {
             Self::Upstream(name) => format!("Lockkeeper's file in the nginx upstream {name}"),
             Self::Hold(holder) => format!("the lines that hold requests in {holder}"),
             Self::Rule(_, rule) => format!("the line `{rule}` of pg_hba.conf"),
-            Self::Login(..) => "the database login lockkeeper".to_owned(),
+            Self::Login(..) | Self::ServiceLogin(..) => "the database login lockkeeper".to_owned(),
             Self::Kept(text) => text.clone(),
             Self::Complete
             | Self::LineEnd(_)
@@ -133,6 +140,6 @@ impl Entry {
 
     /// Whether it is on the database server.
     pub(super) const fn is_access(&self) -> bool {
-        matches!(self, Self::Rule(..) | Self::Login(..))
+        matches!(self, Self::Rule(..) | Self::Login(..) | Self::ServiceLogin(..))
     }
 }

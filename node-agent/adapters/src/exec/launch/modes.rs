@@ -25,7 +25,7 @@ const FILE_MAX: u64 = 16 << 20;
 /// In memory. Below it are the copies that commands get.
 pub(super) const SCRATCH: &str = "/run/lockkeeper-commands";
 
-fn order<T: DeserializeOwned>() -> io::Result<T> {
+pub(crate) fn order<T: DeserializeOwned>() -> io::Result<T> {
     // The parser's text could quote a secret.
     serde_json::from_slice(std::env::var_os(VARIABLE).unwrap_or_default().as_encoded_bytes())
         .map_err(|_| io::Error::other(format!("{VARIABLE} cannot be read")))
@@ -129,7 +129,7 @@ impl Launch {
     }
 
     /// Copies [`Launch::files`] into `directory` with the login in them. Returns each file with its copy.
-    pub(super) fn copy_files(&self, directory: &str) -> io::Result<Vec<(String, String)>> {
+    pub(crate) fn copy_files(&self, directory: &str) -> io::Result<Vec<(String, String)>> {
         let login = self.command.login.clone().unwrap_or_default();
         let copy = |(nth, file): (usize, &String)| {
             let (original, mut text) = (trusted::open(file.as_ref()).map_err(about(file))?, String::new());

@@ -99,7 +99,9 @@ async fn server(cluster: &Cluster<'_>, site: &Site, server: &Server, keep_databa
         let records = site.hosts.values().flat_map(|traces| &traces.record);
         if let Some(admin) = &server.access.admin
             && (admin.user != "lockkeeper"
-                || !records.into_iter().any(|entry| matches!(entry, Entry::Login(..))))
+                || !records
+                    .into_iter()
+                    .any(|entry| matches!(entry, Entry::Login(..) | Entry::ServiceLogin(..))))
         {
             kept.push(format!(
                 "the login {}, which setup did not create, and access rules that you added for it",

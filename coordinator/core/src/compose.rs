@@ -1,0 +1,207 @@
+//! A project of Docker Compose, and its containers as the engine describes them.
+//!
+//! Knows no YAML: what a project's files mean is always asked of Compose.
+
+use crate::step::endpoint;
+use serde::{Deserialize, Serialize};
+use std::{collections::BTreeMap, ops::Range};
+
+/// Ends `SERVICE.PROJECT.compose`, the name that leads to a service's container on this host, whichever address that has.
+const DOMAIN: &str = ".compose";
+
+/// As a migration command, it stands for the service's own command.
+pub const FIRST_START: &str = "first-start";
+
+/// The unit that keeps the daemon from starting the application's containers if the boot guard refuses.
+pub const GUARD_UNIT: &str = "lockkeeper-containers.service";
+
+/// The application's part of a project.
+#[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct Project {
+    /// Its name.
+    pub name: String,
+    /// Its directory.
+    pub directory: String,
+    /// Its Compose files, in their order.
+    pub files: Vec<String>,
+    /// The files with its variables; empty: `.env` in its directory.
+    pub env_files: Vec<String>,
+    /// The application's services. The first serves users.
+    pub services: Vec<String>,
+}
+
+impl Project {
+    /// `docker compose` for this project, with these arguments.
+    pub fn command<'a>(&self, arguments: impl IntoIterator<Item = &'a str>) -> Vec<String> {
+        let place =
+            [format!("--project-name={}", self.name), format!("--project-directory={}", self.directory)];
+        let files = self.files.iter().map(|file| format!("--file={file}"));
+        let variables = self.env_files.iter().map(|file| format!("--env-file={file}"));
+        let start =
+            ["docker", "compose"].map(str::to_owned).into_iter().chain(place).chain(files).chain(variables);
+        start.chain(arguments.into_iter().map(str::to_owned)).collect()
+    }
+
+    /// The same for all the application's services.
+    pub fn for_services(&self, arguments: &[&str]) -> Vec<String> {
+        [self.command(arguments.iter().copied()), self.services.clone()].concat()
+    }
+
+    /// The service that serves users.
+    pub fn main(&self) -> &str {
+        self.services.first().map_or("", String::as_str)
+    }
+
+    /// The name of the container in which the migration runs.
+    pub fn migration_container(&self) -> String {
+        format!("{}-lockkeeper-migration", self.name)
+    }
+}
+
+/// The arguments that create or start services from the images that are there, and touch no other service.
+pub const UP: [&str; 4] = ["up", "--no-deps", "--no-build", "--pull=never"];
+
+/// A container. Not `Debug`: its variables hold passwords.
+#[derive(Clone, Default, Serialize, Deserialize)]
+pub struct Container {
+    /// The engine's.
+    pub id: String,
+    /// Its project, with its own service as the only one.
+    pub project: Project,
+    /// Whether `compose run` has made it.
+    pub is_one_off: bool,
+    /// Its image, as the project names it.
+    pub image: String,
+    /// That image's ID, without the algorithm.
+    pub image_id: String,
+    /// The engine's word, such as `running`.
+    pub state: String,
+    /// Its restart policy, such as `always` or `no`.
+    pub restart: String,
+    /// Its main process on the host; 0 if it has none.
+    pub pid: u32,
+    /// Its variables, with those of its image.
+    pub environment: BTreeMap<String, String>,
+    /// What follows its entrypoint.
+    pub command: Vec<String>,
+    /// Its working directory.
+    pub directory: String,
+    /// Its volumes and bind mounts.
+    pub mounts: Vec<Mount>,
+    /// The TCP ports that are published: the host's address and port, and its own port.
+    pub published: Vec<(String, u16, u16)>,
+    /// The names by which the project's other containers reach it.
+    pub aliases: Vec<String>,
+    /// Its addresses. On the host's network it has that of the loopback.
+    pub addresses: Vec<String>,
+    /// Only `discover` reads these: the file names of its processes' executables.
+    pub programs: Vec<String>,
+    /// The TCP ports on which it listens, other than on its own loopback.
+    pub listens: Vec<u16>,
+    /// The path on the host and the text of the small files that are mounted into it.
+    pub files: Vec<(String, String)>,
+}
+
+/// See [`Container::mounts`].
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Mount {
+    /// The path on the host.
+    pub source: String,
+    /// The path in the container.
+    pub target: String,
+    /// The volume's name; empty for a bind mount.
+    pub volume: String,
+}
+
+impl Container {
+    /// Its service.
+    pub fn service(&self) -> &str {
+        self.project.main()
+    }
+
+    /// Whether it runs.
+    pub fn runs(&self) -> bool {
+        self.state == "running"
+    }
+
+    /// Whether it has no process, and the engine is not about to give it one.
+    pub fn is_stopped(&self) -> bool {
+        ["created", "exited", "dead"].contains(&self.state.as_str())
+    }
+
+    /// The name that leads to its service.
+    pub fn host(&self) -> String {
+        format!("{}.{}{DOMAIN}", self.service(), self.project.name)
+    }
+}
+
+/// The project and the service that a host's name leads to, if it is such a name.
+pub fn service_at(host: &str) -> Option<(&str, &str)> {
+    host.strip_suffix(DOMAIN)?.rsplit_once('.').map(|(service, project)| (project, service))
+}
+
+/// Whether a URL or `HOST:PORT` leads to a service's container.
+pub fn is_service_address(address: &str) -> bool {
+    service_at(endpoint(address).0).is_some()
+}
+
+/// An image's name and tag. None if it has no tag, or a digest that would outweigh another tag.
+pub fn tagged(image: &str) -> Option<(&str, &str)> {
+    image.rsplit_once(':').filter(|(name, tag)| !tag.contains('/') && !name.contains('@'))
+}
+
+/// The places of a text that may give an image the tag `old`, each with what must stand there for `new`.
+///
+/// A variable may hold only a part of the tag, as in `app:v${VERSION}-alpine`.
+pub fn tag_places<'a>(text: &str, old: &str, new: &'a str) -> Vec<(Range<usize>, &'a str)> {
+    let mut forms = vec![(old, new)];
+    let suffixes = old.match_indices('-').map(|(at, _)| old.split_at(at));
+    forms.extend(suffixes.filter_map(|(old, suffix)| Some((old, new.strip_suffix(suffix)?))));
+    forms.extend(Vec::from_iter(
+        forms.iter().filter_map(|(old, new)| old.strip_prefix('v').zip(new.strip_prefix('v'))),
+    ));
+    let in_tag = |c: char| c.is_ascii_alphanumeric() || "._-".contains(c);
+    let mut places = Vec::new();
+    for (old, new) in forms.into_iter().filter(|(old, _)| !old.is_empty()) {
+        // Behind the `-` of `${TAG:-1.0}` a default begins.
+        let whole = text.match_indices(old).map(|(at, _)| at..at + old.len()).filter(|at| {
+            let before = &text[..at.start];
+            (before.ends_with('-') || !before.ends_with(in_tag)) && !text[at.end..].starts_with(in_tag)
+        });
+        places.extend(whole.map(|at| (at, new)));
+    }
+    places.sort_by_key(|(at, _)| at.start);
+    places
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_tag_may_stand_whole_or_in_part() {
+        let found = |text: &'static str, old, new| {
+            Vec::from_iter(
+                tag_places(text, old, new).into_iter().map(|(at, new)| format!("{}>{new}", &text[at])),
+            )
+        };
+        assert_eq!(found("a:1.0\r\nb:11.0 c:1.0.1 ${T:-1.0}", "1.0", "2"), ["1.0>2", "1.0>2"]);
+        assert_eq!(
+            found("V=6.1\nI=wp:v6.1-apache", "v6.1-apache", "v6.8-apache"),
+            ["6.1>6.8", "v6.1-apache>v6.8-apache"]
+        );
+        assert_eq!(found("V=6.1", "6.1-apache", "6.8-fpm"), [""; 0]);
+    }
+
+    #[test]
+    fn only_a_tag_without_a_digest_can_be_changed() {
+        let tags = ["host:5000/app:1", "host:5000/app", "app:1@sha256:ab"].map(tagged);
+        assert_eq!(tags, [Some(("host:5000/app", "1")), None, None]);
+    }
+
+    #[test]
+    fn a_service_may_have_dots_in_its_name() {
+        assert_eq!(service_at("db.main.shop.compose"), Some(("shop", "db.main")));
+        assert_eq!(service_at("shop.compose"), None);
+    }
+}
