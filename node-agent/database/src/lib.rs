@@ -306,10 +306,11 @@ fn grant_holder(name: &DatabaseName, work: &Work) -> Answer<MemberName> {
     }
 }
 
-/// The holder's name, for the one who works its door: that must be somebody else, so that a frozen holder can be shut out.
+/// The holder's name, for the one who works its door: that must be somebody else, so that a frozen holder can be shut out,
+/// unless the plan has no other agent for the database.
 fn other_holder(name: &DatabaseName, work: &Work) -> Answer<String> {
     let holder = grant_holder(name, work)?;
-    if holder == work.me {
+    if holder == work.me && !work.inputs.contains_key(lockkeeper_core::rollout::assignment::SOLE_AGENT) {
         return Err(DatabaseCode::ExecutorIsHolder
             .refuse(format!("{holder} is the migrating node of {name} and cannot also manage its lockout")));
     }

@@ -249,6 +249,8 @@ codes! {
     AfterWithoutQuery = "LK2082", Error;
     /// An HTTPS health check would first meet its certificate after the migration.
     CertificateUntried = "LK2083", Error;
+    /// One agent both migrates a database and manages its lockout.
+    SoleAgent = "LK2084", Warning;
     /// A host that is rebooted also runs a database server or a balancer.
     RebootsShared = "LK2073", Warning;
     /// What rollouts left is still needed.

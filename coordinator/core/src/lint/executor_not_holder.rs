@@ -1,4 +1,5 @@
-//! Law: the holder of a grant never works its own door: a frozen holder could not shut it.
+//! Law: the holder of a grant never works its own door: a frozen holder could not shut it. The exception is a database for
+//! which the plan names no other agent at all.
 
 use super::{Case, broken, broken_whole};
 use crate::step::properties::Performer;
@@ -39,7 +40,10 @@ pub(super) fn law(case: &Case<'_>, faults: &mut Vec<Fault>) {
                 format!("no member may migrate {database}"),
             ));
         }
-        for member in upgraders.iter().filter(|m| executors.iter().all(|e| e == *m)) {
+        for member in upgraders
+            .iter()
+            .filter(|m| executors.iter().all(|e| e == *m) && !case.plan.policy.is_sole_agent(&target, m))
+        {
             let text = format!("if {member} migrates {database}, no other agent can manage its lockout");
             faults.push(broken_whole(FaultCode::LawExecutorNotHolder, text));
         }

@@ -12,9 +12,11 @@ pub(super) fn law(case: &Case<'_>, faults: &mut Vec<Fault>) {
             case.plan.policy.executors.iter().filter(|(t, _)| *t == target).flat_map(|(_, e)| e).collect();
         let is_local = matches!(&target, crate::step::SharedTarget::Balancer(name)
             if case.plan.targets.balancers.get(name).is_some_and(|spec| spec.kind.has_one_executor()));
+        // The plan has a warning of its own for that agent.
+        let is_sole = case.plan.policy.sole_agents().any(|(_, member)| named.contains(member));
         if named.is_empty() {
             faults.push(broken_whole(FaultCode::LawTwoExecutors, format!("no agent may manage {target}")));
-        } else if named.len() < 2 && !is_local {
+        } else if named.len() < 2 && !is_local && !is_sole {
             faults.push(
                 Fault::new(FaultCode::FewExecutors, format!("only one agent may manage {target}"))
                     .help("name a second executor in the cluster file"),

@@ -37,6 +37,18 @@ pub(super) fn check(input: &PlanInput<'_>, steps: &[Step]) -> Result<(), Report>
     if faults.is_empty() { Ok(()) } else { Err(Report::new(faults, String::new())) }
 }
 
+/// One warning for each database that a single agent migrates, locks and backs up.
+pub(super) fn sole_agent_warnings(plan: &Plan) -> impl Iterator<Item = Fault> {
+    plan.policy.sole_agents().map(|(database, member)| {
+        let text = format!(
+            "{database}: {member} both migrates it and manages its lockout. If {member} hangs or is lost, nobody locks its \
+             migration out, continues or rolls back until it is back, and a backup on {member} is lost with it"
+        );
+        let help = "keep a backup on another host; these guarantees need a second agent under executors";
+        Fault::new(FaultCode::SoleAgent, text).help(help)
+    })
+}
+
 /// One warning for each database that is migrated by a sysadmin.
 pub(super) fn sysadmin_warnings(plan: &Plan) -> impl Iterator<Item = Fault> {
     migrations(&plan.steps).filter_map(|UpgradeDatabase { database, .. }| {

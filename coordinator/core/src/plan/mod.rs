@@ -391,6 +391,23 @@ impl BoundFacts {
 }
 
 impl PlanPolicy {
+    /// The agent that both migrates `database` and manages its lockout, because no other may do either.
+    pub fn sole_agent(&self, database: &DatabaseName) -> Option<&MemberName> {
+        let [only] = self.upgraders.get(database)?.as_slice() else { return None };
+        let target = SharedTarget::Database(database.clone());
+        self.executors.iter().any(|(of, who)| *of == target && *who == [only.clone()]).then_some(only)
+    }
+
+    /// Whether `member` is the [`Self::sole_agent`] of `target`.
+    pub fn is_sole_agent(&self, target: &SharedTarget, member: &MemberName) -> bool {
+        matches!(target, SharedTarget::Database(database) if self.sole_agent(database) == Some(member))
+    }
+
+    /// Each database that has a [`Self::sole_agent`], with that agent.
+    pub fn sole_agents(&self) -> impl Iterator<Item = (&DatabaseName, &MemberName)> {
+        self.upgraders.keys().filter_map(|database| Some((database, self.sole_agent(database)?)))
+    }
+
     /// Whether this can be one of the persons who approve and start: where two are asked for, each must be somebody.
     pub fn counts(&self, who: &Actor) -> bool {
         !self.four_eyes || who.is_person()

@@ -166,6 +166,7 @@ impl PlanReport {
         warnings.extend(too_short(plan, forecast));
         warnings.extend(guessed(plan, forecast));
         warnings.extend(unproven(plan));
+        warnings.extend(super::migration::sole_agent_warnings(plan));
         warnings.extend(super::migration::sysadmin_warnings(plan));
         Self {
             earlier: None,

@@ -182,13 +182,17 @@ fn candidates(
     let list = named.iter().map(MemberName::as_str).collect::<Vec<_>>().join(", ");
     let is_local = matches!(target, SharedTarget::Balancer(name)
         if input.cluster.balancers.get(name).is_some_and(|spec| spec.kind.has_one_executor()));
+    // LK2084 says more.
+    let is_sole = input.strategy == Strategy::Offline
+        && !input.adopt
+        && input.cluster.databases.keys().any(|database| sole_agent(input, database).as_slice() == named);
     if ready == 0 {
         faults.push(
             Fault::new(FaultCode::NoExecutor, format!("no agent can manage {target}"))
                 .found(format!("executors: {list}; each is unreachable or cannot run the required steps"))
                 .help("see lockkeeper members; name others under executors in the cluster file"),
         );
-    } else if ready < 2 && !is_local {
+    } else if ready < 2 && !is_local && !is_sole {
         faults.push(
             Fault::new(FaultCode::FewExecutors, format!("only one agent can manage {target}"))
                 .found(format!("executors: {list}"))
@@ -198,7 +202,13 @@ fn candidates(
     candidates
 }
 
-/// Who may be elected: eligible by the profile, able, and not the only one who could work the door meanwhile.
+/// The database's only executor, if no other member is eligible to migrate it. An agent that is merely away changes nothing here.
+fn sole_agent(input: &PlanInput<'_>, database: &DatabaseName) -> Option<MemberName> {
+    let mut named = input.cluster.executors(&input.cluster.databases.get(database)?.executors);
+    (named.len() == 1 && named == input.profile.migrating(input.cluster, database)).then(|| named.pop())?
+}
+
+/// Who may be elected: eligible by the profile, able, and not the only one who could work the door while another could migrate.
 fn upgraders(
     input: &PlanInput<'_>,
     executors: &[(SharedTarget, Vec<MemberName>)],
@@ -216,7 +226,7 @@ fn upgraders(
             executors.iter().find(|(t, _)| *t == target).map(|(_, c)| c.as_slice()).unwrap_or_default();
         let other_door = |member: &MemberName| doors.iter().any(|executor| executor != member);
         let mut members = profile.migrating(input.cluster, database);
-        members.retain(|m| able(m) && other_door(m));
+        members.retain(|m| able(m) && (other_door(m) || sole_agent(input, database).is_some()));
         if members.is_empty() {
             let found = match &profile.upgrader {
                 Eligible::Any => "every member".to_owned(),

@@ -60,6 +60,9 @@ fn reached(spec: &ClusterSpec, name: &DatabaseName, database: &DatabaseSpec, loo
         (Some(schema), None) if good > 1 => {
             Finding::passed(name.as_str(), format!("schema {schema}, {good} agents reach it"))
         }
+        (Some(schema), None) if spec.agents().count() == 1 => {
+            Finding::passed(name.as_str(), format!("schema {schema}"))
+        }
         (Some(schema), None) if is_slow => {
             Finding::passed(name.as_str(), format!("schema {schema}, only one agent has reported so far"))
         }

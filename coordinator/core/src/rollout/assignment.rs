@@ -15,6 +15,9 @@ use std::{
     sync::Arc,
 };
 
+/// An input: the agent that gets this step both migrates its database and manages the lockout.
+pub const SOLE_AGENT: &str = "sole-agent";
+
 /// One attempt at one step, for the agent that has it.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Assignment {
@@ -136,6 +139,10 @@ fn inputs(state: &State, rollout: &Rollout, step: &Step) -> BTreeMap<String, Str
     }
     if rollout.settle_deferred(step).is_some() {
         inputs.insert(super::health::SETTLES_LATER.to_owned(), String::new());
+    }
+    if matches!(&step.action, Action::AdmitHolder(admit) if rollout.plan.policy.sole_agent(&admit.database).is_some())
+    {
+        inputs.insert(SOLE_AGENT.to_owned(), String::new());
     }
     inputs.extend(rollout.hold_input(step));
     inputs.extend(super::evidence::input(state, rollout, step));

@@ -202,7 +202,7 @@ pub enum Who {
     Member(MemberName),
     /// The committed executor of the step's shared target.
     Executor,
-    /// The committed executor, which must not be the holder of the database's grant.
+    /// The committed executor, which must not be the holder of the database's grant unless the plan has no other agent for it.
     ExecutorNotHolder,
     /// The holder of the database's grant, elected when it is due.
     Holder(DatabaseName),

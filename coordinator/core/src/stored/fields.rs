@@ -52,6 +52,7 @@ pub fn fields_feature(command: &Command) -> u32 {
         .map_or(FEATURE, |value| of_type(name, &value))
         .max(profile_feature(command))
         .max(values_feature(command))
+        .max(single_host_feature(command))
 }
 
 /// The feature of release 0.3.0, which renamed keys and steps of profiles.
@@ -95,6 +96,18 @@ fn values_feature(command: &Command) -> u32 {
         _ => false,
     };
     if new { NEW_NAMES_FEATURE } else { FEATURE_BASE }
+}
+
+/// The feature of the release after 0.4.0.
+const SINGLE_HOST_FEATURE: u32 = 10;
+
+/// Older agents reject the election of a database's executor, so they would apply the log differently.
+fn single_host_feature(command: &Command) -> u32 {
+    let new = match command {
+        Command::Apply { plan, .. } | Command::Submit { plan } => plan.policy.sole_agents().next().is_some(),
+        _ => false,
+    };
+    if new { SINGLE_HOST_FEATURE } else { FEATURE_BASE }
 }
 
 fn highest(features: impl Iterator<Item = u32>) -> u32 {

@@ -62,6 +62,7 @@ mod sample_profile;
 mod settings;
 mod setup;
 mod shipped;
+mod single_host;
 mod slips;
 mod stay;
 mod stored;

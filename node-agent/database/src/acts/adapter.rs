@@ -2,7 +2,7 @@
 
 use super::{Acting, Admits, Copies, Dialect, LoginAdapter, Opens, Reach, Reached, Shuts, Swaps, Watches};
 use crate::{
-    Answer, BeforeStart, Copier, DatabaseAdapter, Refusal, ServerSettings, Step,
+    Answer, BeforeStart, Copier, DatabaseAdapter, DatabaseCode, Refusal, ServerSettings, Step,
     backup::set::BackupSet,
     fingerprint,
     instance::{Instance, Login},
@@ -17,6 +17,10 @@ use lockkeeper_core::{ids::ClusterId, observe::Replication, rollout::replication
 use secrecy::SecretString;
 use std::collections::BTreeMap;
 use std::collections::BTreeSet;
+use tokio::time::{Duration, Instant};
+
+/// How long a step that has begun waits for a server that restarts.
+const RESTART_LIMIT: Duration = Duration::from_secs(30);
 
 /// What an engine is asked by day.
 #[async_trait]
@@ -138,7 +142,7 @@ where
         };
         let mut tried = self.try_out(&found, restores).await;
         if let Some(refusal) =
-            found.ledger().await.err().filter(|refusal| refusal.code == crate::DatabaseCode::TwinDatabase)
+            found.ledger().await.err().filter(|refusal| refusal.code == DatabaseCode::TwinDatabase)
         {
             tried.push(("recognise the database", Err(refusal)));
         }
@@ -167,7 +171,19 @@ where
     }
 
     async fn perform(&self, work: &Work) -> Result<(), Failure> {
-        Ok(self.leaving(work, self.act(work).await)?)
+        // If one of these fails, only an operator can go on. Both are fenced, and can be repeated.
+        let repeats = matches!(Step::of(&work.action), Ok(Step::CloseGrant | Step::OpenDoor));
+        let give_up = Instant::now() + RESTART_LIMIT;
+        loop {
+            match self.leaving(work, self.act(work).await) {
+                Err(refusal)
+                    if repeats && refusal.code == DatabaseCode::Unreachable && Instant::now() < give_up =>
+                {
+                    tokio::time::sleep(Duration::from_millis(500)).await;
+                }
+                answer => return Ok(answer?),
+            }
+        }
     }
 
     async fn postcheck(&self, work: &Work) -> Postcheck {

@@ -279,7 +279,8 @@ fn executors(document: &Document<'_>, named: &[Reference], what: &str, at: &Rang
         seen.push(&reference.name);
     }
     let one = if named.is_empty() { agents < 2 } else { named.len() < 2 };
-    if one {
+    // A single agent has nobody to add, and its plan says what that means.
+    if one && agents != 1 {
         document.at(
             at.clone(),
             Fault::new(FaultCode::OneExecutor, format!("only one agent may act on {what}"))

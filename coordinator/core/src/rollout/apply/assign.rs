@@ -136,7 +136,8 @@ fn check_who(rollout: &Rollout, step: &Step, member: &MemberName) -> Result<(), 
         return wrong("it is excluded");
     }
     let executor = || step.target.shared().and_then(|t| rollout.executors.get(&t));
-    if rollout.grant_before(step).is_some_and(|grant| grant.member == *member) {
+    let is_sole = step.target.shared().is_some_and(|t| rollout.plan.policy.is_sole_agent(&t, member));
+    if !is_sole && rollout.grant_before(step).is_some_and(|grant| grant.member == *member) {
         return wrong("it held the grant whose work is taken back");
     }
     match &step.who {
@@ -145,7 +146,7 @@ fn check_who(rollout: &Rollout, step: &Step, member: &MemberName) -> Result<(), 
         Who::Executor if executor() == Some(member) => Ok(()),
         Who::Executor => wrong("it is not the target's executor"),
         Who::ExecutorNotHolder if executor() != Some(member) => wrong("it is not the target's executor"),
-        Who::ExecutorNotHolder if holder(rollout, step.grant.as_ref()) == Some(member) => {
+        Who::ExecutorNotHolder if !is_sole && holder(rollout, step.grant.as_ref()) == Some(member) => {
             wrong("it holds the grant")
         }
         Who::ExecutorNotHolder => Ok(()),
@@ -194,6 +195,7 @@ pub(super) fn set_executor(
     }
     if let SharedTarget::Database(d) = target
         && holder(rollout, Some(d)) == Some(member)
+        && !rollout.plan.policy.is_sole_agent(target, member)
     {
         return wrong("it holds the grant");
     }

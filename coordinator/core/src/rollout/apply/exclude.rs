@@ -178,7 +178,9 @@ fn check(rollout: &Rollout, member: &MemberName, alone: bool, is_lost: bool) -> 
     for (target, candidates) in &plan.policy.executors {
         let mut others = candidates.iter().filter(stays);
         let possible = match target {
-            SharedTarget::Database(database) if is_to_be_upgraded(rollout, database) => {
+            SharedTarget::Database(database)
+                if is_to_be_upgraded(rollout, database) && plan.policy.sole_agent(database).is_none() =>
+            {
                 // Whoever upgrades it cannot work its door.
                 let may = plan.policy.upgraders.get(database).map(Vec::as_slice).unwrap_or_default();
                 others.any(|door| may.iter().filter(stays).any(|upgrader| upgrader != door))

@@ -52,7 +52,8 @@ pub(super) fn elect(
     if rollout.excluded.has(member) {
         return wrong("it is excluded");
     }
-    if rollout.executors.get(&SharedTarget::Database(database.clone())) == Some(member) {
+    let target = SharedTarget::Database(database.clone());
+    if rollout.executors.get(&target) == Some(member) && !rollout.plan.policy.is_sole_agent(&target, member) {
         return wrong("it is the executor of this database's door");
     }
     if let Some(named) = rollout.successors.get(database).filter(|named| *named != member) {

@@ -237,7 +237,9 @@ fn check_successor(
     let others = |(of, who): &(SharedTarget, Vec<MemberName>)| {
         *of == target && who.iter().any(|m| m != member && !rollout.excluded.has(m))
     };
-    if !rollout.plan.policy.executors.iter().any(others) {
+    if !rollout.plan.policy.executors.iter().any(others)
+        && !rollout.plan.policy.is_sole_agent(&target, member)
+    {
         return wrong("is the only one that can work its door");
     }
     Ok(())

@@ -8,7 +8,8 @@ use crate::{
     spec::WayBack,
 };
 
-/// Hands a step to the executor of its target, or first the target to who should do the step. That is not `never`.
+/// Hands a step to the executor of its target, or first the target to who should do the step. That is not `never`,
+/// unless the plan has no other agent for the target.
 pub(super) fn assign(
     rollout: &Rollout,
     facts: &Facts,
@@ -18,6 +19,7 @@ pub(super) fn assign(
     let Some(target) = step.target.shared() else {
         return Err((Word::BadPlan, format!("step {} has no shared target", step.id)));
     };
+    let never = never.filter(|member| !rollout.plan.policy.is_sole_agent(&target, member));
     match for_step(rollout, facts, step, &target, never) {
         Some(member) if rollout.executors.get(&target) == Some(&member) => {
             Ok(Command::Assign { rollout: rollout.id, step: step.id, member })
@@ -87,7 +89,9 @@ pub(super) fn candidate(
     let (_, candidates) = rollout.plan.policy.executors.iter().find(|(t, _)| t == target)?;
     let only_upgrader = match target {
         SharedTarget::Balancer(_) => None,
-        SharedTarget::Database(d) => only_upgrader(rollout, d),
+        SharedTarget::Database(d) => {
+            only_upgrader(rollout, d).filter(|m| !rollout.plan.policy.is_sole_agent(target, m))
+        }
     };
     candidates
         .iter()

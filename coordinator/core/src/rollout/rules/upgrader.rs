@@ -29,7 +29,8 @@ pub(super) fn elect(
         return Err((Word::NoUpgrader, text));
     };
     let target = SharedTarget::Database(database.clone());
-    if rollout.executors.get(&target) != Some(&member) {
+    if rollout.executors.get(&target) != Some(&member) || rollout.plan.policy.is_sole_agent(&target, &member)
+    {
         return Ok(Command::Elect { rollout: rollout.id, database: database.clone(), member });
     }
     match other {

@@ -246,7 +246,7 @@ impl Oracle {
         let Target::Database(database) = &step.target else { panic!("no_silent_way_back: {kind}") };
         let holder = self.renewed.get(database);
         let holder = holder.unwrap_or_else(|| panic!("no_silent_way_back: {kind} that nobody asked for"));
-        assert_ne!(holder, member, "the last holder puts the set back");
+        assert!(holder != member || old.plan.targets.members.len() == 1, "the last holder puts the set back");
         assert!(!self.running.contains_key(database), "a set goes back while a grant is open");
         let phase = |step: &Step| &old.steps[&step.id].phase;
         for before in &old.plan.steps {

@@ -1,0 +1,120 @@
+//! One agent both migrates a database and manages its lockout.
+
+use crate::common::{
+    SAMPLE, cluster,
+    drive::{Group, bad, person},
+    member,
+    night::{Night, code},
+    observed, plan,
+};
+use lockkeeper_core::{
+    fault::FaultCode,
+    identity::Role,
+    lint::lint,
+    plan::ActionKind,
+    rollout::{Command, assignment::SOLE_AGENT, trust::FEATURE},
+    stored::fields_feature,
+};
+
+const WITNESSES: &str =
+    "[witnesses.db1]\naddress = '10.77.0.20:7440'\n[witnesses.db2]\naddress = '10.77.0.21:7440'\n";
+
+/// The sample with n1 as its only member and executor.
+fn text(witnesses: &str, policy: &str) -> String {
+    let (head, rest) = SAMPLE.split_once("[members.n2]").unwrap();
+    format!("{head}{witnesses}[policy]\n{policy}{}", rest.split_once("[policy]").unwrap().1)
+        .replace("capacity_floor   = 2", "")
+        .replace(", n2 = \"n2\", n3 = \"n3\"", "")
+        .replace("[\"db1\", \"n1\"]", "[\"n1\"]")
+        .replace("[\"db1\", \"n3\"]", "[\"n1\"]")
+}
+
+fn started(witnesses: &str, policy: &str) -> Night {
+    let mut group = Group::new(&text(witnesses, policy));
+    group.learn(FEATURE);
+    group.approve_and_start(&group.plan("26.5.0"));
+    Night { group }
+}
+
+#[test]
+fn the_plan_has_one_warning_and_is_kept_from_older_agents() {
+    for witnesses in ["", WITNESSES] {
+        let spec = cluster(&text(witnesses, ""));
+        let (plan, report) = plan(&spec, &observed(&spec, "20.6.1", "23"), "26.5.0").unwrap();
+        let has = |code| report.warnings.iter().any(|warning| warning.code == code);
+        assert!(has(FaultCode::SoleAgent) && !has(FaultCode::FewExecutors), "{:?}", report.warnings);
+        let linted = lint(&plan);
+        assert!(
+            !linted.has(FaultCode::LawExecutorNotHolder) && !linted.has(FaultCode::FewExecutors),
+            "{linted}"
+        );
+        assert_eq!(fields_feature(&Command::Submit { plan: Box::new(plan) }), 10);
+    }
+}
+
+#[test]
+fn an_unable_second_executor_does_not_leave_the_member_alone() {
+    let spec = cluster(&text(WITNESSES, "").replace("[\"n1\"]", "[\"db1\", \"n1\"]"));
+    let mut seen = observed(&spec, "20.6.1", "23");
+    seen.members.get_mut(&member("db1")).unwrap().actions.remove(&ActionKind::ShutDoor);
+    assert!(plan(&spec, &seen, "26.5.0").unwrap_err().has(FaultCode::NobodyMayUpgrade));
+}
+
+#[test]
+fn it_upgrades_and_an_operator_rolls_back() {
+    for witnesses in ["", WITNESSES] {
+        let mut night = started(witnesses, "");
+        assert!(night.until(ActionKind::AdmitHolder).inputs.contains_key(SOLE_AGENT));
+        assert_eq!(night.ends(), "completed");
+
+        let mut night = started(witnesses, "");
+        night.until(ActionKind::StartService);
+        let rollback =
+            Command::Rollback { rollout: night.rollout().id, reason: "slow".into(), accept_loss: true };
+        assert_eq!(code(&night.group.commit(Some(&person("ola", Role::Operator)), rollback)), "applied");
+        assert_eq!(night.ends(), "restored");
+    }
+}
+
+#[test]
+fn a_failed_step_is_rolled_back_automatically() {
+    use ActionKind::{AdmitHolder, Backup, MintCredential, UpgradeDatabase};
+    for (kind, end) in [
+        (Backup, "aborted"),
+        (MintCredential, "aborted"),
+        (AdmitHolder, "aborted"),
+        (UpgradeDatabase, "restored"),
+    ] {
+        let mut night = started("", "on_failure = 'rollback'");
+        night.group.left = "25".into();
+        let assignment = night.until(kind);
+        night.group.outcome(&assignment.attempt, bad(None));
+        assert_eq!(night.ends(), end, "{kind}");
+    }
+}
+
+#[test]
+fn witnesses_wait_for_the_host_and_it_then_locks_its_own_migration_out() {
+    let mut night = started(WITNESSES, "on_failure = 'rollback'");
+    night.group.leader = member("db1");
+    let migration = night.until(ActionKind::UpgradeDatabase);
+    night.group.up.remove(&member("n1"));
+    night.group.clock += 60_000;
+    night.group.work(|_| false);
+    assert!(night.halted());
+    night.group.left = "25".into();
+    night.group.outcome(&migration.attempt, bad(None));
+    assert_eq!(night.ends(), "restored");
+}
+
+#[test]
+fn it_restores_and_migrates_again() {
+    let mut night = started("", "");
+    night.group.left = "25".into();
+    let migration = night.until(ActionKind::UpgradeDatabase);
+    night.group.outcome(&migration.attempt, bad(None));
+    night.close();
+    assert_eq!(night.restore_first(), "applied");
+    night.group.left = "26".into();
+    assert_eq!(night.ends(), "completed");
+}
