@@ -269,10 +269,12 @@ impl DatabaseCode {
             ),
             DatabaseCode::ForeignGroup => Some("let the other group finish or close its migration attempt"),
             DatabaseCode::Superuser => Some(
-                "declare the login under `infrastructure` of the database, or remove LOGIN or SUPERUSER from it",
+                "declare the login under `infrastructure` of the database, or remove LOGIN or SUPERUSER from it; \
+                 PostgreSQL: if it is the application's, set `application` and `accept_sysadmin`",
             ),
             DatabaseCode::MightyOwner => Some(
-                "give the database to a role that is neither superuser nor CREATEROLE, or name such an `owner`",
+                "give the database to a role that is neither superuser nor CREATEROLE, or name such an `owner`; \
+                 PostgreSQL: if it is the application's login, set `application` and `accept_sysadmin`",
             ),
             DatabaseCode::Unreachable => {
                 Some("bring the server back, or promote a standby; the step then continues by itself")

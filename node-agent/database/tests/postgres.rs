@@ -56,6 +56,7 @@ mod postgres {
     mod schemas;
     mod self_test;
     mod strangers;
+    mod superuser;
     mod surroundings;
     mod trial;
     mod trial_server;

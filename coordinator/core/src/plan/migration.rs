@@ -56,6 +56,18 @@ pub(super) fn sysadmin_warnings(plan: &Plan) -> impl Iterator<Item = Fault> {
         if access.accept_sysadmin.is_empty() {
             return None;
         }
+        if let Some(login) = access.superuser() {
+            let text = format!(
+                "{database}: the migration acts as the superuser {login}, so it can lift the lockout, edit the fencing table \
+                 and change other databases; accepted: {:?}",
+                access.accept_sysadmin
+            );
+            let help = format!(
+                "during the lockout {login} cannot log in to any database of the server; a rollback restores only this \
+                 database, not the server's roles or settings"
+            );
+            return Some(Fault::new(FaultCode::SysadminMigration, text).help(help));
+        }
         let text = format!(
             "{database}: the migration runs as sysadmin, so it can lift the lockout, edit the fencing table and change \
              other databases; accepted: {:?}",

@@ -358,7 +358,7 @@ pub struct Access {
     /// members have the same, so that one who lost its grant cannot come back under another's.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub holders: BTreeMap<MemberName, String>,
-    /// SQL Server: who accepts that the migration runs as sysadmin, and why; empty: it does not.
+    /// Who accepts that the migration runs as sysadmin or as [`Access::superuser`], and why; empty: it does not.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub accept_sysadmin: String,
     /// SQL Server: the application's login, if the migration tool needs it enabled beside its own.
@@ -370,6 +370,11 @@ pub struct Access {
 }
 
 impl Access {
+    /// The application's login, if it is accepted as a superuser: it is locked out of the whole server, and the migration acts as it.
+    pub fn superuser(&self) -> Option<&str> {
+        (!self.application.is_empty() && !self.accept_sysadmin.is_empty()).then_some(&self.application)
+    }
+
     /// Sessions that the minted login may have at once. They are what must be ended when its grant is closed.
     pub fn connections(&self) -> u32 {
         self.upgrade_connections.unwrap_or(UPGRADE_CONNECTIONS)

@@ -88,6 +88,8 @@ pub struct Capabilities {
     pub windows_accounts: bool,
     /// Whether the migration can be allowed to run as an administrator of the server.
     pub sysadmin: bool,
+    /// Whether the application's login can be locked out although it is a superuser.
+    pub superuser_application: bool,
     /// Whether a server can be addressed as `HOST\NAME`.
     pub named_instances: bool,
     /// Whether passwords can be read on the way unless connections are encrypted.
@@ -122,6 +124,7 @@ const POSTGRES: Capabilities = Capabilities {
     connection_limit: true,
     windows_accounts: false,
     sysadmin: false,
+    superuser_application: true,
     named_instances: false,
     needs_tls: false,
     tested: true,
@@ -148,6 +151,7 @@ const MARIADB: Capabilities = Capabilities {
     connection_limit: true,
     windows_accounts: false,
     sysadmin: false,
+    superuser_application: false,
     named_instances: false,
     needs_tls: false,
     tested: true,
@@ -182,6 +186,7 @@ const SQLSERVER: Capabilities = Capabilities {
     connection_limit: false,
     windows_accounts: true,
     sysadmin: true,
+    superuser_application: false,
     named_instances: true,
     needs_tls: true,
     tested: false,
@@ -208,6 +213,7 @@ const SQLITE: Capabilities = Capabilities {
     connection_limit: false,
     windows_accounts: false,
     sysadmin: false,
+    superuser_application: false,
     named_instances: false,
     needs_tls: false,
     tested: true,

@@ -101,10 +101,14 @@ fn values_feature(command: &Command) -> u32 {
 /// The feature of the release after 0.4.0.
 const SINGLE_HOST_FEATURE: u32 = 10;
 
-/// Older agents reject the election of a database's executor, so they would apply the log differently.
+/// Older agents reject the election of a database's executor, so they would apply the log differently. Nor can they lock out a superuser.
 fn single_host_feature(command: &Command) -> u32 {
+    let has_superuser = |database: &crate::spec::DatabaseSpec| database.access.superuser().is_some();
     let new = match command {
-        Command::Apply { plan, .. } | Command::Submit { plan } => plan.policy.sole_agents().next().is_some(),
+        Command::Apply { plan, .. } | Command::Submit { plan } => {
+            plan.policy.sole_agents().next().is_some() || plan.targets.databases.values().any(has_superuser)
+        }
+        Command::SetCluster { spec, .. } => spec.databases.values().any(has_superuser),
         _ => false,
     };
     if new { SINGLE_HOST_FEATURE } else { FEATURE_BASE }

@@ -1,4 +1,4 @@
-//! One agent both migrates a database and manages its lockout.
+//! One agent both migrates a database and manages its lockout; the application is a superuser.
 
 use crate::common::{
     SAMPLE, cluster,
@@ -8,10 +8,12 @@ use crate::common::{
     observed, plan,
 };
 use lockkeeper_core::{
+    cluster::read_cluster,
     fault::FaultCode,
     identity::Role,
     lint::lint,
     plan::ActionKind,
+    profile::ProfileCatalog,
     rollout::{Command, assignment::SOLE_AGENT, trust::FEATURE},
     stored::fields_feature,
 };
@@ -117,4 +119,26 @@ fn it_restores_and_migrates_again() {
     assert_eq!(night.restore_first(), "applied");
     night.group.left = "26".into();
     assert_eq!(night.ends(), "completed");
+}
+
+#[test]
+fn a_superuser_as_application_is_named_and_accepted() {
+    let (head, rest) = SAMPLE.split_once("infrastructure = [").unwrap();
+    let with =
+        |keys: &str| format!("{head}{keys}{}", rest.split_once("\n]").unwrap().1).replace("owner  ", "# ");
+    let spec = cluster(&with("infrastructure = []\napplication = 'app'\naccept_sysadmin = 'Ada'"));
+    let (plan, report) = plan(&spec, &observed(&spec, "20.6.1", "23"), "26.5.0").unwrap();
+    assert!(report.warnings.iter().any(|warning| warning.message.contains("acts as the superuser app")));
+    assert_eq!(fields_feature(&Command::Submit { plan: Box::new(plan) }), 10);
+    for (keys, code) in [
+        ("accept_sysadmin = 'Ada'", FaultCode::MissingKey),
+        (
+            "infrastructure = [{ login = 'app' }]\napplication = 'app'\naccept_sysadmin = 'Ada'",
+            FaultCode::SharedLogin,
+        ),
+    ] {
+        assert!(
+            read_cluster("cluster.toml", &with(keys), &ProfileCatalog::built_in()).unwrap_err().has(code)
+        );
+    }
 }

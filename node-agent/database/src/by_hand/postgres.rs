@@ -120,12 +120,20 @@ pub fn close(spec: &DatabaseSpec, database: &str) -> String {
 
 /// Everybody out; `end` is the line that ends sessions.
 pub fn shut(spec: &DatabaseSpec, end: String) -> Vec<String> {
-    vec![
+    let mut lines = vec![
         "# write down who may connect (an empty datacl: everybody); you restore it at the end:".to_owned(),
         privileges(spec),
         close(spec, &spec.name),
-        end,
-    ]
+    ];
+    lines.extend(alter_superuser(spec, "nologin"));
+    lines.push(end);
+    lines
+}
+
+/// Changes the application's login, if that is a superuser.
+fn alter_superuser(spec: &DatabaseSpec, attribute: &str) -> Option<String> {
+    let login = sql::name(spec.access.superuser()?);
+    Some(psql(spec, "postgres", &format!("alter role {login} {attribute}")))
 }
 
 /// By hand the upgrader enters as itself.
@@ -146,7 +154,10 @@ pub fn open(
     let taken = match captured.map(Taken::parse) {
         Some(Ok(taken)) => taken,
         Some(Err(_)) => return vec![format!("# the saved value cannot be read: {captured:?}")],
-        None => return vec![format!("# `lockkeeper owed` lists the revoked privileges under {name}/door")],
+        None => {
+            let listed = format!("# `lockkeeper owed` lists the revoked privileges under {name}/door");
+            return [listed].into_iter().chain(alter_superuser(spec, "login")).collect();
+        }
     };
     let mut statements = vec![crate::postgres::watch::release(&spec.name)];
     let database = sql::name(&spec.name);
@@ -161,6 +172,7 @@ pub fn open(
     if taken.in_ledger.is_some() {
         lines.push("# the list was too long for the log; the fencing table has it:".to_owned());
         lines.push(psql(spec, "lockkeeper", &from_ledger(spec, group)));
+        lines.extend(alter_superuser(spec, "login"));
     }
     lines.push(privileges(spec));
     lines

@@ -122,22 +122,25 @@ impl Postgres {
         statements.join("; ")
     }
 
-    /// The role whose objects the upgrade changes. It must not be able to open the door by itself.
+    /// The role whose objects the upgrade changes. It must not be able to open the door by itself, unless the cluster file accepts that.
     pub(super) async fn owner(&self, session: &Session) -> Answer<String> {
         Ok(self.owner_with_createrole(session).await?.0)
     }
 
     /// The same, and whether it has CREATEROLE. That is accepted on a provider's server, whose console makes every user so.
     pub(super) async fn owner_with_createrole(&self, session: &Session) -> Answer<(String, bool)> {
-        let rows = session.rows(OWNER, &[&self.spec.name, &self.spec.owner]).await?;
+        let accepted = self.spec.access.superuser();
+        let named = accepted.filter(|_| self.spec.owner.is_empty()).unwrap_or(&self.spec.owner);
+        let rows = session.rows(OWNER, &[&self.spec.name, &named]).await?;
         let Some([Some(owner), superuser, createrole]) =
             rows.into_iter().next().and_then(|row| <[Option<String>; 3]>::try_from(row).ok())
         else {
-            return Err(DatabaseCode::Statement.refuse(format!(
-                "the owner role {:?} of {} does not exist",
-                self.spec.owner, self.spec.name
-            )));
+            return Err(DatabaseCode::Statement
+                .refuse(format!("the owner role {named:?} of {} does not exist", self.spec.name)));
         };
+        if accepted == Some(&owner) {
+            return Ok((owner, false));
+        }
         let createrole = createrole.as_deref() == Some("true");
         if superuser.as_deref() == Some("true")
             || createrole && super::managed::provider(session).await?.is_none()

@@ -227,7 +227,7 @@ pub(super) async fn operators_value(
     if confined.means.is_none() {
         return Err(DatabaseCode::Primary.refuse(format!("{} has become a standby", session.instance)));
     }
-    let role = match stand_in {
+    let role = match stand_in.or(spec.access.superuser()) {
         Some(role) => role.to_owned(),
         None => session.value(APPLICATION, &[&spec.owner, &spec.access.application]).await?,
     };

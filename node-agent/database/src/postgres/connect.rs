@@ -36,6 +36,17 @@ const MAY_BE_TEMPLATE: &str = "
 /// Whether the database `$1` is a template.
 const IS_TEMPLATE: &str = "select datistemplate::text from pg_database where datname = $1";
 
+/// Those of the roles `$1` that may log in.
+const ENABLED: &str = "select rolname::text from pg_roles where rolcanlogin and rolname = any($1)";
+
+/// Adds the application's `superuser` to what is taken, if it may log in. No privilege keeps it out, so it loses LOGIN.
+pub async fn add_superuser(session: &Session, taken: &mut Taken, superuser: Option<&str>) -> Answer<()> {
+    if let Some(login) = superuser {
+        taken.logins.get_or_insert_default().extend(session.column(ENABLED, &[&vec![login]]).await?);
+    }
+    Ok(())
+}
+
 /// Who may connect.
 async fn ways(session: &Session, database: &str) -> Answer<BTreeSet<ConnectGrant>> {
     let rows = session.rows(WAYS, &[&database]).await?;
@@ -67,6 +78,16 @@ pub async fn take(
     holder: Option<&str>,
 ) -> Answer<()> {
     let name = sql::name(database);
+    if let Some(logins) = &taken.logins {
+        for login in session.column(ENABLED, &[&Vec::from_iter(logins)]).await? {
+            super::shared::lock(session).await?;
+            session.run(&format!("alter role {} nologin", sql::name(&login))).await?;
+            if taken.connect.is_some() {
+                // It was let in during the lockout, and may have written.
+                taken.since.insert(ConnectGrant { to: login, by: String::new(), option: false });
+            }
+        }
+    }
     if taken.connect.is_none() {
         taken.template = (session.value(MAY_BE_TEMPLATE, &[&database]).await? == "true").then_some(false);
         if taken.template.is_some() {

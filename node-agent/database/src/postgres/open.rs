@@ -63,7 +63,7 @@ impl Opens for Postgres {
     }
 }
 
-/// Logins that an older build switched off and that still are.
+/// Logins that were switched off and that still are.
 async fn switched_off(session: &Session, wanted: &Taken) -> Answer<BTreeSet<String>> {
     let Some(logins) = &wanted.logins else { return Ok(BTreeSet::new()) };
     let enabled: BTreeSet<String> = session.column(CAN_LOG_IN, &[]).await?.into_iter().collect();

@@ -31,8 +31,10 @@ impl Shuts for Postgres {
         rows: &LedgerRows,
         _sorted: Sorted,
     ) -> Answer<String> {
-        let kept = kept(work, rows)?;
-        connect::would_take(&found.primary.session, &self.spec.name, kept).await?.to_log()
+        let session = &found.primary.session;
+        let mut taken = connect::would_take(session, &self.spec.name, kept(work, rows)?).await?;
+        connect::add_superuser(session, &mut taken, self.spec.access.superuser()).await?;
+        taken.to_log()
     }
 
     async fn keep_out(
@@ -51,6 +53,7 @@ impl Shuts for Postgres {
             stay.insert(login.user.clone());
         }
         let mut taken = kept(work, &act.rows)?.unwrap_or_default();
+        connect::add_superuser(session, &mut taken, self.spec.access.superuser()).await?;
         connect::take(session, &self.spec.name, &mut taken, &stay, holder).await?;
         // Nothing is shut as long as somebody would get in all the same.
         no_leak(&self.sorted_by(session, login, writers, holder).await?)?;
@@ -91,7 +94,10 @@ impl Postgres {
         writers: &BTreeSet<String>,
         holder: Option<&str>,
     ) -> Answer<Sorted> {
-        let connectors = self.within_reach(principals::connectors(session, &self.spec.name).await?);
+        let mut connectors = self.within_reach(principals::connectors(session, &self.spec.name).await?);
+        for connector in &mut connectors {
+            connector.superuser &= self.spec.access.superuser() != Some(&connector.login);
+        }
         Ok(sort(connectors, writers, &self.spec.infrastructure, &ours(&admin.user, holder)))
     }
 }

@@ -67,7 +67,7 @@ pub struct Taken {
     /// Privileges to connect, as they were; absent: none was touched.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub connect: Option<BTreeSet<ConnectGrant>>,
-    /// Logins that were switched off for the whole server: how builds before this one shut a door.
+    /// Logins that were switched off for the whole server: the application's superuser, and in 0.1.0 all that were locked out.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub logins: Option<BTreeSet<String>>,
     /// Whether the database was a template, if it was made one: a template cannot be dropped, not even by its owner.

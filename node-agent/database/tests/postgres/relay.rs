@@ -6,7 +6,7 @@ use lockkeeper_database::{Arrivals, Copied, DatabaseAdapter as _, TrialCopy};
 use secrecy::ExposeSecret as _;
 use std::process::Stdio;
 
-async fn copied(bed: &Bed) -> Box<dyn TrialCopy> {
+pub async fn copied(bed: &Bed) -> Box<dyn TrialCopy> {
     match bed.adapter("n1").copier().unwrap().copy(None, &|_| {}).await.unwrap() {
         Copied::Ready(copy) => copy,
         Copied::NotApart(why) | Copied::Occupied(why) => panic!("{why}"),
@@ -16,7 +16,7 @@ async fn copied(bed: &Bed) -> Box<dyn TrialCopy> {
 }
 
 /// What psql prints through the relay, or its error.
-async fn client(copy: &dyn TrialCopy, [user, password]: [&str; 2], sql: &str) -> Result<String, String> {
+pub async fn client(copy: &dyn TrialCopy, [user, password]: [&str; 2], sql: &str) -> Result<String, String> {
     let place = tempfile::tempdir().unwrap();
     let arrivals = Arrivals::bind(place.path().join(".s.PGSQL.5432")).unwrap();
     let mut psql = tokio::process::Command::new(super::bed::bin().join("psql"));
@@ -31,12 +31,12 @@ async fn client(copy: &dyn TrialCopy, [user, password]: [&str; 2], sql: &str) ->
     if ran.status.success() { Ok(text(ran.stdout)) } else { Err(text(ran.stderr)) }
 }
 
-async fn tool(copy: &dyn TrialCopy, sql: &str) -> Result<String, String> {
+pub async fn tool(copy: &dyn TrialCopy, sql: &str) -> Result<String, String> {
     let values = copy.values();
     client(copy, ["credential.user", "credential.password"].map(|key| values[key].expose_secret()), sql).await
 }
 
-async fn unmet(bed: &Bed) -> Vec<String> {
+pub async fn unmet(bed: &Bed) -> Vec<String> {
     bed.adapter("n1")
         .own_capabilities()
         .await

@@ -309,10 +309,11 @@ fn databases(document: &Document<'_>, draft: &Draft) {
             if database.spec.infrastructure.iter().any(|i| i.login == admin.user) {
                 document.at(database.admin_at.clone(), shared("declared infrastructure"));
             }
-            if !database.spec.owner.is_empty()
-                && database.spec.infrastructure.iter().any(|i| i.login == database.spec.owner)
+            let owners = [database.spec.owner.as_str(), database.spec.access.superuser().unwrap_or_default()];
+            if let Some(declared) =
+                database.spec.infrastructure.iter().find(|i| owners.contains(&i.login.as_str()))
             {
-                let text = format!("the owner's login {:?} is declared infrastructure", database.spec.owner);
+                let text = format!("the owner's login {:?} is declared infrastructure", declared.login);
                 document.at(
                     database.admin_at.clone(),
                     Fault::new(FaultCode::SharedLogin, text).help(

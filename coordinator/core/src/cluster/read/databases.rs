@@ -348,7 +348,18 @@ fn access(table: &Section<'_>, engine: Option<Engine>) -> Access {
     let application =
         get(|can| can.application_login, "application").and_then(|item| item.filled()).unwrap_or_default();
     let poolers = get(|can| can.poolers, "poolers").and_then(|item| item.list()).unwrap_or_default();
-    let consent = get(|can| can.sysadmin, "accept_sysadmin");
+    let consent = get(|can| can.sysadmin || can.superuser_application, "accept_sysadmin");
+    let needs_login =
+        application.is_empty() && engine.is_some_and(|engine| engine.capabilities().superuser_application);
+    if let Some(item) = consent.as_ref().filter(|_| needs_login) {
+        item.fault(
+            Fault::new(
+                FaultCode::MissingKey,
+                "accept_sysadmin needs the name of the application's superuser",
+            )
+            .help("write application = \"LOGIN\", or delete accept_sysadmin"),
+        );
+    }
     let service_login = get(|can| can.sysadmin, "service_login");
     if let (Some(item), None) = (&service_login, &consent) {
         item.fault(

@@ -19,18 +19,34 @@ use secrecy::SecretString;
 use std::{collections::BTreeSet, sync::Arc};
 
 /// What the role `$1` owns in the session's database, as `alter … owner` names it. A column's sequence goes with its table, and the
-/// owner of an extension cannot be changed.
+/// owner of an extension cannot be changed. The server records no owner where that is its first superuser, so what a superuser owns
+/// is read from the catalogs, without the server's own objects and those of extensions.
 const OWNED: &str = "
+    with o as (select oid, rolsuper from pg_roles where rolname = $1), d (classid, objid) as (
+        select classid, objid from o, pg_shdepend where not o.rolsuper and deptype = 'o' and refclassid = 'pg_authid'::regclass
+           and refobjid = o.oid and dbid = (select oid from pg_database where datname = current_database())
+        union all select x.tableoid, x.oid from o, (
+            select tableoid, oid, nspowner from pg_namespace where nspname !~ '^pg_'
+            union all select tableoid, oid, relowner from pg_class where relkind in ('r', 'p', 'v', 'm', 'S', 'f')
+            union all select tableoid, oid, proowner from pg_proc
+            union all select tableoid, oid, typowner from pg_type
+            union all select tableoid, oid, collowner from pg_collation
+            union all select tableoid, oid, oprowner from pg_operator
+            union all select tableoid, oid, stxowner from pg_statistic_ext
+            union all select tableoid, oid, cfgowner from pg_ts_config
+            union all select tableoid, oid, dictowner from pg_ts_dict
+            union all select 'pg_largeobject'::regclass::oid, oid, lomowner from pg_largeobject_metadata) x (tableoid, oid, owner)
+        where o.rolsuper and x.owner = o.oid and (x.oid >= 16384 or x.oid = to_regnamespace('public')::oid)
+          and not exists (select from pg_depend e where e.classid = x.tableoid and e.objid = x.oid and e.objsubid = 0
+                          and e.deptype in ('e', 'i')))
     select format('alter %s %s owner to ', case
                when i.type in ('function', 'procedure', 'aggregate') then 'routine'
                when i.type = 'composite type' then 'type'
                when i.type = 'statistics object' then 'statistics'
                when i.type = 'procedural language' then 'language'
                else i.type end, i.identity)
-    from pg_shdepend d, lateral pg_identify_object(d.classid, d.objid, d.objsubid) i
-    where d.dbid = (select oid from pg_database where datname = current_database()) and d.deptype = 'o'
-      and d.refclassid = 'pg_authid'::regclass and d.refobjid = (select oid from pg_roles where rolname = $1)
-      and i.type not in ('extension', 'default acl', 'user mapping', 'subscription', 'foreign-data wrapper', 'event trigger')
+    from d, lateral pg_identify_object(d.classid, d.objid, 0) i
+    where i.type not in ('extension', 'default acl', 'user mapping', 'subscription', 'foreign-data wrapper', 'event trigger')
       and not exists (select from pg_depend o where o.classid = d.classid and o.objid = d.objid and o.deptype in ('a', 'i')
                       and o.classid = 'pg_class'::regclass and o.refclassid = 'pg_class'::regclass and o.refobjsubid > 0)
     order by i.type <> 'schema', 1";
@@ -125,6 +141,7 @@ impl Postgres {
         ];
         let mut others = live.column(MEMBER_OF, &[&owner]).await?;
         let mut withheld = others.clone();
+        withheld.extend(self.spec.access.superuser().filter(|login| *login == owner).map(str::to_owned));
         // On a trial server the same name may be another role's.
         for each in [live].into_iter().chain(&locks.trial_server) {
             others = each.column(HARMLESS, &[&others]).await?;
