@@ -32,6 +32,7 @@ def play(name: str, case: Callable[[Site], None], cache: Path, keep: bool) -> bo
         print(f"{name}: {'ok' if passed else 'FAILED'} after {time.monotonic() - began:.0f} s")
         if keep:
             print(f"kept; {site.shared} is /mnt/shared on the hosts; enter with: {site.entrance()}")
+            print(*(f"enter {host.name} with: {host.entrance()} bash" for host in site.hosts), sep="\n")
             signal.pause()
     finally:
         for host in site.hosts:

@@ -4,6 +4,7 @@ import http.client
 import json
 import os
 import re
+import shlex
 import shutil
 import subprocess
 import threading
@@ -35,6 +36,9 @@ class Site:
         self.cache, self.run, self.desk, self.shared = cache, run, run / "desk", run / "shared"
         self.hosts: list[Host] = []
         self.typed = self.edited = 0
+        # The host on which commands are typed, if not at the desk. The command that takes SQL, if not the server's own client.
+        self.seat: Host | None = None
+        self.client = ""
         shell(f"""
             mkdir -p /run/netns {self.desk} {self.shared} {run}/bin {cache}/wheels {cache}/downloads; mount -t tmpfs tmpfs /run/netns
             {kit()} switch {NET}.1
@@ -48,9 +52,15 @@ class Site:
     def entrance(self) -> str:
         return f"nsenter -t {os.getpid()} -n -m env -i -C {self.desk} HOME={self.desk} PATH={self.environment['PATH']} bash"
 
-    def boot(self, *names: str) -> list[Host]:
+    def sit_at(self, host: Host) -> None:
+        """From now on commands are typed on this host, as root in /root/desk. It has no sshd."""
+        self.seat, self.desk = host, host.disk / "root/desk"
+        shell(f"mkdir {self.desk}; install -D -t {host.disk}/root/bin {self.run}/bin/lockkeeper")
+        host.run("systemctl disable --now ssh")
+
+    def boot(self, *names: str, kind: type[Host] = Host) -> list[Host]:
         for name in names:
-            self.hosts.append(Host(self.cache, self.run, name, 11 + len(self.hosts)))
+            self.hosts.append(kind(self.cache, self.run, name, 11 + len(self.hosts)))
         for host in self.hosts:
             host.wait("systemctl is-active ssh")
         return self.hosts
@@ -76,7 +86,7 @@ class Site:
 
     def sql(self, query: str) -> list[str]:
         client = "mariadb --batch --skip-column-names" if self.engine == "mariadb" else "runuser -u postgres -- psql -At -v ON_ERROR_STOP=1"
-        return self.server.run(f"{client} {self.database}", query).splitlines()
+        return self.server.run(f"{self.client or client} {self.database}", query).splitlines()
 
     def nginx(self, host: Host, members: list[Host], port: int = 5000) -> None:
         servers = "".join(f"    server {member.address}:{port};\n" for member in members)
@@ -94,7 +104,8 @@ class Site:
     def type(self, command: str, *statuses: int) -> str:
         """What it printed: with --json only its standard output."""
         began, self.typed = time.monotonic(), self.typed + 1
-        done = subprocess.run(["bash", "-c", command], cwd=self.desk, env=self.environment, input="", text=True, capture_output=True, timeout=1500)
+        line = f"{self.seat.entrance()} env -C /root/desk bash -c {shlex.quote(command)}" if self.seat else command
+        done = subprocess.run(["bash", "-c", line], cwd=self.desk, env=self.environment, input="", text=True, capture_output=True, timeout=1500)
         print(f"$ {command[:120]}: status {done.returncode}, {time.monotonic() - began:.0f} s")
         with (self.run / "typed").open("a") as log:
             log.write(f"$ {command}\n{done.stderr}{done.stdout}")

@@ -15,8 +15,9 @@ from .faults import MIGRATION_FAILS, PAGE_FAILS, Cause, Fault
 from .product import Product
 from .traffic import Request, Traffic
 
-COLUMNS = ["product", "versions", "commands", "answers", "scripts", "failed requests: failed migration", "release exits", "pages fail"]
-COLUMNS += ["upgrade", "rollback", "upgrade again", "longest wait", "lost writes", "lost files"]
+PHASES = ["failed migration", "release exits", "pages fail", "upgrade", "rollback", "upgrade again"]
+# The exit status of `upgrade`, by its result.
+STATUS = {"completed": 0, "rolled-back": 4}
 
 
 def is_script(value: Any) -> bool:
@@ -72,17 +73,17 @@ class Course:
             failed.append(self.phase(name, partial(self.faulty_release, fault, version), product.OLD) if is_built else "not built")
         failed += [self.phase("upgrade", self.upgrade, product.NEW), self.phase("rollback", self.rollback, product.OLD)]
         failed.append(self.phase("upgrade again", self.upgrade, product.NEW) if product.UPGRADE_AGAIN else "not run")
-        self.print_row(failed)
+        self.print_row(PHASES, failed)
 
     def steady_traffic(self) -> Traffic:
         kinds = [traffic.write(self.users), *([traffic.page(self.product.PAGE)] if self.product.PAGE else [])]
         return Traffic(self.product.balancer.address, traffic.steady(self.users.PAUSE, kinds))
 
-    def phase(self, name: str, commands: Callable[[], None], version: str) -> str:
-        """Types the commands under traffic. They must end on `version`. Returns the table's cell."""
+    def phase(self, name: str, commands: Callable[[], str | None], version: str = "") -> str:
+        """Types the commands under traffic. They must end on `version`, or on the one that they return. Returns the table's cell."""
         with self.steady_traffic() as sent:
             sent.wait_for_writes()
-            commands()
+            version = commands() or version
             self.serves(version)
             sent.wait_for_writes()
         assert (self.site.sql(self.product.SCHEMA) == self.old_schema) == (version == self.product.OLD), "the schema is the other version's"
@@ -114,8 +115,7 @@ class Course:
         assert running == [version] * len(running), running
 
     def ask(self, directory: str, options: str = "") -> dict[str, Any]:
-        hosts = " ".join(host.name for host in self.site.hosts)
-        command = f"lockkeeper discover {hosts} --unit {self.product.UNIT} --json --force {options}"
+        command = f"lockkeeper discover {self.product.discover_arguments()} --json --force {options}"
         found: dict[str, Any] = json.loads(self.site.type(f"mkdir -p {directory}; cd {directory}; {command}", 0, 2))
         return found
 
@@ -126,7 +126,7 @@ class Course:
         found = self.ask("../questions")
         faults += [f"with product files: {fault}" for fault in truth.faults(found["values"], right)]
         if faults:
-            print((self.site.run / "questions/cluster.toml").read_text(), *found["notes"], sep="\n")
+            print((self.site.desk.parent / "questions/cluster.toml").read_text(), *found["notes"], sep="\n")
         assert not faults, "\n".join(["", *faults])
         assert bool(found["products"]) == product.RECOGNISED, found["products"]
 
@@ -152,11 +152,11 @@ class Course:
         assert isinstance(right, truth.OneOf) or not callable(right), f"the product has no answer to {question}"
         return right.values[0] if isinstance(right, truth.OneOf) else right
 
-    def upgrade_to(self, version: str, status: int, result: str) -> tuple[dict[str, Any], dict[str, Any]]:
+    def upgrade_to(self, version: str, *results: str, without: tuple[str, ...] = ()) -> tuple[dict[str, Any], dict[str, Any]]:
         """What `upgrade` has printed, and its rollout in the history."""
-        ending = json.loads(self.site.type(f"lockkeeper upgrade --to {version} --yes --json", status))
+        ending = json.loads(self.site.type(f"lockkeeper upgrade --to {version} --yes --json", *(STATUS[result] for result in results)))
         print(ending["closing"])
-        assert (ending["result"], ending["users"], ending["without"]) == (result, "served", {}), ending
+        assert ending["result"] in results and ending["users"] == "served" and set(ending["without"]) <= set(without), ending
         self.patience = ending["client_wait"] and ending["client_wait"]["worst_ms"] / 1000
         rollouts = json.loads(self.site.type("lockkeeper history --json"))["rollouts"]
         rollout = next(rollout for rollout in rollouts if rollout["id"] == ending["rollout"])
@@ -165,7 +165,7 @@ class Course:
         return ending, rollout
 
     def upgrade(self) -> None:
-        _, rollout = self.upgrade_to(self.product.NEW, 0, "completed")
+        _, rollout = self.upgrade_to(self.product.NEW, "completed")
         assert not rollout["halts"], rollout["halts"]
 
     def rollback(self) -> None:
@@ -182,7 +182,7 @@ class Course:
 
     def rolled_back(self, version: str, cause: Cause) -> dict[str, Any]:
         """Returns the report of the trial."""
-        ending, rollout = self.upgrade_to(version, 4, "rolled-back")
+        ending, rollout = self.upgrade_to(version, "rolled-back")
         first = min(rollout["failed_attempts"], key=lambda attempt: attempt["ended"])
         action = next(step["action"] for step in rollout["steps"] if step["id"] == first["step"])
         assert ending["failure"]["code"] == cause.failure and first["code"] in cause.steps.get(action, ()), (ending, action, first)
@@ -211,7 +211,7 @@ class Course:
                 silently = self.lost[kind] - self.announced[kind]
                 assert not silently, f"{len(silently)} of {len(self.acknowledged)} {kind} are lost, such as {self.acknowledged[min(silently)]}"
 
-    def print_row(self, failed: list[str]) -> None:
+    def print_row(self, phases: list[str], failed: list[str]) -> None:
         def loss(kind: str) -> str:
             if kind not in self.lost:
                 return "has none"
@@ -220,5 +220,7 @@ class Course:
 
         product = self.product
         row = [product.name, f"{product.OLD} to {product.NEW}", self.commands, len(self.answers), sum(map(is_script, self.answers.values()))]
-        for cells in [COLUMNS, [*row, *failed, f"{self.longest_wait:.0f} s", loss("writes"), loss("files")]]:
+        columns = ["product", "versions", "commands", "answers", "scripts", f"failed requests: {phases[0]}", *phases[1:]]
+        columns += ["longest wait", "lost writes", "lost files"]
+        for cells in [columns, [*row, *failed, f"{self.longest_wait:.0f} s", loss("writes"), loss("files")]]:
             print("|", " | ".join(map(str, cells)), "|")

@@ -13,11 +13,12 @@ from existing.main import play
 from existing.site import Site
 from testkit import kit
 
+from .compose import Compose, ComposeCourse
 from .course import Course
 from .product import Product
 from .uneven import Uneven
 
-RUNNER = {"__init__", "course", "downloads", "faults", "launcher", "main", "product", "traffic", "truth", "uneven"}
+RUNNER = {"__init__", "compose", "course", "downloads", "faults", "launcher", "main", "product", "traffic", "truth", "uneven"}
 PRODUCTS = sorted({module.stem for module in Path(__file__).parent.glob("*.py")} - RUNNER)
 
 
@@ -58,7 +59,11 @@ def main() -> bool:
         name = options.products[0]
 
         def case(site: Site) -> None:
-            course = Uneven(site, options.seed, options.uneven) if options.uneven else Course(load(name)(site, name))
+            if options.uneven:
+                course: Course = Uneven(site, options.seed, options.uneven)
+            else:
+                product = load(name)(site, name)
+                course = ComposeCourse(product) if isinstance(product, Compose) else Course(product)
             course.run(options.discover_only)
 
         return play(name, case, cache, options.keep)

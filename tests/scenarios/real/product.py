@@ -68,6 +68,9 @@ class Product(ABC):
     def truth(self) -> dict[str, Any]:
         """The right value for each key that discover may mark as observed: see truth.py."""
 
+    def discover_arguments(self) -> str:
+        return " ".join([*(host.name for host in self.site.hosts), "--unit", self.UNIT])
+
     def answers(self) -> dict[str, Any]:
         """By key, for questions that `truth` does not answer. Only those that discover asks are typed and counted."""
         return {}

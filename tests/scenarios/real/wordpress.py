@@ -43,6 +43,11 @@ STRIKE = """if ($strikes && str_contains(file_get_contents('/proc/self/cgroup'),
 """
 
 
+def migration(root: str) -> list[str]:
+    """Runs the page that the vendor has you open."""
+    return ["php", "-r", f"$_GET['step'] = 'upgrade_db'; require '{root}/wp-admin/upgrade.php';"]
+
+
 class Author(Users):
     """Adds files to the media library."""
 
@@ -74,6 +79,10 @@ class WordPress(Product):
     def download(cls, directory: Path) -> None:
         downloads.debs(directory, "database", "mariadb-server")
         downloads.debs(directory, "php", "php-fpm", "php-mysql", "php-xml", "mariadb-client")
+        cls.download_archives(directory)
+
+    @classmethod
+    def download_archives(cls, directory: Path) -> None:
         for version, suite in [(cls.OLD, "bookworm"), (cls.NEW, "trixie")]:
             shell(f"""mirror=$(tests/system/scripts/mirror.sh); cd {directory}; mkdir unpacked
                 file=$(curl -sSf $mirror/dists/{suite}/main/source/Sources.xz | xz -d | grep -o 'wordpress_{version}[^ ]*orig.tar.xz' | sed -n 1p)
@@ -136,8 +145,7 @@ class WordPress(Product):
         return {
             "parameters.release.install": ["tar", "-xzf", "/mnt/shared/wordpress-{version}.tar.gz", "-C", ROOT, "--strip-components=1"],
             "parameters.version.command": ["grep", "^.wp_version", f"{ROOT}/wp-includes/version.php"],
-            # The page that the vendor has you open.
-            "parameters.upgrade.command": ["php", "-r", f"$_GET['step'] = 'upgrade_db'; require '{ROOT}/wp-admin/upgrade.php';"],
+            "parameters.upgrade.command": migration(ROOT),
         }
 
     def build_faulty(self, fault: Fault, version: str) -> bool:
