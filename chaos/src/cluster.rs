@@ -129,6 +129,17 @@ impl Shape {
 }
 
 impl Cluster {
+    /// The sample with n1 as its only agent, which rolls back by itself.
+    pub fn single_host(self) -> Self {
+        let (head, rest) = self.text.split_once("[members.n2]").unwrap_or_default();
+        let (_, rest) = rest.split_once("[policy]").unwrap_or_default();
+        let text = format!("{head}[policy]\non_failure = \"rollback\"{rest}")
+            .replace("capacity_floor ", "# capacity_floor ")
+            .replace(", n2 = \"n2\", n3 = \"n3\"", "")
+            .replace("\nexecutors ", "\n# executors ");
+        Self { text, members: vec![member("n1")], witnesses: Vec::new(), ..self }
+    }
+
     /// All machines with an agent.
     pub fn agents(&self) -> impl Iterator<Item = &MemberName> {
         self.members.iter().chain(&self.witnesses)

@@ -20,7 +20,7 @@ pub mod paths;
 pub mod people;
 pub mod plant;
 pub mod plot;
-mod pool;
+pub mod pool;
 pub mod process;
 pub mod product;
 pub mod report;

@@ -31,6 +31,9 @@ const BACK_MS: u64 = 500;
 /// A machine whose plug people pulled is switched on again so long afterwards, ms.
 const PULLED_MS: u64 = 6_000;
 
+/// On a single host the database answers so long after the agent is back, ms.
+const DATABASE_LATE_MS: u64 = 5_000;
+
 /// How often the rollout's stage is looked at for triggers, ms.
 const SCENE_EVERY: u64 = 5;
 
@@ -47,6 +50,8 @@ pub struct Ask {
     pub tier: Tier,
     /// What goes wrong.
     pub plot: Plot,
+    /// Whether there is only one agent, and whatever an operator has to decide counts as a difference.
+    pub single_host: bool,
 }
 
 /// A run under way.
@@ -64,6 +69,8 @@ struct Run {
     /// The invariant that should notice the planted bug.
     catcher: Option<Name>,
     before: Dump,
+    /// When the database of a single host that lost its power answers again.
+    database_back: Option<u64>,
 }
 
 /// Runs one seed. Once in the life of a thread: `futures::select!` keeps a random number by thread.
@@ -75,6 +82,7 @@ pub fn run(ask: Ask) -> (Report, Vec<String>) {
         _ => Schedule::quiet(ask.seed),
     };
     let cluster = schedule.shape.cluster();
+    let cluster = if ask.single_host { cluster.single_host() } else { cluster };
     let mut world = World::new(ask.seed, &cluster.members, &cluster.witnesses, schedule.shape.tool);
     if let Story::Product(product) = cluster.story {
         product.furnish(&mut world);
@@ -108,6 +116,7 @@ pub fn run(ask: Ask) -> (Report, Vec<String>) {
         plot: Some(ask.plot),
         catcher: ask.plant.map(Planted::caught_by),
         before,
+        database_back: None,
     };
     run.trace.add(&format!("{schedule:?}"));
     // A task that panics ends its runtime, and that ends this: the report is made all the same.
@@ -209,6 +218,9 @@ impl Run {
     fn step(&mut self) -> Result<(), Stuck> {
         self.bed.step().map_err(|error| Stuck::Panic(error.to_string()))?;
         self.follow_plot();
+        if self.database_back.take_if(|at| *at <= self.bed.now.ms()).is_some() {
+            self.bed.world.lock().cut.clear();
+        }
         let fallen = self.bed.world.lock().fallen.take();
         if let Some(who) = fallen {
             self.bed.kill(&who, self.bed.now.ms() + BACK_MS);
@@ -247,7 +259,13 @@ impl Run {
         let power = self.plot.take().is_some_and(Plot::is_power);
         let again = self.bed.now.ms() + BACK_MS;
         match who {
-            Some(who) if power => self.bed.power_off(&who, again),
+            Some(who) if power => {
+                self.bed.power_off(&who, again);
+                if self.bed.names().count() == 1 {
+                    self.bed.world.lock().cut.insert((who, crate::world::Thing::Database));
+                    self.database_back = Some(again + DATABASE_LATE_MS);
+                }
+            }
             Some(who) => self.bed.kill(&who, again),
             None => {}
         }
@@ -300,10 +318,12 @@ impl Run {
         // It is taken when it strikes.
         let plotted = self.plot.is_none().then_some(if ask.plot.is_power() { "power loss" } else { "kill" });
         let struck = self.nemesis.strikes().iter().map(|strike| strike.kind.word()).chain(plotted);
-        let (differences, effects) = {
+        let (mut differences, effects) = {
             let world = self.bed.world.lock();
             (self.before.differences(&Dump::of(&world)), world.effects)
         };
+        let decided = self.bed.people.wishes_since(0).into_iter().filter(|_| ask.single_host);
+        differences.extend(decided.map(|wish| format!("an operator had to decide: {wish:?}")));
         Report {
             seed: ask.seed,
             tier: ask.tier,

@@ -102,6 +102,7 @@ pub async fn keep(
     // the look.
     let mut asked = (0, FactsQuery::default(), None);
     let mut monitor = crate::health::Monitor::default();
+    let started = crate::boot::Started::now(&*observer.clock);
     let clock = observer.clock.clone();
     // The last whole look: on what occasion, when, and what was seen.
     let mut whole: Option<((u64, usize), BootTime, HostFacts)> = None;
@@ -123,6 +124,9 @@ pub async fn keep(
         };
         let round = health::round(&view.state, &me);
         facts.health = monitor.health(&observer, (&view.state, asked.2.as_ref()), &me, &facts).await;
+        facts.health.take_if(|health| {
+            health.state.is_failure() && started.may_be_booting(&*observer.clock, &view.state, &me)
+        });
         // A look may take seconds; what it says was so when it began, or later.
         let began = clock.boot();
         facts.balancers = if watched.is_empty() {

@@ -23,12 +23,13 @@ use crate::{
 use async_trait::async_trait;
 use balancer::answer_before;
 use lockkeeper_agent::host::{
-    DatabaseFacts, Done, FactsQuery, Failure, Host, HostFacts, Postcheck, Precheck, Unit, Work,
+    Blocked, DatabaseFacts, Done, FactsQuery, Failure, Host, HostFacts, Postcheck, Precheck, Unit, Work,
 };
 use lockkeeper_core::observe::{Health, HealthState, Replication};
 use lockkeeper_core::{
     ids::MemberName,
     plan::{Action, Target},
+    step::properties::Fencing,
     time::Millis,
 };
 use lockkeeper_proto::port::{Clock as _, Observer};
@@ -306,6 +307,13 @@ impl Host for FakeHost {
     async fn precheck(&self, work: &Work) -> Precheck {
         if let Err(twin) = self.no_twin(work, false) {
             return Precheck::Refused(twin);
+        }
+        // The real host waits until it can read the fencing table. With more agents the step fails here, which is the harder case.
+        if work.action.kind().properties().fencing == Fencing::Required
+            && self.world().sites.len() == 1
+            && let Err(Failure { code, text, .. }) = self.reach(Thing::Database).await
+        {
+            return Precheck::Blocked(Blocked { code, text, remedy: "bring the server back".into() });
         }
         match self.look(work).await {
             Ok(seen) => self.precheck_on_timeline(work, seen),

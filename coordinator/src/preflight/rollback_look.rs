@@ -6,8 +6,11 @@ use lockkeeper_core::{
     ids::RolloutId,
     preflight::rollback::obstacle,
     rollout::{Facts, LastLook, Rollout, State, Stop, automatic::needs_preview, exempt::is_unused},
-    time::LogTime,
+    time::{LogTime, Millis},
 };
+
+/// After a reboot of a single host, its database server may start so much later than its agent.
+const SERVER_START: Millis = Millis::from_secs(60);
 
 /// Names a halt.
 type Halt = (RolloutId, LogTime);
@@ -59,8 +62,18 @@ fn due<'a>(state: &'a State, facts: &Facts) -> Option<(&'a Rollout, Halt)> {
 }
 
 async fn ask(api: Api, state: State, rollout: Rollout, unused: bool) -> Option<String> {
-    match api.preview(&state, &rollout).await {
-        Ok(preview) => obstacle(&preview, unused),
-        Err(status) => Some(format!("the hosts could not be asked: {}", status.message())),
+    let (began, is_single) = (api.clock.boot(), rollout.plan.policy.sole_agents().next().is_some());
+    loop {
+        let preview = match api.preview(&state, &rollout).await {
+            Ok(preview) => preview,
+            Err(status) => return Some(format!("the hosts could not be asked: {}", status.message())),
+        };
+        let is_uncounted = preview.backups.values().any(|backup| backup.lost.rows.is_none());
+        match obstacle(&preview, unused) {
+            Some(_) if is_single && is_uncounted && api.clock.boot().since(began) < SERVER_START => {
+                api.clock.sleep(Millis::from_secs(3)).await;
+            }
+            answer => return answer,
+        }
     }
 }

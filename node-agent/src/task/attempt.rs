@@ -354,8 +354,18 @@ impl Attempt {
                 self.hear().await;
                 self.context.host.precheck(&self.work()).await
             }
+            Precheck::Unknown(text) if self.may_be_booting() => Precheck::Blocked(Blocked {
+                code: AgentCode::StateUnknown.as_str().to_owned(),
+                text,
+                remedy: "wait: the host may still be starting its services".to_owned(),
+            }),
             seen => seen,
         }
+    }
+
+    fn may_be_booting(&self) -> bool {
+        let Context { started, clock, group, me, .. } = &*self.context;
+        started.may_be_booting(&**clock, &group.follow().borrow().state, me)
     }
 
     async fn act(&self) -> Result<(), Failure> {

@@ -2,6 +2,7 @@
 
 use super::limits::{RETRY_FIRST, RETRY_MAX};
 use crate::{
+    boot::Started,
     clock::Clock,
     host::{Blocked, CAPACITY_FLOOR, Host, REACHED_END, Work},
     journal::{Entry, Journal, JournalError, Key, Record},
@@ -30,12 +31,13 @@ pub struct Context {
     pub clock: Arc<dyn Clock>,
     /// Actions the local policy allows.
     pub allowed: BTreeSet<ActionKind>,
+    pub(crate) started: Started,
     journal: Mutex<Journal>,
 }
 
 impl Context {
     /// Puts the parts together.
-    pub const fn new(
+    pub fn new(
         me: MemberName,
         group: Arc<dyn Group>,
         host: Arc<dyn Host>,
@@ -43,7 +45,7 @@ impl Context {
         allowed: BTreeSet<ActionKind>,
         journal: Journal,
     ) -> Self {
-        Self { me, group, host, clock, allowed, journal: Mutex::new(journal) }
+        Self { me, group, host, started: Started::now(&*clock), clock, allowed, journal: Mutex::new(journal) }
     }
 
     /// The journal. Held for one record at a time and never while waiting.

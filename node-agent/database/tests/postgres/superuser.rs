@@ -1,6 +1,6 @@
 //! The application is the server's first superuser and owns its database, as with the usual container image.
 
-use super::{relay, strangers::Session};
+use super::relay;
 use crate::{contract::other_writes::Watched, engine::*, self_test};
 use lockkeeper_core::{
     cluster::WayBack,
@@ -50,10 +50,22 @@ async fn checks_pass_only_with_both_keys() {
     assert!(adapter.capabilities().await.iter().all(|(_, seen)| seen.is_ok()));
     adapter.enter_as_upgrader().await.unwrap().unwrap();
     assert_eq!(adapter.query_value(SCHEMA).await.unwrap(), "23");
-    let _session = Session::open(&bed, "app", "application");
+    let mut session = bed
+        .server
+        .psql("app", "appdb")
+        .args(["-c", SLEEP])
+        .stderr(std::process::Stdio::null())
+        .spawn()
+        .unwrap();
+    let sessions = "select count(*) from pg_stat_activity where usename = 'app' and datname = 'appdb'";
+    wait_for("the session", || run(&bed, "lockkeeper", "postgres", sessions) == "1");
     let seen = adapter.foreign_locks().await.unwrap();
     assert!(seen.unstoppable.is_empty() && seen.unwatched.is_empty(), "{seen:?}");
     self_test::assert_passed(&self_test::run(&bed.spec, bin()).await);
+    let mut rollout = Rollout::new("c-1");
+    adapter.perform(&rollout.work("n1", Do::Shut, token(11))).await.unwrap();
+    assert!(!session.wait().unwrap().success(), "the lockout ends it");
+    rollout.step(&adapter, "n1", Do::Open, token(12)).await;
 
     bed.spec.access.accept_sysadmin.clear();
     assert_eq!(relay::unmet(&bed).await, ["LK5209"]);
