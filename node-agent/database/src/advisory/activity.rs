@@ -40,7 +40,11 @@ pub trait Activity: Logins {
     async fn everybody(session: &Session<Self>) -> Answer<Vec<DatabaseSession>>;
 
     /// As [`Activity::everybody`], each with the place where it works.
-    async fn placed(session: &Session<Self>, _database: &str) -> Answer<Vec<(DatabaseSession, Place)>> {
+    async fn placed(
+        session: &Session<Self>,
+        _database: &str,
+        _accounts: &[Account],
+    ) -> Answer<Vec<(DatabaseSession, Place)>> {
         Ok(Self::everybody(session).await?.into_iter().map(|seen| (seen, Place::Anywhere)).collect())
     }
 
@@ -121,7 +125,7 @@ impl<E: Activity> Sessions for Session<E> {
                 && own.peek().is_some()
                 && !own.any(|account| account.enters && !apart(account))
         };
-        let everybody = E::placed(self, database).await?;
+        let everybody = E::placed(self, database, &accounts).await?;
         let mut inside: Vec<DatabaseSession> = everybody
             .into_iter()
             .filter_map(|(seen, place)| (!outside(&seen, place)).then_some(seen))

@@ -12,6 +12,10 @@ use std::{collections::BTreeSet, fmt, time::Duration};
 /// How every session of ours calls itself; with the administrator's login it tells them from strangers'.
 pub const PROGRAM: &str = "lockkeeper";
 
+/// The kind of a session that is listed under the definer of the trigger or routine that it runs. While a migration is admitted it
+/// counts as the migration's: the other logins that can enter are watched by their writes.
+pub const AS_DEFINER: &str = "trigger or routine";
+
 /// How many readings in a row must agree that nobody is there. A log-in that passed its check before the door was
 /// shut shows itself within milliseconds, since the check is the server's last step; a second of readings is ample.
 pub const SAMPLES: u32 = 5;
@@ -143,13 +147,18 @@ impl Judge<'_> {
             || (seen.program.is_empty() && (seen.login == self.admin || named()))
     }
 
+    /// Whether a session under another login is the holder's.
+    fn acts_for_holder(&self, seen: &DatabaseSession) -> bool {
+        self.service == Some(&seen.login) || (self.holder.is_some() && seen.kind == AS_DEFINER)
+    }
+
     /// Judges one session.
     pub fn standing(&self, seen: &DatabaseSession) -> SessionClass {
         let is_beyond = self.confined_to.is_some_and(|prefix| !seen.login.starts_with(prefix));
         if is_beyond || (seen.login == self.admin && seen.program == PROGRAM) {
             return SessionClass::Ours;
         }
-        if [self.holder, self.service].contains(&Some(seen.login.as_str())) {
+        if self.holder == Some(&seen.login) || self.acts_for_holder(seen) {
             return SessionClass::Holder;
         }
         if seen.kind == PROVIDERS_SESSION {
@@ -270,11 +279,12 @@ pub async fn end(
             }
             (Whom::Holder, Some(login)) => {
                 let mut present = session.of_login(login).await?;
-                if let Some(service) = judge.service {
-                    present.extend(
-                        session.inside(database).await?.into_iter().filter(|seen| seen.login == service),
-                    );
-                }
+                let inside = session.inside(database).await?.into_iter();
+                present.extend(inside.filter(|seen| {
+                    seen.login != login
+                        && judge.acts_for_holder(seen)
+                        && judge.standing(seen) == SessionClass::Holder
+                }));
                 present
             }
             (Whom::Holder, None) => Vec::new(),

@@ -4,7 +4,7 @@ use super::{Maria, by_login, galera, managed, principals::Lockout, session::Sess
 use crate::{
     Answer, DatabaseCode,
     advisory::{Activity, Counting, LoginActivity, Place, Scope, logins::Account},
-    door::sessions::{DatabaseSession, PROGRAM, SAMPLES, Sessions as _},
+    door::sessions::{AS_DEFINER, DatabaseSession, PROGRAM, SAMPLES, Sessions as _},
     lock_wait::Blocker,
     managed::PROVIDERS_SESSION,
 };
@@ -52,7 +52,7 @@ const EVENT: &str = "event";
 #[async_trait]
 impl Activity for Maria {
     async fn everybody(session: &Session) -> Answer<Vec<DatabaseSession>> {
-        Ok(Self::placed(session, "").await?.into_iter().map(|(seen, _place)| seen).collect())
+        Ok(Self::placed(session, "", &[]).await?.into_iter().map(|(seen, _place)| seen).collect())
     }
 
     /// MariaDB lists a login by name before it reads the account; see [`SESSIONS`]. MySQL does not, and another Galera node learns
@@ -61,7 +61,11 @@ impl Activity for Maria {
         Ok(if session.is_mysql() || galera::is_node(session).await? { SAMPLES } else { 1 })
     }
 
-    async fn placed(session: &Session, database: &str) -> Answer<Vec<(DatabaseSession, Place)>> {
+    async fn placed(
+        session: &Session,
+        database: &str,
+        accounts: &[Account],
+    ) -> Answer<Vec<(DatabaseSession, Place)>> {
         let (mut all, provider) = (Vec::new(), managed::provider(session).await?);
         for [pid, login, host, program, command, seconds, place] in
             session.texts(&SESSIONS.replace("{PROGRAM}", PROGRAM)).await?
@@ -82,12 +86,21 @@ impl Activity for Maria {
             };
             let from = host.rsplit_once(':').map_or(host.as_str(), |(from, _port)| from);
             let is_providers = provider.is_some_and(|provider| provider.operates_as(&login, from));
+            // In a trigger or routine, a session is listed under the definer's account. No client comes from a pattern, or as a locked account.
+            let is_locked =
+                accounts.iter().any(|account| account.locked && account.name == format!("{login}@{from}"));
+            let is_busy = ["Query", "Execute", "Killed"].contains(&command.as_str());
+            let kind = match (is_providers, is_busy && (from.contains('%') || is_locked)) {
+                (true, _) => PROVIDERS_SESSION,
+                (false, true) => AS_DEFINER,
+                (false, false) => "session",
+            };
             let seen = DatabaseSession {
                 pid,
                 login,
                 address: address(&host).await,
                 program,
-                kind: if is_providers { PROVIDERS_SESSION } else { "session" }.to_owned(),
+                kind: kind.to_owned(),
                 // The server keeps how long a session is in its present state, not when it began.
                 since: String::new(),
                 state: format!("in {command} for {seconds} s"),

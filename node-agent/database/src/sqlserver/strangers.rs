@@ -79,7 +79,11 @@ impl Activity for MsSql {
         Ok(rows.into_iter().map(seen).collect())
     }
 
-    async fn placed(session: &Session, database: &str) -> Answer<Vec<(DatabaseSession, Place)>> {
+    async fn placed(
+        session: &Session,
+        database: &str,
+        _accounts: &[Account],
+    ) -> Answer<Vec<(DatabaseSession, Place)>> {
         super::neighbours::placed(session, database, Self::everybody(session).await?).await
     }
 

@@ -182,3 +182,32 @@ async fn too_many_accounts_to_capture_are_refused_before_anything_changes() {
     let locked = "select count(*) from mysql.global_priv where user like 'quite%' and json_value(priv, '$.account_locked')";
     assert_eq!(bed.server.sql("", locked), "0");
 }
+
+/// The server lists it under the trigger's definer.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_migration_inside_a_trigger_of_the_application_is_no_stranger() {
+    use crate::{contract::other_writes::Watched, engine::client};
+    use lockkeeper_core::rollout::other_writes::{OtherWrites, WATCH};
+
+    for definer in ["app@'%'", "app@'10.0.0.5'"] {
+        let bed = Bed::new();
+        bed.server.sql(
+            "appdb",
+            &format!(
+                "create user app@'10.0.0.5' identified by 'app-secret'; grant all on appdb.* to app@'10.0.0.5';
+                 create definer = {definer} trigger slow before update on part for each row set @slept = sleep(600)"
+            ),
+        );
+        let mut site = Watched::migrating(bed, &[WATCH]).await;
+        let mint = site.rollout.work("n2", Do::Mint, token(20));
+        let login = credential(&site.bed.adapter("n2"), &mint).await;
+        let mut tool =
+            client(&login, "update part set record = 1").stderr(std::process::Stdio::null()).spawn().unwrap();
+        let sleeping = "select count(*) from information_schema.processlist where state = 'User sleep'";
+        wait_for("the trigger runs", || site.bed.server.sql("", sleeping) == "1");
+        site.bed.adapter("n2").watch(&mint).await.unwrap();
+        assert!(tool.try_wait().unwrap().is_none(), "{definer}");
+        assert_eq!(site.others(Do::Close, 20).await, OtherWrites::None, "{definer}");
+        assert!(!tool.wait().unwrap().success(), "closing the attempt ends it");
+    }
+}
