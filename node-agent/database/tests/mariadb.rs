@@ -54,6 +54,7 @@ mod mariadb {
     mod shared;
     mod site;
     mod strangers;
+    mod superuser;
     mod tablespaces;
     mod topology;
     mod trial;

@@ -151,7 +151,7 @@ const MARIADB: Capabilities = Capabilities {
     connection_limit: true,
     windows_accounts: false,
     sysadmin: false,
-    superuser_application: false,
+    superuser_application: true,
     named_instances: false,
     needs_tls: false,
     tested: true,

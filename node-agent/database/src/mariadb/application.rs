@@ -106,6 +106,14 @@ async fn account(
     spec: &DatabaseSpec,
     taken: Vec<[String; 2]>,
 ) -> Answer<Result<[String; 2], String>> {
+    if let Some(login) = spec.access.superuser() {
+        let query = format!(
+            "select user, host from mysql.user where user = {} order by host <> '%', 2",
+            sql::literal(login)
+        );
+        let account = session.texts::<2>(&query).await?.into_iter().next();
+        return Ok(account.ok_or_else(|| "the server has no such account".to_owned()));
+    }
     let mighty = accounts(session, &spec.name).await?.into_iter().filter(|account| account.opens);
     let mighty: BTreeSet<String> = mighty.map(|account| account.login).collect();
     let (database, owns) =
