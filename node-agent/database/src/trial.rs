@@ -72,6 +72,9 @@ pub trait TrialCopy: Send + Sync {
     /// Where the database's servers listen, as host and port.
     fn servers(&self) -> Vec<(String, u16)>;
 
+    /// The Unix sockets of a server on this host.
+    fn sockets(&self) -> Vec<String>;
+
     /// Takes sessions that ask for the live database to the copy, for as long as it is waited for.
     async fn relay(&self, listener: Arrivals);
 

@@ -357,12 +357,11 @@ pub(crate) async fn serve(dir: &Path, apart: &Apart) -> io::Result<Doors> {
             }
         });
     }
-    for (directory, port) in apart.servers.iter().filter(|(host, _)| host.starts_with('/')) {
-        let socket = Path::new(directory).join(format!(".s.PGSQL.{port}"));
-        fs::create_dir_all(directory)?;
-        let _of_the_live_one = fs::remove_file(&socket);
-        let (listener, relay) = (UnixListener::bind(&socket)?, relay.clone());
-        fs::set_permissions(&socket, std::os::unix::fs::PermissionsExt::from_mode(0o777))?;
+    for socket in &apart.sockets {
+        socket.parent().map(fs::create_dir_all).transpose()?;
+        let _of_the_live_one = fs::remove_file(socket);
+        let (listener, relay) = (UnixListener::bind(socket)?, relay.clone());
+        fs::set_permissions(socket, std::os::unix::fs::PermissionsExt::from_mode(0o777))?;
         let is_cut = doors.is_cut.subscribe();
         doors.listeners.spawn(async move {
             loop {

@@ -31,6 +31,9 @@ use tokio::{io::AsyncWriteExt as _, process::Command};
 pub struct Apart {
     /// Where the database's server listens, as `host` and `port`. Whatever asks there comes to [`Apart::socket`].
     pub servers: Vec<(String, u16)>,
+    /// The same for its Unix sockets.
+    #[serde(default)]
+    pub sockets: Vec<PathBuf>,
     /// Directories that are to be seen elsewhere: from and to.
     pub seen_at: Vec<(PathBuf, PathBuf)>,
     /// Directories that appear to have been copied, as (from, to). Writes to either reach neither the other nor the host.

@@ -205,10 +205,7 @@ impl Run<'_> {
             .iter()
             .map(|(_, to)| to)
             .chain(setup.directory.iter().flat_map(|switch| [&switch.link, &switch.directory]));
-        let sockets = sandbox
-            .servers
-            .iter()
-            .map(|(directory, port)| Path::new(directory).join(format!(".s.PGSQL.{port}")));
+        let sockets = sandbox.sockets.iter().cloned();
         let own =
             sandbox.seen_at.iter().map(|(_, at)| at.clone()).chain(sockets).chain([self.tries.place.clone()]);
         let real = |path: &Path| Some(path.parent()?.canonicalize().ok()?.join(path.file_name()?));

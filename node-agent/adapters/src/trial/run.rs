@@ -184,6 +184,7 @@ impl Run<'_> {
         servers.extend(setup.settings.database_ports.iter().map(|port| ("127.0.0.1".to_owned(), *port)));
         Apart {
             servers,
+            sockets: self.copy.sockets().into_iter().map(PathBuf::from).collect(),
             shares_data: setup.directory.clone(),
             copies: setup.copies.iter().map(|(from, to)| (from.into(), to.into())).collect(),
             layers: Some(self.layers()),

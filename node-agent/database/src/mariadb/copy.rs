@@ -92,6 +92,7 @@ struct Copy {
     route: Arc<Route>,
     login: Login,
     listed: Vec<crate::instance::Instance>,
+    sockets: Vec<String>,
     bytes: u64,
     differences: Vec<String>,
     backup: Option<BackupChoice>,
@@ -119,6 +120,10 @@ impl TrialCopy for Copy {
         let all = self.listed.iter().chain([&self.route.instance]).chain(peers);
         let distinct: BTreeSet<_> = all.map(|at| (at.host.clone(), at.port)).collect();
         distinct.into_iter().collect()
+    }
+
+    fn sockets(&self) -> Vec<String> {
+        self.sockets.clone()
     }
 
     async fn relay(&self, listener: UnixListener) {
@@ -225,8 +230,12 @@ impl Copier for MariaDb {
                       where event_schema = {database} and status = 'ENABLED'";
         let mut differences = self.match_row_formats(&found.server.session, &login.user).await?;
         differences.extend(found.server.session.column(&sql::about(events, &self.spec.name)).await?);
+        let mut sockets = found.server.session.column("select coalesce(@@socket, '')").await?;
+        let is_here = lockkeeper_core::document::is_loopback(&found.server.instance.host);
+        sockets.retain(|path| is_here && path.starts_with('/'));
         Ok(Copied::Ready(Box::new(Copy {
             route,
+            sockets,
             differences,
             backup,
             login,

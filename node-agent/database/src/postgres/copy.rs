@@ -69,6 +69,7 @@ struct Copy {
     relay: Arc<Relay>,
     differences: Vec<String>,
     servers: Vec<(String, u16)>,
+    sockets: Vec<String>,
     bytes: u64,
     backup: Option<BackupChoice>,
     locks: Locks,
@@ -115,6 +116,10 @@ impl TrialCopy for Copy {
 
     fn servers(&self) -> Vec<(String, u16)> {
         self.servers.clone()
+    }
+
+    fn sockets(&self) -> Vec<String> {
+        self.sockets.clone()
     }
 
     async fn relay(&self, listener: UnixListener) {
@@ -184,7 +189,7 @@ impl Copier for Postgres {
             Err(full) if found.trial_server.is_some() => Err(trial_server::of_trial_server(full)),
             room => room,
         }?;
-        let backup = self.choose_method().await?;
+        let (backup, sockets) = (self.choose_method().await?, self.sockets(&found).await?);
         let id = random(6);
         let name = format!("lk_trial_{id}");
         let mut slowed = Self::new(self.name.clone(), self.spec.clone(), self.means.clone());
@@ -214,6 +219,7 @@ impl Copier for Postgres {
             relay: Arc::new(relay),
             differences,
             servers: self.instances()?.into_iter().map(|instance| (instance.host, instance.port)).collect(),
+            sockets,
             bytes,
             backup,
             locks,
@@ -281,6 +287,21 @@ async fn swept(there: &Session, within: Duration) -> Answer<bool> {
 }
 
 impl Postgres {
+    /// The sockets that the cluster file names, and those that a server on this host has. An application may use either.
+    async fn sockets(&self, found: &Found) -> Answer<Vec<String>> {
+        // Only some logins see this row.
+        const DIRECTORIES: &str = "select trim(unnest(string_to_array(setting, ','))) from pg_settings \
+                                   where name = 'unix_socket_directories'";
+        let mut places = Vec::from_iter(self.instances()?.into_iter().map(|at| (at.host, at.port)));
+        let primary = &found.primary;
+        if lockkeeper_core::document::is_loopback(&primary.instance.host) {
+            let directories = primary.session.column(DIRECTORIES, &[]).await?;
+            places.extend(directories.into_iter().map(|directory| (directory, primary.instance.port)));
+        }
+        places.retain(|(directory, _)| directory.starts_with('/'));
+        Ok(places.into_iter().map(|(directory, port)| format!("{directory}/.s.PGSQL.{port}")).collect())
+    }
+
     /// The servers, with the one that is to hold the copy.
     async fn find_to_try(&self, purpose: Purpose) -> Answer<Found> {
         let (trial_server, found) = (self.trial_server().await?, self.find_for(purpose).await?);
