@@ -21,7 +21,7 @@ TABLE = ROOT / CORE / "stored/fields.json"
 # What 0.1.0 knows needs no feature above the base.
 RELEASES = {1: "885302f", 6: "de6231d3", 8: "6dea5498", 9: "dd8ba616"}
 STORED = ["Plan", "ClusterSpec", "Trial"]
-FOLDERS = re.compile(r"src/(spec/|step/|plan/(?!report)|cluster/(?!read)|profile/ladder|ids|time|version\.)")
+FOLDERS = re.compile(r"src/(spec/|step/|plan/(?!report)|cluster/(?!read)|profile/ladder|compose\.|ids|time|version\.)")
 SCALAR = re.compile(r"bool|[iu]\d+|String|\w+Name")
 ITEM = re.compile(r"^((?:#\[.*\]\n)*)pub (struct|enum|type) (\w+)( \{\n(?s:.*?)^\}|.*;)", re.MULTILINE)
 

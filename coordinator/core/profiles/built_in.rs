@@ -110,7 +110,7 @@ pub const COMPATIBLE_EDITS: [(&str, &str); 7] = [
     ),
     // linux
     (
-        "8e43d87b7c5b3a199dae24a9baaef9fdff5aa93ac2240e9d6160d11646f89251",
+        "a21f07a483693995f950c812517b7df7d0092d0ec7b3abafb61e9ba35761416a",
         "0f645211130fbc6803c66b10cf4cbd0b03df5de1ca961711ca415f3d007000e9",
     ),
     // keycloak

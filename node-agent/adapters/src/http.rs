@@ -70,7 +70,12 @@ impl<'a> Ask<'a> {
 
 /// What to connect to for a host's name. A trial's sandbox has no daemon, and knows a service's name itself.
 pub(crate) async fn container_address(host: &str) -> String {
-    lockkeeper_database::containers::resolve(host).await.unwrap_or_else(|_| host.to_owned())
+    let found = if crate::spawn::is_in_sandbox() {
+        None
+    } else {
+        lockkeeper_database::containers::resolve(host).await.ok()
+    };
+    found.unwrap_or_else(|| host.to_owned())
 }
 
 /// Asks for a page, or hands JSON over. No error holds the URL.

@@ -2,6 +2,7 @@
 
 import hashlib
 import json
+import os
 import shutil
 import tempfile
 from collections.abc import Callable
@@ -64,6 +65,8 @@ class DockerHost(Host):
 
 def wait_for_boot(host: Host, boots: int) -> None:
     def booted() -> None:
+        # The shutdown stops all processes for a moment. An nsenter stops with its command, and then keeps the host from ending.
+        shell(f"pkill -CONT -P {os.getpid()} -x nsenter || true")
         assert host.boots == boots and host.run("systemctl is-system-running || true") in {"running", "degraded"}
 
     eventually(booted)

@@ -90,7 +90,7 @@ class WordPressCompose(Compose, WordPress):
             "databases.main.application": truth.OneOf("wordpress", ["wordpress"]),
             "databases.main.client_image": "localhost/mariadb:10.11",
             "databases.main.infrastructure": [{"login": "root"}],
-            "database.service": "db",
+            "database.service": "db.mariadb.compose",
             "parameters.ready.http": truth.OneOf(*(f"http://{{member.host}}{port}/{page}" for page in ["wp-login.php", ""] for port in [":80", ""])),
         }
 
@@ -102,10 +102,11 @@ class WordPressCompose(Compose, WordPress):
 
     def migrating(self) -> Host:
         # Without a database, so that this session is not one of the application's.
-        query = "select substring_index(host, ':', 1) from information_schema.processlist where state = 'User sleep' and db = 'wordpress'"
-        addresses = self.balancer.run(self.site.client, query).split()
-        members = [member for member in self.members if member.address in addresses]
-        assert members, addresses
+        query = "select id from information_schema.processlist where state = 'User sleep' and db = 'wordpress'"
+        assert self.balancer.run(self.site.client, query)
+        # Inside a trigger, the server does not tell where a session comes from.
+        members = [member for member in self.members if member.run("docker ps --quiet --filter label=com.docker.compose.oneoff=True")]
+        assert members
         return members[0]
 
     def clear_hold(self) -> None:

@@ -108,7 +108,10 @@ fn planned_lines(step: &Step) -> Vec<String> {
     let who = match &step.who {
         Who::Member(m) => format!("the agent of {m}"),
         Who::Executor => "the agent assigned to the target".to_owned(),
-        Who::ExecutorNotHolder => "the agent assigned to the target, never the migrating node".to_owned(),
+        Who::ExecutorNotHolder => {
+            "the agent assigned to the target; not the migrating node, unless that is its only executor"
+                .to_owned()
+        }
         Who::Holder(d) => format!("the member elected to upgrade {d}"),
     };
     let after = if step.after_text().is_empty() { "none".to_owned() } else { step.after_text() };

@@ -40,6 +40,11 @@ pub fn query(state: &State, profile: Option<&Profile>, me: &MemberName) -> Optio
             // The names of units do not depend on the version.
             let service = Version::new("0").ok().filter(|_| spec.members.contains_key(me));
             query.service = service.and_then(|any| Some(service_of(profile, spec, me, &any).ok()?.service));
+            if !profile.needs_container_guard(spec) {
+                query
+                    .service
+                    .take_if(|service| matches!(service, crate::plan::action::ServiceSpec::Compose { .. }));
+            }
             query.databases = databases(spec, profile, |database| is_executor(spec, &database.executors, me))
                 .unwrap_or_default();
         }

@@ -4,6 +4,7 @@ use super::{Finding, FindingVerdict, Looks, code, doctor::Seen};
 use crate::{
     ids::MemberName,
     observe::{HostFacts, MachineFacts, Room},
+    rollout::State,
     rollout::Word,
     time::LogTime,
 };
@@ -18,7 +19,7 @@ const ROOM_LOW: u64 = 1 << 30;
 
 pub(super) fn look(seen: &Seen<'_>, findings: &mut Vec<Finding>, unseen: &mut Vec<String>) {
     twins(seen, findings);
-    findings.extend(uncut(seen.looks));
+    findings.extend(uncut(seen.looks, seen.state));
     for (name, node) in &seen.state.nodes {
         match seen.looks.get(name) {
             Some(Ok(facts)) => match &facts.machine {
@@ -72,8 +73,11 @@ fn twins(seen: &Seen<'_>, findings: &mut Vec<Finding>) {
     }
 }
 
-/// Members that said that a copy of them would not cut its own network.
-pub fn uncut(looks: &Looks) -> Option<Finding> {
+/// Members that said that a copy of them would not cut its own network. A copy of an only host has its own databases.
+pub fn uncut(looks: &Looks, state: &State) -> Option<Finding> {
+    if state.config.as_ref().is_some_and(|config| config.spec.is_self_contained()) {
+        return None;
+    }
     let without = |(name, look): (&MemberName, &Result<HostFacts, String>)| {
         (look.as_ref().ok()?.isolates == Some(false)).then(|| name.to_string())
     };

@@ -70,7 +70,7 @@ pub fn remarks(
     let unknown = release_unknown(sightings, None).map(|fault| {
         Finding::new(APPLICATION, FindingVerdict::Warning, fault.code.to_string(), fault.message, fault.help)
     });
-    let mut all: Vec<Finding> = machines::uncut(looks).into_iter().chain(unknown).collect();
+    let mut all: Vec<Finding> = machines::uncut(looks, state).into_iter().chain(unknown).collect();
     all.extend(balancers::out(state, spec, looks));
     all.extend(spec.databases.keys().filter(|_| spec.trial.disk_space.is_none()).filter_map(|name| {
         let told =

@@ -57,6 +57,16 @@ impl ClusterSpec {
         self.policy.auto_outage || self.balancers.values().any(|spec| spec.hold.is_some_and(|hold| hold.auto))
     }
 
+    /// Whether it is one host, whose databases have addresses that lead to no other.
+    pub fn is_self_contained(&self) -> bool {
+        let is_here = |instance: &String| {
+            crate::document::is_loopback(crate::step::endpoint(instance).0)
+                || crate::compose::is_service_address(instance)
+        };
+        self.agents().count() == 1
+            && self.databases.values().flat_map(|database| &database.instances).all(is_here)
+    }
+
     /// Whether two files are about the same members, witnesses, databases and servers, whatever they say of them.
     pub fn has_the_same_parts(&self, other: &ClusterSpec) -> bool {
         let servers = |spec: &ClusterSpec| -> BTreeMap<BalancerName, BTreeMap<MemberName, String>> {

@@ -3,6 +3,7 @@
 #![allow(clippy::disallowed_methods, reason = "the built-in product files are read from the repository")]
 
 mod commands;
+mod compose;
 mod host;
 mod observed;
 mod products;

@@ -29,7 +29,7 @@ fn released_profiles_keep_their_digests() {
         ("uwm", "2cb615d562f7f775"),
     ] {
         let found = catalog("").get(&ProfileName::new(name).unwrap()).unwrap().digest.0.clone();
-        assert!(found.starts_with(digest), "{name} was edited: see profiles/built_in.rs");
+        assert!(found.starts_with(digest), "{name} was edited, and is now {found}: see profiles/built_in.rs");
     }
 }
 

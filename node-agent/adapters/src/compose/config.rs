@@ -59,7 +59,10 @@ pub(crate) type Edits = BTreeMap<String, String>;
 impl Config {
     /// Of the files as they are.
     pub(crate) async fn of(project: &Project) -> Result<Self, String> {
-        let json = tool(project.command(["--profile=*", "config", "--format=json"])).printed().await?;
+        // Compose needs no daemon for this, but would greet it. That starts it at a boot, and a trial's sandbox would report it.
+        let config = tool(project.command(["--profile=*", "config", "--format=json"]))
+            .env("DOCKER_HOST", "unix:///dev/null/none");
+        let json = config.printed().await?;
         // Compose doubles each dollar sign, so that it can read its answer again. The parser's text could quote a password.
         serde_json::from_slice(json.replace("$$", "$").as_bytes())
             .map_err(|_| format!("the configuration of the project {} is not understood", project.name))

@@ -12,8 +12,10 @@ use crate::{
 use lockkeeper_agent::host::Failure;
 use lockkeeper_core::{
     cluster::BalancerSpec,
+    compose::GUARD_UNIT,
     ids::MemberName,
     observe::{Drift, DriftQuery, SiteChange},
+    plan::action::ServiceSpec,
     time::{BootTime, Millis},
 };
 use std::{
@@ -94,6 +96,16 @@ async fn check(query: &DriftQuery, engines: &Engines, me: &MemberName, drift: &m
             let remedy = format!(
                 "repeat lockkeeper setup; or on {me}, for each unit: lockkeeper guard enable {first}"
             );
+            drift.changes.push(change(me.as_str(), SiteChange::GUARD_MISSING, text, remedy));
+        }
+    }
+    if matches!(query.service, Some(ServiceSpec::Compose { .. })) && systemd::is_running() {
+        let look = || Ok(Manager::default().show(GUARD_UNIT, "UnitFileState").ok());
+        let shown = blocking(look).await.unwrap_or_default();
+        if shown.is_some_and(|unit| !unit.all("UnitFileState").any(|state| state == "enabled")) {
+            let text =
+                format!("{GUARD_UNIT} is not enabled, so no boot guard runs before the containers start");
+            let remedy = "repeat lockkeeper setup".to_owned();
             drift.changes.push(change(me.as_str(), SiteChange::GUARD_MISSING, text, remedy));
         }
     }

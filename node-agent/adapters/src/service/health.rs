@@ -23,7 +23,7 @@ impl Steps {
             databases: databases.clone(),
         };
         let check = async {
-            match beside.state().await {
+            let started_as = match beside.state().await {
                 state @ ServiceState::Stopped { .. } => {
                     return found(HealthState::Stopped, state.to_string());
                 }
@@ -31,12 +31,17 @@ impl Steps {
                 ServiceState::Unknown { why, .. } if probes.is_empty() => {
                     return found(HealthState::Unknown, why);
                 }
-                ServiceState::Unknown { .. } | ServiceState::Running { .. } => {}
-            }
+                ServiceState::Running { version, .. }
+                    if matches!(expected.service.service, ServiceSpec::Compose { .. }) =>
+                {
+                    version.and_then(|tag| Version::new(tag).ok())
+                }
+                ServiceState::Unknown { .. } | ServiceState::Running { .. } => None,
+            };
             if let Err(why) = answer(probes, &beside).await {
                 return found(HealthState::Failing, why);
             }
-            let running = running(expected, probes).await;
+            let running = if started_as.is_some() { started_as } else { running(expected, probes).await };
             match other_release(expected, running.as_ref()) {
                 Some(text) => Health { running, ..found(HealthState::Failing, text) },
                 None => Health { running, ..found(HealthState::Healthy, String::new()) },
@@ -96,6 +101,9 @@ async fn running(expected: &ExpectedService, probes: &[Probe]) -> Option<Version
 fn other_release(expected: &ExpectedService, running: Option<&Version>) -> Option<String> {
     let wanted = &expected.service.version;
     let running = running.filter(|running| *running != wanted)?;
+    if matches!(expected.service.service, ServiceSpec::Compose { .. }) {
+        return Some(format!("its container runs release {running}, but the project's files say {wanted}"));
+    }
     Some(format!(
         "the process that answers runs release {running}, not {wanted}: correct the paths in its service, and stop it"
     ))

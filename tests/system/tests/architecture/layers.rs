@@ -10,8 +10,8 @@ const SOURCE: &str = "node-agent/adapters/src";
 
 /// Every top-level module, from the bottom up.
 const ORDER: &str = "
-    clock code template mountinfo trusted service_state tls http
-    spawn
+    clock code template mountinfo trusted service_state tls
+    spawn http
     systemd exec compose secret notify mail database_means isolation windows files probe
     steps service release balancer by_hand
     sandbox migration trial

@@ -52,11 +52,12 @@ pub(super) fn text(report: &PlanReport, glyphs: Glyphs) -> String {
         report.to
     ));
     say(format!(
-        "profile {} ({})   as of {}, {} members",
+        "profile {} ({})   as of {}, {} member{}",
         report.profile,
         report.profile_digest.get(..8).unwrap_or_default(),
         utc(report.observed),
-        report.members
+        report.members,
+        if report.members == 1 { "" } else { "s" }
     ));
     for (at, line) in report.adopts.iter().enumerate() {
         say(format!("{:<8}{line}", if at == 0 { "adopts" } else { "" }));
