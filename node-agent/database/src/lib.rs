@@ -148,7 +148,7 @@ pub trait DatabaseAdapter: Send + Sync {
         Ok(lockkeeper_core::observe::ServerFacts::default())
     }
 
-    /// Refuses if the primary lacks what a backup set keeps on the server.
+    /// Refuses if the primary lacks what a backup set keeps on the server, or this host the program that restores it.
     async fn check_set(&self, _set: &BackupSet) -> Answer<()> {
         Ok(())
     }

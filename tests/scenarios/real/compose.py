@@ -39,6 +39,9 @@ class Compose(Product):
     def migrating(self) -> Host:
         """The member whose migration waits there. It is asked again while it raises AssertionError."""
 
+    def pruned(self) -> None:
+        """Runs before a rollback, after the images that no container uses were removed."""
+
     @abstractmethod
     def clear_hold(self) -> None:
         """Also if nothing holds it."""
@@ -125,6 +128,7 @@ class ComposeCourse(Course):
     def rollback(self) -> None:
         for host in self.site.hosts:
             host.run("docker image prune --all --force")
+        self.product.pruned()
         super().rollback()
 
     def disturbed(self, upgrade: Callable[[], Any], fault: Callable[[Host], Any]) -> Any:

@@ -109,6 +109,12 @@ class WordPressCompose(Compose, WordPress):
         assert members
         return members[0]
 
+    def pruned(self) -> None:
+        # The members have lost the client programs, and there is no registry. That must show while users are still served.
+        self.site.type("lockkeeper rollback --reason test --yes --follow", 3)
+        self.verify(self.NEW)
+        docker.pull(self.site, self.members, "mariadb", "10.11")
+
     def clear_hold(self) -> None:
         self.site.sql("drop trigger if exists hold")
 

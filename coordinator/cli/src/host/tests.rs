@@ -43,8 +43,12 @@ impl Site {
         let mut server = Server::all(&spec).remove(0);
         server.access.instances = vec![format!("127.0.0.1:{port}")];
         let family = if engine == "postgres" { Family::Postgres } else { Family::Mysql };
-        let administrator =
-            Administrator { family, port, socket: Some(socket.display().to_string()), service: None };
+        let administrator = Administrator {
+            family,
+            port,
+            socket: Some(socket.display().to_string()),
+            service: String::new(),
+        };
         Self { record: Record(scratch.path().join("changes")), scratch, administrator, server }
     }
 

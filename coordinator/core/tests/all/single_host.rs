@@ -131,7 +131,7 @@ fn a_superuser_as_application_is_named_and_accepted() {
     assert!(report.warnings.iter().any(|warning| warning.message.contains("acts as the superuser app")));
     assert_eq!(fields_feature(&Command::Submit { plan: Box::new(plan) }), 10);
     for (keys, code) in [
-        ("accept_sysadmin = 'Ada'", FaultCode::MissingKey),
+        ("accept_sysadmin = 'Ada'", FaultCode::SharedLogin),
         (
             "infrastructure = [{ login = 'app' }]\napplication = 'app'\naccept_sysadmin = 'Ada'",
             FaultCode::SharedLogin,

@@ -240,6 +240,7 @@ where
     }
 
     async fn check_set(&self, set: &BackupSet) -> Answer<()> {
+        self.has_client(set).await?;
         self.is_on_primary(set).await
     }
 

@@ -58,6 +58,11 @@ pub trait Copies: Writes {
         group: &ClusterId,
     ) -> Answer<Proven>;
 
+    /// Refuses if this host cannot run the program that would restore a set.
+    async fn has_client(&self, _set: &BackupSet) -> Answer<()> {
+        Ok(())
+    }
+
     /// Refuses if the primary lacks what a set keeps on the server.
     async fn is_on_primary(&self, _set: &BackupSet) -> Answer<()> {
         Ok(())

@@ -98,6 +98,11 @@ impl Copies for MariaDb {
         })
     }
 
+    async fn has_client(&self, _set: &BackupSet) -> Answer<()> {
+        let found = self.find_for(Purpose::Inspect).await?;
+        self.fed(found.server.session.flavor().client(), &["--version"], "", &found, None).await
+    }
+
     async fn is_on_primary(&self, set: &BackupSet) -> Answer<()> {
         let Some(copy) = ServerCopy::of(set)? else { return Ok(()) };
         let session = &self.find_for(Purpose::Inspect).await?.server.session;

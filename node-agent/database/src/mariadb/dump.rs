@@ -241,7 +241,7 @@ impl MariaDb {
             .await
     }
 
-    async fn fed(
+    pub(super) async fn fed(
         &self,
         program: &str,
         arguments: &[&str],

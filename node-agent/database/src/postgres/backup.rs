@@ -110,6 +110,13 @@ impl Copies for Postgres {
         })
     }
 
+    async fn has_client(&self, set: &BackupSet) -> Answer<()> {
+        if copy_of(set).is_some() || RestorePoint::of(set).is_some() {
+            return Ok(());
+        }
+        self.restorer(self.find_current().await?.primary.session.version).await.map(drop)
+    }
+
     async fn is_on_primary(&self, set: &BackupSet) -> Answer<()> {
         let Some(copy) = copy_of(set) else { return Ok(()) };
         let found = self.find_current().await?;

@@ -59,17 +59,22 @@ impl Postgres {
         directory.unwrap_or_default().join(program).to_string_lossy().into_owned()
     }
 
-    /// Refuses a `pg_restore` that is too new for the server.
-    pub(super) async fn can_restore_into(&self, server: u32) -> Answer<()> {
-        if server >= SETS_TRANSACTION_TIMEOUT {
-            return Ok(());
-        }
+    /// The `pg_restore` for a server, and its own major version.
+    pub(super) async fn restorer(&self, server: u32) -> Answer<(String, u32)> {
         let program = self.client("pg_restore", server);
         let argv = vec![program.clone(), "--version".to_owned()];
         let said = self
             .ran(&program, ProgramRun { argv, env: BTreeMap::new(), input: None, timeout: VERSION_LIMIT })
             .await?;
-        let major = super::session::major(said.split_whitespace().nth(2).unwrap_or_default());
+        Ok((program, super::session::major(said.split_whitespace().nth(2).unwrap_or_default())))
+    }
+
+    /// Refuses a `pg_restore` that is too new for the server.
+    pub(super) async fn can_restore_into(&self, server: u32) -> Answer<()> {
+        if server >= SETS_TRANSACTION_TIMEOUT {
+            return Ok(());
+        }
+        let (program, major) = self.restorer(server).await?;
         if major < SETS_TRANSACTION_TIMEOUT {
             return Ok(());
         }

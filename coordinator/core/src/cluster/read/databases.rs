@@ -354,7 +354,7 @@ fn access(table: &Section<'_>, engine: Option<Engine>) -> Access {
     if let Some(item) = consent.as_ref().filter(|_| needs_login) {
         item.fault(
             Fault::new(
-                FaultCode::MissingKey,
+                FaultCode::SharedLogin,
                 "accept_sysadmin needs the name of the application's superuser",
             )
             .help("write application = \"LOGIN\", or delete accept_sysadmin"),

@@ -321,6 +321,23 @@ fn strangers_are_told_from_members_by_the_addresses_that_hosts_have() {
 }
 
 #[test]
+fn a_session_by_loopback_is_a_members_if_agents_reach_the_database_there() {
+    let state = state();
+    let mut spec = state.config.as_ref().unwrap().spec.clone();
+    let writer = Writer {
+        address: "127.0.0.1".into(),
+        login: "app".into(),
+        program: String::new(),
+        since: String::new(),
+    };
+    let is_foreign =
+        |spec: &_| crate::preflight::Addresses::of(&state, spec, &all_well(&state)).is_foreign(&writer);
+    assert!(is_foreign(&spec));
+    spec.databases.values_mut().for_each(|database| database.instances = vec!["127.0.0.1:5432".into()]);
+    assert!(!is_foreign(&spec));
+}
+
+#[test]
 fn lag_is_shown_and_only_a_standby_that_is_away_is_a_problem() {
     use crate::observe::{Replication, ServerFacts, Standby};
     let state = state();
