@@ -44,16 +44,20 @@ pub(super) fn other_writes(world: &World) -> OtherWrites {
 
 /// Takes a token into the ledger, or says why not. Equal tokens pass: all steps of a grant have one.
 pub(super) fn claim(world: &mut World, by: &EffectId, state: LedgerState) -> Result<(), Failure> {
+    fresh(world, by)?;
+    world.database.ledger = Some((by.token, state));
+    world.note(None, Some(by), Fact::Ledger { token: by.token, state });
+    Ok(())
+}
+
+/// Refuses a token below the ledger's.
+fn fresh(world: &mut World, by: &EffectId) -> Result<(), Failure> {
     match world.database.ledger {
         Some((highest, _)) if by.token < highest && !plant::is(Planted::LedgerTakesStale) => {
             world.note(None, Some(by), Fact::LedgerRefused { token: by.token, highest });
             Err(failure("SIM30", format!("token {} is below the ledger's {highest}", by.token)))
         }
-        Some(_) | None => {
-            world.database.ledger = Some((by.token, state));
-            world.note(None, Some(by), Fact::Ledger { token: by.token, state });
-            Ok(())
-        }
+        Some(_) | None => Ok(()),
     }
 }
 
@@ -124,6 +128,7 @@ impl FakeHost {
     pub(super) async fn back_up(&self, step: &DatabaseAction, by: &EffectId) -> Acted {
         self.reach(Thing::Database).await?;
         self.wait(self.chance(50..400)).await;
+        fresh(&mut self.world(), by)?;
         self.land(by, |world, _| {
             let rows = world.database.rows;
             let new = world.database.sets.insert(step.set.clone(), rows).is_none();

@@ -123,6 +123,8 @@ where
             )));
         }
         self.prove_quiet(&found, None, 1).await?;
+        // An agent that was frozen meanwhile may have been overtaken.
+        found.ledger().await?.fresh(&work.cluster, work.token, "finish the backup")?;
         let manifest = Manifest {
             format: FORMAT,
             set: action.set.clone(),

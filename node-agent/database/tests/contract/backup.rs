@@ -20,6 +20,16 @@ pub async fn prove(bed: &Bed, rollout: &Rollout) -> String {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn an_executor_that_was_overtaken_finishes_no_backup() {
+    let (bed, mut rollout) = (Bed::new(), Rollout::new("c-1"));
+    for (what, index) in [(Do::Shut, 11), (Do::Open, 13)] {
+        rollout.step(&bed.adapter("n2"), "n2", what, token(index)).await;
+    }
+    let (executor, late) = (bed.adapter("n1"), rollout.work("n1", Do::Backup, token(12)));
+    assert_eq!(act_refused(&executor, &late).await.code, lockkeeper_database::DatabaseCode::StaleToken.as_str());
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_write_after_the_backup_voids_it() {
     let (bed, mut rollout, set) = with_set().await;
     bed.server.sql("appdb", "update record set body = 'changed' where id = 7");
