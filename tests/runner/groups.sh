@@ -46,6 +46,8 @@ other_groups=(keycloak databases schemas products alfresco installing samples wi
   kinto demo mysql managed mixed-builds clones simulation-long hosts hold large-releases writers)
 # For the default groups, without the build. Exceeding it fails nothing, since machines differ.
 budget_minutes=30
+# With the build, once the cache is filled.
+usual_minutes=40
 # These have no deadlines, and run beside the others.
 calculating_groups=(lint unit simulation simulation-long exhaustive)
 postgres_versions=(13 16 17 18)
@@ -59,10 +61,17 @@ list_groups() {
 
 # groups_covering COMMIT: those for the paths that differ from it, also uncommitted and new ones.
 groups_covering() {
-  local paths pattern groups
-  paths=$(git -c core.quotePath=off diff --name-only --no-renames "$1" --; git -c core.quotePath=off ls-files --others --exclude-standard)
+  { git -c core.quotePath=off diff --name-only --no-renames "$1" --; git -c core.quotePath=off ls-files --others --exclude-standard; } | groups_of_paths
+}
+
+# Those for the paths on standard input. A path that covers.txt does not know selects all.
+groups_of_paths() {
+  local paths pattern groups unknown
+  paths=$(cat)
+  unknown=$(grep -vEf <(awk '/^[^#]/ {print "^(" $1 ")"}' tests/runner/covers.txt) <<<"$paths" || true)
+  [ -z "$unknown" ] || echo "tests/runner/covers.txt does not know ${unknown%%$'\n'*}, so all groups are selected" >&2
   {
-    printf '%s\n' lint unit
+    printf '%s\n' lint unit ${unknown:+"${default_groups[@]}" "${other_groups[@]}"}
     grep -v '^#' tests/runner/covers.txt | while read -r pattern groups; do
       if [ -n "$groups" ] && grep -qE "^($pattern)" <<<"$paths"; then tr -s ' ' '\n' <<<"$groups"; fi
     done

@@ -39,6 +39,15 @@ missing() {
   done
 }
 
+# announce PACKAGE...: says what a run is about to add to this machine.
+announce() {
+  local wanted cache
+  wanted=$(missing "$@" | sort -u | paste -sd' ')
+  cache=$(tests/runner/cache-directory)
+  [ -z "$wanted" ] || echo "This run installs these Debian packages, and starts none of their services: $wanted" | fold -s -w 120
+  [ -d "$cache/dependencies" ] || echo "The first run also compiles all dependencies, and downloads Python packages, test applications and a Debian root file system into $cache."
+}
+
 # What the installation changed on this machine for its own time, put back at the end however it ends.
 restore_packaging() {
   [ ! -e "$clusters.lockkeeper" ] || mv "$clusters.lockkeeper" "$clusters"

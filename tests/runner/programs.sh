@@ -48,7 +48,7 @@ run_tests() {
     mapfile -t names < <(awk -F'\t' -v name="$name" '$2 == name {print $5}' <<<"$found")
     # A bed keeps a processor busy with its load and its checks as long as it stands: more of them at once cost more in all.
     threads=$RUST_TEST_THREADS
-    [ "$name" != tests/beds ] || threads=$(nproc)
+    [[ $name != tests/@(beds|agents|kills|managed) ]] || threads=$(nproc)
     # A second site would keep held requests waiting for longer than their clients do.
     [ "$2" != hold ] || threads=1
     printf '\n     Running %s at %(%T)T\n' "$name"

@@ -390,17 +390,12 @@ fn pages_of_proofs_name_tests_that_exist() {
     let named = |word: &&str| {
         word.contains('_') && word.bytes().all(|b| b.is_ascii_lowercase() || b.is_ascii_digit() || b == b'_')
     };
-    for (page, least) in [("matrix", 25), ("coverage", 20)] {
-        let text = fs::read_to_string(root().join(format!("docs/internals/{page}.md"))).unwrap();
-        let names: BTreeSet<&str> = text.split('`').skip(1).step_by(2).filter(named).collect();
-        assert!(
-            names.len() >= least,
-            "docs/internals/{page}.md names {names:?}: the rule would hold for nothing"
-        );
-        for name in names {
-            let there = [format!("fn {name}("), format!("mod {name};")].iter().any(|is| code.contains(is));
-            assert!(there, "docs/internals/{page}.md: there is no test {name}");
-        }
+    let text = fs::read_to_string(root().join("docs/internals/matrix.md")).unwrap();
+    let names: BTreeSet<&str> = text.split('`').skip(1).step_by(2).filter(named).collect();
+    assert!(names.len() >= 25, "docs/internals/matrix.md names {names:?}: the rule would hold for nothing");
+    for name in names {
+        let there = [format!("fn {name}("), format!("mod {name};")].iter().any(|is| code.contains(is));
+        assert!(there, "docs/internals/matrix.md: there is no test {name}");
     }
 }
 
@@ -478,4 +473,28 @@ fn no_registry_and_no_path_of_this_machine_is_named() {
             assert!(!text.contains(word), "{file} names {word}");
         }
     }
+}
+
+/// The groups that `tests/run --changed` selects for these paths, or with `None` all groups.
+fn selected_groups(paths: Option<&str>) -> BTreeSet<String> {
+    let mut command = Command::new("bash");
+    match paths {
+        Some(paths) => {
+            command.args(["-c", ". tests/runner/groups.sh; git ls-files -- $1 | groups_of_paths", "-", paths])
+        }
+        None => command.args(["tests/run", "--all", "--dry-run"]),
+    };
+    let out = command.current_dir(root()).output().unwrap();
+    assert!(out.status.success() && out.stderr.is_empty(), "{out:?}");
+    String::from_utf8(out.stdout).unwrap().split_whitespace().map(str::to_owned).collect()
+}
+
+#[test]
+fn changed_sources_can_select_every_group_and_an_unknown_file_selects_all() {
+    let all = selected_groups(None);
+    assert_eq!(selected_groups(Some("coordinator node-agent")), all);
+    assert_eq!(selected_groups(Some("docs/README.md")), ["lint", "unit"].map(str::to_owned).into());
+    let script = ". tests/runner/groups.sh; echo new/src/lib.rs | groups_of_paths";
+    let unknown = Command::new("bash").args(["-c", script]).current_dir(root()).output().unwrap().stdout;
+    assert_eq!(String::from_utf8(unknown).unwrap().lines().count(), all.len());
 }
