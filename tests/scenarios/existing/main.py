@@ -41,6 +41,17 @@ def play(name: str, case: Callable[[Site], None], cache: Path, keep: bool) -> bo
     return passed
 
 
+def passes(command: list[str]) -> bool:
+    """Runs a case in its own process. SIGTERM is passed on, so that the case takes its hosts down."""
+    signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))
+    with subprocess.Popen(command) as case:
+        try:
+            return case.wait() == 0
+        except SystemExit:
+            case.terminate()
+            raise
+
+
 def main() -> bool:
     parser = argparse.ArgumentParser("tests/existing-sites", description=__doc__)
     parser.add_argument("cases", nargs="*", metavar="CASE", default=list(CASES), help=f"{', '.join(CASES)} (default: all of these), or bare")
@@ -56,7 +67,7 @@ def main() -> bool:
     if any(case.endswith("-mariadb") for case in options.cases):
         download_mariadb(cache)
     alone = [kit(), "isolated", sys.executable, "-Bum", "existing.main", "--inside", *["--keep"] * options.keep]
-    return not [case for case in options.cases if subprocess.call([*alone, case])]
+    return not [case for case in options.cases if not passes([*alone, case])]
 
 
 if __name__ == "__main__":

@@ -9,7 +9,7 @@ import sys
 from pathlib import Path
 
 from existing.hosts import shell
-from existing.main import play
+from existing.main import passes, play
 from existing.site import Site
 from testkit import kit
 
@@ -73,7 +73,7 @@ def main() -> bool:
     flags = ["--keep"] * options.keep + ["--discover-only"] * options.discover_only
     flags += [f"--uneven={options.uneven}", f"--seed={options.seed}"] if options.uneven else []
     alone = [kit(), "isolated", sys.executable, "-Bum", "real.main", "--inside", *flags]
-    return not [name for name in options.products if subprocess.call([*alone, name])]
+    return not [name for name in options.products if not passes([*alone, name])]
 
 
 if __name__ == "__main__":

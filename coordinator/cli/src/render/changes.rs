@@ -162,9 +162,11 @@ fn outage(old: Option<&RolloutView>, new: &RolloutView) -> Option<String> {
     if old.is_none() && new.goes_back && new.outage_ended.is_some() {
         return None;
     }
-    if new.outage_ended.is_some() && old.and_then(|o| o.outage_ended).is_none() {
+    // Without a balancer nobody is admitted, and the outage lasts as long as the rollout.
+    let end = |rollout: &RolloutView| rollout.outage_ended.or(rollout.ended);
+    if let (Some(ended), None) = (end(new), old.and_then(end)) {
         // One member after another: users never met one.
-        let took = picture::outage_ms(new, new.outage_ended.unwrap_or_default())?;
+        let took = picture::outage_ms(new, ended)?;
         return Some(format!("outage ends after {}", span(took)));
     }
     (new.outage_began.is_some() && old.and_then(|o| o.outage_began).is_none())

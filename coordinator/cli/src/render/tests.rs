@@ -338,3 +338,14 @@ fn the_failure_screen_keeps_the_lines_of_a_traceback() {
     let expected = ["  output: Traceback:", "            File \"m.py\"", "          KeyError: \\e[2K"];
     assert!(lines.windows(3).any(|three| three == expected), "{lines:#?}");
 }
+
+#[test]
+fn the_outage_ends_without_a_balancer_too() {
+    let (before, mut after): (StatusView, StatusView) = (shown!("running"), shown!("completed"));
+    let ends = |after: &StatusView| {
+        changes::lines(Some(&before), after, false).join("\n").matches("outage ends").count()
+    };
+    assert_eq!(ends(&after), 1);
+    after.rollout.as_mut().unwrap().outage_ended = None;
+    assert_eq!(ends(&after), 1);
+}

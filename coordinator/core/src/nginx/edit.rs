@@ -53,7 +53,8 @@ pub fn cut(text: &str, spans: &[Range<usize>], instead: &str) -> (String, String
             Some(indent) if ends_line => {
                 rest.replace_range(span.start - indent.len()..text.len().min(line_end + 1), "")
             }
-            _ => rest.replace_range(span.start..end, ""),
+            Some(_) => rest.replace_range(span.start..end, ""),
+            None => rest.replace_range(text[..span.start].trim_end_matches([' ', '\t']).len()..end, ""),
         }
     }
     (rest, lines)
@@ -63,7 +64,11 @@ pub fn cut(text: &str, spans: &[Range<usize>], instead: &str) -> (String, String
 pub fn paste(text: &str, include: Range<usize>, included: &str) -> String {
     let lines: Vec<&str> = included.strip_prefix(HEADER).unwrap_or(included).lines().collect();
     let newline = if text.contains("\r\n") { "\r\n" } else { "\n" };
-    let mut pasted = lines.join(&format!("{newline}{}", indent(text, include.start).unwrap_or_default()));
+    let between = match indent(text, include.start) {
+        None if !lines.iter().any(|line| line.contains('#')) => " ".to_owned(),
+        indent => format!("{newline}{}", indent.unwrap_or_default()),
+    };
+    let mut pasted = lines.join(&between);
     // A comment would swallow the rest of the line.
     if pasted.contains('#') && !text[include.end..line_end(text, include.end)].trim().is_empty() {
         pasted += newline;

@@ -46,7 +46,7 @@ fn servers_are_cut_out_and_pasted_back() {
         edit::paste(&rest, parse(&rest)[0].block[0].span.clone(), &lines)
     };
     let text = "upstream u {\n\tserver a; # one\n\tserver b weight=2;\n\tkeepalive 4;\n}\n";
-    for text in [text.to_owned(), text.replace('\n', "\r\n")] {
+    for text in [text.to_owned(), text.replace('\n', "\r\n"), "upstream u { server a; server b; }".into()] {
         assert_eq!(round_trip(&text), text);
     }
     assert_eq!(

@@ -130,7 +130,13 @@ fn last_upgrade(state: &State, further: bool) -> Result<&Rollout, String> {
         if rollout.way() == Direction::Forward && plan.from != plan.to {
             return Err(format!("the plan of rollout {id} has no steps that lead back to {}", plan.from));
         }
-        if rollout.way() != Direction::Forward && (!further || rollout.has_tried(ActionKind::Backup)) {
+        if rollout.way() != Direction::Forward && further && rollout.has_tried(ActionKind::Backup) {
+            return Err(format!(
+                "the members have {}, and no earlier upgrade can be rolled back, because rollout {id} has taken a later backup",
+                plan.from
+            ));
+        }
+        if rollout.way() != Direction::Forward && !further {
             return Err(format!(
                 "rollout {id} is {} already, and the members have {}",
                 rollout.status().word(),

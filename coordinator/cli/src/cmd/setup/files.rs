@@ -26,23 +26,24 @@ pub struct Files {
 }
 
 impl Files {
-    /// None after faults were shown. `allow_guesses`: unconfirmed values of `discover` are no error.
-    pub fn read(scene: &Scene, file: &Path, allow_guesses: bool) -> Result<Option<Self>, CliError> {
+    /// None after faults were shown. For a removal, neither unconfirmed values of `discover` nor warnings matter.
+    pub fn read(scene: &Scene, file: &Path, is_removal: bool) -> Result<Option<Self>, CliError> {
         let (text, directory) = (read_text(file)?, file.parent().unwrap_or(Path::new("")).to_owned());
         let [cluster_file, profile] = named_files(&text).map(|name| name.map(|name| directory.join(name)));
         let profile_text = profile.as_deref().map(read_text).transpose()?;
         let cluster_text = cluster_file.as_deref().map(read_text).transpose()?;
         let named = cluster_file.as_deref().zip(cluster_text.as_deref());
-        if !allow_guesses {
+        if !is_removal {
             refuse_guesses(named.into_iter().chain([(file, text.as_str())]))?;
         }
         let mut catalog = ProfileCatalog::built_in();
         let mut spec = None;
         if let Some((path, text)) = named {
-            spec = shown(
-                scene,
-                cluster(&mut catalog, path, text, profile.as_deref().zip(profile_text.as_deref())),
-            );
+            let read = cluster(&mut catalog, path, text, profile.as_deref().zip(profile_text.as_deref()));
+            spec = match read {
+                Ok((spec, _warnings)) if is_removal => Some(spec),
+                read => shown(scene, read),
+            };
             if spec.is_none() {
                 return Ok(None);
             }
