@@ -44,7 +44,7 @@ tests:
           - exp_labels: { severity: warning, job: l }
             exp_annotations:
               summary: 3 temporary changes were not reverted
-              description: "`lockkeeper owed` names them: a server may still be out of its balancer."
+              description: "`lockkeeper changes` names them: a server may still be out of its balancer."
       - { eval_time: 9m, alertname: LockkeeperAgentSilent, exp_alerts: [] }
       - eval_time: 15m
         alertname: LockkeeperAgentSilent

@@ -31,7 +31,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $value }} temporary changes were not reverted"
-          description: "`lockkeeper owed` names them: a server may still be out of its balancer."
+          description: "`lockkeeper changes` names them: a server may still be out of its balancer."
       - alert: LockkeeperAgentSilent
         expr: max by (job, member) (lockkeeper_member_silence_milliseconds) > 60000
         for: 1m

@@ -166,7 +166,7 @@ pub enum Command {
     Notify(cmd::notify::Args),
     Restore(cmd::restore::Args),
     Rollback(cmd::rollback::Args),
-    #[command(visible_alias = "changes")]
+    #[command(name = "changes", visible_alias = "owed")]
     Owed(cmd::owed::Args),
     Locks(cmd::locks::Args),
     Doctor(cmd::doctor::Args),
@@ -179,7 +179,7 @@ pub enum Command {
     Health(cmd::health::Args),
     Member(cmd::member::Args),
     Ca(cmd::ca::Args),
-    #[command(visible_alias = "emergency")]
+    #[command(name = "emergency", visible_alias = "breakglass")]
     Breakglass(cmd::breakglass::Args),
     Recover(cmd::recover::Args),
     Audit(cmd::audit::Args),
@@ -192,7 +192,7 @@ pub enum Command {
     Include(cmd::exclude::IncludeArgs),
     Guard(cmd::guard::Args),
     Windows(cmd::windows::Args),
-    #[command(visible_alias = "manual")]
+    #[command(name = "manual", visible_alias = "by-hand")]
     ByHand(cmd::by_hand::Args),
     /// Print the version, as --version does.
     #[command(hide = true)]

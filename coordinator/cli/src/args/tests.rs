@@ -40,7 +40,7 @@ fn every_command_of_the_design_exists() {
         "guard disable",
         "guard update",
         "guard show",
-        "breakglass guard-open",
+        "emergency guard-open",
         "setup",
         "init",
         "join",
@@ -73,8 +73,8 @@ fn every_command_of_the_design_exists() {
         "resume",
         "abort",
         "retry",
-        "owed",
-        "owed accept",
+        "changes",
+        "changes accept",
         "locks",
         "doctor",
         "members",
@@ -92,7 +92,7 @@ fn every_command_of_the_design_exists() {
         "takeover",
         "exclude",
         "include",
-        "breakglass show",
+        "emergency show",
         "recover",
     ];
     let present: Vec<String> = all().into_iter().map(|(words, _)| words).collect();
@@ -105,7 +105,7 @@ fn every_command_of_the_design_exists() {
 fn every_help_says_what_changes_what_ctrl_c_does_exit_codes_and_an_example() {
     for (words, command) in all() {
         let mut command = command;
-        let does = !command.has_subcommands() || words.ends_with(" plan") || words.ends_with(" owed");
+        let does = !command.has_subcommands() || words.ends_with(" plan") || words.ends_with(" changes");
         let help = command.render_long_help().to_string();
         for part in ["Changes:", "Ctrl-C:", "Exit codes:", "Example"] {
             assert!(!does || help.contains(part), "{words} --help lacks {part:?}");

@@ -306,7 +306,7 @@ fn say(verdict: Verdict, details: &[String], only_asked: bool, tell: impl Fn(&st
         )),
         Verdict::Refuse(_) => tell(&format!(
             "refused[{code}] the application is not started: {text}{details}\nwhat to do:  lockkeeper explain \
-             {code}\nemergency:   lockkeeper breakglass show\n             lockkeeper breakglass guard-open \
+             {code}\nemergency:   lockkeeper emergency show\n             lockkeeper emergency guard-open \
              --reason …   start it on this host anyway"
         )),
     }

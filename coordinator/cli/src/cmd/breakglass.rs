@@ -1,4 +1,4 @@
-//! `lockkeeper breakglass show` and `guard-open`: from one data directory, without agent, network and quorum.
+//! `lockkeeper emergency show` and `guard-open`: from one data directory, without agent, network and quorum.
 
 use super::{Scene, home};
 use crate::{
@@ -94,16 +94,16 @@ Changes: nothing; it reads a copy of the store.
 Ctrl-C: ends this command only.
 Exit codes: 0 shown; 1 there is no store, or it cannot be read (LK7401, LK7402).
 Example:
-  lockkeeper breakglass show
-  lockkeeper breakglass show --data /mnt/rescued/lockkeeper --json";
+  lockkeeper emergency show
+  lockkeeper emergency show --data /mnt/rescued/lockkeeper --json";
 
 const OPEN_HELP: &str = "\
 Changes: this host's boot guard only: guard-open.json in the data directory. Nothing is started.
 Ctrl-C: ends this command only.
 Exit codes: 0 opened; 1 it could not be written; 64 no reason.
 Example:
-  lockkeeper breakglass guard-open --reason 'the database is ours, INC-7'
-  lockkeeper breakglass guard-open --reason INC-7 --for 2h";
+  lockkeeper emergency guard-open --reason 'the database is ours, INC-7'
+  lockkeeper emergency guard-open --reason INC-7 --for 2h";
 
 /// `breakglass show --json`.
 #[derive(Debug, Serialize)]

@@ -1,4 +1,4 @@
-//! `lockkeeper by-hand`: what a step wants of a person on this host, and that person's answer.
+//! `lockkeeper manual`: what a step wants of a person on this host, and that person's answer.
 
 use super::{Scene, home};
 use crate::{
@@ -62,7 +62,7 @@ const WAITED: &str = "0 it is done; 1 it has failed (LK7452), or the step has no
 
 fn help(changes: &str, codes: &str, example: &str) -> String {
     format!(
-        "Changes: {changes}\nCtrl-C: ends this command only.\nExit codes: {codes}; 64 wrong usage.\nExample:\n  lockkeeper by-hand {example}"
+        "Changes: {changes}\nCtrl-C: ends this command only.\nExit codes: {codes}; 64 wrong usage.\nExample:\n  lockkeeper manual {example}"
     )
 }
 
@@ -81,7 +81,7 @@ pub async fn run(scene: &Scene, args: Args) -> Result<Exit, CliError> {
     match args.command {
         Command::Show => match dialog.open()? {
             Some(question) => out::data(&format!(
-                "{question}then:        lockkeeper by-hand done\nif it fails: lockkeeper by-hand failed --reason TEXT"
+                "{question}then:        lockkeeper manual done\nif it fails: lockkeeper manual failed --reason TEXT"
             ))?,
             None => out::say("no manual step is waiting on this host; see lockkeeper status --why"),
         },
@@ -99,7 +99,7 @@ pub async fn run(scene: &Scene, args: Args) -> Result<Exit, CliError> {
         }
         Command::Confirmed { word } => {
             let Some(by) = dialog.confirmed(&word)? else {
-                out::say(&format!("to confirm it, run on this host: lockkeeper by-hand confirm {word}"));
+                out::say(&format!("to confirm it, run on this host: lockkeeper manual confirm {word}"));
                 return Ok(Exit::Blocked);
             };
             out::data(&format!("{by} has confirmed {word}"))?;

@@ -1,4 +1,4 @@
-//! `lockkeeper owed`.
+//! `lockkeeper changes`.
 
 use super::{Scene, reply, show};
 use crate::{args::Reading, error::CliError, exit::Exit, out, render::owed};

@@ -33,7 +33,7 @@ pub struct Args {
     /// Confirm that every other node (with --all-moved: every original machine) is powered off and stays off.
     #[arg(long, required = true)]
     lost_are_powered_off: bool,
-    /// Where the log of another survivor ends, as `breakglass show` on it says (TERM.INDEX); one for each.
+    /// Where the log of another survivor ends, as `emergency show` on it says (TERM.INDEX); one for each.
     #[arg(long, value_name = "MEMBER=TERM.INDEX", value_parser = log_of)]
     log_of: Vec<(MemberName, (u64, u64))>,
     /// The reason; recorded in the audit.

@@ -232,7 +232,7 @@ fn lost(
         match wish.logs.get(other) {
             None => {
                 return Err(CliError::LongerLog(format!(
-                    "where the log of {other} ends is not known; pass --log-of {other}=TERM.INDEX as its `breakglass show` prints it"
+                    "where the log of {other} ends is not known; pass --log-of {other}=TERM.INDEX as its `emergency show` prints it"
                 )));
             }
             Some((term, index)) if (*term, *index) > (last.term.0, last.index.0) => {

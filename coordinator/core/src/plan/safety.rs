@@ -262,7 +262,7 @@ fn one_loss(input: &PlanInput<'_>, faults: &mut Vec<Fault>) {
                 FaultCode::OneLossStops,
                 format!("losing {only} stops the rollout: it is the only voter"),
             )
-            .help("add a witness; until then lockkeeper breakglass show works from any agent's directory"),
+            .help("add a witness; until then lockkeeper emergency show works from any agent's directory"),
         );
     }
 }

@@ -175,7 +175,7 @@ fn group(seen: &Seen<'_>, findings: &mut Vec<Finding>, unseen: &mut Vec<String>)
         let text =
             format!("no quorum: {answering} of {votes} voters answer; no rollout can start or continue");
         let remedy = format!(
-            "{start}; to revert temporary changes by hand: lockkeeper breakglass show; if the hosts are gone for good: lockkeeper recover"
+            "{start}; to revert temporary changes by hand: lockkeeper emergency show; if the hosts are gone for good: lockkeeper recover"
         );
         findings.push(Finding::new("group", FindingVerdict::Blocked, "LK3101", text, remedy));
     } else if !silent.is_empty() && answering <= votes / 2 + 1 {
@@ -232,7 +232,7 @@ fn under_way(rollout: &Rollout, now: LogTime, findings: &mut Vec<Finding>) {
                 owed.captured
             );
             let remedy = format!(
-                "{remedy} shows how to revert it; by hand: lockkeeper breakglass show; to keep it: lockkeeper owed accept {} --reason R",
+                "{remedy} shows how to revert it; by hand: lockkeeper emergency show; to keep it: lockkeeper changes accept {} --reason R",
                 key.0
             );
             findings.push(Finding::new(

@@ -100,7 +100,7 @@ impl From<Choice> for Advice {
                 (format!("member remove {member} --reason R"), "continue without it")
             }
             Choice::AcceptOwed { key } => {
-                (format!("owed accept {key} --reason R"), "finish without reverting it")
+                (format!("changes accept {key} --reason R"), "finish without reverting it")
             }
             Choice::Cancel { step } => (format!("cancel {step}"), "stop the step and mark it as failed"),
             Choice::Logs { step } => (format!("logs {step}"), "show the full output"),

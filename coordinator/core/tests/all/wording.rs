@@ -19,9 +19,9 @@ const PRIVATE: &str = "night,by day,way back,door,doors,shut,reopen,grant,holder
                        look,owed,owes,stranger,strangers,the set,judge,judged,touched,untouched,room,mend,in force,\
                        ledger,anew,heard of,handed to,given back";
 
-/// The first private word in `text`. Released names (`shut-door`, `main/door`, `lockkeeper owed`) do not count.
+/// The first private word in `text`. Released names (`shut-door`, `main/door`) do not count.
 fn private_word(text: &str) -> Option<&'static str> {
-    let text = text.to_lowercase().replace("lockkeeper owed", "").replace("(prove ", "");
+    let text = text.to_lowercase().replace("(prove ", "");
     let words =
         text.split(|c: char| !c.is_alphanumeric() && !"-_/".contains(c)).filter(|word| !word.is_empty());
     let words = format!(" {} ", Vec::from_iter(words).join(" "));

@@ -139,7 +139,7 @@ pub fn open(spec: &DatabaseSpec, name: &DatabaseName, captured: Option<&str>) ->
             ));
         }
         Some(Err(_)) => lines.push(format!("# the saved value is not a list of accounts: {captured:?}")),
-        None => lines.push(format!("# `lockkeeper owed` lists the locked accounts under {name}/door")),
+        None => lines.push(format!("# `lockkeeper changes` lists the locked accounts under {name}/door")),
     }
     lines
 }

@@ -155,7 +155,7 @@ pub fn open(
         Some(Ok(taken)) => taken,
         Some(Err(_)) => return vec![format!("# the saved value cannot be read: {captured:?}")],
         None => {
-            let listed = format!("# `lockkeeper owed` lists the revoked privileges under {name}/door");
+            let listed = format!("# `lockkeeper changes` lists the revoked privileges under {name}/door");
             return [listed].into_iter().chain(alter_superuser(spec, "login")).collect();
         }
     };

@@ -112,7 +112,7 @@ pub fn open(spec: &DatabaseSpec, name: &DatabaseName, captured: Option<&str>) ->
             ));
         }
         Some(Err(_)) => lines.push(format!("# the saved value is not a list of logins: {captured:?}")),
-        None => lines.push(format!("# `lockkeeper owed` lists the disabled logins under {name}/door")),
+        None => lines.push(format!("# `lockkeeper changes` lists the disabled logins under {name}/door")),
     }
     lines
 }

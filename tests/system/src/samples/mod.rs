@@ -196,7 +196,7 @@ impl<'a> Sampled<'a> {
         let (member, acts) =
             said("remedy").trim_start_matches("on ").split_once(": ").context("no member")?;
         let server = self.servers.iter().find(|server| server.host.name() == member).context("no server")?;
-        let word = said("text").split_once("lockkeeper by-hand confirm ").map(|(_, rest)| rest);
+        let word = said("text").split_once("lockkeeper manual confirm ").map(|(_, rest)| rest);
         let word = word.and_then(|rest| rest.split(|c: char| c.is_whitespace() || "\"\\".contains(c)).next());
         let waits = !said("text").contains("not yet");
         let shown = if waits { server.lockkeeper(&["by-hand", "show"])? } else { String::new() };

@@ -99,7 +99,7 @@ pub(super) enum Command {
     Stop {
         #[command(flatten)]
         named: Named,
-        /// First wait as `lockkeeper by-hand wait` does: a vendor's dialog starts what it has made.
+        /// First wait as `lockkeeper manual wait` does: a vendor's dialog starts what it has made.
         #[arg(long)]
         by_hand: bool,
     },
@@ -270,7 +270,7 @@ pub(super) struct Install {
     /// Only check that the packages and parts exist.
     #[arg(long)]
     pub check: bool,
-    /// Then wait as `lockkeeper by-hand wait` does.
+    /// Then wait as `lockkeeper manual wait` does.
     #[arg(long, conflicts_with = "check")]
     pub by_hand: bool,
     /// Then run this command, such as the database upgrade.

@@ -94,7 +94,7 @@ pub(super) fn text(report: &PlanReport, glyphs: Glyphs) -> String {
         }
         (Strategy::Offline, false) => {
             say("rollback: none for the database, which was migrated before this plan. Earlier upgrades cannot be rolled back after it".to_owned());
-            say("after an abort, drained members stay out of service; confirm that with lockkeeper owed accept"
+            say("after an abort, drained members stay out of service; confirm that with lockkeeper changes accept"
                 .to_owned());
         }
     }
