@@ -281,8 +281,29 @@ pub struct Substitute<'a> {
 }
 
 impl Substitute<'_> {
+    /// Gives this login to the database's PostgreSQL URLs that have no password, as with peer authentication.
+    fn in_urls(&self, text: &str) -> String {
+        let completed = |line: &str| {
+            let mut login = Login::default();
+            login.connection_string(line, 0..line.trim_end().len());
+            let is_ours = login.engine == Some(Engine::Postgres) && login.database == self.database;
+            let (before, rest) = line.split_once("://").filter(|_| is_ours && login.password_at.is_none())?;
+            let (authority, rest) = rest.split_at(rest.find('/')?);
+            let host = authority.rsplit('@').next()?;
+            // JDBC would take a login for a host, and a variable has its value elsewhere.
+            (!before.contains("jdbc:") && !line.contains(['{', '$', '<'])).then_some(())?;
+            let is_socket = login.host.is_empty() || decoded(&login.host).starts_with('/');
+            let host = if is_socket { self.instead_of_socket } else { host };
+            Some(format!("{before}://{}:{}@{host}{rest}", self.user, self.password))
+        };
+        text.split_inclusive('\n').map(|line| completed(line).unwrap_or_else(|| line.to_owned())).collect()
+    }
+
     /// The text with this login; none if it has no login for the database.
     pub fn in_text(&self, text: &str) -> Option<String> {
+        // Where a login has a password, a URL without one is only a part of it.
+        let completed = find(text).is_empty().then(|| self.in_urls(text));
+        let text = completed.as_deref().unwrap_or(text);
         let logins = find(text)
             .into_iter()
             .filter(|login| login.database.is_empty() || login.database == self.database);
@@ -332,6 +353,24 @@ mod tests {
 
     const TEMPORARY: Substitute<'_> =
         Substitute { database: "shop", user: "lk", password: "new", server: "", instead_of_socket: "" };
+
+    #[test]
+    fn a_url_without_a_password_gets_the_login_and_leaves_the_socket() {
+        let by_tcp = Substitute { instead_of_socket: "127.0.0.1:5432", ..TEMPORARY };
+        for (url, expected) in [
+            ("postgres:///shop", Some("postgres://lk:new@127.0.0.1:5432/shop")),
+            (
+                "postgres://shop@/shop?host=/run/postgresql",
+                Some("postgres://lk:new@127.0.0.1:5432/shop?host=127.0.0.1"),
+            ),
+            ("postgresql://%2Frun%2Fpostgresql/shop", Some("postgresql://lk:new@127.0.0.1:5432/shop")),
+            ("postgres://shop@db/shop", Some("postgres://lk:new@db/shop")),
+            ("postgres:///other", None),
+            ("jdbc:postgresql://db/shop", None),
+        ] {
+            assert_eq!(by_tcp.in_text(&format!("URL={url}\n")), expected.map(|url| format!("URL={url}\n")));
+        }
+    }
 
     #[test]
     fn the_login_is_found_and_replaced_in_each_format() {

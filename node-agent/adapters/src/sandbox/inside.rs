@@ -31,7 +31,7 @@ use std::{
 };
 use tokio::{
     io::copy_bidirectional,
-    net::{TcpListener, UnixListener, UnixStream},
+    net::{TcpListener, UnixListener, UnixSocket},
     sync::watch,
     task::JoinSet,
 };
@@ -352,7 +352,7 @@ pub(crate) async fn serve(dir: &Path, apart: &Apart) -> io::Result<Doors> {
         doors.listeners.spawn(async move {
             loop {
                 if let Some((stream, _)) = kept(listener.accept().await).await {
-                    tokio::spawn(pass(stream, relay.clone(), is_cut.clone()));
+                    tokio::spawn(pass(stream, false, relay.clone(), is_cut.clone()));
                 }
             }
         });
@@ -366,7 +366,7 @@ pub(crate) async fn serve(dir: &Path, apart: &Apart) -> io::Result<Doors> {
         doors.listeners.spawn(async move {
             loop {
                 if let Some((stream, _)) = kept(listener.accept().await).await {
-                    tokio::spawn(pass(stream, relay.clone(), is_cut.clone()));
+                    tokio::spawn(pass(stream, true, relay.clone(), is_cut.clone()));
                 }
             }
         });
@@ -384,18 +384,22 @@ async fn kept<T>(arrived: io::Result<T>) -> Option<T> {
 
 async fn pass(
     mut stream: impl tokio::io::AsyncRead + tokio::io::AsyncWrite + Unpin,
+    by_socket: bool,
     relay: PathBuf,
     mut is_cut: watch::Receiver<bool>,
 ) {
     let session = async {
-        if let Ok(mut there) = UnixStream::connect(relay).await {
-            let _either_ended = copy_bidirectional(&mut stream, &mut there).await;
+        let end = UnixSocket::new_stream()?;
+        if by_socket {
+            // The kernel chooses a name, and the relay can tell that there is one.
+            end.bind("")?;
         }
+        copy_bidirectional(&mut stream, &mut end.connect(relay).await?).await
     };
     tokio::select! {
         biased;
         _ = is_cut.wait_for(|is_cut| *is_cut) => {}
-        () = session => {}
+        _either_ended = session => {}
     }
 }
 

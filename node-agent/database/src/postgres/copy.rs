@@ -25,6 +25,7 @@ use crate::{
     acts::Reach,
     backup::durable,
     door::sessions::PROGRAM,
+    instance::Instance,
     relay,
     throttle::Rate,
     trial::{loaded, random},
@@ -219,7 +220,7 @@ impl Copier for Postgres {
             relay: Arc::new(relay),
             differences,
             servers: self.instances()?.into_iter().map(|instance| (instance.host, instance.port)).collect(),
-            sockets,
+            sockets: sockets.iter().map(|at| format!("{}/.s.PGSQL.{}", at.host, at.port)).collect(),
             bytes,
             backup,
             locks,
@@ -288,7 +289,7 @@ async fn swept(there: &Session, within: Duration) -> Answer<bool> {
 
 impl Postgres {
     /// The sockets that the cluster file names, and those that a server on this host has. An application may use either.
-    async fn sockets(&self, found: &Found) -> Answer<Vec<String>> {
+    async fn sockets(&self, found: &Found) -> Answer<Vec<Instance>> {
         // Only some logins see this row.
         const DIRECTORIES: &str = "select trim(unnest(string_to_array(setting, ','))) from pg_settings \
                                    where name = 'unix_socket_directories'";
@@ -299,7 +300,7 @@ impl Postgres {
             places.extend(directories.into_iter().map(|directory| (directory, primary.instance.port)));
         }
         places.retain(|(directory, _)| directory.starts_with('/'));
-        Ok(places.into_iter().map(|(directory, port)| format!("{directory}/.s.PGSQL.{port}")).collect())
+        Ok(places.into_iter().map(|(host, port)| Instance { host, port, tls: None }).collect())
     }
 
     /// The servers, with the one that is to hold the copy.

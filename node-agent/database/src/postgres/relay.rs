@@ -32,6 +32,8 @@ pub(super) struct Relay {
     pub route: Route,
     /// The live server.
     pub primary: Instance,
+    /// Its socket, if it is on this host.
+    pub socket: Option<Instance>,
     /// The trial's login.
     pub login: Login,
     /// Stands in for it where `pg_hba.conf` lets new logins into the live database only.
@@ -48,6 +50,9 @@ pub(super) struct Relay {
 /// One session, to its end.
 pub(super) async fn pass(tool: UnixStream, relay: Arc<Relay>) -> io::Result<()> {
     let way = &relay.route;
+    // The sandbox gives its end a name if the client came by a Unix socket. Other rules apply there, such as peer authentication.
+    let is_local = tool.peer_addr().is_ok_and(|peer| !peer.is_unnamed());
+    let live = relay.socket.as_ref().filter(|_| is_local).unwrap_or(&relay.primary);
     let (mut tool, begun) = tokio::time::timeout(BEGIN_WITHIN, begin(Box::new(tool), way)).await??;
     let wanted = match begun {
         Begin::Cancel(request) => {
@@ -63,7 +68,7 @@ pub(super) async fn pass(tool: UnixStream, relay: Arc<Relay>) -> io::Result<()> 
             return send(&mut tool.stream, &refusal(&why)).await;
         }
     };
-    let entered = tokio::time::timeout(BEGIN_WITHIN, login::enter(&mut tool, &startup, &relay)).await?;
+    let entered = tokio::time::timeout(BEGIN_WITHIN, login::enter(&mut tool, &startup, &relay, live)).await?;
     match entered
         .inspect_err(|error| way.refused.note(&format!("a session could not connect to the copy: {error}")))?
     {

@@ -200,3 +200,36 @@ async fn tables_that_lose_their_rows_are_named_whatever_the_statement() {
         "or the migration would be skipped"
     );
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_application_that_comes_by_the_socket_needs_no_password_under_peer_authentication() {
+    use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+    let bed = Bed::new();
+    bed.server.admits("local all all peer\nhost all all 127.0.0.1/32 scram-sha-256\n");
+    let copy = copied(&bed).await;
+    copy.admit_application();
+    assert!(
+        copy.sockets().iter().all(|socket| std::path::Path::new(socket).exists())
+            && !copy.sockets().is_empty()
+    );
+    let (is_admitted, is_asked_for_a_password) = (0, 10);
+    for (by_socket, expected) in [(true, is_admitted), (false, is_asked_for_a_password)] {
+        let place = tempfile::tempdir().unwrap();
+        let arrivals = Arrivals::bind(place.path().join("relay")).unwrap();
+        let asked = async {
+            let end = tokio::net::UnixSocket::new_stream().unwrap();
+            if by_socket {
+                end.bind("").unwrap();
+            }
+            let mut stream = end.connect(place.path().join("relay")).await.unwrap();
+            stream.write_all(b"\0\0\0\x21\0\x03\0\0user\0app\0database\0appdb\0\0").await.unwrap();
+            let mut answer = [0; 9];
+            stream.read_exact(&mut answer).await.unwrap();
+            (answer[0], answer[8])
+        };
+        tokio::select! {
+            answer = asked => assert_eq!(answer, (b'R', expected)),
+            () = copy.relay(arrivals) => unreachable!("it serves for good"),
+        }
+    }
+}

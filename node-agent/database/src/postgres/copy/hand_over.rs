@@ -227,6 +227,7 @@ impl Postgres {
                 encrypts,
                 route,
                 primary: found.primary.instance.clone(),
+                socket: self.sockets(found).await?.into_iter().next(),
                 login,
                 admin: admin.clone(),
                 may_borrow,

@@ -3,6 +3,7 @@
 use super::{
     Client, Login, MESSAGE_MAX, Relay, Startup, Stream, connect, framed, send, traffic::field, unbound,
 };
+use crate::instance::Instance;
 use bytes::BytesMut;
 use postgres_protocol::{
     authentication::{
@@ -46,18 +47,19 @@ enum Answer {
     Refused,
 }
 
-/// None if the server has refused the client's own login.
+/// None if the server has refused the client's own login. That of the application is checked at `live`.
 pub(super) async fn enter(
     client: &mut Client,
     startup: &Startup<'_>,
     relay: &Relay,
+    live: &Instance,
 ) -> io::Result<Option<Entered>> {
     let route = &relay.route;
     let is_tool = startup.user == route.login.as_bytes();
     let (instance, request) = if is_tool {
         (&route.instance, startup.request(startup.user, &route.copy, &[], &[]))
     } else {
-        (&relay.primary, startup.request(startup.user, &route.live, &[], &ONLY_CHECK))
+        (live, startup.request(startup.user, &route.live, &[], &ONLY_CHECK))
     };
     let mut server = connect(instance).await?;
     send(&mut server, &request).await?;
@@ -66,7 +68,7 @@ pub(super) async fn enter(
     let entered = match pass_login(client, &mut server, startup.user, both_sides, relay).await? {
         Answer::Refused => return Ok(None),
         Answer::Accepted if is_tool => Entered { server, borrowed: false },
-        // The application may be admitted from its pooler's host only.
+        // The application may be admitted from its pooler's host only, or as its own account.
         Answer::Accepted | Answer::NoRule => match log_in(relay, startup, &relay.login).await? {
             Some(server) => Entered { server, borrowed: false },
             None if !relay.may_borrow => return Err(io::Error::other(super::traffic::OWN_RULE)),
