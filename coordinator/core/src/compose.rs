@@ -129,6 +129,26 @@ impl Container {
         ["created", "exited", "dead"].contains(&self.state.as_str())
     }
 
+    /// If it belongs to the application, by its service or its `image`: the files that it was made with and that `project` lacks.
+    pub fn unlisted_files<'a>(
+        &'a self,
+        project: &'a Project,
+        image: &str,
+    ) -> impl Iterator<Item = &'a String> + use<'a> {
+        let has_image = !self.is_stopped() && tagged(&self.image).is_some_and(|(name, _)| name == image);
+        let is_ours =
+            !self.is_one_off && (has_image || project.services.iter().any(|name| name == self.service()));
+        let default = format!("{}/.env", project.directory);
+        let is_listed = move |file: &String| {
+            project.files.contains(file) || project.env_files.contains(file) || *file == default
+        };
+        self.project
+            .files
+            .iter()
+            .chain(&self.project.env_files)
+            .filter(move |file| is_ours && !is_listed(file))
+    }
+
     /// The name that leads to its service.
     pub fn host(&self) -> String {
         format!("{}.{}{DOMAIN}", self.service(), self.project.name)

@@ -82,6 +82,7 @@ class ComposeCourse(Course):
             "member missed the upgrade": self.member_missed,
         }
         names = os.environ["LOCKKEEPER_TEST_PHASES"].split(",") if os.environ.get("LOCKKEEPER_TEST_PHASES") else product.PHASES
+        self.later_override_is_refused()
         cells = []
         for name in names:
             # An upgrade that was disturbed may have completed.
@@ -94,6 +95,17 @@ class ComposeCourse(Course):
             self.host_was_down = False
             self.check_starts()
         self.print_row(names, cells)
+
+    def later_override_is_refused(self) -> None:
+        """Containers that are made anew would lose what it adds."""
+        project, check = self.product.projects[0], f"lockkeeper check --to {self.product.NEW} --json"
+        override = f"{project.directory}/compose.override.yaml"
+        project.host.write(override, f"services: {{{self.product.APPLICATION}: {{environment: {{ADDED: later}}}}}}\n", "640")
+        project.compose("up --detach --wait")
+        assert override in self.site.type(check, 3)
+        project.host.run(f"rm {override}")
+        project.compose("up --detach --wait")
+        eventually(lambda: self.site.type(check, 0, 2), 60)
 
     def judge(self, sent: Traffic) -> str:
         if not self.host_was_down:

@@ -235,6 +235,7 @@ impl Site<'_> {
         for member in self.members() {
             if member
                 .project(name)
+                .filter(|one| one.host() == main.host())
                 .any(|one| (&one.project.directory, &one.project.files) != (directory, files))
             {
                 draft.notes.push(format!(
@@ -243,6 +244,13 @@ impl Site<'_> {
                     files.join(", ")
                 ));
             }
+        }
+        if let Some((_, tag)) =
+            tagged(&main.image).filter(|(_, tag)| !tag.contains(|c: char| c.is_ascii_digit()))
+        {
+            draft.notes.push(format!(
+                "the tag {tag} names no version, and any docker compose pull may upgrade without a backup; first write the tag of the version that runs"
+            ));
         }
         let mounts = Vec::from_iter(main.mounts.iter().map(|mount| mount.target.as_str()));
         if !mounts.is_empty() {

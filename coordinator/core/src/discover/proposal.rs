@@ -7,7 +7,7 @@ use super::{
 };
 use crate::{
     cluster::read_cluster,
-    compose::FIRST_START,
+    compose::{FIRST_START, is_service_address},
     fault::{Fault, FaultCode},
     profile::{ProfileCatalog, model::ParameterKind},
 };
@@ -257,6 +257,20 @@ impl Proposal {
                 draft.observed(READY_STATUS, status.value, "its answer");
             } else if status.source != ANSWERED {
                 draft.remove(|other| other == READY_STATUS);
+            }
+        }
+        // A first start is ready by the same page as any other.
+        let until = draft
+            .get(UNTIL)
+            .filter(|until| key == READY_URL && until.basis == Basis::Chosen && until.source != ANSWERED)
+            .cloned();
+        if let Some(until) = until.filter(|until| is_service_address(until.value.trim_matches('"'))) {
+            // The slash after the host is the third.
+            let path_at = |url: &str| url.match_indices('/').nth(2).map(|(at, _)| at);
+            if let Some((old, new)) =
+                path_at(&until.value).zip(path_at(&value)).filter(|_| value.starts_with('"'))
+            {
+                draft.chosen(UNTIL, format!("{}{}", &until.value[..old], &value[new..]), until.source);
             }
         }
         // Any other command ends by itself.

@@ -22,6 +22,7 @@ use lockkeeper_core::{
 use std::{
     collections::{BTreeMap, BTreeSet},
     fs, io,
+    path::Path,
 };
 
 const IMAGES: &str = "images.json";
@@ -61,8 +62,24 @@ impl Composed<'_> {
         Ok(serde_json::from_slice(&fs::read(stored(self.release, version).join(IMAGES))?)?)
     }
 
+    /// Fails if a container of the application was made with a file that is not listed. It would be made anew without that.
+    async fn files_are_known(&self) -> Result<(), String> {
+        for one in compose::containers(&self.project.name).await? {
+            let unlisted = one.unlisted_files(self.project, self.image).find(|file| Path::new(file).exists());
+            if let Some(file) = unlisted {
+                return Err(format!(
+                    "the service {} was started with {file}, which the cluster file does not list; run lockkeeper discover --force, \
+                     then lockkeeper cluster apply cluster.toml",
+                    one.service()
+                ));
+            }
+        }
+        Ok(())
+    }
+
     /// The application's images that the switch replaces, each with its successor. Fails if it would replace others too.
     async fn changes(&self) -> Result<BTreeMap<String, String>, String> {
+        self.files_are_known().await?;
         let (now, edits) = planned(self.release, self.project).await?;
         let (then, mut changes) = (Config::with(self.project, &edits).await?, BTreeMap::new());
         let containers = compose::containers(&self.project.name).await?;
@@ -155,13 +172,17 @@ impl Kind for Composed<'_> {
     }
 
     fn check(&self) -> io::Result<()> {
+        wait(self.files_are_known())?;
         if self.installed()? == self.release.version.as_str() {
             return Ok(());
         }
-        wait(self.changes())?
-            .values()
-            .filter(|new| is_local(new))
-            .try_for_each(|new| wait(image_id(new)).map(drop))
+        wait(self.changes())?.values().filter(|new| is_local(new)).try_for_each(|new| {
+            wait(image_id(new)).map(drop).map_err(|_| {
+                io::Error::other(format!(
+                    "{new} is not on this host, and has no registry; load or build it first"
+                ))
+            })
+        })
     }
 
     fn stage(&self) -> io::Result<String> {
@@ -182,7 +203,11 @@ impl Kind for Composed<'_> {
 
     fn kept(&self) -> io::Result<()> {
         // A sandbox cannot reach the daemon.
-        if is_in_sandbox() || stored(self.release, &self.release.version).join(ARCHIVE).exists() {
+        if is_in_sandbox() {
+            return Ok(());
+        }
+        wait(self.files_are_known())?;
+        if stored(self.release, &self.release.version).join(ARCHIVE).exists() {
             return Ok(());
         }
         self.recorded(&self.release.version)?.values().try_for_each(|id| wait(image_id(id)).map(drop))

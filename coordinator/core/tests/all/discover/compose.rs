@@ -43,9 +43,17 @@ fn project(name: &str) -> Vec<Container> {
 }
 
 fn with(name: &str, number: u8, containers: Vec<Container>) -> Survey {
-    let health = format!("http://{}:5000/health", if name == THIS_HOST { "127.0.0.1" } else { "10.0.0.1" });
+    let health = format!("http://10.0.0.{number}:5000/health");
     let answers = "server PostgreSQL\nsuperuser shop\nowner shop\ncolumn django_migrations.id";
-    let mut host = host(name, number, &[["database", "server", answers], ["http", &health, "ok\n200"]]);
+    let mut host = host(
+        name,
+        number,
+        &[
+            ["database", "server", answers],
+            ["http", &health, "ok\n200"],
+            ["http", &health.replace("health", "no-such-page"), "\n404"],
+        ],
+    );
     host.hostname = format!("app{number}");
     host.add_containers(containers);
     host
@@ -104,4 +112,35 @@ fn of_several_projects_one_must_be_named() {
     assert!(application_unit(&hosts, "").is_err());
     assert_eq!(application_unit(&hosts, "wiki.service").unwrap(), "web.wiki.compose");
     assert!(application_unit(&[with(THIS_HOST, 1, Vec::new())], "").is_err());
+}
+
+#[test]
+fn a_first_start_waits_for_the_health_page_that_was_answered() {
+    let hosts = [with(THIS_HOST, 1, project("shop"))];
+    let given = Given { unit: application_unit(&hosts, "").unwrap(), ..Given::default() };
+    let mut proposal = Site::new(&hosts, &given).unwrap().proposal();
+    proposal.answer("parameters.ready.http", "http://{member.host}:5000/deep/check").unwrap();
+    assert_eq!(value(&proposal, "parameters.upgrade.until"), r#""http://web.shop.compose:80/deep/check""#);
+}
+
+#[test]
+fn a_tag_that_names_no_version_is_noted() {
+    let notes = |tag: &str| {
+        let web = container("shop", "web", &format!("shop:{tag}"), LOGIN);
+        proposal(&[with(THIS_HOST, 1, vec![web])]).notes().len()
+    };
+    assert_eq!(notes("latest"), notes("1.0") + 1);
+}
+
+#[test]
+fn a_later_override_file_counts_only_for_containers_of_the_application() {
+    let listed = Project { services: vec!["web".into()], ..container("shop", "web", "shop:1.0", "").project };
+    let mut all = project("shop");
+    let concerned = |all: &[Container]| {
+        let unlisted = all.iter().filter(|one| one.unlisted_files(&listed, "shop").next().is_some());
+        Vec::from_iter(unlisted.map(|one| one.service().to_owned()))
+    };
+    assert_eq!(concerned(&all), [""; 0]);
+    all.iter_mut().for_each(|one| one.project.files.push("/opt/shop/compose.override.yaml".into()));
+    assert_eq!(concerned(&all), ["jobs", "web"]);
 }
