@@ -53,9 +53,16 @@ fn members_that_die_while_the_last_one_starts_halt_it_and_retry_starts_them() ->
         &format!(r#"if ! grep -q stopped "$root"/state/n? && mkdir "$root/died"; then {others}; fi"#),
     )?;
     night::begin(&site)?;
+    // Usually each death halts it. The leader may also record both before the first retry, which then starts both.
     for _ in 0..2 {
-        ensure!(stands(&site, "halted")?["why"][0]["code"] == "member-failed");
+        let halted = stands(&site, "halted")?;
+        ensure!(halted["why"][0]["code"] == "member-failed");
         site.group.must(&["retry"])?;
+        if halted["steps"].as_array().into_iter().flatten().filter(|step| step["state"] == "failed").count()
+            == 2
+        {
+            break;
+        }
     }
     stands(&site, "completed")?;
     ensure!(site.turned()?.iter().all(|(what, state)| !what.ends_with("/service") || state == "running"));
