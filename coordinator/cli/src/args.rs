@@ -41,12 +41,13 @@ impl Cli {
         let mut command = overview::grouped(Self::command());
         let mut matches = match command.try_get_matches_from_mut(&words) {
             Err(error) if error.kind() == ErrorKind::MissingRequiredArgument => {
-                // These two were once required. Scripts read the help's list of arguments, so it keeps that form.
+                // These were once required. Scripts read the help's list of arguments, so it keeps that form.
                 let optional =
                     |name| move |command: clap::Command| command.mut_arg(name, |arg| arg.required(false));
                 let lenient = Self::command().mut_subcommand("retry", optional("step"));
                 lenient
                     .mut_subcommand("approve", optional("file"))
+                    .mut_subcommand("discover", optional("hosts"))
                     .try_get_matches_from(words)
                     .map_err(|_| error)?
             }

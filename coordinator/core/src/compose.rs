@@ -2,7 +2,7 @@
 //!
 //! Knows no YAML: what a project's files mean is always asked of Compose.
 
-use crate::step::endpoint;
+use crate::document::endpoint;
 use serde::{Deserialize, Serialize};
 use std::{collections::BTreeMap, ops::Range};
 

@@ -53,9 +53,9 @@ class Site:
         return f"nsenter -t {os.getpid()} -n -m env -i -C {self.desk} HOME={self.desk} PATH={self.environment['PATH']} bash"
 
     def sit_at(self, host: Host) -> None:
-        """From now on commands are typed on this host, as root in /root/desk. It has no sshd."""
-        self.seat, self.desk = host, host.disk / "root/desk"
-        shell(f"mkdir {self.desk}; install -D -t {host.disk}/root/bin {self.run}/bin/lockkeeper")
+        """From now on commands are typed on this host, as root in /srv/desk. It has no sshd."""
+        self.seat, self.desk = host, host.disk / "srv/desk"
+        shell(f"mkdir {self.desk}; install -D -t {host.disk}/opt/bin {self.run}/bin/lockkeeper")
         host.run("systemctl disable --now ssh")
 
     def boot(self, *names: str, kind: type[Host] = Host) -> list[Host]:
@@ -104,7 +104,7 @@ class Site:
     def type(self, command: str, *statuses: int) -> str:
         """What it printed: with --json only its standard output."""
         began, self.typed = time.monotonic(), self.typed + 1
-        line = f"{self.seat.entrance()} env -C /root/desk bash -c {shlex.quote(command)}" if self.seat else command
+        line = f"{self.seat.entrance()} env -C /srv/desk bash -c {shlex.quote(command)}" if self.seat else command
         done = subprocess.run(["bash", "-c", line], cwd=self.desk, env=self.environment, input="", text=True, capture_output=True, timeout=1500)
         print(f"$ {command[:120]}: status {done.returncode}, {time.monotonic() - began:.0f} s")
         with (self.run / "typed").open("a") as log:

@@ -29,11 +29,11 @@ use std::{fs, path::PathBuf};
 /// cluster.toml and hosts.toml with the source of each value. In a terminal it asks about what is guessed or missing;
 /// otherwise it marks those lines in the files. Then it prints the commands that come next.
 #[derive(Debug, clap::Args)]
-#[command(after_long_help = HELP)]
+#[command(after_long_help = HELP, override_usage = "lockkeeper discover [OPTIONS] [HOST]...")]
 pub struct Args {
     /// ssh destinations: the application's hosts, its workers, and the hosts of its database and balancer. `.` is this
     /// host, without ssh.
-    #[arg(value_name = "HOST", default_value = THIS_HOST)]
+    #[arg(value_name = "HOST", required = true, default_value = THIS_HOST)]
     hosts: Vec<String>,
     /// The systemd service that serves users, or the Docker Compose project (default: the only project that uses a database).
     #[arg(long, value_name = "NAME", value_parser = service_name)]

@@ -44,6 +44,16 @@ pub fn canonical_host(host: &str) -> String {
     ip(host).map_or_else(|| host.to_ascii_lowercase(), |ip| ip.to_string())
 }
 
+/// Host and port of a URL or of `HOST:PORT`.
+pub fn endpoint(address: &str) -> (&str, u16) {
+    let (scheme, rest) = address.split_once("://").unwrap_or(("", address));
+    let authority =
+        rest.split(['/', '?']).next().and_then(|part| part.rsplit('@').next()).unwrap_or_default();
+    let named = authority.rsplit_once(':').and_then(|(host, port)| Some((host, port.parse().ok()?)));
+    let (host, port) = named.unwrap_or((authority, if scheme == "https" { 443 } else { 80 }));
+    (host.trim_matches(['[', ']']), port)
+}
+
 /// Whether only the host itself reaches this address.
 pub fn is_loopback(host: &str) -> bool {
     ip(host).is_some_and(|ip| ip.is_loopback())

@@ -12,7 +12,7 @@ mod section;
 mod short;
 mod suggest;
 
-pub use address::{canonical_host, is_host, is_loopback, split_address};
+pub use address::{canonical_host, endpoint, is_host, is_loopback, split_address};
 pub use item::{Item, bad_name};
 pub use mask::looks_secret;
 pub(crate) use mask::nearly_secret;

@@ -12,7 +12,6 @@ use super::{
     rolling, stay,
 };
 use crate::{
-    compose::FIRST_START,
     fault::{Fault, FaultCode},
     ids::{DatabaseName, Digest, MemberName},
     path::lies_in,
@@ -389,7 +388,7 @@ impl<'a> Build<'a> {
                 .help(format!("write labels = {{ role = {role:?} }}, or no role for a member that has all"));
             return Err(Problem::Fault(Box::new(fault)));
         };
-        if command.argv == [FIRST_START] && until.is_none() {
+        if command.argv == [crate::compose::FIRST_START] && until.is_none() {
             return Err(problem("a first start does not end by itself, so it needs upgrade.until"));
         }
         let scope = self.scope().of_database(database);

@@ -2,7 +2,7 @@
 
 use super::Engine;
 use super::trial::TrialSettings;
-use super::{ClientAddress, Hold, Notify, Window};
+use super::{BalancerSpec, ClientAddress, Notify, Window};
 use crate::{
     ids::{BalancerName, ClusterName, DatabaseName, MemberName, ProfileName},
     time::Millis,
@@ -60,7 +60,7 @@ impl ClusterSpec {
     /// Whether it is one host, whose databases have addresses that lead to no other.
     pub fn is_self_contained(&self) -> bool {
         let is_here = |instance: &String| {
-            crate::document::is_loopback(crate::step::endpoint(instance).0)
+            crate::document::is_loopback(crate::document::endpoint(instance).0)
                 || crate::compose::is_service_address(instance)
         };
         self.agents().count() == 1
@@ -174,115 +174,6 @@ pub struct Policy {
     /// Agents remove the backups, failed databases and releases of all but so many upgrades; absent: they remove nothing.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub keep_upgrades: Option<u32>,
-}
-
-/// One balancer.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-pub struct BalancerSpec {
-    /// How it is worked.
-    #[serde(flatten)]
-    pub kind: BalancerKind,
-    /// The server name of each member.
-    pub servers: BTreeMap<MemberName, String>,
-    /// The server that answers users while no member does; absent: nobody answers them.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub maintenance: Option<String>,
-    /// Whether requests wait while no member serves.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub hold: Option<Hold>,
-    /// How long a drain waits for zero sessions before it is taken out all the same.
-    pub drain_wait: Millis,
-    /// Whether a proven member gets users before a check of HAProxy has reached it.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub admit_at_once: bool,
-    /// Who may act on it, in this order; empty: every voter.
-    pub executors: Vec<MemberName>,
-}
-
-impl BalancerSpec {
-    /// The server that its maintenance steps name; none if it has no such steps.
-    pub fn outage_server(&self) -> Option<&str> {
-        self.maintenance.as_deref().or(self.hold.map(|_| Hold::SERVER))
-    }
-}
-
-/// Ways to work a balancer.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(tag = "kind", rename_all = "kebab-case")]
-pub enum BalancerKind {
-    /// HAProxy's runtime API.
-    Haproxy {
-        /// `tcp://host:port` or `unix:/path` of it.
-        socket: String,
-        /// The backend the members' servers are in.
-        backend: String,
-    },
-    /// Any other balancer, by a program of the site; what it has to do is in `docs/how-to/balancers.md`.
-    Program {
-        /// The program and its first arguments.
-        command: Vec<String>,
-    },
-    /// Open-source nginx on the executor's host.
-    Nginx {
-        /// The upstream the members' servers are in.
-        upstream: String,
-        /// nginx and its options; empty: `nginx`.
-        #[serde(default, skip_serializing_if = "Vec::is_empty")]
-        command: Vec<String>,
-    },
-    /// Any balancer that checks a URL which each member offers.
-    Health {
-        /// The port of that URL.
-        port: u16,
-        /// The application's own check; empty: it must accept a connection.
-        #[serde(default, skip_serializing_if = "String::is_empty")]
-        path: String,
-        /// Whether that check is made by HTTPS.
-        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-        https: bool,
-        /// A PEM file that is trusted instead of the host's CAs.
-        #[serde(default, skip_serializing_if = "Option::is_none")]
-        ca: Option<String>,
-        /// The name that is asked for and that the certificate must have; absent: the server's host.
-        #[serde(default, skip_serializing_if = "Option::is_none")]
-        server_name: Option<String>,
-        /// Failed checks after which the balancer takes a server out.
-        fall: u32,
-        /// Passed checks after which it takes one in.
-        rise: u32,
-    },
-    /// Apache httpd's mod_proxy_balancer.
-    Apache {
-        /// The URL of its balancer-manager.
-        manager: String,
-        /// The balancer that the members' workers are in, without `balancer://`.
-        balancer: String,
-        /// For basic authentication at the manager.
-        #[serde(default, skip_serializing_if = "Option::is_none")]
-        login: Option<AdminLogin>,
-        /// A PEM file that is trusted instead of the host's CAs.
-        #[serde(default, skip_serializing_if = "Option::is_none")]
-        ca: Option<String>,
-    },
-    /// Windows Network Load Balancing on the members' own hosts.
-    Nlb {
-        /// The cluster's primary IP address.
-        address: String,
-        /// Where each member's agent reports the state of its host.
-        port: u16,
-    },
-}
-
-impl BalancerKind {
-    /// Whether only the agent on the balancer's host can be its executor.
-    pub const fn has_one_executor(&self) -> bool {
-        matches!(self, Self::Nginx { .. })
-    }
-
-    /// Whether each member's own agent sets its server, as the log orders.
-    pub const fn is_set_by_members(&self) -> bool {
-        matches!(self, Self::Health { .. } | Self::Nlb { .. })
-    }
 }
 
 /// One database.

@@ -3,6 +3,7 @@
 //! Data only: knows neither how files are read nor what is done with a cluster.
 
 mod accounts;
+mod balancer;
 mod client_address;
 mod cluster;
 mod engine;
@@ -17,6 +18,7 @@ mod voters;
 pub mod window;
 
 pub use accounts::{Accounts, CommandKind};
+pub use balancer::{BalancerKind, BalancerSpec};
 pub use client_address::{ClientAddress, ClientAddressError};
 pub use cluster::*;
 pub use engine::{BackupMethod, Capabilities, Engine, Instances};

@@ -16,9 +16,10 @@ pub mod release;
 mod setting;
 mod value;
 
+pub use crate::document::endpoint;
 pub use action::{Action, ActionKind};
 pub use precondition::{HostCondition, Precondition};
-pub use probe::{endpoint, is_https};
+pub use probe::is_https;
 pub use value::StepValue;
 
 use crate::{

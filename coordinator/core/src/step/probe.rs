@@ -106,16 +106,6 @@ pub fn is_https(url: &str) -> bool {
     url.split_once("://").is_some_and(|(scheme, _)| scheme.eq_ignore_ascii_case("https"))
 }
 
-/// Host and port of a URL or of `HOST:PORT`.
-pub fn endpoint(address: &str) -> (&str, u16) {
-    let (scheme, rest) = address.split_once("://").unwrap_or(("", address));
-    let authority =
-        rest.split(['/', '?']).next().and_then(|part| part.rsplit('@').next()).unwrap_or_default();
-    let named = authority.rsplit_once(':').and_then(|(host, port)| Some((host, port.parse().ok()?)));
-    let (host, port) = named.unwrap_or((authority, if scheme == "https" { 443 } else { 80 }));
-    (host.trim_matches(['[', ']']), port)
-}
-
 impl Probe {
     /// The URL or the `HOST:PORT` that it asks.
     pub fn address(&self) -> Option<&str> {

@@ -14,6 +14,7 @@ const PLACES_MAX: usize = 200;
 #[derive(Deserialize)]
 pub(crate) struct Config {
     pub services: BTreeMap<String, Service>,
+    #[cfg(unix)]
     #[serde(default)]
     pub volumes: BTreeMap<String, Value>,
 }
@@ -73,7 +74,7 @@ impl Config {
         let failed = |error: std::io::Error| format!("a copy of the project's files: {error}");
         let mut copies = tempfile::Builder::new();
         #[cfg(unix)]
-        copies.permissions(std::os::unix::fs::PermissionsExt::from_mode(0o700));
+        copies.permissions(lockkeeper_platform::fs::PermissionsExt::from_mode(0o700));
         let copies = copies.prefix("lockkeeper").tempdir().map_err(failed)?;
         let mut shown = Project { env_files: env_files(project), ..project.clone() };
         for (nth, file) in shown.files.iter_mut().chain(&mut shown.env_files).enumerate() {

@@ -354,7 +354,7 @@ fn template_ending(template: &str) -> Option<&str> {
 }
 
 /// The file is the vendor tool's to read for as long as it runs, so it cannot be a pipe; the directory is 0700.
-pub(super) fn write_credential(path: &Path, text: &[u8]) -> Result<(), Failure> {
+pub(crate) fn write_credential(path: &Path, text: &[u8]) -> Result<(), Failure> {
     let failed = |e: std::io::Error| HostCode::Files.failure(format!("writing {}: {e}", path.display()));
     private_dirs(path.parent().unwrap_or(std::path::Path::new("/")))?;
     // Left by an earlier life of this attempt that did not come to start the tool.

@@ -4,6 +4,8 @@
 //! `--become` start an application (see [`crate::service::detach`]). The runner knows nothing of the agent but a pipe: the job
 //! comes through it, and its end means that the agent is gone.
 
+#[cfg(unix)]
+mod one_off;
 mod round_trip;
 mod through;
 
@@ -136,7 +138,7 @@ fn mode(args: &[OsString]) -> Result<Mode, RunnerError> {
         #[cfg(unix)]
         ([Some("--as-user")], None) => Ok(Mode::Launch(crate::exec::launch::as_user)),
         #[cfg(unix)]
-        ([Some("--one-off")], None) => Ok(Mode::Launch(crate::migration::one_off::run)),
+        ([Some("--one-off")], None) => Ok(Mode::Launch(one_off::run)),
         ([Some("--detach")], None) => Ok(Mode::Detach),
         ([Some("--become")], None) => Ok(Mode::Become),
         _ => Err(RunnerError::Usage),

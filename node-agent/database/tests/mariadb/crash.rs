@@ -12,6 +12,8 @@ async fn an_executor_that_froze_inside_an_act_opens_nothing_when_it_thaws() {
     let (frozen, other) = (bed.adapter("n1"), bed.adapter("n2"));
     let mut rollout = Rollout::new("c-1");
     rollout.step(&other, "n2", Do::Shut, token(14)).await;
+    // Otherwise the other's lock could be taken for this one's.
+    wait_for("the lock is free", || bed.server.sql("", "select is_used_lock('lockkeeper') is null") == "1");
     let work = rollout.work("n1", Do::Open, token(15));
     let mut act = pin!(frozen.perform(&work));
     while bed.server.sql("", "select is_used_lock('lockkeeper') is not null") != "1" {
