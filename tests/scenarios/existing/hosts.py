@@ -67,7 +67,7 @@ class Host:
 
     def entrance(self) -> str:
         """Enters it from this machine, also after a reboot."""
-        return f"nsenter -t $(pgrep -P $(cat {self.home}/nspawn) -x systemd) -a env -i HOME=/root PATH=/opt/bin:/usr/local/bin:/usr/sbin:/usr/bin"
+        return f"nsenter -t $(pgrep -P $(cat {self.home}/nspawn) -x systemd) -a env -i HOME=/root PATH=/srv/bin:/usr/local/bin:/usr/sbin:/usr/bin"
 
     def run(self, command: str, text: str = "") -> str:
         enter = ["nsenter", "-t", self.init(), "-a", "env", "-i", "PATH=/usr/local/bin:/usr/sbin:/usr/bin"]

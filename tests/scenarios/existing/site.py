@@ -55,7 +55,7 @@ class Site:
     def sit_at(self, host: Host) -> None:
         """From now on commands are typed on this host, as root in /srv/desk. It has no sshd."""
         self.seat, self.desk = host, host.disk / "srv/desk"
-        shell(f"mkdir {self.desk}; install -D -t {host.disk}/opt/bin {self.run}/bin/lockkeeper")
+        shell(f"mkdir {self.desk}; install -D -t {host.disk}/srv/bin {self.run}/bin/lockkeeper")
         host.run("systemctl disable --now ssh")
 
     def boot(self, *names: str, kind: type[Host] = Host) -> list[Host]:

@@ -69,11 +69,11 @@ fn a_frozen_upgrader_writes_nothing_more_into_mariadb() -> Result<()> {
     let (wrong, all) = site.mismatched()?;
     println!("{all} writes of the application, {wrong} met a schema that was not theirs");
     ensure!(wrong == 0 && all > 0);
-    ensure!(
-        site.sql("select count(distinct member) from appdb.visit where app = 2")? == "3",
-        "not all are back:\n{}\n{ended:#}",
-        site.sql("select member, app, count(*) from appdb.visit group by 1, 2")?
-    );
+    // After a takeover, the frozen one is excluded if the rollout needs it before its agent has answered again.
+    let is_back = |name: &&str| *name != NAMES[at] || ended["without"].get(name).is_none();
+    let back =
+        site.sql("select group_concat(distinct member order by member) from appdb.visit where app = 2")?;
+    ensure!(back == Vec::from_iter(NAMES.into_iter().filter(is_back)).join(","), "{back}: {ended:#}");
     Ok(())
 }
 
