@@ -12,15 +12,14 @@ async fn an_executor_that_froze_inside_an_act_opens_nothing_when_it_thaws() {
     let (frozen, other) = (bed.adapter("n1"), bed.adapter("n2"));
     let mut rollout = Rollout::new("c-1");
     rollout.step(&other, "n2", Do::Shut, token(14)).await;
-    // Otherwise the other's lock could be taken for this one's.
-    wait_for("the lock is free", || bed.server.sql("", "select is_used_lock('lockkeeper') is null") == "1");
     let work = rollout.work("n1", Do::Open, token(15));
     let mut act = pin!(frozen.perform(&work));
     while bed.server.sql("", "select is_used_lock('lockkeeper') is not null") != "1" {
         assert!(futures::poll!(act.as_mut()).is_pending(), "it was over before it could freeze");
     }
     rollout.step(&other, "n2", Do::Shut, token(17)).await;
-    assert_eq!(act.await.unwrap_err().code, "LK5215");
+    // Its session was ended. It connects again, as after a restart of the server, and finds its token stale.
+    assert_eq!(act.await.unwrap_err().code, "LK5201");
     assert!(!bed.can_enter("app"));
     assert_eq!(bed.server.sql("lockkeeper", "select concat(state, ' ', idx) from door_1"), "shut 17");
 }
