@@ -270,7 +270,7 @@ impl DatabaseCode {
             DatabaseCode::ForeignGroup => Some("let the other group finish or close its migration attempt"),
             DatabaseCode::Superuser => Some(
                 "declare the login under `infrastructure` of the database, or remove LOGIN or SUPERUSER from it; \
-                 PostgreSQL: if it is the application's, set `application` and `accept_sysadmin`",
+                 except on SQL Server: if it is the application's, set `application` and `accept_sysadmin`",
             ),
             DatabaseCode::MightyOwner => Some(
                 "give the database to a role that is neither superuser nor CREATEROLE, or name such an `owner`; \
