@@ -272,10 +272,13 @@ impl<E> LoginAdapter<E> {
         Judge { admin: &login.user, holder, service, infrastructure, writers, confined_to }
     }
 
-    /// Those of `connectors` that this adapter may lock out.
+    /// Those of `connectors` that this adapter may lock out. An accepted superuser of the application counts as any other login.
     pub(super) fn within_reach(&self, mut connectors: Vec<Connector>) -> Vec<Connector> {
         let prefix = self.confined_to.as_deref().unwrap_or_default();
         connectors.retain(|connector| connector.login.starts_with(prefix));
+        for connector in &mut connectors {
+            connector.superuser &= self.spec.access.superuser() != Some(&connector.login);
+        }
         connectors
     }
 

@@ -267,8 +267,8 @@ impl<E: Engine> LoginAdapter<E> {
     pub(super) fn sort(&self, found: &Found<E>, accounts: &[Account], holder: Option<&str>) -> Sorted {
         let ours = ours(&found.login.user, holder);
         let writers = writers(accounts);
-        let connectors = connectors(accounts, self.spec.access.superuser());
-        let mut sorted = sort(self.within_reach(connectors), &writers, &self.spec.infrastructure, &ours);
+        let mut sorted =
+            sort(self.within_reach(connectors(accounts)), &writers, &self.spec.infrastructure, &ours);
         if let Some(service) = holder.and(self.service_login())
             && sorted.disable.remove(service)
         {

@@ -120,12 +120,10 @@ pub struct Account {
     pub opens: bool,
 }
 
-/// Those who could log in and enter. The superuser `application` is locked out like any other login.
-pub fn connectors(accounts: &[Account], application: Option<&str>) -> Vec<Connector> {
+/// Those who could log in and enter.
+pub fn connectors(accounts: &[Account]) -> Vec<Connector> {
     let can = accounts.iter().filter(|account| !account.locked && account.enters);
-    let superuser = |account: &Account| account.opens && application != Some(&account.login);
-    can.map(|a| Connector { account: a.name.clone(), login: a.login.clone(), superuser: superuser(a) })
-        .collect()
+    can.map(|a| Connector { account: a.name.clone(), login: a.login.clone(), superuser: a.opens }).collect()
 }
 
 /// Logins of whom at least one account could write. A session does not tell by which one it came in.

@@ -94,10 +94,7 @@ impl Postgres {
         writers: &BTreeSet<String>,
         holder: Option<&str>,
     ) -> Answer<Sorted> {
-        let mut connectors = self.within_reach(principals::connectors(session, &self.spec.name).await?);
-        for connector in &mut connectors {
-            connector.superuser &= self.spec.access.superuser() != Some(&connector.login);
-        }
+        let connectors = self.within_reach(principals::connectors(session, &self.spec.name).await?);
         Ok(sort(connectors, writers, &self.spec.infrastructure, &ours(&admin.user, holder)))
     }
 }
