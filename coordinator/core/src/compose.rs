@@ -119,6 +119,11 @@ impl Container {
         self.project.main()
     }
 
+    /// Whether it is the lasting container of one of the application's services.
+    pub fn is_of(&self, project: &Project) -> bool {
+        !self.is_one_off && project.services.iter().any(|service| service == self.service())
+    }
+
     /// Whether it runs.
     pub fn runs(&self) -> bool {
         self.state == "running"
@@ -136,8 +141,7 @@ impl Container {
         image: &str,
     ) -> impl Iterator<Item = &'a String> + use<'a> {
         let has_image = !self.is_stopped() && tagged(&self.image).is_some_and(|(name, _)| name == image);
-        let is_ours =
-            !self.is_one_off && (has_image || project.services.iter().any(|name| name == self.service()));
+        let is_ours = self.is_of(project) || (has_image && !self.is_one_off);
         let default = format!("{}/.env", project.directory);
         let is_listed = move |file: &String| {
             project.files.contains(file) || project.env_files.contains(file) || *file == default

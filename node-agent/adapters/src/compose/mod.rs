@@ -122,7 +122,7 @@ pub(crate) async fn containers(project: &str) -> Result<Vec<Container>, String> 
 /// The containers of the application's services.
 pub(crate) async fn of_services(project: &Project) -> Result<Vec<Container>, String> {
     let mut all = containers(&project.name).await?;
-    all.retain(|one| !one.is_one_off && project.services.iter().any(|service| service == one.service()));
+    all.retain(|one| one.is_of(project));
     Ok(all)
 }
 

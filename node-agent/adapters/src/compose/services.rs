@@ -71,8 +71,9 @@ pub(crate) async fn remove_migration(project: &Project, all: &[Container]) -> Re
 }
 
 pub(crate) async fn stop(project: &Project, wait: Millis) -> Result<(), String> {
-    remove_migration(project, &containers(&project.name).await?).await?;
-    let own = of_services(project).await?;
+    let all = containers(&project.name).await?;
+    remove_migration(project, &all).await?;
+    let own = Vec::from_iter(all.iter().filter(|one| one.is_of(project)));
     for command in [&["update", "--restart=no"][..], &["stop"]].into_iter().filter(|_| !own.is_empty()) {
         docker(command.iter().copied().chain(own.iter().map(|one| one.id.as_str())))
             .within(wait)

@@ -13,7 +13,7 @@ use crate::{
     spawn::is_in_sandbox,
 };
 use lockkeeper_core::{
-    compose::{Project, tagged},
+    compose::{Container, Project, tagged},
     observe::FileFacts,
     step::release::Release,
     time::Millis,
@@ -62,9 +62,10 @@ impl Composed<'_> {
         Ok(serde_json::from_slice(&fs::read(stored(self.release, version).join(IMAGES))?)?)
     }
 
-    /// Fails if a container of the application was made with a file that is not listed. It would be made anew without that.
-    async fn files_are_known(&self) -> Result<(), String> {
-        for one in compose::containers(&self.project.name).await? {
+    /// The project's containers. Fails if one of the application was made with a file that is not listed. It would be made anew without that.
+    async fn containers_of_listed_files(&self) -> Result<Vec<Container>, String> {
+        let all = compose::containers(&self.project.name).await?;
+        for one in &all {
             let unlisted = one.unlisted_files(self.project, self.image).find(|file| Path::new(file).exists());
             if let Some(file) = unlisted {
                 return Err(format!(
@@ -74,15 +75,14 @@ impl Composed<'_> {
                 ));
             }
         }
-        Ok(())
+        Ok(all)
     }
 
     /// The application's images that the switch replaces, each with its successor. Fails if it would replace others too.
     async fn changes(&self) -> Result<BTreeMap<String, String>, String> {
-        self.files_are_known().await?;
+        let containers = self.containers_of_listed_files().await?;
         let (now, edits) = planned(self.release, self.project).await?;
         let (then, mut changes) = (Config::with(self.project, &edits).await?, BTreeMap::new());
-        let containers = compose::containers(&self.project.name).await?;
         for name in then.changed_from(&now) {
             let (old, new) = (&now.service(name)?.image, &then.service(name)?.image);
             let mut own = containers.iter().filter(|one| !one.is_one_off && one.service() == name);
@@ -172,9 +172,8 @@ impl Kind for Composed<'_> {
     }
 
     fn check(&self) -> io::Result<()> {
-        wait(self.files_are_known())?;
         if self.installed()? == self.release.version.as_str() {
-            return Ok(());
+            return wait(self.containers_of_listed_files()).map(drop);
         }
         wait(self.changes())?.values().filter(|new| is_local(new)).try_for_each(|new| {
             wait(image_id(new)).map(drop).map_err(|_| {
@@ -206,7 +205,7 @@ impl Kind for Composed<'_> {
         if is_in_sandbox() {
             return Ok(());
         }
-        wait(self.files_are_known())?;
+        wait(self.containers_of_listed_files())?;
         if stored(self.release, &self.release.version).join(ARCHIVE).exists() {
             return Ok(());
         }
