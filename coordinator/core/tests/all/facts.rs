@@ -1,4 +1,4 @@
-//! `docs/internals/facts.md` is held to the steps of the built-in profiles, in both directions, and to the tests that it names.
+//! `coordinator/core/tests/all/facts.md` is held to the steps of the built-in profiles, in both directions, and to the tests that it names.
 
 use lockkeeper_core::{
     plan::ActionKind,
@@ -24,7 +24,7 @@ const IN_NO_STEP: [&str; 11] =
 
 /// The page. `INSTA_UPDATE=always` writes its last column anew first.
 static PAGE: LazyLock<String> = LazyLock::new(|| {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/internals/facts.md");
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/all/facts.md");
     let text = fs::read_to_string(&path).unwrap();
     if std::env::var("INSTA_UPDATE").is_ok_and(|word| word == "always") {
         let text = with_steps(&text);
@@ -114,7 +114,7 @@ fn tests() -> BTreeSet<String> {
 fn the_steps_that_name_a_fact_stand_in_its_row() {
     assert!(
         *PAGE == with_steps(&PAGE),
-        "docs/internals/facts.md is not current: INSTA_UPDATE=always tests/quick core/all facts"
+        "coordinator/core/tests/all/facts.md is not current: INSTA_UPDATE=always tests/quick core/all facts"
     );
     for fact in steps().keys() {
         assert!(
