@@ -16,7 +16,6 @@ mod failed;
 pub mod fingerprint;
 mod foreign;
 mod instance;
-mod kept;
 mod left;
 mod lock_wait;
 mod managed;

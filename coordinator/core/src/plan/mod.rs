@@ -334,6 +334,18 @@ pub struct Targets {
     pub members: BTreeMap<MemberName, String>,
 }
 
+impl Targets {
+    /// What a clean-up removes: a directory, or a failed database by its name on the server.
+    pub fn name_of(&self, gone: &action::CleanUp) -> String {
+        let action::Leftover::Database { set, database, token, .. } = &gone.holds else {
+            return gone.directory.clone();
+        };
+        let name =
+            self.databases.get(database).and_then(|spec| crate::spec::failed_name::of(spec, set, *token));
+        name.unwrap_or_else(|| gone.directory.clone())
+    }
+}
+
 /// What the cluster file decided for this rollout.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PlanPolicy {

@@ -18,6 +18,7 @@ use crate::{
         planner,
     },
     profile::Profile,
+    spec::failed_name,
     time::LogTime,
     version::Version,
 };
@@ -92,12 +93,13 @@ fn stays(state: &State, known: &Inventory, gone: &[(MemberName, CleanUp)]) -> Ve
     };
     let (mut faults, mut unfinished) = (Vec::new(), BTreeSet::new());
     for made in known.made.iter().filter(|made| gone.iter().all(|(_, gone)| *gone != made.gone)) {
-        if let Leftover::Database { database, rollout, .. } = &made.gone.holds {
-            faults.push(failed(
-                database,
-                *rollout,
-                "with policy.keep_upgrades a clean-up drops it, or notes that it is gone",
-            ));
+        if let Leftover::Database { database, rollout, set, token, .. } = &made.gone.holds {
+            let spec = state.config.as_ref().and_then(|config| config.spec.databases.get(database));
+            let name = spec.and_then(|spec| failed_name::of(spec, set, *token));
+            let name = name.map(|name| format!("its name is {name}, and ")).unwrap_or_default();
+            let help =
+                format!("{name}with policy.keep_upgrades a clean-up drops it, or notes that it is gone");
+            faults.push(failed(database, *rollout, &help));
         }
     }
     for rollout in &state.history {

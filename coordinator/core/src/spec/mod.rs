@@ -7,6 +7,7 @@ mod balancer;
 mod client_address;
 mod cluster;
 mod engine;
+pub mod failed_name;
 mod hold;
 mod named_instance;
 mod notify;

@@ -282,3 +282,22 @@ fn a_failed_database_expires_only_if_nobody_else_is_known_to_have_written() {
         assert_eq!(group.state.left.as_ref().unwrap().iter().any(is_database), stays, "{report:?}");
     }
 }
+
+#[test]
+fn a_clean_up_plan_names_a_failed_database_as_its_server_does() {
+    let mut group = site("keep_upgrades = 1");
+    fail(&mut group, 1, ActionKind::Admit, "restored");
+    let (mut plan, report) = made(&group).unwrap();
+    let failed = plan.steps.iter().find_map(|step| match &step.action {
+        Action::CleanUp(gone) if matches!(gone.holds, Leftover::Database { .. }) => Some(gone.clone()),
+        _ => None,
+    });
+    let failed = failed.unwrap();
+    let Leftover::Database { set, token, .. } = &failed.holds else { unreachable!() };
+    assert!(serde_json::to_string(&report).unwrap().contains(&format!("kinto_failed_{set}")));
+    plan.targets.databases.values_mut().for_each(|spec| spec.engine = lockkeeper_core::spec::Engine::Mariadb);
+    assert_eq!(
+        plan.targets.name_of(&failed),
+        format!("kinto__failed_{}_{}", token.generation.0, token.index.0)
+    );
+}

@@ -85,7 +85,7 @@ pub fn act(plan: &Plan, action: &Action, captured: Option<&str>) -> Vec<String> 
         }
         Action::Run(run) => command(plan, run),
         Action::CopyFiles(copy) => release::copy(copy),
-        Action::CleanUp(gone) => release::remove(gone),
+        Action::CleanUp(gone) => release::remove(&plan.targets, gone),
         Action::ChangeSetting(setting) => setting::write(plan, setting, &setting.value),
         Action::RestoreSetting(setting) => {
             match captured.or(Some(&*setting.before).filter(|b| !b.is_empty())) {

@@ -2,7 +2,10 @@
 
 use super::shell::word;
 use crate::release::Task;
-use lockkeeper_core::plan::action::{CleanUp, CopyFiles, Leftover, StageRelease, SwitchRelease};
+use lockkeeper_core::plan::{
+    Targets,
+    action::{CleanUp, CopyFiles, Leftover, StageRelease, SwitchRelease},
+};
 
 pub fn stage(stage: &StageRelease) -> Vec<String> {
     if let Some(release) = &stage.release {
@@ -33,10 +36,11 @@ pub fn copy(copy: &CopyFiles) -> Vec<String> {
 }
 
 /// A link is never followed, and a directory that a process uses stays.
-pub fn remove(gone: &CleanUp) -> Vec<String> {
+pub fn remove(targets: &Targets, gone: &CleanUp) -> Vec<String> {
     if let Leftover::Database { database, rollout, .. } = &gone.holds {
+        let name = word(&targets.name_of(gone));
         return vec![format!(
-            "# drop the failed copy of {database} that rollout {rollout} kept; its name has _failed_"
+            "# drop database {name}, the failed copy of {database} that rollout {rollout} kept"
         )];
     }
     let directory = word(&gone.directory);

@@ -14,7 +14,7 @@ use super::{
     marks,
     privileges::{note_routines, on_routines},
     references::lead_back,
-    restore::{NAME_MAX, drop_database, made_like},
+    restore::{drop_database, made_like},
     session::Session,
     sql,
 };
@@ -23,11 +23,10 @@ use crate::{
     acts::{Acting, Restoring, Swaps},
     backup::{durable, manifest::Proof, set::BackupSet},
     door::sessions::Sessions as _,
-    kept::{sign, within},
 };
 use async_trait::async_trait;
 use lockkeeper_agent::host::Work;
-use lockkeeper_core::ids::Token;
+use lockkeeper_core::spec::failed_name::{MYSQL_MARK as FAILED, on_mysql as failed_name, sign};
 
 /// Tables of a database, and sequences, which are tables too.
 const TABLES: &str = "
@@ -46,19 +45,10 @@ const LEFT_BEHIND: &str = "
     select distinct referenced_table_schema from information_schema.key_column_usage
     where table_schema = {database} and referenced_table_schema regexp '^lk_(restore|copy)_'";
 
-/// What stands between the name of a failed database and the number of its grant.
-const FAILED: &str = "__failed_";
-
 /// Whether a database is kept of a failed upgrade of `live`, as a condition.
 pub(super) fn is_kept_of(live: &str) -> String {
     let [whole, cut] = [live, &sign(live)].map(|name| sql::literal(&format!("{name}{FAILED}")));
     format!("(left(schema_name, char_length({whole})) = {whole} or instr(schema_name, {cut}) > 0)")
-}
-
-/// Where the restore with this token keeps the tables of `live`.
-fn failed_name(live: &str, token: Token) -> String {
-    let end = format!("{FAILED}{}_{}", token.generation.0, token.index.0);
-    format!("{}{end}", within(live, NAME_MAX.saturating_sub(end.len())))
 }
 
 #[async_trait]

@@ -25,17 +25,16 @@ use crate::{
         ledger::DoorRow,
         sessions::{SAMPLE_GAP, Sessions},
     },
-    kept::{sign, within},
 };
 use async_trait::async_trait;
 use lockkeeper_agent::host::Work;
-use lockkeeper_core::rollout::files::GOES_BACK;
+use lockkeeper_core::{
+    rollout::files::GOES_BACK,
+    spec::failed_name::{POSTGRES_MARK as FAILED, on_postgres, sign},
+};
 
 /// PostgreSQL cuts longer names without a word.
 const NAME_MAX: usize = 63;
-
-/// What stands between the name of a failed database and that of the set which took its place.
-const FAILED: &str = "_failed_";
 
 /// What the live database keeps when its name goes to another: limit of connections and comment.
 const KEPT: &str = "select datconnlimit::text, coalesce(shobj_description(oid, 'pg_database'), '')
@@ -247,8 +246,7 @@ async fn turn_out(session: &Session, database: &str) -> Answer<()> {
 
 /// `NAME_failed_SET`, or with a number behind it when a set was restored before. By then nobody can choose a shorter name.
 async fn failed_name(session: &Session, name: &str, set: &str) -> Answer<String> {
-    let room = NAME_MAX.saturating_sub(FAILED.len() + set.len() + "_99".len());
-    let base = format!("{}{FAILED}{set}", within(name, room));
+    let base = on_postgres(name, set);
     let mut failed = base.clone();
     let taken = "select count(*)::text from pg_database where datname = $1";
     let mut number = 1_u32;

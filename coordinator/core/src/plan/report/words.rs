@@ -95,7 +95,10 @@ fn does(plan: &Plan, step: &Step) -> String {
             Leftover::UnfinishedBackup { .. } => format!("remove unfinished backup: {}", gone.directory),
             Leftover::Database { database, rollout, user_writes, .. } => {
                 let loss = if *user_writes { "; it may hold the ONLY COPY of users' writes" } else { "" };
-                format!("drop the failed copy of {database} that rollout {rollout} kept{loss}")
+                let name = plan.targets.name_of(gone);
+                format!(
+                    "drop database {name}, the failed copy of {database} that rollout {rollout} kept{loss}"
+                )
             }
         },
         Action::Prove(prove) if prove.by_hand.is_empty() && prove.settle.0 == 0 => "health check".to_owned(),

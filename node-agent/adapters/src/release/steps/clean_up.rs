@@ -22,10 +22,10 @@ fn failed(step: &CleanUp) -> Option<(&DatabaseName, FailedDatabase<'_>)> {
 }
 
 /// What there is to tell when nothing more is to be done.
-fn over(step: &CleanUp, found: &Found) -> Option<String> {
+fn over(work: &Work, step: &CleanUp, found: &Found) -> Option<String> {
     match found {
         Found::Gone if failed(step).is_some() => {
-            Some(format!("{} no longer exists, or was renamed or opened by hand", step.directory))
+            Some(format!("{} no longer exists, or was renamed or opened by hand", work.targets.name_of(step)))
         }
         Found::Gone => Some(format!("{} no longer exists", step.directory)),
         Found::Other(why) => Some(format!("{NOTE}{} is kept: {why}", step.directory)),
@@ -49,7 +49,7 @@ impl Steps {
     }
 
     pub(crate) async fn look_removed(&self, work: &Work, step: &CleanUp) -> Result<Precheck, Failure> {
-        Ok(match over(step, &self.found_to_remove(work, step).await?) {
+        Ok(match over(work, step, &self.found_to_remove(work, step).await?) {
             Some(evidence) => Precheck::AlreadyDone(Done { evidence, ..Done::default() }),
             None => Precheck::Ready { captured: String::new() },
         })
@@ -77,10 +77,11 @@ impl Steps {
     }
 
     pub(crate) async fn prove_removed(&self, work: &Work, step: &CleanUp) -> Result<Postcheck, Failure> {
-        Ok(match over(step, &self.found_to_remove(work, step).await?) {
+        Ok(match over(work, step, &self.found_to_remove(work, step).await?) {
             Some(evidence) => Postcheck::Proven(self.attempt(work).done(evidence)?),
             None => Postcheck::Refuted(
-                HostCode::Files.failure(format!("{} still exists after it was removed", step.directory)),
+                HostCode::Files
+                    .failure(format!("{} still exists after it was removed", work.targets.name_of(step))),
             ),
         })
     }
