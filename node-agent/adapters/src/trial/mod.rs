@@ -17,7 +17,9 @@ pub use local::LocalTrial;
 
 use crate::{
     HostCode, clock,
+    exec::Job,
     files::blocking,
+    sandbox::Apart,
     spawn::spool::{read_json, write_json},
     steps::engines::Engines,
 };
@@ -28,9 +30,9 @@ use lockkeeper_core::{
     plan::trial::{
         Trial, TrialAsk, TrialEnd, TrialHistory, TrialOrder, TrialPart, TrialReport, TrialVerdict, Trials,
     },
-    time::LogTime,
+    time::{LogTime, Millis},
 };
-use lockkeeper_database::{Copied, Copier, DatabaseCode, Refusal};
+use lockkeeper_database::{Copied, Copier, DatabaseCode, Refusal, backup::durable::make_private_dir};
 use std::{
     path::{Path, PathBuf},
     sync::{
@@ -290,7 +292,19 @@ impl Tries {
                 HostCode::NotApart.failure(format!("{database} cannot be copied while it is used")),
             ));
         };
+        if order.targets.databases.get(database).is_some_and(|spec| spec.engine.capabilities().trial) {
+            self.try_sandbox().await.map_err(open)?;
+        }
         self.within_space(order, database, copier, self.upgraded(order, database, copier, ours)).await
+    }
+
+    /// Makes an empty sandbox, so that a host which cannot is found before the database is copied.
+    async fn try_sandbox(&self) -> Result<(), Failure> {
+        let dir = self.place.join("empty");
+        make_private_dir(&dir)
+            .map_err(|error| HostCode::Files.failure(format!("{}: {error}", dir.display())))?;
+        let job = Job::look(vec!["true".to_owned()], Millis(60_000));
+        Apart::default().run(&self.program, &dir, &job).await.map(drop)
     }
 
     /// Copies a database and upgrades the copy.

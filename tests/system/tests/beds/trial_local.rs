@@ -38,6 +38,14 @@ fn kinto_is_tried_in_one_command() -> Result<()> {
     ensure!(run(&["true"], 2)?["end"]["verdict"] == "open");
     run(&["kinot", "migrate"], 1)?;
 
+    // An overlay cannot keep its changes on another one. That is found before anything is copied.
+    let layered = "cd /var/lib && mkdir l u w layered && mount -t overlay -o lowerdir=l,upperdir=u,workdir=w overlay layered";
+    host.run(WITHIN, &["sh", "-c", layered])?.ok()?;
+    let misplaced = trial.map(|word| if word == "/var/lib" { "/var/lib/layered" } else { word });
+    let ran = host.run(WITHIN, &[&misplaced[..], &migrate].concat())?;
+    let early = &serde_json::from_str::<Value>(&ran.stdout)?["trials"]["main"];
+    ensure!(ran.code == 2 && early["bytes"] == 0 && ran.stdout.contains("LK5012"), "{ran:?}");
+
     // The administrator owns the database and the application its tables, and that migrates when it starts.
     bed.postgres.ask("postgres", &format!("alter database {DATABASE} owner to postgres"))?;
     bed.postgres.ask(DATABASE, &format!("grant all on schema public to {}", APP.0))?;
