@@ -153,6 +153,7 @@ impl Site<'_> {
             // The client escapes line ends.
             return format!(
                 "select concat('server ', version());\n{columns} and table_schema = database();\n\
+                select lower(concat('empty ', table_name)) from information_schema.tables where lower(table_name) in ({tables}) and table_schema = database() and table_rows = 0;\n\
                 select concat('size ', sum(data_length + index_length)) from information_schema.tables where table_schema = database();\n\
                 select 'copied replicas' from information_schema.processlist where command like 'Binlog Dump%' limit 1;\n\
                 select distinct concat('superuser ', user) from mysql.user where super_priv = 'Y';\n\
@@ -164,6 +165,7 @@ impl Site<'_> {
         format!(
             "set search_path = pg_catalog, pg_temp;\n\
             select 'server ' || version();\n{columns} and column_name !~ '[[:cntrl:]]';\n\
+            select 'empty ' || lower(relname) from pg_class where lower(relname) in ({tables}) and relkind = 'r' group by 1 having sum(pg_relation_size(oid)) = 0;\n\
             select 'size ' || pg_database_size(current_database());\n\
             select 'copied standbys' where exists (select from pg_replication_slots where slot_type = 'physical') \
                 or exists (select from pg_stat_replication where pid not in (select coalesce(active_pid, 0) from pg_replication_slots));\n\

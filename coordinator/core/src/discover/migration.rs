@@ -64,13 +64,18 @@ impl Application<'_> {
 impl Site<'_> {
     pub(super) fn migration(&self, draft: &mut Draft) {
         let (application, columns) = (&self.application, self.answers("column"));
-        let mut tools = TOOLS.iter().filter(|tool| {
+        let present = TOOLS.iter().filter(|tool| {
             columns.iter().any(|found| found.starts_with(&format!("{}.{}", tool.table, tool.column)))
         });
-        let tool = tools.next();
-        let rival = tools.find(|other| tool.is_some_and(|tool| tool.table != other.table));
+        // A tool that has recorded nothing may never have been used. The catalog tells that, since the table may be a trap.
+        let empty = self.answers("empty");
+        let (unused, used): (Vec<&Tool>, Vec<&Tool>) =
+            present.partition(|tool| empty.contains(&tool.table.as_str()));
+        let tool = used.first().or(unused.first()).copied();
+        let rival = used.iter().find(|other| tool.is_some_and(|tool| tool.table != other.table));
         draft.table("parameters.schema");
         match tool {
+            Some(tool) if used.is_empty() => draft.guess("query", literal(&tool.query), format!("the table of {}, but it seems to be empty", tool.name)),
             Some(tool) => match rival {
                 Some(rival) => draft.guess("query", literal(&tool.query), format!("the table of {}, but {} is there too", tool.name, rival.table)),
                 None => draft.put(self.basis_of_answers(), "query", literal(&tool.query), format!("the table of {}; the trial finds the version to expect", tool.name)),

@@ -137,6 +137,21 @@ fn the_tables_of_two_migration_tools_leave_a_guess() {
 }
 
 #[test]
+fn an_empty_migration_table_is_only_a_guess_and_no_rival() {
+    let query = |more: &str| {
+        let answers =
+            format!("server PostgreSQL\ncolumn alembic_version.version_num\nempty alembic_version{more}");
+        let member =
+            shop(&[["file", "/etc/a", "URL=postgres://a:b@db/one"], ["database", "client", &answers]]);
+        let proposal = found(&[member], &given("shop", &[]));
+        let (basis, query) = told(&proposal, "parameters.schema.query");
+        (basis, query.contains("alembic_version"))
+    };
+    assert_eq!(query(""), (Basis::Guessed, true));
+    assert_eq!(query("\ncolumn flyway_schema_history.success"), (Basis::Observed, false));
+}
+
+#[test]
 fn rails_uses_the_section_that_its_environment_names() {
     let text = "development:\n  url: postgres://a:b@db/dev\nproduction:\n  url: postgres://a:b@db/live";
     for (variables, name) in [("A=b", r#""live""#), ("RAILS_ENV=development", r#""dev""#)] {
