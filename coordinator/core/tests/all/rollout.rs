@@ -5,7 +5,7 @@ use crate::common::{
     self,
     drive::{Group, bad, person},
     night::Night,
-    play::{Move, Play, failed, moves, policy},
+    play::{Move, Play, failed, feature, moves, policy},
 };
 use lockkeeper_core::{
     identity::Role,
@@ -20,8 +20,10 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: common::cases(48), max_shrink_iters: 2_000, ..ProptestConfig::default() })]
 
     #[test]
-    fn every_schedule_keeps_the_laws_and_ends(schedule in moves(), policy in policy()) {
-        let (mut play, _) = Play::with(policy);
+    fn every_schedule_keeps_the_laws_and_ends(schedule in moves(), policy in policy(), feature in feature()) {
+        let mut group = Group::new(common::SAMPLE);
+        group.learn(feature);
+        let (mut play, _) = Play::of(group, policy);
         let end = play.play_out(&schedule);
         prop_assert!(["completed", "aborted", "restored"].contains(&end), "{}", end);
     }

@@ -5,7 +5,7 @@ use crate::common::{
     drive::{Group, LOSS, bad, done, good, person},
     night::{Night, main},
     observed,
-    play::{Move, Play, moves, policy},
+    play::{Move, Play, feature, moves, policy},
     version,
 };
 use lockkeeper_core::{
@@ -329,9 +329,12 @@ proptest! {
     /// Schedules are short, so they begin anywhere from the grant to the last step.
     #[test]
     fn every_schedule_ends_the_stay(
-        settled in 13..38_usize, keeps_login in prop::bool::weighted(0.9), schedule in moves(), policy in policy()
+        settled in 13..38_usize, keeps_login in prop::bool::weighted(0.9), schedule in moves(), policy in policy(),
+        feature in feature()
     ) {
-        let (mut play, _) = Play::of(Group::with_profile(&cluster(), &profile()), policy);
+        let mut group = Group::with_profile(&cluster(), &profile());
+        group.learn(feature);
+        let (mut play, _) = Play::of(group, policy);
         play.group.keeps_login = keeps_login;
         play.group.work(|group| group.state.rollout.as_ref().is_none_or(|r| rollout_view(r).done as usize >= settled));
         let end = play.play_out(&schedule);

@@ -90,6 +90,10 @@ impl Oracle {
                     }
                     self.has_login &= !step.ends_stay;
                     let left = outputs.get(&StepValue::Judge.of(&a.database)).cloned();
+                    // A tool that reports success and leaves the schema as it was has not succeeded.
+                    if left.as_deref() == Some(super::drive::BEFORE) {
+                        self.upgrades_done.remove(&a.database);
+                    }
                     self.left.insert(a.database.clone(), left);
                 }
                 if let (Action::RestoreDatabase(a), OutcomeResult::Done { outputs, .. }) =

@@ -55,6 +55,11 @@ pub fn policy() -> impl Strategy<Value = OnUpgraderLoss> {
     prop::sample::select(vec![Halt, RegrantIfUntouched, RestoreAndRegrant])
 }
 
+/// What the agents of a group know: that of each release, and of this build.
+pub fn feature() -> impl Strategy<Value = u32> {
+    prop::sample::select(vec![1, 6, 8, 9, lockkeeper_core::rollout::trust::FEATURE])
+}
+
 pub fn moves() -> impl Strategy<Value = Vec<Move>> {
     let one = prop_oneof![
         30 => Just(Move::Lead),
@@ -241,6 +246,10 @@ impl Play {
                 return self.group.state.history.back().map_or("none", |r| r.status().word());
             }
             for step in failed(&self.group.state) {
+                // A migration that changed nothing may be repeated, and whoever does so has fixed it.
+                if self.group.left == super::drive::BEFORE {
+                    self.group.left = "26".to_owned();
+                }
                 let retry = self.group.commit(Some(&operator), Command::Retry { step });
                 if matches!(retry, Reply::Rejected(lockkeeper_core::rollout::Rejection::RestoreNeeded)) {
                     let restore = Command::Restore { reason: "touched".into(), accept_loss: None };
