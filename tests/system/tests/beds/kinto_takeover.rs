@@ -73,7 +73,6 @@ fn taken_over(policy: &str) -> Result<()> {
     whole_host(host, "STOP")?;
     ensure!(!bed.postgres.step_begun(25)?, "the fault missed the first step");
     fs::copy(credential(host)?, host.directory().join("etc/kinto/late.ini"))?;
-    bed.postgres.release_migration()?;
 
     let rollout = || -> Result<serde_json::Value> {
         Ok(site.json(&bed, awake, &["status", "--json"])?["rollout"].clone())
@@ -90,8 +89,8 @@ fn taken_over(policy: &str) -> Result<()> {
         let ran = site.as_person(&bed, awake, OLA, &words)?;
         ensure!(ran.code == 0, "takeover ended with {}:\n{}{}", ran.code, ran.stdout, ran.stderr);
     }
-    let begun = wait_for("the other one's second step", ROLLOUT_WITHIN, || {
-        Ok(bed.postgres.step_begun(25)?.then_some(()))
+    let begun = wait_for("the other one's migration", ROLLOUT_WITHIN, || {
+        Ok((bed.postgres.steps_begun(24)? > 1).then_some(()))
     });
     if let Err(error) = begun {
         return Err(error.context(format!("{:#}", rollout()?["why"])));
@@ -102,6 +101,15 @@ fn taken_over(policy: &str) -> Result<()> {
     let program = format!("/opt/kinto/{NEW}/bin/kinto");
     let late = host.run(Duration::from_secs(60), &[&program, "migrate", "--ini", "/etc/kinto/late.ini"])?;
     ensure!(late.code != 0, "the login of the lost grant still works:\n{}", late.stdout);
+    // The steps after the migration need the thawed member, and halt if its agent is still silent then.
+    wait_for("the thawed agent", ROLLOUT_WITHIN, || {
+        let members = site.json(&bed, awake, &["status", "--json", "--linearizable"])?;
+        let is_back = |one: &serde_json::Value| {
+            one["name"] == holder.as_str() && one["last_seen"].as_u64().is_some_and(|age| age < 2_000)
+        };
+        Ok(members["members"].as_array().context("members")?.iter().any(is_back).then_some(()))
+    })?;
+    bed.postgres.release_migration()?;
 
     let ended = wait_for("the rollout's end", ROLLOUT_WITHIN, || {
         let Ok(rollout) = rollout() else { return Ok(None) };
