@@ -19,7 +19,7 @@ build_programs() {
     { for (line = 1; line < lines && ($1 "::" $4) !~ "^" pattern[line]; line++); used[line] = 1; print group[line] "\t" $0 }
     END {
       for (line = 1; line <= lines; line++)
-        if (!used[line] && (group[line] ~ /^simulation/) == (simulated == 1)) {
+        if (!used[line] && (pattern[line] ~ /^chaos/) == (simulated == 1)) {
           print "tests/runner/groups.txt: no test is left for " pattern[line] >"/dev/stderr"
           stale = 1
         }
@@ -49,8 +49,6 @@ run_tests() {
     # A bed keeps a processor busy with its load and its checks as long as it stands: more of them at once cost more in all.
     threads=$RUST_TEST_THREADS
     [[ $name != tests/@(beds|agents|kills|managed) ]] || threads=$(nproc)
-    # A second site would keep held requests waiting for longer than their clients do.
-    [ "$2" != hold ] || threads=1
     printf '\n     Running %s at %(%T)T\n' "$name"
     # Stable Rust prints each test's time only with RUSTC_BOOTSTRAP.
     (cd "$directory" && CARGO_MANIFEST_DIR=$directory RUST_TEST_THREADS=$threads RUSTC_BOOTSTRAP=1 \

@@ -26,7 +26,7 @@ fn resume_leaves_out_only_what_has_passed_on_this_commit() {
     let all = groups("--all");
     assert_eq!(groups("--all --resume"), all);
 
-    // The names of other groups contain `simulation` and `sites`.
+    // The name of another group contains `simulation`.
     record("simulation ok sites ok unit FAILED raft ok raft FAILED");
     let mut rest = all.clone();
     rest.retain(|group| group != "simulation" && group != "sites");

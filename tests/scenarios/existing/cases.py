@@ -11,17 +11,15 @@ from .changed import changed
 from .earlier import earlier
 from .files import files
 from .guard import guard
-from .held import held
 from .hosts import Host
 from .large import large
-from .miniflux import miniflux, pause
+from .miniflux import pause
 from .odd import odd
 from .pause import added_outage
 from .removal import removal
 from .site import ROLLBACK, Site, Users, serve
 from .sized import sized
 from .untrusted import untrusted
-from .wagtail import wagtail
 
 
 def shipped(kind: str, site: Site) -> None:
@@ -175,7 +173,6 @@ def bare(site: Site) -> None:
 CASES = {
     **{kind: partial(shipped, kind) for kind in ["deb", "rpm", "podman"]},
     **{f"rolling-{kind}": partial(rolling, kind) for kind in ["nginx", "health"]},
-    **{f"held-{kind}": partial(held, kind) for kind in ["nginx", "haproxy"]},
     "files": files,
     **{f"large-{kind}": partial(large, kind) for kind in ["deb", "in-place", "directories"]},
     **{f"large-{engine}": partial(sized, engine) for engine in ["postgres", "mariadb"]},
@@ -184,12 +181,10 @@ CASES = {
     "changed": changed,
     "odd": odd,
     "asked": asked,
-    "earlier": earlier,
+    **{f"earlier-{release}": partial(earlier, release) for release in ["0.3.0", "0.4.0"]},
     "untrusted": untrusted,
     "removal": removal,
     "alfresco-zip": from_zip,
     "alfresco-playbook": from_playbook,
-    **{f"miniflux-{kind}": partial(miniflux, kind) for kind in ["nginx", "haproxy"]},
     "miniflux-pause": pause,
-    "wagtail": wagtail,
 }

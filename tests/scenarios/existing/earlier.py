@@ -1,4 +1,4 @@
-"""0.3.0 discovers, sets up and upgrades a site. This release's package updates it, rolls that upgrade back, and is removed."""
+"""An earlier release discovers, sets up and upgrades a site. This release's package updates it, rolls that upgrade back, and is removed."""
 
 import json
 
@@ -7,7 +7,7 @@ from .hosts import shell
 from .site import ROLLBACK, Site, Users, serve
 
 
-def earlier(site: Site) -> None:
+def earlier(release: str, site: Site) -> None:
     members, db = packaging.install_in_place(site)
     for member in members:
         member.write("/opt/shop/uploads/before", "before")
@@ -15,14 +15,14 @@ def earlier(site: Site) -> None:
     site.nginx(db, members)
 
     def on_the_desk(name: str) -> str:
-        package = site.cache / f"downloads/earlier/{name}.deb"
+        package = site.cache / f"downloads/earlier-{release}/{name}.deb"
         shell(f"dpkg-deb --fsys-tarfile {package} | tar -xO ./usr/bin/lockkeeper >{site.run}/bin/lockkeeper")
         return str(package)
 
     old = on_the_desk("old")
     for command in site.discover("shop", packaging.IN_PLACE, options=""):
         site.type(f"{command} --package {old}" if command.startswith("lockkeeper setup") else command)
-    assert {host.run("lockkeeper --version") for host in site.hosts} == {site.type("lockkeeper --version").strip()} == {"lockkeeper 0.3.0"}
+    assert {host.run("lockkeeper --version") for host in site.hosts} == {site.type("lockkeeper --version").strip()} == {f"lockkeeper {release}"}
     site.type("lockkeeper upgrade --to 3.0 --yes")
     serve(members, "3.0")
     for member in members:
@@ -30,12 +30,12 @@ def earlier(site: Site) -> None:
 
     with Users(db) as users:
         for host in site.hosts:
-            host.run("PATH=$PATH:/sbin:/bin dpkg -i /mnt/downloads/earlier/new.deb")
+            host.run(f"PATH=$PATH:/sbin:/bin dpkg -i /mnt/downloads/earlier-{release}/new.deb")
     users.kept(site.sql("select name from notes"))
     assert not users.failed
     on_the_desk("new")
     version = site.type("lockkeeper --version").split()[1]
-    assert version != "0.3.0" and json.dumps(json.loads(site.type("lockkeeper members --json"))).count(f'"{version}"') >= len(site.hosts)
+    assert version != release and json.dumps(json.loads(site.type("lockkeeper members --json"))).count(f'"{version}"') >= len(site.hosts)
 
     assert json.loads(site.type("lockkeeper rollback --dry-run --json"))["loses_data"]
     site.type(ROLLBACK)

@@ -40,7 +40,9 @@ class Site:
             wait_for("the cache", lambda: listens(OTHER, application.CACHE_PORT))
         if self.nginx:
             web.start_nginx(self.nginx)
-            self.nginx.run(self.lockkeeper.binary, "nginx", "enable", "shop", "--", *web.NGINX)
+            enable = [self.lockkeeper.binary, "nginx", "enable", "shop"]
+            codes = [self.nginx.run(*enable, *option, "--", *web.NGINX, must=False).returncode for option in (["--check"], [], ["--check"])]
+            assert codes == [2, 0, 0], codes
         else:
             web.start_balancer(self.server, by_health_url=self.choices["balancer"] == "health")
         self.lockkeeper.install(self.cluster_file(mistake="none", layout="staged"), self.database.programs)

@@ -3,7 +3,6 @@
 import contextlib
 import json
 import math
-import os
 import time
 from abc import abstractmethod
 from collections.abc import Callable
@@ -25,7 +24,6 @@ class Compose(Product):
     UNIT, NO_FAILED_REQUEST = "", True
     # The name of the application's project, service and image.
     APPLICATION: str
-    PHASES: list[str]
 
     # Set by `install`: the projects of all hosts, and the id of the application's image by version.
     projects: list[Project]
@@ -49,9 +47,6 @@ class Compose(Product):
     def discover_arguments(self) -> str:
         return "" if self.site.seat else " ".join(host.name for host in self.site.hosts)
 
-    def build_faulty(self, *_: Any) -> bool:
-        return False
-
     def truth_of_project(self) -> dict[str, Any]:
         name = self.APPLICATION
         values = {"kind": "compose", "image": f"localhost/{name}", "project": name, "directory": f"/opt/{name}", "services": [name]}
@@ -69,32 +64,30 @@ class ComposeCourse(Course):
     product: Compose
     host_was_down = False
 
-    def roll_out(self) -> None:
-        product = self.product
-        assert self.commands == 3 and len(self.answers) <= 2, (self.commands, self.answers)
-        self.members = product.members
-        phases: dict[str, Callable[[], str]] = {
-            "failed migration": lambda: self.phase("failed migration", self.failed_migration, product.OLD),
+    def phases(self) -> dict[str, Callable[[], str]]:
+        return super().phases() | {
             "daemon restarted": lambda: self.phase("daemon restarted", self.daemon_restarted),
             "reboot": lambda: self.phase("reboot", self.reboot),
-            "upgrade": lambda: self.phase("upgrade", self.upgrade, product.NEW),
-            "rollback": lambda: self.phase("rollback", self.rollback, product.OLD),
             "member missed the upgrade": self.member_missed,
         }
-        names = os.environ["LOCKKEEPER_TEST_PHASES"].split(",") if os.environ.get("LOCKKEEPER_TEST_PHASES") else product.PHASES
+
+    def roll_out(self, names: list[str]) -> None:
+        assert self.commands == 3 and len(self.answers) <= 2, (self.commands, self.answers)
+        self.members = self.product.members
         self.later_override_is_refused()
-        cells = []
-        for name in names:
-            # An upgrade that was disturbed may have completed.
-            if name != "rollback" and self.site.sql(product.SCHEMA) != self.old_schema:
-                phases["rollback"]()
-            # A rollback brings back what held the migration.
-            product.clear_hold()
-            self.host_was_down = name == "reboot"
-            cells.append(phases[name]())
-            self.host_was_down = False
-            self.check_starts()
-        self.print_row(names, cells)
+        super().roll_out(names)
+
+    def play(self, name: str) -> str:
+        # An upgrade that was disturbed may have completed.
+        if name != "rollback" and self.site.sql(self.product.SCHEMA) != self.old_schema:
+            super().play("rollback")
+        # A rollback brings back what held the migration.
+        self.product.clear_hold()
+        self.host_was_down = name == "reboot"
+        cell = super().play(name)
+        self.host_was_down = False
+        self.check_starts()
+        return cell
 
     def later_override_is_refused(self) -> None:
         """Containers that are made anew would lose what it adds."""

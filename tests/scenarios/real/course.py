@@ -7,6 +7,7 @@ from functools import partial
 from pathlib import PurePath
 from typing import Any
 
+from existing.removal import SETUP
 from existing.site import ROLLBACK, toml
 from testkit import eventually
 
@@ -15,7 +16,6 @@ from .faults import MIGRATION_FAILS, PAGE_FAILS, Cause, Fault
 from .product import Product
 from .traffic import Request, Traffic
 
-PHASES = ["failed migration", "release exits", "pages fail", "upgrade", "rollback", "upgrade again"]
 # The exit status of `upgrade`, by its result.
 STATUS = {"completed": 0, "rolled-back": 4}
 
@@ -38,10 +38,13 @@ class Course:
         # The seconds that clients must be willing to wait, by the last plan. None if it holds no requests.
         self.patience: float | None = None
         self.longest_wait = 0.0
+        # Of the last upgrade that completed, as it reported it.
+        self.outage = ""
         # Phases in which requests failed that must not. The later ones still run, so that one run gives all figures.
         self.shortfalls: list[str] = []
 
-    def run(self, discover_only: bool) -> None:
+    def run(self, discover_only: bool, phases: list[str]) -> None:
+        """Without `phases`, it runs all that the product has."""
         product = self.product
         product.install()
         self.serves(product.OLD)
@@ -55,25 +58,44 @@ class Course:
         print(f"answers: {self.answers}")
         if discover_only:
             return
-        # However often discover ran, a terminal asks all its questions in one run.
-        self.site.typed = 1
-        for command in [*product.preparation(), "lockkeeper setup hosts.toml --yes"]:
-            self.site.type(command)
-        self.commands = self.site.typed + 1
+        self.set_up()
         self.old_schema = self.site.sql(product.SCHEMA)
-        self.roll_out()
+        self.roll_out(phases or self.usual_phases())
         assert not self.shortfalls, self.shortfalls
 
-    def roll_out(self) -> None:
-        product = self.product
-        failed = [self.phase("failed migration", self.failed_migration, product.OLD)]
-        for name, fault in {"release exits": Fault.EXITS, "pages fail": Fault.PAGES}.items():
-            version = fault.version(product.NEW)
-            is_built = product.build_faulty(fault, version)
-            failed.append(self.phase(name, partial(self.faulty_release, fault, version), product.OLD) if is_built else "not built")
-        failed += [self.phase("upgrade", self.upgrade, product.NEW), self.phase("rollback", self.rollback, product.OLD)]
-        failed.append(self.phase("upgrade again", self.upgrade, product.NEW) if product.UPGRADE_AGAIN else "not run")
-        self.print_row(PHASES, failed)
+    def set_up(self) -> None:
+        # However often discover ran, a terminal asks all its questions in one run.
+        self.site.typed = 1
+        for command in [*self.product.preparation(), f"{SETUP} --yes"]:
+            self.site.type(command)
+        self.commands = self.site.typed + 1
+
+    def usual_phases(self) -> list[str]:
+        return self.product.PHASES
+
+    def phases(self) -> dict[str, Callable[[], str]]:
+        """Each returns its cell of the table."""
+        old, new = self.product.OLD, self.product.NEW
+        return {
+            "failed migration": partial(self.phase, "failed migration", self.failed_migration, old),
+            "release exits": partial(self.faulty_phase, "release exits", Fault.EXITS),
+            "pages fail": partial(self.faulty_phase, "pages fail", Fault.PAGES),
+            "upgrade": partial(self.phase, "upgrade", self.upgrade, new),
+            "rollback": partial(self.phase, "rollback", self.rollback, old),
+            "upgrade again": partial(self.phase, "upgrade again", self.upgrade, new),
+        }
+
+    def roll_out(self, names: list[str]) -> None:
+        assert set(names) <= set(self.phases()), f"the phases are {list(self.phases())}"
+        self.print_row(names, [self.play(name) for name in names])
+
+    def play(self, name: str) -> str:
+        return self.phases()[name]()
+
+    def faulty_phase(self, name: str, fault: Fault) -> str:
+        version = fault.version(self.product.NEW)
+        is_built = self.product.build_faulty(fault, version)
+        return self.phase(name, partial(self.faulty_release, fault, version), self.product.OLD) if is_built else "not built"
 
     def steady_traffic(self) -> Traffic:
         kinds = [traffic.write(self.users), *([traffic.page(self.product.PAGE)] if self.product.PAGE else [])]
@@ -158,6 +180,8 @@ class Course:
         print(ending["closing"])
         assert ending["result"] in results and ending["users"] == "served" and set(ending["without"]) <= set(without), ending
         self.patience = ending["client_wait"] and ending["client_wait"]["worst_ms"] / 1000
+        if ending["result"] == "completed":
+            self.outage = f"{ending['outage_ms'] / 1000:.1f} s"
         rollouts = json.loads(self.site.type("lockkeeper history --json"))["rollouts"]
         rollout = next(rollout for rollout in rollouts if rollout["id"] == ending["rollout"])
         trial = rollout["trials"]["main"]
@@ -165,8 +189,9 @@ class Course:
         return ending, rollout
 
     def upgrade(self) -> None:
-        _, rollout = self.upgrade_to(self.product.NEW, "completed")
+        ending, rollout = self.upgrade_to(self.product.NEW, "completed")
         assert not rollout["halts"], rollout["halts"]
+        assert not self.patience or ending["hold"]["held"] > 0, ending
 
     def rollback(self) -> None:
         preview = json.loads(self.site.type("lockkeeper rollback --dry-run --json"))
@@ -221,6 +246,6 @@ class Course:
         product = self.product
         row = [product.name, f"{product.OLD} to {product.NEW}", self.commands, len(self.answers), sum(map(is_script, self.answers.values()))]
         columns = ["product", "versions", "commands", "answers", "scripts", f"failed requests: {phases[0]}", *phases[1:]]
-        columns += ["longest wait", "lost writes", "lost files"]
-        for cells in [columns, [*row, *failed, f"{self.longest_wait:.0f} s", loss("writes"), loss("files")]]:
+        columns += ["outage", "longest wait", "lost writes", "lost files"]
+        for cells in [columns, [*row, *failed, self.outage, f"{self.longest_wait:.0f} s", loss("writes"), loss("files")]]:
             print("|", " | ".join(map(str, cells)), "|")

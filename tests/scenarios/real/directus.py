@@ -59,7 +59,9 @@ class Editor(Users):
 class Directus(Product):
     OLD, NEW, UNIT = "11.13.4", "11.14.1", "directus"
     SCHEMA = "select count(*) from directus_migrations"
-    PAGE, NO_FAILED_REQUEST, UPGRADE_AGAIN = "/admin/login", True, False
+    PAGE, NO_FAILED_REQUEST = "/admin/login", True
+    # Staging it takes minutes.
+    PHASES = ["failed migration", "upgrade", "rollback"]
     # The first migration changes its tables, and then cannot be recorded.
     OBSTACLE = ("create trigger refuse before insert on directus_migrations for each row signal sqlstate '45000'", "drop trigger refuse")
 

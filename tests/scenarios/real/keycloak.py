@@ -136,6 +136,14 @@ class Keycloak(Product):
         return True
 
     def verify(self, version: str) -> None:
+        assert self.site.sql("select distinct tableowner from pg_tables where schemaname = 'public'") == ["keycloak"]
+        assert self.site.sql("select rolname from pg_roles where starts_with(rolname, 'lk_')") == [], "a temporary login is left"
+        assert self.site.sql("select id from databasechangelog group by id, author, filename having count(*) > 1") == [], "applied twice"
+
+        def one_cluster() -> None:
+            assert len(self.site.sql("select name from jgroups_ping")) == len(self.members)
+
+        eventually(one_cluster)
         # A library of the other release must not be left behind.
         for member in self.members:
             assert member.run(f"cd {ROOT}/lib/lib/main; ls org.keycloak.keycloak-core-*") == f"org.keycloak.keycloak-core-{version}.jar"

@@ -2,6 +2,7 @@
 
 import base64
 import http.client
+import itertools
 import json
 from pathlib import Path
 from typing import Any
@@ -18,11 +19,15 @@ LOGIN = "admin:of-the-admin"
 
 
 class Client(Users):
-    STORED = "201"
+    """Kinto answers 409 when two writes to one collection meet in the same millisecond. So these come from many users, with one each."""
+
+    STORED, COLLECTIONS = "201", 100
+    turns = itertools.count()
 
     def send(self, connection: http.client.HTTPConnection, name: str) -> str:
+        collection = f"notes-{next(self.turns) % self.COLLECTIONS}"
         authorization = {"Authorization": f"Basic {base64.b64encode(LOGIN.encode()).decode()}"}
-        connection.request("PUT", f"/v1/buckets/default/collections/notes/records/{name}", headers=authorization)
+        connection.request("PUT", f"/v1/buckets/default/collections/{collection}/records/{name}", headers=authorization)
         return str(connection.getresponse().status)
 
 
@@ -31,6 +36,7 @@ class Kinto(Product):
     SCHEMA = "select max(value::int) from metadata where name = 'storage_schema_version'"
     # There are three migrations. The last one cannot record itself.
     OBSTACLE = ("alter table metadata add constraint obstacle check (value <> '26')", "alter table metadata drop constraint obstacle")
+    PAGE, NO_FAILED_REQUEST, TABLES = "/v1/", True, ("metadata", "objects")
 
     @classmethod
     def download(cls, directory: Path) -> None:
@@ -56,6 +62,8 @@ class Kinto(Product):
         self.site.haproxy(self.balancer, self.members, PORT, "option httpchk GET /v1/__lbheartbeat__")
 
     def users(self) -> Users:
+        url = f"127.0.0.1:{PORT}/v1/buckets/default/collections/notes-[0-{Client.COLLECTIONS - 1}]"
+        self.members[0].wait(f"curl -sf --user {LOGIN} --request PUT '{url}'")
         return Client(self.balancer)
 
     def rows(self) -> list[str]:

@@ -16,9 +16,10 @@ from testkit import kit
 from .compose import Compose, ComposeCourse
 from .course import Course
 from .product import Product
+from .unattended import Unattended
 from .uneven import Uneven
 
-RUNNER = {"__init__", "compose", "course", "downloads", "faults", "launcher", "main", "product", "traffic", "truth", "uneven"}
+RUNNER = {"__init__", "compose", "course", "downloads", "faults", "launcher", "main", "product", "traffic", "truth", "unattended", "uneven"}
 PRODUCTS = sorted({module.stem for module in Path(__file__).parent.glob("*.py")} - RUNNER)
 
 
@@ -47,6 +48,7 @@ def main() -> bool:
     parser.add_argument("products", nargs="*", metavar="PRODUCT", default=PRODUCTS, help=f"{', '.join(PRODUCTS)} (default: all)")
     parser.add_argument("--keep", action="store_true", help="keep the hosts until this is ended")
     parser.add_argument("--discover-only", action="store_true", help="stop before setup")
+    parser.add_argument("--phase", action="append", default=[], metavar="NAME", help="run only this phase; may be repeated")
     parser.add_argument("--uneven", type=int, metavar="UPGRADES", help="instead, upgrade Miniflux so often under uneven traffic with 2 %% errors")
     parser.add_argument("--seed", type=int, default=1, help="of that traffic (default: 1)")
     parser.add_argument("--inside", action="store_true", help=argparse.SUPPRESS)
@@ -63,14 +65,14 @@ def main() -> bool:
                 course: Course = Uneven(site, options.seed, options.uneven)
             else:
                 product = load(name)(site, name)
-                course = ComposeCourse(product) if isinstance(product, Compose) else Course(product)
-            course.run(options.discover_only)
+                course = ComposeCourse(product) if isinstance(product, Compose) else (Unattended if product.TABLES else Course)(product)
+            course.run(options.discover_only, options.phase)
 
         return play(name, case, cache, options.keep)
     subprocess.run(["tests/scenarios/existing/prepare", cache, "base"], check=True)
     for name in options.products:
         download(name, cache)
-    flags = ["--keep"] * options.keep + ["--discover-only"] * options.discover_only
+    flags = ["--keep"] * options.keep + ["--discover-only"] * options.discover_only + [f"--phase={name}" for name in options.phase]
     flags += [f"--uneven={options.uneven}", f"--seed={options.seed}"] if options.uneven else []
     alone = [kit(), "isolated", sys.executable, "-Bum", "real.main", "--inside", *flags]
     return not [name for name in options.products if not passes([*alone, name])]

@@ -26,8 +26,7 @@ class Miniflux(Product):
     OLD, NEW, UNIT = miniflux.OLD, miniflux.NEW, "miniflux"
     SCHEMA, OBSTACLE = "select version from schema_version", miniflux.CONFLICT
     PAGE, NO_FAILED_REQUEST, BALANCER = "/", True, "nginx"
-    # This run is in CI, and must be short. uneven.py upgrades after rollbacks.
-    UPGRADE_AGAIN = False
+    TABLES = ("integrations", "categories")
 
     @classmethod
     def download(cls, directory: Path) -> None:

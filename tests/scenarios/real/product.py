@@ -25,8 +25,10 @@ class Product(ABC):
     NO_FAILED_REQUEST = False
     # How it shows that a release has exited.
     ON_EXIT = UNIT_EXITS
-    # Whether another upgrade follows the rollback.
-    UPGRADE_AGAIN = True
+    # What course.py takes it through.
+    PHASES = ["failed migration", "release exits", "pages fail", "upgrade", "rollback", "upgrade again"]
+    # With these it goes through the phases of unattended.py too: a table that its migration writes, and that of the client's writes.
+    TABLES: tuple[str, str] | None = None
     # Whether Lockkeeper has a product file for it. Without one, discover must ask for all that it cannot observe.
     RECOGNISED = True
 

@@ -41,7 +41,7 @@ class Uneven(Course):
                 left -= gap
                 yield gap, error if random.random() < ERRORS else missing if random.random() < crawled else random.choice(good)
 
-    def roll_out(self) -> None:
+    def roll_out(self, _: list[str]) -> None:
         product, verdicts, statuses, counted = self.product, Counter[str](), Counter[str](), Counter[str]()
         self.site.sql(REFUSAL)
         for number in range(1, self.upgrades + 1):

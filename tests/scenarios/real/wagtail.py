@@ -1,18 +1,22 @@
 """A `wagtail start` project on two hosts, under gunicorn's socket and a local nginx, with shared uploads; MariaDB and HAProxy on a third."""
 
+import contextlib
+import http.client
 import re
+from http.cookies import SimpleCookie
 from pathlib import Path
 from typing import Any
 
 from existing import packaging
 from existing.hosts import Host, shell
 from existing.site import PASSWORD, Users
-from existing.wagtail import EDITOR, PROJECT, PYTHON, Editor, documents
 
 from . import downloads, truth
 from .product import Product
 
-NAME = "www.example.test"
+NAME, PROJECT = "www.example.test", "/opt/mysite"
+PYTHON = f"{PROJECT}/env/bin/python"
+EDITOR = {"username": "editor", "password": "of-the-editor"}
 GET = f"curl -sf -H 'Host: {NAME}' 127.0.0.1"
 SETTINGS = """SECRET_KEY = "of-this-test"
 ALLOWED_HOSTS = ["{name}", "{host}"]
@@ -57,11 +61,57 @@ NGINX = f"""server {{
 """
 
 
+class Editor(Users):
+    """Uploads documents through the admin form. Each has its title as its content."""
+
+    PAUSE, STORED = 1.0, "302 /admin/documents/"
+
+    def __init__(self, balancer: Host) -> None:
+        super().__init__(balancer, "/admin/documents/add/")
+        self.cookies = SimpleCookie()
+        with contextlib.closing(http.client.HTTPConnection(self.address, timeout=60)) as connection:
+            connection.request("GET", "/admin/login/")
+            self.answer(connection)
+            status = self.submit(connection, "/admin/login/", EDITOR)
+        assert status == "302 /admin/", status
+
+    def answer(self, connection: http.client.HTTPConnection) -> str:
+        response = connection.getresponse()
+        response.read()
+        for cookie in response.headers.get_all("Set-Cookie", []):
+            if cookie.startswith(("csrftoken=", "sessionid=")):
+                self.cookies.load(cookie)
+        return f"{response.status} {response.getheader('Location', '')}".strip()
+
+    def submit(self, connection: http.client.HTTPConnection, path: str, form: dict[str, str]) -> str:
+        lines = []
+        for field, value in form.items():
+            filename = f'; filename="{value}.txt"' if field == "file" else ""
+            lines += ["--part", f'Content-Disposition: form-data; name="{field}"{filename}', "", value]
+        headers = {
+            "Content-Type": "multipart/form-data; boundary=part",
+            "Cookie": "; ".join(f"{name}={cookie.value}" for name, cookie in self.cookies.items()),
+            "X-CSRFToken": self.cookies["csrftoken"].value,
+        }
+        connection.request("POST", path, "\r\n".join([*lines, "--part--", ""]), headers)
+        return self.answer(connection)
+
+    def send(self, connection: http.client.HTTPConnection, name: str) -> str:
+        return self.submit(connection, self.path, {"title": name, "file": name})
+
+
+def documents(member: Host) -> set[str]:
+    """The titles of the documents whose file the member has, with its content."""
+    lines = member.run(f"cd {PROJECT}/media; grep -rH '' documents").splitlines()
+    return {title for path, title in (line.split(":", 1) for line in lines) if path == f"documents/{title}.txt"}
+
+
 class Wagtail(Product):
     OLD, NEW, UNIT = "6.3.5", "7.1.1", "gunicorn"
     SCHEMA = "select count(*) from django_migrations"
     # The last migration adds this column. MariaDB keeps what the earlier ones did.
     OBSTACLE = ("alter table wagtailusers_userprofile add keyboard_shortcuts int", "alter table wagtailusers_userprofile drop keyboard_shortcuts")
+    exports = 0
 
     @classmethod
     def download(cls, directory: Path) -> None:
@@ -137,6 +187,9 @@ class Wagtail(Product):
         # A file is written before its row, so the files are read last.
         assert set(self.rows()) <= set(self.files())
         for member in self.members:
+            # Files that the site writes into the project, and that nobody has declared, outlive upgrades and rollbacks.
+            exports = f"runuser -u wagtail -- sh -ec 'mkdir -p {PROJECT}/exports; cd {PROJECT}/exports; ls; touch {self.exports}'"
+            assert member.run(exports).split() == [str(number) for number in range(self.exports)]
             mounts = member.run("findmnt --raw --output target").splitlines()
             assert [path for path in mounts if path.startswith(PROJECT)] == [f"{PROJECT}/media"], mounts
             member.run(f"test {PROJECT}/media -ef /mnt/shared/media")
@@ -145,6 +198,7 @@ class Wagtail(Product):
             script = re.findall(r'/static/wagtailadmin/js/core\.[^"]*js', member.run(f"{GET}/admin/login/"))[0]
             shipped = f"{PROJECT}/env/lib/python*/site-packages/wagtail/admin/static/wagtailadmin/js/core.js"
             member.run(f"{GET}{script} | cmp - {shipped}")
+        self.exports += 1
 
 
 PRODUCT = Wagtail

@@ -4,7 +4,7 @@
 It knows its own release, its host's files and PostgreSQL, which stands for SQL Server here. It knows nothing of Lockkeeper.
 When it is misused it corrupts its data, as the product would, and says so in its log of events: see check.py.
 
-It follows the vendor's pages that docs/internals/facts.md lists. Only the table meta.tSystemCluster has a documented name. The log
+It follows the vendor's pages that coordinator/core/tests/all/facts.md lists. Only the table meta.tSystemCluster has a documented name. The log
 format and the request by which a secondary joins are made up, and the sysadmin role is not checked, because PostgreSQL has none.
 
 The product's Configuration Manager is a dialog. These commands stand for its buttons:

@@ -6,7 +6,7 @@
     server.py process start|stop    for windows.py; a server that is incomplete does not start
     server.py cmdlet VERB           for AppSenseInstances.psm1: parameters and result as JSON
 
-docs/internals/facts.md has the sources (U-36 to U-43). Where they are silent this is the worst case: uninstalling loses site,
+coordinator/core/tests/all/facts.md has the sources (U-36 to U-43). Where they are silent this is the worst case: uninstalling loses site,
 configuration and encryption key. The services are renamed in the second release, whatever its number.
 """
 import json

@@ -7,8 +7,6 @@ pub mod disk;
 pub mod files;
 pub mod idle;
 pub mod idle_host;
-pub mod keycloak;
-mod keycloak_script;
 pub mod members;
 mod pgbackrest;
 pub mod planning;

@@ -381,7 +381,7 @@ fn every_code_has_a_page_and_every_page_a_code() {
     );
 }
 
-/// As `docs/internals/facts.md` is held to it beside its facts. Whatever looks like a test's name there is one, or an invariant of the
+/// As `coordinator/core/tests/all/facts.md` is held to it beside its facts. Whatever looks like a test's name there is one, or an invariant of the
 /// simulation, which is a file.
 #[test]
 fn pages_of_proofs_name_tests_that_exist() {

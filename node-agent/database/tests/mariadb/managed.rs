@@ -1,4 +1,4 @@
-//! A login without the privilege to end others' sessions, as on RDS. The group `managed` runs whole upgrades on models of the providers.
+//! A login without the privilege to end others' sessions, as on RDS. The group `database-versions` runs whole upgrades on models of the providers.
 
 use super::bed::*;
 use lockkeeper_database::DatabaseAdapter;

@@ -1,4 +1,4 @@
-//! Providers' servers, on the kit's models. The group `managed` runs whole upgrades on them.
+//! Providers' servers, on the kit's models. The group `database-versions` runs whole upgrades on them.
 
 use super::bed::*;
 use lockkeeper_core::{

@@ -1,5 +1,5 @@
 //! Check, trial, a broken migration, its restore and an upgrade, on the major version that `LOCKKEEPER_POSTGRES` names.
-//! `tests/run postgres-versions` runs them on each. What only newer servers have is left out on older ones.
+//! `tests/run database-versions` runs them on each. What only newer servers have is left out on older ones.
 
 use super::{bed::*, schemas::night};
 use crate::contract::cycle::upgrade;

@@ -20,14 +20,6 @@ start)
     setpriv --reuid=keycloak --regid=keycloak --init-groups /opt/keycloak/current/bin/kc.sh start --optimized \
     >>/var/log/keycloak.log 2>&1 </dev/null &
   until [ -s "$pidfile" ]; do sleep 0.05; done
-  [ ! -e /etc/keycloak.yield ] || setsid --fork "$0" yield >/dev/null 2>&1 </dev/null
-  ;;
-yield)
-  # On a site each member has its own processors. Here one that starts leaves them to those that serve.
-  priority() { renice --priority "$1" -g "$group" || true; echo "$1" >"/proc/$group/autogroup" || true; }
-  running && priority 15
-  while running && ! curl -sf http://127.0.0.1:9000/health/ready; do sleep 1; done
-  priority 0
   ;;
 stop)
   # It may end by itself just now.

@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
-# Fetches both Keycloak releases by Maven and builds each of them once for one database, as its administrator would; members get
+# Fetches both Keycloak releases by Maven and builds each of them once for MySQL, as its administrator would; members get
 # copies. Build products: re-used when the stamp file says they are what is asked.
 #
-#   releases.sh DIRECTORY [postgres|mysql]      -> DIRECTORY/26.4.0, DIRECTORY/26.7.3
+#   releases.sh DIRECTORY      -> DIRECTORY/26.4.0, DIRECTORY/26.7.3
 set -euo pipefail
 root=${1:?directory}
 mkdir -p "$root"
@@ -13,7 +13,7 @@ flock 9
 # Each Java program here ends before the better compiler, or a look at every class, has paid for itself.
 quick="-XX:TieredStopAtLevel=1 -XX:+UnlockDiagnosticVMOptions -XX:-BytecodeVerificationRemote"
 copy=org.apache.maven.plugins:maven-dependency-plugin:3.6.0:copy
-options=(--db="${2:-postgres}" --health-enabled=true)
+options=(--db=mysql --health-enabled=true)
 
 fetch() {
   local try

@@ -47,16 +47,9 @@ pub fn releases() -> Result<Releases> {
     Ok(Releases { root: installed("venv", "venvs.sh")? })
 }
 
-/// Builds both Keycloak releases in the cache, or finds them there; each is a directory named after its version.
+/// Builds both Keycloak releases for MySQL in the cache, or finds them there; each is a directory named after its version.
 pub fn keycloaks() -> Result<PathBuf> {
-    installed("keycloak", "keycloak/releases.sh")
-}
-
-/// The same, built for MySQL.
-pub fn keycloaks_for_mysql() -> Result<PathBuf> {
-    let (root, program) = (cache()?.join("keycloak-mysql"), scripts().join("keycloak/releases.sh"));
-    process::run(INSTALL_WITHIN, &[path(&program)?, path(&root)?, "mysql"])?.ok()?;
-    Ok(root)
+    installed("keycloak-mysql", "keycloak/releases.sh")
 }
 
 /// The directory of this MySQL's programs; see `tests/runner/mysql`.

@@ -7,7 +7,7 @@ use lockkeeper_tests::{
     bench::{
         Figure, demo,
         disk::{self, Processors},
-        files, head, idle, keycloak, members, planning,
+        files, head, idle, members, planning,
         processes::Processes,
         restart, rollouts, trial,
         trio::Trio,
@@ -41,10 +41,6 @@ async fn main() -> Result<ExitCode> {
         [] => KILLS,
         [word, count] if word == "--kills" => count.parse().context("--kills N")?,
         [word] if word == "--restart" => return shown(restart::figures()?),
-        [word] if word == "--keycloak" => return shown(keycloak::figures(keycloak::PAIRS)?),
-        [word, pairs] if word == "--keycloak" => {
-            return shown(keycloak::figures(pairs.parse().context("--keycloak PAIRS")?)?);
-        }
         [word, count] if word == "--files" => {
             return shown(files::figures(count.parse().context("--files N")?)?);
         }
@@ -69,7 +65,7 @@ async fn main() -> Result<ExitCode> {
             )?);
         }
         other => bail!(
-            "unknown arguments {other:?}; allowed: --kills N, --restart, --keycloak [PAIRS], --files N, --members N…, --idle N…, --trial, --trial-server or --trial-standby LOAD RATE…, --way-back GIGABYTES copy dump jobs=N program"
+            "unknown arguments {other:?}; allowed: --kills N, --restart, --files N, --members N…, --idle N…, --trial, --trial-server or --trial-standby LOAD RATE…, --way-back GIGABYTES copy dump jobs=N program"
         ),
     };
     let mut figures = Table::begin();

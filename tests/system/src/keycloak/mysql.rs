@@ -1,4 +1,4 @@
-//! The same three nodes on MySQL 8.4, with its default authentication and binary log.
+//! Those three nodes on MySQL 8.4, with its default authentication and binary log.
 
 use super::{CLUSTER, CONTROL, DATABASE, JAVA, NEW, PASSWORD, RATE, WITHIN, served, start_nodes};
 use crate::bed::{
@@ -73,7 +73,7 @@ pub struct KeycloakOnMySql {
 impl KeycloakOnMySql {
     /// Installs both releases everywhere and starts the old one.
     pub fn start() -> Result<Self> {
-        let (releases, programs) = (tools::keycloaks_for_mysql()?, tools::mysql("8.4")?);
+        let (releases, programs) = (tools::keycloaks()?, tools::mysql("8.4")?);
         let Hosts { front, db, client, members, switch, guard, lock, directory } =
             Hosts::start(Share::Heavy)?;
         let url = format!("jdbc:mysql://{}:3306/{DATABASE}", db.address().context("it has an address")?);
@@ -133,12 +133,13 @@ impl Ground for KeycloakOnMySql {
         self.directory.path()
     }
 
-    /// The sample, changed as docs/products/keycloak.md says.
+    /// The sample, changed as docs/products/keycloak.md says. A failure halts, so that a test can look at it.
     fn cluster_file(&self) -> String {
         let cluster = CLUSTER
             .replace("login = \"postgres\"", "login = \"root\"")
             .replace("\"postgres\"", "\"mysql\"")
             .replace(":5432", ":3306")
+            .replace("on_failure = \"rollback\"", "on_failure = \"halt\"")
             .replace("\nowner ", "\n# owner ");
         format!("{cluster}control = \"{CONTROL}\"\njava = \"{JAVA}\"\n")
     }

@@ -1,5 +1,5 @@
 //! A product whose first started node upgrades the database, through three nights: one that is broken off in time, one whose
-//! upgrade fails half-way, and one that goes well. In each people make the mistakes of `docs/internals/facts.md`. Judged by what the nodes
+//! upgrade fails half-way, and one that goes well. In each people make the mistakes of `coordinator/core/tests/all/facts.md`. Judged by what the nodes
 //! themselves did.
 
 use anyhow::{Context as _, Result, ensure};

@@ -17,6 +17,9 @@ const BREAK: &str = "delimiter //
         signal sqlstate 'HY000' set message_text = 'No space left on device';
     end if //";
 
+/// Lays a configuration with a value that the new release refuses over the file `$0`.
+const MISCONFIGURE: &str = "{ cat $0; echo proxy-headers=edge; } >/run/broken.conf && chmod 644 /run/broken.conf && mount --bind /run/broken.conf $0";
+
 /// What a migration changes.
 const STRUCTURE: &str = "
     checksum table keycloak.DATABASECHANGELOG, keycloak.MIGRATION_MODEL;
@@ -33,12 +36,19 @@ fn keycloak_on_mysql_is_tried_rolled_back_and_upgraded() -> Result<()> {
     let change_sets = || ask("select count(*) from keycloak.DATABASECHANGELOG");
     let (structure, logins) = (ask(STRUCTURE)?, ask(LOGINS)?);
 
-    let tried = bed.hosts()[0].run(WITHIN, &site.argv(OLA, &["trial", "--to", NEW]))?;
-    let trial = site.json(&bed, 0, &["trial", "--json"])?;
-    ensure!(
-        tried.code == 0 && trial["trials"]["main"]["report"]["start"] == "healthy",
-        "{tried:?}\n{trial:#}"
-    );
+    let file = format!("/opt/keycloak/{NEW}/conf/keycloak.conf");
+    let trial = |change: &str, code| {
+        for member in bed.hosts() {
+            member.run(WITHIN, &["sh", "-c", change, &file])?.ok()?;
+        }
+        let tried = bed.hosts()[0].run(WITHIN, &site.argv(OLA, &["trial", "--to", NEW]))?;
+        ensure!(tried.code == code, "{tried:?}");
+        Ok(site.json(&bed, 0, &["trial", "--json"])?["trials"]["main"]["report"].take())
+    };
+    let broken = trial(MISCONFIGURE, 3)?;
+    ensure!(broken["errors"].to_string().contains("proxy-headers"), "{broken:#}");
+    let sound = trial("umount $0", 0)?;
+    ensure!(sound["start"] == "healthy", "{sound:#}");
     ensure!(ask(STRUCTURE)? == structure && ask(LOGINS)? == logins, "the trial changed production");
     println!(
         "MySQL {}: trial passed, production unchanged at {} change sets",

@@ -11,7 +11,7 @@ use std::time::Duration;
 const WITHIN: Duration = Duration::from_secs(300);
 
 /// The bed's cluster file with a balancer that names its servers by address.
-pub fn cluster_file(keys: &str) -> String {
+fn cluster_file(keys: &str) -> String {
     let servers = [1, 2, 3].map(|n| format!("n{n} = '10.77.0.1{n}:{}'", kinto::PORT)).join(", ");
     let file = kinto::cluster_file();
     let kept = file

@@ -1,8 +1,8 @@
-//! Kinto's schema is upgraded while HAProxy or nginx holds the requests.
+//! Kinto's schema is upgraded while HAProxy holds the requests.
 
 use anyhow::{Result, ensure};
 use lockkeeper_tests::bed::{
-    Bed, FRONT, NEW_SCHEMA, Options, kinto,
+    Bed, NEW_SCHEMA, Options, kinto,
     load::{self, Load},
     process::wait_for,
     site::Site,
@@ -66,44 +66,6 @@ fn upgrade(bed: &Bed, site: &Site) -> Result<Vec<String>> {
 
     ensure!(bed.postgres.schema_version()? == NEW_SCHEMA);
     Ok(failed)
-}
-
-#[test]
-fn no_held_request_fails_behind_nginx() -> Result<()> {
-    let (mut bed, site) = start(55, 60)?;
-    let host = &bed.members[0].host;
-    let servers = [1, 2, 3].map(|n| format!("server 10.77.0.1{n}:{};", kinto::PORT)).join("\n");
-    let text = format!(
-        "daemon off; pid /run/nginx.pid; events {{ worker_connections 4000; }} worker_rlimit_nofile 8000;\n\
-         http {{ access_log off; proxy_read_timeout 110s; upstream app {{\n{servers}\n}}\n\
-         server {{ listen 81; location / {{ proxy_pass http://app; }} }} }}\n"
-    );
-    fs::write(host.directory().join("etc/lockkeeper/nginx.conf"), text)?;
-    let nginx = ["/usr/sbin/nginx", "-c", "/etc/lockkeeper/nginx.conf"];
-    host.run(WITHIN, &["mkdir", "-p", "/var/lib/nginx"])?.ok()?;
-    let _nginx = host.daemon("nginx", &nginx)?;
-    for (words, code) in [(&["app", "--check"][..], 2), (&["app"], 0), (&["app", "--check"], 0)] {
-        let ran =
-            site.as_person(&bed, 0, "library", &[&["nginx", "enable"], words, &["--"], &nginx].concat())?;
-        ensure!(ran.code == code, "{words:?}: {}{}", ran.stdout, ran.stderr);
-    }
-    let ours = host.directory().join("etc/lockkeeper/lockkeeper/app.servers");
-    let before = fs::read_to_string(&ours)?;
-    // HAProxy only ends TLS here: each client has its own connection to nginx.
-    bed.haproxy.restart_with(|text| {
-let global = text.split("\ndefaults").next().unwrap_or_default();
-format!("{global}\nlisten app\n bind {FRONT}:443 ssl crt /etc/haproxy/tls.pem\n bind {FRONT}:80\n server nginx 10.77.0.11:81\n")
-})?;
-    let keys =
-        format!("kind = 'nginx'\nupstream = 'app'\ncommand = {nginx:?}\nexecutors = ['n1']\nhold = '55s'");
-    site.put_cluster(&bed, &crate::kinto_health_url::cluster_file(&keys))?;
-    let mut failed = upgrade(&bed, &site)?;
-    // Each reload closes idle connections, and a request may be on its way just then.
-    failed.retain(|line| !(line.contains("keep-") && line.contains("RemoteDisconnected")));
-    ensure!(failed.is_empty(), "{failed:#?}");
-    ensure!(fs::read_to_string(ours)? == before);
-    bed.passed();
-    Ok(())
 }
 
 #[test]
