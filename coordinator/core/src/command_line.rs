@@ -125,6 +125,13 @@ fn commands(script: &str) -> Vec<Vec<String>> {
     all
 }
 
+/// An argument's text before its first command substitution, and the rest.
+fn split_at_substitution(word: &str) -> (&str, &str) {
+    let first = ["$(", "`"].iter().filter_map(|opening| word.find(opening)).min();
+    let (text, rest) = word.split_at(first.unwrap_or(0));
+    (text, rest.trim_start_matches('$'))
+}
+
 /// How a program uses its arguments.
 fn usage_by(program: &str) -> Usage {
     match system_name(program) {
@@ -182,7 +189,9 @@ impl Named {
             let is_loaded = may_run && is_interpreter(before);
             self.paths.push((word.clone(), if is_loaded { Usage::Program } else { usage }));
             if is_script && depth < DEPTH_MAX {
-                commands(word).iter().for_each(|command| self.add_command(command, host, depth + 1));
+                let (text, script) = if may_run { ("", word.as_str()) } else { split_at_substitution(word) };
+                self.paths.extend(parts(text).map(|part| (part.to_owned(), usage)));
+                commands(script).iter().for_each(|command| self.add_command(command, host, depth + 1));
                 if has_shell && !self.runs_parameters {
                     next = Usage::Parameter;
                 }

@@ -81,18 +81,21 @@ fn a_wrong_account_is_refused() {
     }
 }
 
+/// A host without accounts and scripts.
+struct Bare;
+
+impl Host for Bare {
+    fn is_account(&self, _: &str) -> bool {
+        false
+    }
+    fn script(&self, _: &str) -> Option<String> {
+        None
+    }
+}
+
 /// They move and give away the application's directories.
 #[test]
 fn alfrescos_own_scripts_run_none_of_their_parameters() {
-    struct Bare;
-    impl Host for Bare {
-        fn is_account(&self, _: &str) -> bool {
-            false
-        }
-        fn script(&self, _: &str) -> Option<String> {
-            None
-        }
-    }
     let profiles =
         [include_str!("../../profiles/alfresco.toml"), include_str!("../../profiles/alfresco-v2.toml")]
             .concat();
@@ -104,4 +107,15 @@ fn alfrescos_own_scripts_run_none_of_their_parameters() {
         let named = Named::by(&["/bin/sh", "-c", script, "/srv/content"].map(str::to_owned), &Bare);
         assert_eq!(named.paths.last().unwrap().1, Usage::Parameter, "{script}");
     }
+}
+
+#[test]
+fn the_text_before_a_substitution_is_no_program() {
+    let run = |script: &str| {
+        let named = Named::by(&["/bin/sh", "-c", script].map(str::to_owned), &Bare);
+        let programs = named.paths.into_iter().filter(|(_, usage)| *usage == Usage::Program);
+        Vec::from_iter(programs.map(|(path, _)| path).skip_while(|path| path != "rm"))
+    };
+    assert_eq!(run(r#"rm -rf "webapps/$(basename "$war" .war)""#), ["rm", "basename"]);
+    assert_eq!(run("rm \"webapps/`bin/name`\""), ["rm", "bin/name"]);
 }
