@@ -169,6 +169,7 @@ class Wagtail(Product):
             **truth.of_database(self.site, self.members),
             **truth.of_haproxy(self.balancer, self.members),
             **truth.of_virtualenv(f"{PROJECT}/env", "wagtail"),
+            "accounts.health": "www-data",
             "parameters.release.path": PROJECT,
             "parameters.release.data": ["media"],
             "parameters.service.units": lambda units: units[0] == serving[0] and set(units) == {*serving, "publish.timer"},

@@ -2,6 +2,7 @@
 
 use super::{
     Site,
+    balancers::{Entrance, is_same_socket},
     draft::{Draft, literal},
 };
 
@@ -46,5 +47,19 @@ impl Site<'_> {
         if is_root(user) && draft.get("parameters.upgrade.user").is_none() {
             draft.observed("migration", literal("root"), "the unit starts as root");
         }
+        if let Some(owner) = self.owner_of_health_socket(draft).filter(|owner| *owner != user) {
+            draft.chosen("health", literal(owner), "it owns the socket that the health check connects to");
+        }
+    }
+
+    /// systemd hands the application its socket already open, so the application's account need not be allowed to connect.
+    fn owner_of_health_socket(&self, draft: &Draft) -> Option<&str> {
+        let Entrance::Socket(path) = self.health()?.entrance else { return None };
+        draft.get("parameters.ready.command").filter(|command| command.value.contains(&literal(&path)))?;
+        let units = self.units_of(self.first());
+        let mut own = units.iter().filter_map(|unit| self.first().unit(unit));
+        own.find(|unit| unit.listens.iter().any(|address| is_same_socket(address, &path)))?
+            .socket_owner
+            .as_deref()
     }
 }

@@ -36,6 +36,11 @@ impl Entrance {
     }
 }
 
+/// `/var/run` is a link to `/run`.
+pub(super) fn is_same_socket(one: &str, other: &str) -> bool {
+    one.trim_start_matches("/var") == other.trim_start_matches("/var")
+}
+
 impl Site<'_> {
     /// All that the application's units have open on a member, those that other hosts can reach first.
     pub(super) fn entrances(&self, member: &Survey) -> Vec<Entrance> {
@@ -72,9 +77,7 @@ impl Site<'_> {
     fn directly(&self, from: &Survey, address: &str, member: &Survey) -> Option<Entrance> {
         let (all, is_here) = (|| self.entrances(member).into_iter(), from.ssh == member.ssh);
         if let Some(path) = address.strip_prefix("unix:") {
-            // /var/run is a link to /run.
-            let plain = |path: &str| path.trim_start_matches("/var").to_owned();
-            let is_it = |own: Entrance| matches!(own, Entrance::Socket(own) if plain(&own) == plain(path));
+            let is_it = |own: Entrance| matches!(own, Entrance::Socket(own) if is_same_socket(&own, path));
             return (is_here && all().any(is_it)).then(|| Entrance::Socket(path.to_owned()));
         }
         let (host, port) = endpoint(address);

@@ -94,6 +94,8 @@ pub struct Unit {
     pub needs: Vec<String>,
     /// The stream addresses of a socket unit.
     pub listens: Vec<String>,
+    /// Who owns its Unix sockets, if not everybody may connect to them.
+    pub socket_owner: Option<String>,
 }
 
 /// A web server or balancer whose configuration can be read.

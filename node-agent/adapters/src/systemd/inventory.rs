@@ -9,7 +9,7 @@ use lockkeeper_core::discover::Unit;
 use std::collections::BTreeSet;
 
 const SHOWN: &str = "--property=Id,LoadState,ActiveState,UnitFileState,FragmentPath,ExecStart,EnvironmentFiles,\
-    WorkingDirectory,User,DynamicUser,Triggers,TriggeredBy,PartOf,Requires,BindsTo,Listen";
+    WorkingDirectory,User,DynamicUser,Triggers,TriggeredBy,PartOf,Requires,BindsTo,Listen,SocketUser,SocketMode";
 
 /// In this form an argument with a space looks like two. Only the bus tells them apart.
 fn words(shown: &str) -> Option<Vec<String>> {
@@ -47,6 +47,12 @@ fn unit(shown: &Properties) -> Unit {
             .all("Listen")
             .filter_map(|line| Some(line.strip_suffix(" (Stream)")?.to_owned()))
             .collect(),
+        socket_owner: shown.octal("SocketMode").filter(|mode| mode & 0o002 == 0).map(|_| {
+            match shown.text("SocketUser") {
+                "" => "root".to_owned(),
+                user => user.to_owned(),
+            }
+        }),
         ..Unit::default()
     }
 }

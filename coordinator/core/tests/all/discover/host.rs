@@ -39,6 +39,7 @@ fn unit(text: &str) -> Unit {
         triggers: list("Triggers").pop(),
         needs: list("Requires"),
         listens: list("ListenStream"),
+        socket_owner: list("SocketUser").pop(),
         ..Unit::default()
     }
 }

@@ -325,7 +325,7 @@ fn every_way_to_the_application_is_a_balancer() {
 #[test]
 fn behind_a_members_own_proxy_the_application_is_asked_as_the_balancer_asks() {
     let units = format!(
-        "{}\n\nId=shop.socket\nLoadState=loaded\nActiveState=active\nTriggers=shop.service\nListenStream=/run/shop.sock",
+        "{}\n\nId=shop.socket\nLoadState=loaded\nActiveState=active\nTriggers=shop.service\nListenStream=/run/shop.sock\nSocketUser=www-data",
         service("shop", "/usr/bin/shop", "")
     );
     let nginx =
@@ -348,6 +348,7 @@ fn behind_a_members_own_proxy_the_application_is_asked_as_the_balancer_asks() {
             ),
         "{command}"
     );
+    assert_eq!(told(&proposal, "accounts.health").1, r#""www-data""#, "only the proxy may connect");
 }
 
 #[test]
