@@ -8,6 +8,7 @@ from typing import Any
 
 from existing.hosts import Host
 from existing.site import PASSWORD, Users
+from testkit import eventually
 
 from . import downloads, truth
 from .product import Product
@@ -148,6 +149,12 @@ class Synapse(Product):
         main.run(f"{VENV}/bin/register_new_matrix_user -c {CONFIG} -u {USER['user']} -p {USER['password']} --no-admin http://127.0.0.1:8008")
         server.write("/etc/nginx/conf.d/matrix.conf", NGINX.format(main=main.address, worker=worker.address))
         server.run("rm /etc/nginx/sites-enabled/default; systemctl enable --now nginx")
+
+        # A new Synapse builds indexes in the background for a few minutes.
+        def has_settled() -> None:
+            assert self.site.sql("select update_name from background_updates") == []
+
+        eventually(has_settled, 600)
 
     def users(self) -> Users:
         return Sender(self.balancer)

@@ -307,6 +307,18 @@ impl Tries {
         Apart::default().run(&self.program, &dir, &job).await.map(drop)
     }
 
+    /// The fingerprint of the live database's catalog, if it can be read.
+    async fn live_structure(&self, order: &TrialOrder, database: &DatabaseName) -> Option<String> {
+        let engine = order
+            .targets
+            .databases
+            .get(database)
+            .map(|spec| spec.engine)
+            .filter(|engine| engine.capabilities().trial)?;
+        let adapter = self.engines.of(&order.targets, database).ok()?;
+        adapter.query_value(lockkeeper_database::fingerprint::or_default(engine, "")).await.ok()
+    }
+
     /// Copies a database and upgrades the copy.
     async fn upgraded(
         &self,
@@ -327,8 +339,23 @@ impl Tries {
             }
             *part = (next, now);
         };
-        let copy =
-            copier.copy(order.rate, &begins).await.map_err(|refusal| uncopied(order, database, refusal))?;
+        let structure = self.live_structure(order, database).await;
+        let copy = match copier.copy(order.rate, &begins).await {
+            Ok(copy) => copy,
+            // The copy is compared with the structure that the live database has by then.
+            Err(refusal)
+                if refusal.code == DatabaseCode::BackupDiffers
+                    && structure
+                        .zip(self.live_structure(order, database).await)
+                        .is_some_and(|(then, now)| then != now) =>
+            {
+                let why = format!(
+                    "the structure of {database} changed while it was copied; repeat the trial when that has ended"
+                );
+                return Err(open(HostCode::NotApart.failure(why)));
+            }
+            Err(refusal) => return Err(uncopied(order, database, refusal)),
+        };
         let copy = match copy {
             Copied::Ready(copy) => copy,
             Copied::Checked { bytes } => {

@@ -28,6 +28,23 @@ fn files(member: &Member) -> Result<String> {
     member.host.run(LOOK_WITHIN, &["sh", "-c", sums])?.ok()
 }
 
+/// Some applications build indexes in the background. That says nothing about the backup or the upgrade.
+fn indexes_that_are_added_meanwhile_leave_it_open(bed: &Bed, site: &Site) -> Result<()> {
+    let mut added = Vec::new();
+    let ran = std::thread::scope(|scope| {
+        let trial = scope.spawn(|| site.as_person(bed, 0, OLA, &["trial", "--to", NEW, "--json"]));
+        while !trial.is_finished() {
+            let name = format!("later_{}", added.len());
+            bed.postgres
+                .ask(DATABASE, &format!("create index {name} on metadata (name); select pg_sleep(0.1)"))?;
+            added.push(name);
+        }
+        trial.join().unwrap()
+    })?;
+    ensure!(ran.code == 2 && ran.stdout.contains("LK5012"), "{ran:?}");
+    bed.postgres.ask(DATABASE, &format!("drop index {}", added.join(", "))).map(drop)
+}
+
 #[test]
 fn an_upgrade_is_tried_on_a_copy_and_nobody_notices() -> Result<()> {
     let mut bed = Bed::start(Options { rate: 50, ..Options::default() })?;
@@ -37,6 +54,7 @@ fn an_upgrade_is_tried_on_a_copy_and_nobody_notices() -> Result<()> {
     let server = bed.postgres.ask("postgres", SERVER)?;
     let before = bed.members.iter().map(files).collect::<Result<Vec<_>>>()?;
     a_broken_configuration_fails_the_start(&bed, &site)?;
+    indexes_that_are_added_meanwhile_leave_it_open(&bed, &site)?;
 
     let words = ["trial", "--to", NEW, "--on", "n2"];
 
