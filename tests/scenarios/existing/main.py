@@ -62,7 +62,8 @@ def main() -> bool:
         parser.error(f"no such case: {', '.join(unknown)}")
     if options.inside:
         return play(options.cases[0], CASES.get(options.cases[0], bare), cache, options.keep)
-    parts = {case if case.startswith("earlier-") else case.split("-")[0] for case in options.cases if case.startswith(("alfresco", "earlier", "miniflux"))}
+    large = [case for case in options.cases if case.startswith(("alfresco", "earlier", "miniflux"))]
+    parts = {case if case.startswith("earlier-") else case.split("-")[0] for case in large}
     for part in ["base", *parts]:
         subprocess.run(["tests/scenarios/existing/prepare", cache, part], check=True)
     if any(case.endswith("-mariadb") for case in options.cases):

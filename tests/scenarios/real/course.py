@@ -185,7 +185,7 @@ class Course:
         rollouts = json.loads(self.site.type("lockkeeper history --json"))["rollouts"]
         rollout = next(rollout for rollout in rollouts if rollout["id"] == ending["rollout"])
         trial = rollout["trials"]["main"]
-        assert trial["end"]["verdict"] == "succeeded" and trial["way"]["to"] == version, trial
+        assert trial["end"]["verdict"] == "succeeded" and trial["way"]["to"] == rollout["to"], trial
         return ending, rollout
 
     def upgrade(self) -> None:
