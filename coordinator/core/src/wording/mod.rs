@@ -11,4 +11,4 @@ mod steps;
 
 pub use events::{event, failure, is_detail};
 pub use rejections::{rejection, stored_rejection};
-pub use steps::{change, check, label, step_title, title_of};
+pub use steps::{change, check, command, label, step_title, title_of};

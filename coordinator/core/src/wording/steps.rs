@@ -64,6 +64,13 @@ pub fn label(stored: &str) -> String {
     reword(LABELS, stored, verbatim)
 }
 
+/// A command as a message names it. A script is cut after its first line, because summaries keep only a message's first line.
+pub fn command(argv: &[impl AsRef<str>]) -> String {
+    let whole = Vec::from_iter(argv.iter().map(AsRef::as_ref)).join(" ");
+    let whole = whole.trim_end();
+    whole.split_once('\n').map_or_else(|| whole.to_owned(), |(first, _)| format!("{} ...", first.trim_end()))
+}
+
 /// A temporary change, given its key. Other keys than that of a lockout explain themselves.
 pub fn change(key: &str) -> String {
     key.strip_suffix("/door").map_or_else(|| key.to_owned(), |database| format!("the lockout of {database}"))

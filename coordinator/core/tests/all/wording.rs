@@ -90,3 +90,12 @@ let rollouts = play.group.state.history.iter().map(AsRef::as_ref).chain(&play.gr
         prop_assert!(texts.is_empty(), "{:#?}", texts);
     }
 }
+
+#[test]
+fn a_script_is_named_on_one_line() {
+    assert_eq!(
+        wording::command(&["sh", "-c", "while start <<END |\r\nEND\ndone\n"]),
+        "sh -c while start <<END | ..."
+    );
+    assert_eq!(wording::command(&["sh", "-c", "migrate\n"]), "sh -c migrate");
+}

@@ -11,7 +11,7 @@ use crate::{
 };
 use async_trait::async_trait;
 use lockkeeper_agent::host::Failure;
-use lockkeeper_core::{cluster::BalancerSpec, time::Millis};
+use lockkeeper_core::{cluster::BalancerSpec, time::Millis, wording};
 use lockkeeper_database::by_hand::shell::word;
 use std::time::Duration;
 
@@ -34,7 +34,7 @@ impl Program {
     async fn call(&self, arguments: &[&str]) -> Result<String, Failure> {
         let arguments = arguments.iter().map(|argument| (*argument).to_owned());
         let argv: Vec<String> = self.command.iter().cloned().chain(arguments).collect();
-        let what = argv.join(" ");
+        let what = wording::command(&argv);
         let result = direct::run(&Job::look(argv, ANSWER_LIMIT)).await?;
         match result.end {
             End::Exited(0) => Ok(result.stdout),

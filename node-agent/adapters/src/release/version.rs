@@ -9,6 +9,7 @@ use crate::{
 };
 use lockkeeper_agent::host::{Failure, VersionQuery};
 use lockkeeper_core::decode;
+use lockkeeper_core::wording;
 use std::{io::Read, path::Path};
 
 /// The longest version file read, in bytes: only its first line is used.
@@ -43,7 +44,7 @@ pub async fn version(query: &VersionQuery) -> Result<String, Failure> {
         VersionQuery::Command(command) => {
             let job = Job::of_application(command, Vec::new());
             let result = direct::run(&job).await?;
-            let what = command.argv.join(" ");
+            let what = wording::command(&command.argv);
             result.judge(&what, &command.success)?;
             line(&result.stdout, &what)
         }

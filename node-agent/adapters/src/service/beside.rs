@@ -21,6 +21,7 @@ use lockkeeper_core::{
         StepValue,
         action::{CommandSpec, ServiceAction, ServiceSpec},
     },
+    wording,
 };
 use std::collections::BTreeMap;
 
@@ -64,7 +65,7 @@ impl Beside {
             ServiceSpec::Command { stop, .. } => {
                 let stop = self.filled(stop)?;
                 let result = direct::run(&Job::of_site(&stop, Vec::new())).await?;
-                result.judge_all(&stop.argv.join(" "), &stop).map(drop)
+                result.judge_all(&wording::command(&stop.argv), &stop).map(drop)
             }
             ServiceSpec::Windows(service) => application::stop(service).await,
             ServiceSpec::Compose { project, wait } => {

@@ -20,6 +20,7 @@ use lockkeeper_core::{
     ids::{Digest, MemberName},
     plan::action::CommandSpec,
     version::Version,
+    wording,
 };
 use std::{
     path::{Path, PathBuf},
@@ -111,8 +112,9 @@ impl ProcessService {
             path => Mark::of(Path::new(path)).ok(),
         };
         let job = account::applied(&Job::of_site(start.filled, Vec::new())).await;
-        let not_started =
-            |error| HostCode::ServiceNotStarted.failure(format!("{}: {error}", start.written.argv.join(" ")));
+        let not_started = |error| {
+            HostCode::ServiceNotStarted.failure(format!("{}: {error}", wording::command(&start.written.argv)))
+        };
         let Job { argv, shell, env, dir, .. } = job.map_err(not_started)?;
         let application = Application {
             argv,

@@ -3,6 +3,7 @@
 use super::{End, POLL, RunResult, UNIT_MARK, command, direct, end::Family, proc};
 use lockkeeper_agent::host::Failure;
 use lockkeeper_core::time::Millis;
+use lockkeeper_core::wording;
 use std::{
     collections::BTreeMap,
     io,
@@ -38,7 +39,7 @@ pub(crate) fn unit_mark() -> BTreeMap<String, String> {
 
 pub(crate) fn failed(argv: &[String], result: &RunResult) -> io::Error {
     let output = [result.stdout.trim(), result.stderr.trim()].join("\n");
-    io::Error::other(result.failure(&argv.join(" ")).with_output(&output).message())
+    io::Error::other(result.failure(&wording::command(argv)).with_output(&output).message())
 }
 
 /// What a command has printed, if it has succeeded.
@@ -82,11 +83,11 @@ pub(crate) fn run(argv: &[&str]) -> io::Result<()> {
 }
 
 fn succeeded(argv: &[&str], status: io::Result<ExitStatus>) -> io::Result<()> {
-    let status = status.map_err(|error| io::Error::other(format!("{}: {error}", argv.join(" "))))?;
+    let status = status.map_err(|error| io::Error::other(format!("{}: {error}", wording::command(argv))))?;
     if status.success() {
         Ok(())
     } else {
-        Err(io::Error::other(format!("{} failed ({status})", argv.join(" "))))
+        Err(io::Error::other(format!("{} failed ({status})", wording::command(argv))))
     }
 }
 

@@ -15,6 +15,7 @@ use lockkeeper_core::{
     plan::action::{CommandSpec, Probe, RunCommand},
     rollout::Word,
     time::Millis,
+    wording,
 };
 use std::collections::BTreeMap;
 
@@ -26,7 +27,7 @@ pub const BY_HAND_VARIABLE: &str = "LOCKKEEPER_BY_HAND";
 
 /// A command as failures and evidence name it: as the plan has it, no placeholder filled.
 pub(crate) fn what(command: &CommandSpec) -> String {
-    command.argv.join(" ")
+    wording::command(&command.argv)
 }
 
 impl Steps {

@@ -33,7 +33,7 @@ pub(crate) fn before<'a>(work: &'a Work, setting: &'a Setting) -> &'a str {
 fn strayed(setting: &Setting, now: &str) -> Blocked {
     let write = match setting.built_in {
         Some(_) => "switch it off again on the server".to_owned(),
-        None => what(&setting.write).replace("{setting.value}", &setting.value),
+        None => setting.write.argv.join(" ").replace("{setting.value}", &setting.value),
     };
     Blocked {
         code: HostCode::SettingStrayed.as_str().to_owned(),

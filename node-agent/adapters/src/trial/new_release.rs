@@ -21,6 +21,7 @@ use lockkeeper_core::plan::{
     action::OnAgentLoss,
     trial::{StartState, TrialStart, written_tables},
 };
+use lockkeeper_core::wording;
 use std::{collections::BTreeMap, path::PathBuf};
 
 const CUT: &str = "== at the end the database was cut off on purpose, to test the health check\n";
@@ -47,7 +48,9 @@ impl Run<'_> {
         let result = self.run(sandbox, &dir, &job).await?;
         if let (End::NotStarted(why), Some(argv)) = (&result.end, &self.order.setup.settings.start) {
             self.report(|report| report.start = None);
-            return Err(open(HostCode::NotApart.failure(format!("trial.start: {}: {why}", argv.join(" ")))));
+            return Err(open(
+                HostCode::NotApart.failure(format!("trial.start: {}: {why}", wording::command(argv))),
+            ));
         }
         let examined = read_json(&dir.path.join(examination::FILE)).map_err(|error| open(error.into()))?;
         let examined: Examined = examined.unwrap_or_default();

@@ -26,7 +26,7 @@ use crate::{
     },
     blocking,
 };
-use lockkeeper_core::{cluster::WayBack, output::quoted};
+use lockkeeper_core::{cluster::WayBack, output::quoted, wording};
 use serde::{Deserialize, Serialize};
 use std::path::Path;
 use std::{collections::BTreeMap, time::Duration};
@@ -113,7 +113,8 @@ impl Postgres {
         };
         let argv: Vec<String> =
             command.iter().cloned().chain(arguments.iter().map(|&a| a.to_owned())).collect();
-        self.ran(&argv.join(" "), ProgramRun { argv, env: BTreeMap::new(), input: None, timeout }).await
+        self.ran(&wording::command(&argv), ProgramRun { argv, env: BTreeMap::new(), input: None, timeout })
+            .await
     }
 
     /// By day, without a change: whether a point could be saved and opened now.

@@ -16,6 +16,7 @@ use crate::{
         transient::PREPARE_WITHIN,
     },
 };
+use lockkeeper_core::wording;
 use std::{
     fs, io,
     os::unix::fs::{PermissionsExt as _, chown},
@@ -119,7 +120,7 @@ impl Commands<'_> {
         if status.success() || exec.may_fail {
             return Ok(());
         }
-        Err(io::Error::other(format!("{} failed ({status})", exec.argv.join(" "))))
+        Err(io::Error::other(format!("{} failed ({status})", wording::command(&exec.argv))))
     }
 
     fn start(&self) -> io::Result<ExitCode> {

@@ -2,6 +2,7 @@
 
 use super::{Call, Skips};
 use crate::{exec::blocking::ask, spawn::blocking};
+use lockkeeper_core::wording;
 use nix::{
     sys::{
         ptrace::{self, Event, Options},
@@ -29,7 +30,7 @@ pub(crate) fn run(argv: &[&str], skips: Skips<'_>) -> io::Result<()> {
     let ended = std::thread::scope(|scope| scope.spawn(|| follow(start(argv)?, skips)).join());
     match ended.map_err(|_| io::Error::other("the tracer panicked"))?? {
         status if status.success() => Ok(()),
-        status => Err(io::Error::other(format!("{} failed ({status})", argv.join(" ")))),
+        status => Err(io::Error::other(format!("{} failed ({status})", wording::command(argv)))),
     }
 }
 
