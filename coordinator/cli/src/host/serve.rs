@@ -1,7 +1,7 @@
 //! `lockkeeper host`: answers requests until its input ends.
 
 use super::{Observation, Refusal, Request, agent, change, look, traces, undo};
-use crate::{error::CliError, exit::Exit, out, version::VERSION};
+use crate::{error::CliError, exit::Exit, version::VERSION};
 use lockkeeper_adapters::{database_means, survey, survey::sql::Administrator};
 use lockkeeper_core::discover::{Arrival, Survey};
 use lockkeeper_platform::{
@@ -12,6 +12,7 @@ use serde::Serialize;
 use serde_json::Value;
 use std::{
     fs::{File, TryLockError},
+    io::{self, Write},
     time::Duration,
 };
 use tokio::{
@@ -27,7 +28,12 @@ pub async fn serve() -> Result<Exit, CliError> {
     let ignore = |kind| signal(kind).map_err(|source| CliError::Start { action: "catch signals", source });
     let _ignored = (ignore(SignalKind::hangup())?, ignore(SignalKind::interrupt())?);
     let mut requests = BufReader::new(tokio::io::stdin()).lines();
-    out::exactly(&format!("{}\n", Value::from(VERSION)))?;
+    let mut answers = take_stdout().map_err(CliError::Output)?;
+    let mut send = |line: Value| match answers.write_all(format!("{line}\n").as_bytes()) {
+        Err(error) if error.kind() == io::ErrorKind::BrokenPipe => Ok(()),
+        sent => sent.map_err(CliError::Output),
+    };
+    send(Value::from(VERSION))?;
     while let Ok(Some(line)) = requests.next_line().await {
         let answer = match serde_json::from_str(&line) {
             Ok(request) => Box::pin(answer(request)).await,
@@ -38,9 +44,23 @@ pub async fn serve() -> Result<Exit, CliError> {
             Refusal::Failed(why) => Refusal::Failed(lockkeeper_core::output::plain(&why)),
             other => other,
         });
-        out::exactly(&format!("{}\n", serde_json::json!(answer)))?;
+        send(serde_json::json!(answer))?;
     }
     Ok(Exit::Done)
+}
+
+/// Keeps standard output for the answers. What the work itself or its programs print would be taken for one.
+#[cfg(unix)]
+fn take_stdout() -> io::Result<impl Write> {
+    let own = std::os::fd::AsFd::as_fd(&io::stdout()).try_clone_to_owned()?;
+    nix::unistd::dup2_stdout(File::options().write(true).open("/dev/null")?)?;
+    Ok(File::from(own))
+}
+
+/// `setup` works only on Linux hosts.
+#[cfg(windows)]
+fn take_stdout() -> io::Result<impl Write> {
+    Ok(io::stdout())
 }
 
 /// Excludes another `setup` while the result lives.
