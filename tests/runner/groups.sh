@@ -19,7 +19,7 @@ declare -A about=(
   [installing]="the packages on Debian 11 and 12, setup, the Ansible role, the guide's pages, updates from earlier releases and the rollback of their upgrades"
   [releases]="hosts with systemd: a deb, an rpm, a podman image, files in place, rolling upgrades, the boot guard, releases that only look healthy, an application that is not trusted"
   [large-releases]="trial, upgrade and rollback of releases with 200,000 files; databases of 2 GB under load"
-  [real-products]="fourteen products that are installed as their vendors document, two also with Docker Compose, from discover to rollback; prints a table row for each; needs micromamba"
+  [real-products]="fifteen products that are installed as their vendors document, two also with Docker Compose, from discover to rollback; prints a table row for each; needs micromamba"
   [windows]="an agent on Windows, under Wine"
 )
 default_groups=(lint unit raft adapters simulation end-to-end sites)

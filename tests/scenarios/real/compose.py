@@ -21,7 +21,7 @@ from .traffic import Traffic
 
 
 class Compose(Product):
-    UNIT, NO_FAILED_REQUEST = "", True
+    UNIT = ""
     # The name of the application's project, service and image.
     APPLICATION: str
 

@@ -122,7 +122,7 @@ class Course:
         print(f"{cell} requests failed; the longest waited {sent.longest_wait():.1f} s, and {planned}", *failures[:10], sep="\n  ")
         self.acknowledged |= {request.name: request for request in sent.acknowledged()}
         self.count()
-        if self.product.NO_FAILED_REQUEST and (failures or not self.patience):
+        if failures or not self.patience:
             self.shortfalls.append(f"{cell} requests failed, and {planned}")
             self.print_errors(since=min(request.sent for request in sent.requests))
         return cell

@@ -59,7 +59,7 @@ class Editor(Users):
 class Directus(Product):
     OLD, NEW, UNIT = "11.13.4", "11.14.1", "directus"
     SCHEMA = "select count(*) from directus_migrations"
-    PAGE, NO_FAILED_REQUEST = "/admin/login", True
+    PAGE = "/admin/login"
     # Staging it takes minutes.
     PHASES = ["failed migration", "upgrade", "rollback"]
     # The first migration changes its tables, and then cannot be recorded.

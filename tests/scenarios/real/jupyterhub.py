@@ -72,7 +72,7 @@ class Teacher(Users):
 
 class JupyterHub(Product):
     OLD, NEW, UNIT, RECOGNISED = "4.1.6", "5.2.1", "jupyterhub", False
-    SCHEMA, PAGE, NO_FAILED_REQUEST = "select version_num from alembic_version", f"{HUB}/login", True
+    SCHEMA, PAGE = "select version_num from alembic_version", f"{HUB}/login"
     # The last migration cannot record itself.
     OBSTACLE = (
         "alter table alembic_version add constraint obstacle check (version_num <> '4621fec11365')",

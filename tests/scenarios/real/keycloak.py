@@ -50,7 +50,7 @@ class Registrar(Users):
 class Keycloak(Product):
     OLD, NEW, UNIT = "26.4.0", "26.7.3", "keycloak"
     SCHEMA = "select version from migration_model order by update_time desc limit 1"
-    PAGE, NO_FAILED_REQUEST = "/realms/master/account/", True
+    PAGE = "/realms/master/account/"
     # Liquibase applies the first three changes, and cannot record the fourth.
     OBSTACLE = (
         """set role keycloak;

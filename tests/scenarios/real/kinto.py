@@ -36,7 +36,7 @@ class Kinto(Product):
     SCHEMA = "select max(value::int) from metadata where name = 'storage_schema_version'"
     # There are three migrations. The last one cannot record itself.
     OBSTACLE = ("alter table metadata add constraint obstacle check (value <> '26')", "alter table metadata drop constraint obstacle")
-    PAGE, NO_FAILED_REQUEST, TABLES = "/v1/", True, ("metadata", "objects")
+    PAGE, TABLES = "/v1/", ("metadata", "objects")
 
     @classmethod
     def download(cls, directory: Path) -> None:

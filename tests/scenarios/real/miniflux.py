@@ -25,7 +25,7 @@ class Subscriber(Users):
 class Miniflux(Product):
     OLD, NEW, UNIT = miniflux.OLD, miniflux.NEW, "miniflux"
     SCHEMA, OBSTACLE = "select version from schema_version", miniflux.CONFLICT
-    PAGE, NO_FAILED_REQUEST, BALANCER = "/", True, "nginx"
+    PAGE, BALANCER = "/", "nginx"
     TABLES = ("integrations", "categories")
 
     @classmethod

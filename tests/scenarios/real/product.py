@@ -21,8 +21,6 @@ class Product(ABC):
     OBSTACLE: tuple[str, str]
     # A page that needs no login. It is requested together with each write.
     PAGE = ""
-    # Whether the plan must hold requests, and none may fail. Otherwise failed requests are only counted.
-    NO_FAILED_REQUEST = False
     # How it shows that a release has exited.
     ON_EXIT = UNIT_EXITS
     # What course.py takes it through.

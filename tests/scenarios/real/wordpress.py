@@ -66,7 +66,7 @@ class WordPress(Product):
     # Debian's pool keeps only the newest patch release, so `download` notes which those are.
     OLD, NEW, UNIT, RECOGNISED = "6.1", "6.8", "php8.2-fpm", False
     SCHEMA = "select option_value from wp_options where option_name = 'db_version'"
-    PAGE, NO_FAILED_REQUEST = "/", True
+    PAGE = "/"
     # Only the script exits, and php-fpm stays.
     ON_EXIT = NEVER_HEALTHY
     # WordPress ignores the errors of its migration's statements. But on a public site its last step crashes if this option is a list.
