@@ -89,8 +89,12 @@ fn taken_over(policy: &str) -> Result<()> {
         let ran = site.as_person(&bed, awake, OLA, &words)?;
         ensure!(ran.code == 0, "takeover ended with {}:\n{}{}", ran.code, ran.stdout, ran.stderr);
     }
+    let held_elsewhere = format!(
+        "select count(*) from pg_stat_activity where wait_event = 'PgSleep' and client_addr <> '{}'",
+        host.address().context("it has an address")?
+    );
     let begun = wait_for("the other one's migration", ROLLOUT_WITHIN, || {
-        Ok((bed.postgres.steps_begun(24)? > 1).then_some(()))
+        Ok((bed.postgres.ask("postgres", &held_elsewhere)? == "1").then_some(()))
     });
     if let Err(error) = begun {
         return Err(error.context(format!("{:#}", rollout()?["why"])));

@@ -32,14 +32,15 @@ fn files(member: &Member) -> Result<String> {
 fn indexes_that_are_added_meanwhile_leave_it_open(bed: &Bed, site: &Site) -> Result<()> {
     let mut added = Vec::new();
     let ran = std::thread::scope(|scope| {
-        let trial = scope.spawn(|| site.as_person(bed, 0, OLA, &["trial", "--to", NEW, "--json"]));
+        let trial =
+            scope.spawn(|| site.as_person(bed, 0, OLA, &["trial", "--to", NEW, "--on", "n3", "--json"]));
         while !trial.is_finished() {
             let name = format!("later_{}", added.len());
             bed.postgres
                 .ask(DATABASE, &format!("create index {name} on metadata (name); select pg_sleep(0.1)"))?;
             added.push(name);
         }
-        trial.join().unwrap()
+        trial.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))
     })?;
     ensure!(ran.code == 2 && ran.stdout.contains("LK5012"), "{ran:?}");
     bed.postgres.ask(DATABASE, &format!("drop index {}", added.join(", "))).map(drop)
