@@ -27,7 +27,7 @@ other_groups=(databases database-versions failover agents hosts products simulat
 # For the default groups, without the build. Exceeding it fails nothing, since machines differ.
 budget_minutes=30
 # With the build, once the cache is filled.
-usual_minutes=40
+usual_minutes=45
 # These have no deadlines, and run beside the others.
 calculating_groups=(lint unit simulation simulation-long)
 postgres_versions=(13 16 17 18)
