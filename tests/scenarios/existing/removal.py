@@ -81,6 +81,7 @@ def write_files(site: Site, w1: Host, w2: Host, db: Host) -> None:
             engine = "postgres"
             instances = ["{db.address}:5432"]
             name = "shop"
+            backup_method = "auto"
             admin = {{ user = "lockkeeper", password = "file:/etc/lockkeeper/secrets/database" }}
             infrastructure = [{{ login = "postgres" }}]
             [parameters]
@@ -175,7 +176,8 @@ def removal(site: Site) -> None:
         eventually(lambda: more(users, count))
     users.kept(site.sql("select name from notes"))
     assert result["done"] and users.failed == []
-    expect_state(site, before)
+    # The interrupted ssh keeps its session, and so the program on w2, for five seconds.
+    eventually(lambda: expect_state(site, before), 15)
     print(f"{len(before)} lines of files, units and roles are as before setup; {len(installed - before)} differed before the removal")
     assert set(site.sql("select datname from pg_database")) == databases - {"lockkeeper"}
     assert {(left["host"], left["what"]) for left in result["left"] if left["kind"] == "backup"} >= backups, result
