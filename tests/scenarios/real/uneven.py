@@ -41,12 +41,14 @@ class Uneven(Course):
                 left -= gap
                 yield gap, error if random.random() < ERRORS else missing if random.random() < crawled else random.choice(good)
 
-    def roll_out(self, _: list[str]) -> None:
+    def roll_out(self, _names: list[str]) -> None:
         product, verdicts, statuses, counted = self.product, Counter[str](), Counter[str](), Counter[str]()
         self.site.sql(REFUSAL)
         for number in range(1, self.upgrades + 1):
             with Traffic(product.balancer.address, self.schedule(Random(f"{self.seed}/{number}"))) as sent:
-                self.upgrade()
+                # In a quiet spell the outage may hold no request, which `upgrade` demands.
+                _, rollout = self.upgrade_to(product.NEW, "completed")
+                assert not rollout["halts"], rollout["halts"]
                 responses = json.loads(self.site.type("lockkeeper status --json"))["rollout"]["responses"]
                 self.serves(product.NEW)
             print(f"upgrade {number}: {len(sent.requests)} requests; {responses}")
