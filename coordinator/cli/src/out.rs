@@ -59,7 +59,11 @@ pub fn exactly(text: &str) -> Result<(), CliError> {
         say(text);
         return Ok(());
     }
-    let mut out = io::stdout().lock();
+    to_reader(&mut io::stdout().lock(), text)
+}
+
+/// Writes to a reader who may have gone, which is no error.
+pub fn to_reader(out: &mut impl io::Write, text: &str) -> Result<(), CliError> {
     match out.write_all(text.as_bytes()).and_then(|()| out.flush()) {
         Err(error) if error.kind() == io::ErrorKind::BrokenPipe => Ok(()),
         other => other.map_err(CliError::Output),

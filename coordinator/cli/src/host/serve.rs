@@ -1,7 +1,7 @@
 //! `lockkeeper host`: answers requests until its input ends.
 
 use super::{Observation, Refusal, Request, agent, change, look, traces, undo};
-use crate::{error::CliError, exit::Exit, version::VERSION};
+use crate::{error::CliError, exit::Exit, out, version::VERSION};
 use lockkeeper_adapters::{database_means, survey, survey::sql::Administrator};
 use lockkeeper_core::discover::{Arrival, Survey};
 use lockkeeper_platform::{
@@ -29,10 +29,7 @@ pub async fn serve() -> Result<Exit, CliError> {
     let _ignored = (ignore(SignalKind::hangup())?, ignore(SignalKind::interrupt())?);
     let mut requests = BufReader::new(tokio::io::stdin()).lines();
     let mut answers = take_stdout().map_err(CliError::Output)?;
-    let mut send = |line: Value| match answers.write_all(format!("{line}\n").as_bytes()) {
-        Err(error) if error.kind() == io::ErrorKind::BrokenPipe => Ok(()),
-        sent => sent.map_err(CliError::Output),
-    };
+    let mut send = |line: Value| out::to_reader(&mut answers, &format!("{line}\n"));
     send(Value::from(VERSION))?;
     while let Ok(Some(line)) = requests.next_line().await {
         let answer = match serde_json::from_str(&line) {

@@ -10,9 +10,12 @@ pub const POSTGRES_MARK: &str = "_failed_";
 /// What stands between the name of a failed MariaDB or MySQL database and the token of its restore.
 pub const MYSQL_MARK: &str = "__failed_";
 
+/// The bytes of a name in PostgreSQL, which cuts longer ones without an error.
+pub const POSTGRES_NAME_MAX: usize = 63;
+
 /// It leaves room for the number that is added when the same backup is restored again.
 pub fn on_postgres(live: &str, set: &str) -> String {
-    let room = 63_usize.saturating_sub(POSTGRES_MARK.len() + set.len() + "_99".len());
+    let room = POSTGRES_NAME_MAX.saturating_sub(POSTGRES_MARK.len() + set.len() + "_99".len());
     format!("{}{POSTGRES_MARK}{set}", within(live, room))
 }
 

@@ -30,11 +30,8 @@ use async_trait::async_trait;
 use lockkeeper_agent::host::Work;
 use lockkeeper_core::{
     rollout::files::GOES_BACK,
-    spec::failed_name::{POSTGRES_MARK as FAILED, on_postgres, sign},
+    spec::failed_name::{POSTGRES_MARK as FAILED, POSTGRES_NAME_MAX, on_postgres, sign},
 };
-
-/// PostgreSQL cuts longer names without a word.
-const NAME_MAX: usize = 63;
 
 /// What the live database keeps when its name goes to another: limit of connections and comment.
 const KEPT: &str = "select datconnlimit::text, coalesce(shobj_description(oid, 'pg_database'), '')
@@ -259,7 +256,7 @@ async fn failed_name(session: &Session, name: &str, set: &str) -> Answer<String>
 }
 
 fn fits(name: &str) -> Answer<()> {
-    if name.len() > NAME_MAX {
+    if name.len() > POSTGRES_NAME_MAX {
         return Err(DatabaseCode::LoginName.refuse(format!("{name} is too long for a database's name")));
     }
     Ok(())
