@@ -7,6 +7,7 @@ use lockkeeper_coordinator::pki::{PkiError, TokenError, enrol::EnrolError};
 use lockkeeper_core::{
     decode::NotText,
     ids::{ClusterId, MemberName},
+    output,
 };
 use lockkeeper_proto::transport::TransportError;
 use std::{borrow::Cow, io, path::PathBuf, time::Duration};
@@ -185,7 +186,7 @@ pub enum CliError {
         given: MemberName,
     },
     /// Something on this machine.
-    #[error("{}", .0.text)]
+    #[error("{}", output::plain(&.0.message()))]
     Host(Failure),
     /// The command needs an approver's certificate of this node's cluster.
     #[error("this needs --context with the certificate of an approver of cluster {cluster}: {why}")]
@@ -412,4 +413,18 @@ fn open(seen_by: Option<&'static str>) -> String {
 fn code_in(message: &str) -> Option<&str> {
     let (code, _) = message.split_once(": ")?;
     (code.len() == 6 && code.starts_with("LK")).then_some(code)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_failure_of_a_program_is_told_with_its_output() {
+        let failure =
+            Failure::new("LK5002", "nginx -t exited with status 1").with_output("unknown directive");
+        for told in [CliError::Host(failure.clone()).to_string(), NodeError::Host(failure).to_string()] {
+            assert!(told.ends_with("status 1; output: unknown directive"), "{told}");
+        }
+    }
 }

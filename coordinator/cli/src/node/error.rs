@@ -6,6 +6,7 @@ use lockkeeper_coordinator::{
     raft::{Fatal, StartError, StoreError},
     telemetry::TelemetryError,
 };
+use lockkeeper_core::output;
 use lockkeeper_proto::transport::{ServeError, TransportError};
 use std::{io, net::SocketAddr, path::PathBuf};
 
@@ -121,7 +122,7 @@ pub enum NodeError {
         source: io::Error,
     },
     /// Something on this machine.
-    #[error("{}: {}", .0.code, .0.text)]
+    #[error("{}", output::plain(&.0.to_string()))]
     Host(Failure),
     /// Signals.
     #[error("LK7112: cannot install signal handlers")]
