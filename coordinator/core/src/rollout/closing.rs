@@ -82,10 +82,16 @@ pub fn way_back_in(rollout: &Rollout, member: &MemberName) -> String {
     )
 }
 
-/// The first line of a text, without any program's output.
+/// The first line of a text, without any program's output. A long one loses its middle, because the cause follows the command.
 fn public(text: &str) -> String {
     let text = crate::output::without(text);
-    text.lines().next().unwrap_or_default().trim_end_matches('.').chars().take(DETAIL_MAX).collect()
+    let line = Vec::from_iter(text.lines().next().unwrap_or_default().trim_end_matches('.').chars());
+    if line.len() <= DETAIL_MAX {
+        return String::from_iter(line);
+    }
+    let [first, last] =
+        [&line[..DETAIL_MAX / 2], &line[line.len() - DETAIL_MAX / 2..]].map(String::from_iter);
+    format!("{first} ... {last}")
 }
 
 fn cause(rollout: &Rollout, cause: &HaltCause) -> String {

@@ -467,12 +467,12 @@ fn notice_and_status_close_with_the_same_words_which_name_the_step_that_took_too
     night.group.clock += 21_000;
     while !night.group.lead().is_empty() {}
     assert!(night.rollout().is_cancelled(migration.step.id));
-    let cancelled =
-        OutcomeResult::Failed { code: "LK6113".into(), text: "what it last saw".into(), verdict: None };
+    let text = format!("migrate {}: what it last saw", "--größe=1 ".repeat(60));
+    let cancelled = OutcomeResult::Failed { code: "LK6113".into(), text, verdict: None };
     night.group.outcome(&migration.attempt, cancelled);
     assert_eq!(settles(&mut night), "restored");
     let (facts, now) = (night.group.facts(), LogTime(night.group.clock));
     let told = errands(&night.group.state, &facts, now).pop().unwrap().notice.closing.unwrap();
-    assert!(told.contains("what it last saw"), "{told}");
+    assert!(told.contains("migrate --größe") && told.contains("what it last saw"), "{told}");
     assert_eq!(closing(&night.group.state.history[0], Users::Served, None), Some(told));
 }
