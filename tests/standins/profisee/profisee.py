@@ -243,8 +243,9 @@ class Node(node.Node):
             return self.health()
         if page == f"join/{self.answers['client_id']}":
             return 200, {key: self.answers[key] for key in (*SHARED, "version", "config_rev")}
-        # Whoever comes gets the client of this node's release, for good.
-        self.event("client")
+        # A user's computer gets the client of this node's release, for good. No user works on the server itself.
+        if not node.REQUEST.is_local:
+            self.event("client")
         return 500 if self.stale else 200, self.version
 
 
