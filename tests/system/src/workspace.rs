@@ -80,7 +80,7 @@ impl Workspace {
         self.nodes.postgres.ask(site, &format!("update replication set held = '{how}'")).map(drop)
     }
 
-    /// Somebody switches replication on or off in one database, past everybody.
+    /// Somebody switches replication on or off in one database, past everybody. A lockout prevents it.
     pub fn replicate(&self, database: &str, enabled: bool) -> Result<()> {
         self.nodes.postgres.ask(database, &format!("update replication set enabled = {enabled}")).map(drop)
     }

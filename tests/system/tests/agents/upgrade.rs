@@ -8,7 +8,7 @@ use lockkeeper_tests::{
     loopback::Loopback,
     maria::MariaSite,
 };
-use std::{fs, thread};
+use std::{fs, net::TcpListener, thread};
 
 fn ends(group: &Loopback, line: &str, code: i32) -> Result<Ran> {
     let ran = group.run(&line.split(' ').collect::<Vec<_>>())?;
@@ -107,12 +107,10 @@ fn it_starts_only_after_a_trial_has_passed() -> Result<()> {
 fn an_inconclusive_trial_does_not_stop_it() -> Result<()> {
     let site = MariaSite::start()?;
     fs::create_dir(site.path().join("first"))?;
-    // Fails only where the network is not the host's.
-    let (script, network) = (site.path().join("migrate.sh"), fs::read_link("/proc/self/ns/net")?);
-    let needs_network = format!(
-        "\n[ \"$(readlink /proc/self/ns/net)\" = '{}' ] || {{ echo Network is unreachable; exit 1; }}\n",
-        network.display()
-    );
+    // The migration needs a service of the host, which the sandbox refuses.
+    let (script, service) = (site.path().join("migrate.sh"), TcpListener::bind("127.0.0.1:0")?);
+    let needs_network =
+        format!("\nsocat -u /dev/null TCP:127.0.0.1:{} || exit 1\n", service.local_addr()?.port());
     fs::write(&script, fs::read_to_string(&script)?.replacen('\n', &needs_network, 1))?;
     ends(&site.group, "trial --to 2.0", 2)?;
     ends(&site.group, "upgrade --to 2.0 --yes", 0)?;

@@ -100,7 +100,9 @@ fn uwm_climbs_two_hops_while_replication_is_off() -> Result<()> {
     bed.replicate("site_b", true)?;
     bed.nodes.stop_the_forgotten()?;
     site.told(&bed.nodes, WITHIN, &["LK5356", "site-b", "replication is on, not paused"])?;
-    bed.replicate("site_b", false)?;
+    let remedy = ["/opt/uwm/uwmctl", "replication", "site-b", "paused"];
+    site.told(&bed.nodes, WITHIN, &[&remedy.join(" ")])?;
+    members[1].run(WITHIN, &remedy)?.ok()?;
     // Something else is being installed on the first member. It works the doors, so it is not the one that upgrades, and its agent
     // may be started anew: that tries again at once, and not after half a minute.
     site.told(&bed.nodes, WITHIN, &["LK5011", "1618"])?;
