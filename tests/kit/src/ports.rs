@@ -39,7 +39,14 @@ pub fn free() -> u16 {
     }
 }
 
-/// The same, on loopback.
+/// The first of fifty ports in a row, for a program that chooses among them.
+pub fn block() -> u16 {
+    let (block, holder) = reserve();
+    RESERVED.lock().unwrap().1.push(holder);
+    block.start
+}
+
+/// A free port on loopback.
 pub fn free_address() -> SocketAddr {
     (Ipv4Addr::LOCALHOST, free()).into()
 }

@@ -58,8 +58,7 @@ impl Site {
         ];
         let as_postgres =
             [["runuser", "-u", "postgres", "--", "env"].map(String::from).as_slice(), &variables].concat();
-        // Below the ports that the system hands out, and apart from those of other tests.
-        let first = (10_000 + port % 1_000 * 10).to_string();
+        let first = lockkeeper_kit::ports::block().to_string();
         let program = [
             "bash",
             &format!("{home}/program"),
