@@ -20,10 +20,8 @@ impl Galera {
         let bed = Bed::on(Server::start_at(ports[0][0], &first));
         let mut galera = Self { bed, others: Vec::new(), ports, announces };
         galera.bed.spec.instances = [2, 0, 1].map(|at| galera.address(at)).to_vec();
-        // The oldest node is worked on, and servers tell their age in whole seconds.
-        let is_old =
-            "select variable_value >= 2 from information_schema.global_status where variable_name = 'UPTIME'";
-        wait_for("the first node is the oldest", || galera.node(0).sql("", is_old) == "1");
+        // The oldest node is worked on.
+        galera.node(0).wait_until_older();
         for at in [1, 2] {
             let node = galera.join(at);
             galera.others.push(node);

@@ -89,6 +89,13 @@ impl Server {
         self.process.wait().unwrap();
     }
 
+    /// Waits until it counts as older than any server that starts afterwards. Servers tell their age in whole seconds.
+    pub fn wait_until_older(&self) {
+        let query =
+            "select variable_value >= 2 from information_schema.global_status where variable_name = 'UPTIME'";
+        until("the server is two seconds old", || self.sql("", query) == "1");
+    }
+
     /// Ends it at once.
     pub fn kill(&mut self) {
         self.process.kill().unwrap();

@@ -193,7 +193,9 @@ fn start_servers(count: usize) -> Vec<Server> {
     let start = |own: &[u16; 4]| {
         let mut options = galera(*own, &all);
         options.extend((*own == all[0]).then(|| "--wsrep-new-cluster".to_owned()));
-        Server::start_at(own[0], &options)
+        let server = Server::start_at(own[0], &options);
+        server.wait_until_older();
+        server
     };
     all.iter().map(start).collect()
 }
