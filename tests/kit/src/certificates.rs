@@ -14,7 +14,8 @@ pub fn for_server(names: &[&str]) -> (String, String, String) {
     let server_key = KeyPair::generate().unwrap();
     let mut params =
         CertificateParams::new(Vec::from_iter(names.iter().map(|name| (*name).to_owned()))).unwrap();
-    params.distinguished_name.push(DnType::CommonName, "test server");
+    // The clients of PostgreSQL 13 and 14 find an address only there.
+    params.distinguished_name.push(DnType::CommonName, *names.first().unwrap_or(&"test server"));
     let server = params.signed_by(&server_key, &issuer).unwrap();
     (authority, server.pem(), server_key.serialize_pem())
 }

@@ -4,12 +4,13 @@
 use super::{Refused, Stream};
 use rcgen::{
     BasicConstraints, CertificateParams, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair,
-    KeyUsagePurpose,
+    KeyUsagePurpose, SanType,
 };
 use rustls::ServerConfig;
 use rustls_pki_types::PrivatePkcs8KeyDer;
 use std::{
     fmt, io,
+    net::IpAddr,
     sync::{Arc, OnceLock},
 };
 use tokio_rustls::TlsAcceptor;
@@ -58,6 +59,10 @@ fn issue(hosts: &[String]) -> Result<(TlsAcceptor, String), Box<dyn std::error::
     // A socket's directory is no name.
     let names = hosts.iter().filter(|host| host.is_ascii() && !host.is_empty() && !host.starts_with('/'));
     let mut server = CertificateParams::new(names.cloned().collect::<Vec<_>>())?;
+    // The libpq of PostgreSQL 13 and 14 finds an address only among the DNS names.
+    for address in hosts.iter().filter(|host| host.parse::<IpAddr>().is_ok()) {
+        server.subject_alt_names.push(SanType::DnsName(address.as_str().try_into()?));
+    }
     // Python verifies strictly, and wants this.
     server.use_authority_key_identifier_extension = true;
     server.key_usages = vec![KeyUsagePurpose::DigitalSignature];

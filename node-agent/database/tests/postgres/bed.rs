@@ -53,6 +53,13 @@ impl Bed {
         );
         server.sql("postgres", "create database appdb owner appowner");
         server.sql("postgres", "alter database appdb set work_mem = '5MB'; alter role app in database appdb set search_path = \"$user\", public");
+        // Before version 15 every login can write there, unless the site changes that.
+        server.sql(
+            "appdb",
+            "do $$ begin if has_schema_privilege('reporting', 'public', 'create') then
+                revoke create on schema public from public; grant create on schema public to appowner;
+             end if; end $$",
+        );
         let home = tempfile::tempdir().unwrap();
         let spec = spec_for(server.port, home.path());
         Self { server, spec, home }

@@ -119,7 +119,8 @@ async fn a_trial_takes_clients_that_verify_the_server() {
         panic!("no copy")
     };
     let trusted = site.home.path().join("trial.pem");
-    std::fs::write(&trusted, copy.offer_tls(&["127.0.0.1".to_owned()]).unwrap().unwrap()).unwrap();
+    let hosts = ["localhost", "127.0.0.1"].map(str::to_owned);
+    std::fs::write(&trusted, copy.offer_tls(&hosts).unwrap().unwrap()).unwrap();
     let enters = async |[user, password]: [&str; 2], authority: &std::path::Path| {
         let place = tempfile::tempdir().unwrap();
         let socket = place.path().join("relay");
