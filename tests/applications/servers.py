@@ -161,8 +161,10 @@ class MariaDb(Server):
     user = "mysql"
 
     def start(self) -> None:
+        # Also the schemas for MySQL are made on MariaDB, and both share the cache.
+        environment = {name: value for name, value in os.environ.items() if name != "LOCKKEEPER_MYSQL"}
         self.process = subprocess.Popen([kit(), "mariadb", self.directory, "--skip-networking", "--innodb-buffer-pool-size=64M"],
-                                        stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
+                                        env=environment, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
         wait_for("a scratch server of MariaDB", lambda: self.client("mysql", ["-e", "select 1"]), ignore=(Refused,))
 
     @property
