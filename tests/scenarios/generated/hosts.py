@@ -51,9 +51,10 @@ class Host:
             raise HarnessError(f"{shlex.join(words)} exited with {done.returncode}: {done.stderr[-400:]}")
         return done
 
-    def start(self, log: str, *command: str | Path) -> subprocess.Popen[bytes]:
-        with (self.logs / f"{self.name}-{log}.log").open("a") as file:
-            return subprocess.Popen([*self.enter, *command], stdin=subprocess.DEVNULL, stdout=file, stderr=file)
+    def start(self, log: str, *command: str | Path, errors: str = "") -> subprocess.Popen[bytes]:
+        """An output that is parsed needs another log for `errors`, since libpq prints a server's notices there."""
+        with (self.logs / f"{self.name}-{log}.log").open("a") as out, (self.logs / f"{self.name}-{errors or log}.log").open("a") as err:
+            return subprocess.Popen([*self.enter, *command], stdin=subprocess.DEVNULL, stdout=out, stderr=err)
 
     def write(self, name: str, text: str, mode: int = 0o644) -> Path:
         path = self.files / name

@@ -82,7 +82,7 @@ class Site:
         if client == "prepared":
             self.database.prepare_transaction()
         elif client != "none":
-            (self.members[0] if client == "cron" else self.other).start("requests", "/srv/bin/client.py", client)
+            (self.members[0] if client == "cron" else self.other).start("requests", "/srv/bin/client.py", client, errors="client")
             wait_for(client, lambda: any("error" not in request for request in oracle.read_requests(self.directory)))
 
     def remove_causes(self) -> None:

@@ -11,11 +11,11 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any
 
-from .application import OLD
+from .application import NEW, OLD
 from .databases import programs
 from .hosts import start_isolated
 from .lockkeeper import ROLLED_BACK
-from .writers_site import ON_BALANCER
+from .writers_site import BAD_RELEASE, ON_BALANCER
 
 ENGINES = ["postgres-14", "postgres-17", "mariadb", "mysql-8.4"]
 STEPS = [
@@ -29,8 +29,11 @@ ALSO_WITHOUT = ("upgrade-database", "open-door", "prove")
 def fault(step: str, result: dict[str, Any]) -> str | None:
     if result["lost"]:
         return "rows were lost"
-    if result["state"] == "completed":
+    # A rollback that would have to exclude the frozen member is not taken, and the upgrade goes on when that member returns.
+    if result["state"] == "completed" and (step in BAD_RELEASE or not result["halts"]):
         return "nothing failed"
+    if result["state"] == "completed" and result["served"] != [NEW]:
+        return "the new release does not serve"
     if not result["by_jobs"]:
         return "no job has written, so users should have been served again"
     if result["state"] in ROLLED_BACK and step not in ON_BALANCER and result["served"] != [OLD]:

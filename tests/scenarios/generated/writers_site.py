@@ -46,7 +46,7 @@ class WritersSite(Site):
         self.database.create_superuser("nightly")
         self.other.write("etc/nightly.json", application.login(self.database.engine, self.database.port, "nightly", "nightly"))
         for host, login in (self.members[0], "database"), (self.other, "database"), (self.other, "nightly"):
-            host.start(f"{login}-requests", "/srv/bin/job.py", f"/srv/etc/{login}.json", self.directory / f"start-{login}")
+            host.start(f"{login}-requests", "/srv/bin/job.py", f"/srv/etc/{login}.json", self.directory / f"start-{login}", errors="jobs")
 
     def follow(self, at: int) -> None:
         """Acts when an agent's log shows that a step has begun. The application's jobs would otherwise write before the lockout."""
@@ -94,10 +94,12 @@ class WritersSite(Site):
         rollout = wait_for("the rollout to stand still", self.settled, 1, (HarnessError,))
         self.lockkeeper.run("status", "--why")
         self.lockkeeper.run("history", "--diff")
+        (past,) = json.loads(self.lockkeeper.run("history", "--json", log="polls").stdout)["rollouts"]
         acknowledged = [request for request in oracle.read_requests(self.directory) if "error" not in request]
         kept = {token for (token,) in self.database.sql("select token from notes")}
         return {
             "state": rollout["state"],
+            "halts": len(past["halts"]),
             "acknowledged": len(acknowledged),
             "by_jobs": sum("job" in request for request in acknowledged),
             "lost": sum(request["token"] not in kept for request in acknowledged),
