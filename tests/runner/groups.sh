@@ -72,10 +72,25 @@ note_verdict() {
   if [ "$3" = ok ]; then touch "target/passed/$1/$2"; else rm -f "target/passed/$1/$2"; fi
 }
 
+# part NAME COMMAND...: runs it. If it fails, the file $failures gets the lines up to its first verdict of failure, and its last ones,
+# unless a part within it has reported already.
+part() {
+  local output reported first
+  output=$(mktemp "$work/part.XXXXXX") reported=$(wc -c <"$failures")
+  "${@:2}" 2>&1 | tee "$output" && return 0
+  [ "$(wc -c <"$failures")" = "$reported" ] || return 1
+  first=$(grep -anwm1 FAILED "$output" | cut -d: -f1)
+  awk -v name="$1" -v first="${first:-0}" -v last="$(wc -l <"$output")" '
+    BEGIN { print "-- " name }
+    (NR > first - 40 && NR <= first) || NR > last - 40 { print (NR > shown + 1 ? "...\n" : "") substr($0, 1, 1000); shown = NR }' "$output" >>"$failures"
+  return 1
+}
+
 # each COMMAND...: runs every one, each a text of words, also after one has failed.
 each() {
   local command code=0
-  for command in "$@"; do $command || code=1; done
+  # shellcheck disable=SC2086
+  for command in "$@"; do part "$command" $command || code=1; done
   return "$code"
 }
 

@@ -52,7 +52,7 @@ run_tests() {
     printf '\n     Running %s at %(%T)T\n' "$name"
     # Stable Rust prints each test's time only with RUSTC_BOOTSTRAP.
     (cd "$directory" && CARGO_MANIFEST_DIR=$directory RUST_TEST_THREADS=$threads RUSTC_BOOTSTRAP=1 \
-      "$program" -Z unstable-options --report-time --exact "${names[@]}" </dev/null) || code=1
+      part "$name" "$program" -Z unstable-options --report-time --exact "${names[@]}" </dev/null) || code=1
   done < <(cut -f2-4 <<<"$found" | uniq)
   return "$code"
 }
