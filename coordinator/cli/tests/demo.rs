@@ -191,22 +191,25 @@ fn a_migration_that_fails_is_rolled_back_and_no_request_fails() {
 }
 
 #[test]
-fn an_interrupted_demo_leaves_no_process_behind() {
+fn an_interrupted_demo_stops_its_upgrade_and_leaves_no_process_behind() {
     let _alone = alone();
     let home = tempfile::tempdir().unwrap();
     let keep = home.path().join("kept");
     let mut child = demo(&keep).stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap();
-    let log = keep.join("client.log");
-    wait_for("the client to begin", PATIENCE, || {
+    wait_for("the outage, in which the client's requests are held", PATIENCE, || {
         assert!(child.try_wait().unwrap().is_none(), "the demo ended by itself");
-        std::fs::read_to_string(&log).is_ok_and(|text| text.contains("\"status\":200"))
+        keep.join("db/library.db.fenced").exists()
     });
-    assert!(of_the_demo(&keep).len() > 5, "agents, applications, balancer and client run");
+    assert!(of_the_demo(&keep).len() > 5, "the demo, agents, balancer and client run");
     let pid = rustix::process::Pid::from_child(&child);
     rustix::process::kill_process(pid, rustix::process::Signal::INT).unwrap();
     wait_for("the demo to end", GONE, || child.try_wait().unwrap().is_some());
     assert_eq!(child.wait().unwrap().code(), Some(130));
     assert_eq!(of_the_demo(&keep), Vec::<String>::new());
+    for member in ["n1", "n2", "n3"] {
+        let log = std::fs::read_to_string(keep.join(format!("app-{member}.log"))).unwrap();
+        assert_eq!(log.matches(r#""event":"start""#).count(), 1, "only the old release has run: {log}");
+    }
 }
 
 #[test]

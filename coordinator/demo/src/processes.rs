@@ -217,11 +217,15 @@ impl Drop for Inner {
     fn drop(&mut self) {
         let mut children = std::mem::take(self.children.get_mut().unwrap_or_else(PoisonError::into_inner));
         children.sort_by(|(a, _), (b, _)| a.cmp(b));
-        for (_, child) in &mut children {
+        for (role, child) in &mut children {
             drop(child.stdin.take());
-            // A paused agent hears nothing but this.
-            let _gone_meanwhile =
-                known(child.id()).map(|pid| rustix::process::kill_process(pid, Signal::CONT));
+            // The client would wait for its held requests, and the upgrade go on meanwhile. A paused agent hears only SIGCONT.
+            let signals: &[Signal] =
+                if *role == Role::Client { &[Signal::KILL] } else { &[Signal::TERM, Signal::CONT] };
+            for signal in signals {
+                let _gone_meanwhile =
+                    known(child.id()).map(|pid| rustix::process::kill_process(pid, *signal));
+            }
         }
         for (role, child) in &mut children {
             if let Err(error) = end(child) {
