@@ -79,6 +79,7 @@ fn every_command_of_the_design_exists() {
         "doctor",
         "members",
         "isolate",
+        "isolation verify",
         "isolation prove",
         "isolation lift",
         "audit show",
@@ -138,13 +139,9 @@ fn every_command_is_in_exactly_one_group() {
 #[test]
 fn plain_aliases_mean_the_released_commands() {
     let read = |line: &str| format!("{:?}", Cli::read(words_of(&format!("lockkeeper {line}"))).unwrap());
-    for (plain, released) in [
-        ("changes", "owed"),
-        ("isolation verify n1", "isolation prove n1"),
-        ("manual done", "by-hand done"),
-        ("emergency show", "breakglass show"),
-        ("trial --to 2 --disk-space 5GB", "trial --to 2 --room 5GB"),
-    ] {
+    for (plain, released) in
+        [("changes", "owed"), ("manual done", "by-hand done"), ("emergency show", "breakglass show")]
+    {
         assert_eq!(read(plain), read(released));
     }
 }

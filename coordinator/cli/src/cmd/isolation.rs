@@ -46,11 +46,13 @@ enum Command {
     /// give no answer, and the rules must have counted the refused packets. Allowed addresses with a port
     /// must answer.
     #[command(after_long_help = PROVE_HELP)]
-    #[command(visible_alias = "verify")]
-    Prove(ProveArgs),
+    Verify(ProveArgs),
     /// Reconnect this machine to the network; needs an approver's certificate.
     #[command(after_long_help = LIFT_HELP)]
     Lift(LiftArgs),
+    /// The older name of verify.
+    #[command(after_long_help = PROVE_HELP)]
+    Prove(ProveArgs),
 }
 
 #[derive(Debug, clap::Args)]
@@ -86,7 +88,7 @@ Ctrl-C: either all rules are installed or none; run it again.
 Exit codes: 0 isolated, also if it was before; 1 error (LK7021: another machine's name; LK56xx); 64
   the allow list is empty and --yes is missing.
 Example:
-  lockkeeper isolate n2 --reason 'drill' && lockkeeper isolation prove n2";
+  lockkeeper isolate n2 --reason 'drill' && lockkeeper isolation verify n2";
 
 const PROVE_HELP: &str = "\
 Changes: records the time of the verification.
@@ -136,7 +138,7 @@ pub async fn isolate(scene: &Scene, args: IsolateArgs) -> Result<Exit, CliError>
 
 pub async fn run(scene: &Scene, args: Args) -> Result<Exit, CliError> {
     match args.command {
-        Command::Prove(args) => proven(scene, args).await,
+        Command::Verify(args) | Command::Prove(args) => proven(scene, args).await,
         Command::Lift(args) => lift(scene, args).await,
     }
 }
@@ -158,7 +160,7 @@ async fn proven(scene: &Scene, args: ProveArgs) -> Result<Exit, CliError> {
     if args.json {
         let json = serde_json::to_string(&proof);
         out::data(
-            &json.map_err(|e| CliError::BadAnswer { what: "isolation prove", reason: e.to_string() })?,
+            &json.map_err(|e| CliError::BadAnswer { what: "isolation verify", reason: e.to_string() })?,
         )?;
         return Ok(Exit::Done);
     }

@@ -18,7 +18,7 @@ pub struct Args {
     /// The command, such as `plan` or `cluster apply` (default: lockkeeper itself).
     #[arg(value_name = "COMMAND")]
     command: Vec<String>,
-    /// Write the pages of all commands into this directory instead.
+    /// Write the pages of all commands into this existing directory instead.
     #[arg(short, long, value_name = "DIR", conflicts_with = "command")]
     output: Option<PathBuf>,
 }

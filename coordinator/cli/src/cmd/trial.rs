@@ -53,11 +53,20 @@ pub struct Options {
     rate: Option<u32>,
     /// Free disk space for the trial's copy on the database server, its standbys and its archive, such as
     /// 80GB (default: trial.disk_space). Needed where it cannot be measured, unless the database is small.
-    #[arg(long, visible_alias = "disk-space", value_name = "SIZE", requires = "target", value_parser = parse_space)]
+    #[arg(long, value_name = "SIZE", requires = "target", value_parser = parse_space)]
+    disk_space: Option<u64>,
+    /// The same as --disk-space.
+    #[arg(long, value_name = "SIZE", requires = "target", value_parser = parse_space)]
+    #[arg(conflicts_with = "disk_space", help_heading = "Older options")]
     room: Option<u64>,
 }
 
 impl Options {
+    /// The free disk space in bytes, if the operator has stated it.
+    pub fn space(&self) -> Option<u64> {
+        self.disk_space.or(self.room)
+    }
+
     /// The request for a trial of a version; with an empty one, for the last trials.
     pub fn request(&self, to: String) -> OperatorTrialRequest {
         OperatorTrialRequest {
@@ -65,14 +74,9 @@ impl Options {
             member: self.on.clone().unwrap_or_default(),
             most_active: self.stop_if_load.unwrap_or_default(),
             rate: self.rate.unwrap_or_default(),
-            room: self.room.unwrap_or_default(),
+            room: self.space().unwrap_or_default(),
             ..OperatorTrialRequest::default()
         }
-    }
-
-    /// Whether the operator has said how much disk space is free.
-    pub const fn names_space(&self) -> bool {
-        self.room.is_some()
     }
 
     /// As they are typed, each with a leading space.
@@ -81,7 +85,7 @@ impl Options {
             self.on.as_ref().map(|member| format!(" --on {member}")),
             self.stop_if_load.map(|sessions| format!(" --stop-if-load {sessions}")),
             self.rate.map(|rate| format!(" --rate {rate}")),
-            self.room.map(|bytes| format!(" --disk-space {}MB", bytes / 1_000_000)),
+            self.space().map(|bytes| format!(" --disk-space {}MB", bytes / 1_000_000)),
         ];
         words.into_iter().flatten().collect()
     }

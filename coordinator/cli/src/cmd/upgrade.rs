@@ -60,7 +60,7 @@ pub struct Args {
     #[arg(long, value_name = "CODE[:SUBJECT]", value_parser = apply::finding)]
     skip: Vec<String>,
     /// Do not run a trial. One that failed earlier, or a policy that requires one, still blocks the upgrade.
-    #[arg(long, conflicts_with_all = ["on", "stop_if_load", "rate", "room"])]
+    #[arg(long, conflicts_with_all = ["on", "stop_if_load", "rate", "disk_space", "room"])]
     no_trial: bool,
     #[command(flatten)]
     trial: trial::Options,

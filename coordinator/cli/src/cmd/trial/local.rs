@@ -238,7 +238,7 @@ fn order(args: &Args, spec: DatabaseSpec, command: CommandSpec) -> Result<TrialO
         setup: TrialSetup { local: true, start, ..TrialSetup::default() },
         most_active: args.options.stop_if_load,
         rate: args.options.rate,
-        room: args.options.room,
+        room: args.options.space(),
         by: String::new(),
     })
 }

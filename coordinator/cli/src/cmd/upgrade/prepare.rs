@@ -45,7 +45,7 @@ fn only_slow<'a>(findings: &'a [Finding], skip: &[String]) -> Option<&'a Finding
 fn space_question(findings: &[Finding], options: &trial::Options) -> Option<String> {
     let unknown = findings.iter().filter(|finding| finding.code == code::SPACE_UNKNOWN);
     let lines: String = unknown.map(|finding| format!("{}: {}.\n", finding.subject, finding.text)).collect();
-    (!lines.is_empty() && !options.names_space()).then(|| {
+    (!lines.is_empty() && options.space().is_none()).then(|| {
         format!("{lines}A full disk stops the database for everybody; --disk-space sets a limit.\nIs twice that much space free?")
     })
 }
@@ -327,6 +327,7 @@ mod tests {
         };
         assert!(asks(code::SPACE_UNKNOWN, &[]));
         assert!(!asks(code::SPACE_UNKNOWN, &["--disk-space", "1GB"]));
+        assert!(!asks(code::SPACE_UNKNOWN, &["--room", "1GB"]));
         assert!(!asks(code::UNFINISHED, &[]));
     }
 
