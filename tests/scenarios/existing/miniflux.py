@@ -100,6 +100,8 @@ def pause(site: Site) -> None:
     members, db = install(site, "nginx")
     with Readers(db):
         script = [by_script(site, members, db) for _ in range(5)]
+    # The script has failed requests, and nginx would avoid those members for another ten seconds.
+    db.run("systemctl restart nginx")
     set_up(site)
     forecasts, outages, waits = [], [], []
     for _ in range(5):
