@@ -379,6 +379,8 @@ fn judgement(name: &DatabaseName, mut done: Done, read: Result<String, Failure>)
 
 /// Runs what waits for files or for SQLite on a thread that may wait.
 async fn blocking<T: Send + 'static>(job: impl FnOnce() -> Answer<T> + Send + 'static) -> Answer<T> {
+    // Boxed, so that tokio's task code is compiled once for each result type, and not for each caller.
+    let job: Box<dyn FnOnce() -> Answer<T> + Send> = Box::new(job);
     match tokio::task::spawn_blocking(job).await {
         Ok(answer) => answer,
         Err(error) => {

@@ -29,6 +29,8 @@ pub(crate) fn failed(what: &str, path: &Path) -> impl Fn(std::io::Error) -> Fail
 pub(crate) async fn blocking<T: Send + 'static>(
     work: impl FnOnce() -> Result<T, Failure> + Send + 'static,
 ) -> Result<T, Failure> {
+    // Boxed, so that tokio's task code is compiled once for each result type, and not for each caller.
+    let work: Box<dyn FnOnce() -> Result<T, Failure> + Send> = Box::new(work);
     match tokio::task::spawn_blocking(work).await {
         Ok(result) => result,
         Err(error) => Err(HostCode::Files.failure(format!("the file work broke off: {error}"))),

@@ -6,6 +6,7 @@ use crate::{
     instance::{Instance, Login},
 };
 use async_trait::async_trait;
+use futures::future::BoxFuture;
 use std::{fmt, time::Duration};
 use tokio::sync::Mutex;
 
@@ -134,17 +135,20 @@ impl<E: Protocol> Session<E> {
         }
     }
 
-    async fn ask(&self, sql: &str) -> Result<Vec<Row>, Failed> {
-        let gone = |why: &str| Failed::Gone(DatabaseCode::Unreachable.refuse(why));
-        let mut place = self.connection.lock().await;
-        let mut connection = place.take().ok_or_else(|| gone("the connection is already closed"))?;
-        let answer = match tokio::time::timeout(self.limit, E::ask(&mut connection, sql)).await {
-            Err(_elapsed) => return Err(gone("the server did not answer within the statement timeout")),
-            Ok(Err(gone @ Failed::Gone(_))) => return Err(gone),
-            Ok(answer) => answer,
-        };
-        *place = Some(connection);
-        answer
+    /// Boxed, so that the compiler proves it `Send` once, and not for each trait method that awaits it.
+    fn ask<'a>(&'a self, sql: &'a str) -> BoxFuture<'a, Result<Vec<Row>, Failed>> {
+        Box::pin(async move {
+            let gone = |why: &str| Failed::Gone(DatabaseCode::Unreachable.refuse(why));
+            let mut place = self.connection.lock().await;
+            let mut connection = place.take().ok_or_else(|| gone("the connection is already closed"))?;
+            let answer = match tokio::time::timeout(self.limit, E::ask(&mut connection, sql)).await {
+                Err(_elapsed) => return Err(gone("the server did not answer within the statement timeout")),
+                Ok(Err(gone @ Failed::Gone(_))) => return Err(gone),
+                Ok(answer) => answer,
+            };
+            *place = Some(connection);
+            answer
+        })
     }
 }
 

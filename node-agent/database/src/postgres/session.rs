@@ -10,6 +10,7 @@ pub use crate::{
     instance::{Instance, Login},
     purpose::Purpose,
 };
+use futures::future::BoxFuture;
 use secrecy::ExposeSecret;
 use std::{
     sync::{
@@ -96,6 +97,9 @@ impl Drop for Connection {
 
 /// One use of a connection. Dropping it ends the connection, unless that is idle and has a [`Spare`]; what was not committed is
 /// undone by the server.
+///
+/// The methods that call the driver box their futures. Otherwise the compiler proves the driver's futures `Send` again for each
+/// trait method that awaits one, which is slow.
 #[derive(Debug)]
 pub struct Session {
     connection: Arc<Connection>,
@@ -169,61 +173,67 @@ impl Session {
     }
 
     /// Logs in; `None` when the server has no such database.
-    pub async fn open(
-        instance: &Instance,
-        database: &str,
-        login: &Login,
+    pub fn open<'a>(
+        instance: &'a Instance,
+        database: &'a str,
+        login: &'a Login,
         purpose: Purpose,
-    ) -> Answer<Option<Self>> {
-        let mut config = Config::new();
-        config
-            .host(instance.address().await?)
-            .port(instance.port)
-            .user(&login.user)
-            .password(login.password.expose_secret())
-            .dbname(database)
-            .application_name(PROGRAM)
-            .connect_timeout(CONNECT_LIMIT)
-            .keepalives_idle(KEEP_ALIVE)
-            .keepalives_interval(KEEP_ALIVE / 6)
-            .options(purpose.options() + login_options(login))
-            .ssl_mode(if instance.tls.is_some() { SslMode::Require } else { SslMode::Disable });
-        let opened = tokio::time::timeout(CONNECT_LIMIT, connect(&config, instance)).await;
-        match opened {
-            Err(_elapsed) => Err(DatabaseCode::Unreachable
-                .refuse(format!("{instance} did not answer within {} s", CONNECT_LIMIT.as_secs()))),
-            Ok(Ok((client, driver, version))) => {
-                let connection = Connection { client, driver, limit: purpose.limit(), idle: false.into() };
-                Ok(Some(Self::on(Arc::new(connection), version, instance)))
+    ) -> BoxFuture<'a, Answer<Option<Self>>> {
+        Box::pin(async move {
+            let mut config = Config::new();
+            config
+                .host(instance.address().await?)
+                .port(instance.port)
+                .user(&login.user)
+                .password(login.password.expose_secret())
+                .dbname(database)
+                .application_name(PROGRAM)
+                .connect_timeout(CONNECT_LIMIT)
+                .keepalives_idle(KEEP_ALIVE)
+                .keepalives_interval(KEEP_ALIVE / 6)
+                .options(purpose.options() + login_options(login))
+                .ssl_mode(if instance.tls.is_some() { SslMode::Require } else { SslMode::Disable });
+            let opened = tokio::time::timeout(CONNECT_LIMIT, connect(&config, instance)).await;
+            match opened {
+                Err(_elapsed) => Err(DatabaseCode::Unreachable
+                    .refuse(format!("{instance} did not answer within {} s", CONNECT_LIMIT.as_secs()))),
+                Ok(Ok((client, driver, version))) => {
+                    let connection =
+                        Connection { client, driver, limit: purpose.limit(), idle: false.into() };
+                    Ok(Some(Self::on(Arc::new(connection), version, instance)))
+                }
+                Ok(Err(Opening::Refused(refusal))) => Err(refusal),
+                Ok(Err(Opening::Failed(error))) => match error.code() {
+                    Some(code) if *code == SqlState::INVALID_CATALOG_NAME => Ok(None),
+                    // A server never finds fault with the form of what we begin with; a pooler does, as it cannot pass it on.
+                    Some(code) if *code == SqlState::PROTOCOL_VIOLATION => {
+                        Err(pooler(instance, &format!("it answers {:?}", told(&error))))
+                    }
+                    // It does not know a setting that every version from 9.6 on has.
+                    Some(code) if *code == SqlState::UNDEFINED_OBJECT => {
+                        Err(too_old(instance, &format!("an old version ({})", told(&error))))
+                    }
+                    // Classes 53 and 57: too many connections, starting up, shutting down.
+                    Some(code) if matches!(code.code().get(..2), Some("53" | "57")) => {
+                        Err(DatabaseCode::Unreachable
+                            .refuse(format!("{instance} is not ready: {}", told(&error))))
+                    }
+                    Some(code) if *code == SqlState::READ_ONLY_SQL_TRANSACTION => {
+                        Err(login_triggers::writes(database, login, &told(&error)))
+                    }
+                    // The password is checked first, so the database has no part in it and may not exist.
+                    Some(code) if *code == SqlState::INVALID_PASSWORD => Err(DatabaseCode::Admin
+                        .refuse(format!("{instance} refused {}: {}", login.user, told(&error)))),
+                    Some(_) => Err(DatabaseCode::Admin.refuse(format!(
+                        "{instance} refused {} on {database}: {}",
+                        login.user,
+                        told(&error)
+                    ))),
+                    None => Err(DatabaseCode::Unreachable
+                        .refuse(format!("{instance} cannot be reached: {}", told(&error)))),
+                },
             }
-            Ok(Err(Opening::Refused(refusal))) => Err(refusal),
-            Ok(Err(Opening::Failed(error))) => match error.code() {
-                Some(code) if *code == SqlState::INVALID_CATALOG_NAME => Ok(None),
-                // A server never finds fault with the form of what we begin with; a pooler does, as it cannot pass it on.
-                Some(code) if *code == SqlState::PROTOCOL_VIOLATION => {
-                    Err(pooler(instance, &format!("it answers {:?}", told(&error))))
-                }
-                // It does not know a setting that every version from 9.6 on has.
-                Some(code) if *code == SqlState::UNDEFINED_OBJECT => {
-                    Err(too_old(instance, &format!("an old version ({})", told(&error))))
-                }
-                // Classes 53 and 57: too many connections, starting up, shutting down.
-                Some(code) if matches!(code.code().get(..2), Some("53" | "57")) => {
-                    Err(DatabaseCode::Unreachable
-                        .refuse(format!("{instance} is not ready: {}", told(&error))))
-                }
-                Some(code) if *code == SqlState::READ_ONLY_SQL_TRANSACTION => {
-                    Err(login_triggers::writes(database, login, &told(&error)))
-                }
-                Some(_) => Err(DatabaseCode::Admin.refuse(format!(
-                    "{instance} refused {} on {database}: {}",
-                    login.user,
-                    told(&error)
-                ))),
-                None => Err(DatabaseCode::Unreachable
-                    .refuse(format!("{instance} cannot be reached: {}", told(&error)))),
-            },
-        }
+        })
     }
 
     /// Whether the server replays another one. Refuses a pooler that lets us in and leaves out what we asked for: then no
@@ -243,19 +253,25 @@ impl Session {
     }
 
     /// Rows of a statement whose columns are all text.
-    pub async fn rows(&self, sql: &str, values: &[&(dyn ToSql + Sync)]) -> Answer<Vec<Row>> {
-        let rows = self.waited(self.connection.client.query(sql, values)).await?;
-        let rows = rows.map_err(|error| failed(&error))?;
-        rows.iter()
-            .map(|row| {
-                (0..row.len())
-                    .map(|column| match row.try_get::<_, Option<Text>>(column) {
-                        Ok(text) => Ok(text.map(|Text(text)| text)),
-                        Err(error) => Err(failed(&error)),
-                    })
-                    .collect()
-            })
-            .collect()
+    pub fn rows<'a>(
+        &'a self,
+        sql: &'a str,
+        values: &'a [&(dyn ToSql + Sync)],
+    ) -> BoxFuture<'a, Answer<Vec<Row>>> {
+        Box::pin(async move {
+            let rows = self.waited(self.connection.client.query(sql, values)).await?;
+            let rows = rows.map_err(|error| failed(&error))?;
+            rows.iter()
+                .map(|row| {
+                    (0..row.len())
+                        .map(|column| match row.try_get::<_, Option<Text>>(column) {
+                            Ok(text) => Ok(text.map(|Text(text)| text)),
+                            Err(error) => Err(failed(&error)),
+                        })
+                        .collect()
+                })
+                .collect()
+        })
     }
 
     /// The first column of every row; a null is an empty text.
@@ -275,13 +291,15 @@ impl Session {
     }
 
     /// The same outside of a transaction; none if the server does not offer what is asked, or not with its present settings.
-    pub async fn value_if_offered(&self, sql: &str) -> Answer<Option<String>> {
-        const NOT_OFFERED: [SqlState; 2] =
-            [SqlState::FEATURE_NOT_SUPPORTED, SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE];
-        match self.waited(self.connection.client.query_one(sql, &[])).await? {
-            Err(error) if error.code().is_some_and(|code| NOT_OFFERED.contains(code)) => Ok(None),
-            row => row.and_then(|row| row.try_get(0)).map(Some).map_err(|error| failed(&error)),
-        }
+    pub fn value_if_offered<'a>(&'a self, sql: &'a str) -> BoxFuture<'a, Answer<Option<String>>> {
+        Box::pin(async move {
+            const NOT_OFFERED: [SqlState; 2] =
+                [SqlState::FEATURE_NOT_SUPPORTED, SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE];
+            match self.waited(self.connection.client.query_one(sql, &[])).await? {
+                Err(error) if error.code().is_some_and(|code| NOT_OFFERED.contains(code)) => Ok(None),
+                row => row.and_then(|row| row.try_get(0)).map(Some).map_err(|error| failed(&error)),
+            }
+        })
     }
 
     /// Runs statements that answer nothing.
@@ -330,11 +348,13 @@ impl Session {
         Ok(self.try_run("set session_replication_role = replica").await?.is_ok())
     }
 
-    async fn batch(&self, sql: &str) -> Answer<Result<(), tokio_postgres::Error>> {
-        let ran = self.waited(self.connection.client.batch_execute(sql)).await?;
-        // Its own `begin` may have run, and its `commit` not.
-        self.unsettled.fetch_add(usize::from(ran.is_err()), Ordering::Relaxed);
-        Ok(ran)
+    fn batch<'a>(&'a self, sql: &'a str) -> BoxFuture<'a, Answer<Result<(), tokio_postgres::Error>>> {
+        Box::pin(async move {
+            let ran = self.waited(self.connection.client.batch_execute(sql)).await?;
+            // Its own `begin` may have run, and its `commit` not.
+            self.unsettled.fetch_add(usize::from(ran.is_err()), Ordering::Relaxed);
+            Ok(ran)
+        })
     }
 
     async fn waited<T>(&self, asked: impl Future<Output = T>) -> Answer<T> {
