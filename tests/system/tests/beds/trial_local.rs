@@ -36,7 +36,16 @@ fn kinto_is_tried_in_one_command() -> Result<()> {
     ensure!(changes.is_some_and(|all| all.iter().any(|one| one["kind"] == "index")), "{passed:#}");
     ensure!(passed["took"]["upgrade-database"].is_u64(), "{passed:#}");
     ensure!(run(&["true"], 2)?["end"]["verdict"] == "open");
-    run(&["kinot", "migrate"], 1)?;
+    // A refusal names only what is wrong: neither the URL's options for a program, nor a database for a password.
+    let ran = host.run(WITHIN, &[&trial[..], &["kinot", "migrate"]].concat())?;
+    ensure!(ran.code == 1 && ran.stderr.contains("LK7031") && !ran.stderr.contains("sslrootcert"), "{ran:?}");
+    let mistyped = url.replace('@', "x@");
+    let mistyped = trial.map(|word| if word == url { &mistyped } else { word });
+    let ran = host.run(WITHIN, &[&mistyped[..], &migrate].concat())?;
+    ensure!(
+        ran.code == 1 && ran.stderr.contains("28P01") && !ran.stderr.contains("on lockkeeper"),
+        "{ran:?}"
+    );
 
     // An overlay cannot keep its changes on another one. That is found before anything is copied.
     let layered = "cd /var/lib && mkdir l u w layered && mount -t overlay -o lowerdir=l,upperdir=u,workdir=w overlay layered";
