@@ -13,6 +13,9 @@ pub const MYSQL_MARK: &str = "__failed_";
 /// The bytes of a name in PostgreSQL, which cuts longer ones without an error.
 pub const POSTGRES_NAME_MAX: usize = 63;
 
+/// The characters of a database's name in MariaDB and MySQL. All of ours are ASCII.
+pub const MYSQL_NAME_MAX: usize = 64;
+
 /// It leaves room for the number that is added when the same backup is restored again.
 pub fn on_postgres(live: &str, set: &str) -> String {
     let room = POSTGRES_NAME_MAX.saturating_sub(POSTGRES_MARK.len() + set.len() + "_99".len());
@@ -22,7 +25,7 @@ pub fn on_postgres(live: &str, set: &str) -> String {
 /// Where the restore with this token keeps the tables of `live`.
 pub fn on_mysql(live: &str, token: Token) -> String {
     let end = format!("{MYSQL_MARK}{}_{}", token.generation.0, token.index.0);
-    format!("{}{end}", within(live, 64_usize.saturating_sub(end.len())))
+    format!("{}{end}", within(live, MYSQL_NAME_MAX.saturating_sub(end.len())))
 }
 
 /// The name that the restore of this backup gave it, on the engines whose failed databases Lockkeeper drops.

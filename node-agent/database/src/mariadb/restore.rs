@@ -5,11 +5,8 @@ use crate::{
     Answer, DatabaseCode,
     backup::{set::BackupSet, space},
 };
-use lockkeeper_core::ids::ClusterId;
+use lockkeeper_core::{ids::ClusterId, spec::failed_name::MYSQL_NAME_MAX};
 use std::{collections::BTreeMap, path::Path};
-
-/// Longest name of a database, in characters; all of ours are ASCII.
-pub(super) const NAME_MAX: usize = 64;
 
 /// What a database was made with.
 const MADE_WITH: &str = "
@@ -45,7 +42,7 @@ impl MariaDb {
         name: &str,
         group: &ClusterId,
     ) -> Answer<()> {
-        if name.len() > NAME_MAX {
+        if name.len() > MYSQL_NAME_MAX {
             return Err(DatabaseCode::LoginName.refuse(format!("{name} is too long for a database's name")));
         }
         let session = &found.server.session;

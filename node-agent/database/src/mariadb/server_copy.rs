@@ -8,7 +8,7 @@ use super::{
     definers::{self, Definers},
     dump::{ActingAs, Content, FILES},
     marks,
-    restore::{NAME_MAX, drop_database, made_as, made_with},
+    restore::{drop_database, made_as, made_with},
     session::Session,
     sql,
     swap::drop_programs,
@@ -22,6 +22,7 @@ use crate::{
 use lockkeeper_core::{
     cluster::WayBack,
     ids::{ClusterId, Token},
+    spec::failed_name::MYSQL_NAME_MAX,
 };
 use serde::{Deserialize, Serialize};
 use std::{collections::BTreeMap, path::Path};
@@ -135,7 +136,7 @@ impl MariaDb {
         if let WayBack::Tablespaces { from_bytes, .. } = self.spec.way_back {
             let data = data_directory(session).await?;
             match (data, self.why_no_tablespaces(session).await?) {
-                (Some(data), None) if name.len() <= NAME_MAX => {
+                (Some(data), None) if name.len() <= MYSQL_NAME_MAX => {
                     for earlier in self.copies(session, group).await? {
                         drop_database(session, &earlier).await?;
                     }
