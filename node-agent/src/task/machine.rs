@@ -339,7 +339,7 @@ fn passed(known: &Known) -> String {
 
 const fn cause(known: &Known) -> (AgentCode, &'static str) {
     if known.cancelled {
-        (AgentCode::Cancelled, "it was cancelled")
+        (AgentCode::Cancelled, "the step did not finish")
     } else {
         (AgentCode::DeadlinePassed, "the hard deadline passed")
     }
