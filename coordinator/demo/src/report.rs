@@ -86,11 +86,17 @@ fn axis(length_ms: u64, width: u64) -> String {
 }
 
 fn summary(result: &DemoResult) -> Vec<String> {
-    let upgrader = match (&result.upgrader, &result.token) {
-        (Some(member), Some(token)) => format!("upgrader {member}, token {token}"),
-        (Some(member), None) => format!("upgrader {member}"),
+    let counts = format!(
+        "{} of the live database, {}",
+        count(result.database_upgrades, "upgrade"),
+        count(result.attempts, "attempt")
+    );
+    let migration = match (&result.upgrader, &result.token) {
+        (Some(member), Some(token)) => format!("upgrader {member}, token {token} · {counts}"),
+        (Some(member), None) => format!("upgrader {member} · {counts}"),
+        // The counts come from the live database, and the restored one knows of no attempt.
         (None, _) if result.state == Outcome::Restored => "the backup was restored".to_owned(),
-        (None, _) => "nobody upgraded".to_owned(),
+        (None, _) => format!("nobody upgraded · {counts}"),
     };
     let requests = &result.requests;
     let outside = requests.failed_outside_outage;
@@ -109,12 +115,7 @@ fn summary(result: &DemoResult) -> Vec<String> {
     let violated = result.invariants.violated.len();
     let late = &result.late_writes;
     let mut lines = vec![
-        format!(
-            "{upgrader} · {} of the live database, {} · {}",
-            count(result.database_upgrades, "upgrade"),
-            count(result.attempts, "attempt"),
-            count(result.leader_changes, "leader change")
-        ),
+        format!("{migration} · {}", count(result.leader_changes, "leader change")),
         format!(
             "requests {}: {} ok, {} failed{outside}{held}",
             grouped(requests.total),
