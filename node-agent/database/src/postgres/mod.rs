@@ -21,6 +21,7 @@ mod discover;
 mod disks;
 mod dump;
 mod equal;
+mod errors;
 mod extensions;
 mod foreign;
 mod functions;

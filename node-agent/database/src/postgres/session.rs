@@ -1,6 +1,6 @@
 //! Connections to PostgreSQL: every one has a name, a purpose, a limit on connecting and a limit on every statement.
 
-use super::login_triggers;
+use super::errors::{failed, not_logged_in, pooler, silent, told, too_old};
 use crate::{
     Answer, DatabaseCode, Refusal,
     door::sessions::PROGRAM,
@@ -34,7 +34,7 @@ const IDLE_ACT_LIMIT: Duration = Duration::from_secs(8);
 /// How much longer than the server's own limit an answer may take to arrive.
 const ANSWER_SLACK: Duration = Duration::from_secs(5);
 /// The oldest PostgreSQL that has all that is asked of it.
-const OLDEST: u32 = 13;
+pub(super) const OLDEST: u32 = 13;
 /// Limits of the server on whole sessions and transactions, and since which version there are such. A backup lasts as long
 /// as it lasts; every statement has a limit of its own.
 const SERVERS_LIMITS: [(u32, &str); 2] = [(14, "idle_session_timeout"), (17, "transaction_timeout")];
@@ -203,35 +203,10 @@ impl Session {
                     Ok(Some(Self::on(Arc::new(connection), version, instance)))
                 }
                 Ok(Err(Opening::Refused(refusal))) => Err(refusal),
-                Ok(Err(Opening::Failed(error))) => match error.code() {
-                    Some(code) if *code == SqlState::INVALID_CATALOG_NAME => Ok(None),
-                    // A server never finds fault with the form of what we begin with; a pooler does, as it cannot pass it on.
-                    Some(code) if *code == SqlState::PROTOCOL_VIOLATION => {
-                        Err(pooler(instance, &format!("it answers {:?}", told(&error))))
-                    }
-                    // It does not know a setting that every version from 9.6 on has.
-                    Some(code) if *code == SqlState::UNDEFINED_OBJECT => {
-                        Err(too_old(instance, &format!("an old version ({})", told(&error))))
-                    }
-                    // Classes 53 and 57: too many connections, starting up, shutting down.
-                    Some(code) if matches!(code.code().get(..2), Some("53" | "57")) => {
-                        Err(DatabaseCode::Unreachable
-                            .refuse(format!("{instance} is not ready: {}", told(&error))))
-                    }
-                    Some(code) if *code == SqlState::READ_ONLY_SQL_TRANSACTION => {
-                        Err(login_triggers::writes(database, login, &told(&error)))
-                    }
-                    // The password is checked first, so the database has no part in it and may not exist.
-                    Some(code) if *code == SqlState::INVALID_PASSWORD => Err(DatabaseCode::Admin
-                        .refuse(format!("{instance} refused {}: {}", login.user, told(&error)))),
-                    Some(_) => Err(DatabaseCode::Admin.refuse(format!(
-                        "{instance} refused {} on {database}: {}",
-                        login.user,
-                        told(&error)
-                    ))),
-                    None => Err(DatabaseCode::Unreachable
-                        .refuse(format!("{instance} cannot be reached: {}", told(&error)))),
-                },
+                Ok(Err(Opening::Failed(error))) if error.code() == Some(&SqlState::INVALID_CATALOG_NAME) => {
+                    Ok(None)
+                }
+                Ok(Err(Opening::Failed(error))) => Err(not_logged_in(instance, database, login, &error)),
             }
         })
     }
@@ -366,14 +341,6 @@ impl Session {
     }
 }
 
-/// The refusal of an instance that is no server.
-fn pooler(instance: &Instance, seen: &str) -> Refusal {
-    DatabaseCode::Unsupported.refuse(format!(
-        "{instance} is a connection pooler, such as PgBouncer, and not the server itself ({seen}): write the server's own address \
-         into `instances`; the application may go on using the pooler"
-    ))
-}
-
 enum Opening {
     Refused(Refusal),
     Failed(tokio_postgres::Error),
@@ -420,12 +387,6 @@ pub(super) fn major(told: &str) -> u32 {
     told[..digits].parse().unwrap_or(0)
 }
 
-fn too_old(instance: &Instance, what: &str) -> Refusal {
-    DatabaseCode::Unsupported.refuse(format!(
-        "{instance} runs {what}; Lockkeeper needs PostgreSQL {OLDEST} or newer. Upgrade the server first"
-    ))
-}
-
 fn drive<F>(connection: F) -> JoinHandle<()>
 where
     F: Future<Output = Result<(), tokio_postgres::Error>> + Send + 'static,
@@ -436,45 +397,6 @@ where
             tracing::debug!(error = %told(&error), "a database connection ended");
         }
     })
-}
-
-fn failed(error: &tokio_postgres::Error) -> Refusal {
-    match error.code() {
-        Some(code) if *code == SqlState::INSUFFICIENT_PRIVILEGE => {
-            DatabaseCode::Admin.refuse(format!("{DENIED}{}", told(error)))
-        }
-        Some(code) if *code == SqlState::LOCK_NOT_AVAILABLE => DatabaseCode::Ledger
-            .refuse(format!("another operation or session holds the lock: {}", told(error))),
-        // 57P01 to 57P05, 25P03: the server ended the session, or is going down.
-        Some(code) if code.code().starts_with("57P") || code.code() == "25P03" => {
-            DatabaseCode::Unreachable.refuse(format!("the server ended the session: {}", told(error)))
-        }
-        Some(_) => DatabaseCode::Statement.refuse(told(error)),
-        None if error.is_closed() => {
-            DatabaseCode::Unreachable.refuse("the connection ended before the answer came")
-        }
-        None => DatabaseCode::Statement.refuse(told(error)),
-    }
-}
-
-fn silent() -> Refusal {
-    DatabaseCode::Unreachable.refuse("the server did not answer within the statement timeout")
-}
-
-/// The server's words, without the detail, which may hold row values.
-fn told(error: &tokio_postgres::Error) -> String {
-    match error.as_db_error() {
-        Some(db) => format!("{} (SQLSTATE {})", db.message(), db.code().code()),
-        None => {
-            let mut text = error.to_string();
-            let mut source = std::error::Error::source(error);
-            while let Some(cause) = source {
-                text = format!("{text}: {cause}");
-                source = cause.source();
-            }
-            text
-        }
-    }
 }
 
 #[cfg(test)]
