@@ -65,6 +65,14 @@ impl Bed {
         Self { server, spec, home }
     }
 
+    /// Before version 15 only a superuser can restore any other privileges of the schema `public` from a dump.
+    pub fn reset_public_schema(&self) {
+        if major() < 15 {
+            let sql = "grant create on schema public to public; revoke create on schema public from appowner";
+            self.server.sql("appdb", sql);
+        }
+    }
+
     /// The adapter of one member's agent.
     pub fn adapter(&self, member: &str) -> Postgres {
         self.adapter_for(member, self.spec.clone())

@@ -74,6 +74,7 @@ async fn with_every_feature(method: WayBack, superuser: bool) {
         }
     }
     if !superuser {
+        bed.reset_public_schema();
         without_superuser(&bed);
     }
     all_the_way(&bed).await;
@@ -124,9 +125,24 @@ async fn follow_the_advice(bed: &Bed) {
 #[tokio::test(flavor = "multi_thread")]
 async fn the_rights_that_check_prints_are_enough() {
     let bed = Bed::new();
+    bed.reset_public_schema();
     bed.server.sql("postgres", "alter role lockkeeper nosuperuser");
     assert_ne!(blocked(&bed.adapter("n1")).await, []);
     follow_the_advice(&bed).await;
+    all_the_way(&bed).await;
+}
+
+/// Before 15 the schema `public` of a new database belongs to a superuser, and from 15 on to the database's owner.
+#[tokio::test(flavor = "multi_thread")]
+async fn privileges_on_public_that_a_dump_cannot_restore_are_found_by_check() {
+    let mut bed = Bed::new();
+    bed.server.sql("appdb", "grant usage on schema public to reporting");
+    without_superuser(&bed);
+    bed.spec.way_back = WayBack::Dump;
+    let codes: Vec<String> =
+        blocked(&bed.adapter("n1")).await.into_iter().map(|failure| failure.code).collect();
+    assert_eq!(codes, if major() < 15 { vec!["LK5222"] } else { vec![] });
+    bed.spec.way_back = WayBack::Copy;
     all_the_way(&bed).await;
 }
 

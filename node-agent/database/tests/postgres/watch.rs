@@ -53,6 +53,7 @@ async fn declared_writers_are_restricted_until_the_unlock_and_get_their_settings
 #[tokio::test(flavor = "multi_thread")]
 async fn an_ordinary_administrator_says_that_it_cannot_watch_superusers() {
     let bed = Bed::new();
+    bed.reset_public_schema();
     assert_eq!(bed.adapter("n1").foreign_locks().await.unwrap().unwatched, [""; 0]);
     bed.server.sql(
         "postgres",
