@@ -165,7 +165,8 @@ class MariaDB:
         own_kit = ["env", f"LOCKKEEPER_MYSQL={self.programs}", kit()] if self.engine == "mysql" else [kit()]
         options = ["--innodb-buffer-pool-size=32M", "--loose-debug-no-sync", f"--bind-address={DATABASE}"]
         self.server.start("mariadb", *own_kit, "mariadb", self.home, *options)
-        wait_for("MariaDB", lambda: (self.home / "s.sock").exists() and listens(DATABASE, self.port))
+        # The socket's file exists a moment before the server listens on it.
+        wait_for("MariaDB", lambda: self.sql("select 1", database="mysql"), ignore=(pymysql.OperationalError,))
         self.sql("create database shop", "create user app identified by 'app'", "grant all on shop.* to app", database="mysql")
         self.create_superuser("lockkeeper")
         self.sql(*schemas.TABLES, *schemas.MARIADB[self.choices["schema"]], user="app")
