@@ -4,11 +4,7 @@
 //! because a function can reset it. So each query runs inside a temporary SECURITY DEFINER function that belongs to the application's role,
 //! where the server refuses every change of role. It is then rolled back, as triggers and cursors that it left would run at a commit.
 
-use super::{
-    session::{DENIED, Session},
-    settings::written,
-    sql,
-};
+use super::{errors::DENIED, session::Session, settings::written, sql};
 use crate::{Answer, DatabaseCode};
 use lockkeeper_core::cluster::DatabaseSpec;
 

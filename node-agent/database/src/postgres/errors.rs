@@ -2,10 +2,13 @@
 
 use super::{
     login_triggers,
-    session::{DENIED, Instance, Login, OLDEST},
+    session::{Instance, Login, OLDEST},
 };
 use crate::{DatabaseCode, Refusal};
 use tokio_postgres::error::SqlState;
+
+/// Begins the refusal for want of a privilege.
+pub(super) const DENIED: &str = "the administrator's login may not do this: ";
 
 /// Why a login failed.
 pub(super) fn not_logged_in(

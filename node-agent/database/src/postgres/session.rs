@@ -44,9 +44,6 @@ const TOLD: [&str; 2] = ["server_version", "server_encoding"];
 /// The encoding of a database that keeps whatever bytes it is given. Asked for letters, it refuses to tell others.
 const NO_ENCODING: &str = "SQL_ASCII";
 
-/// Begins the refusal for want of a privilege.
-pub(super) const DENIED: &str = "the administrator's login may not do this: ";
-
 impl Purpose {
     fn options(self) -> String {
         let limit = self.limit().as_millis();
