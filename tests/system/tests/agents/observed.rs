@@ -3,20 +3,29 @@
 use anyhow::{Result, ensure};
 use lockkeeper_tests::{
     bed::process::wait_for,
-    kills::{night, site::KillSite},
+    kills::{
+        night,
+        site::{KillSite, NAMES},
+    },
 };
 use serde_json::Value;
 use std::{fs, time::Duration};
 
 pub const WITHIN: Duration = Duration::from_secs(120);
 
-/// Waits until the rollout has ended or waits for a person, which must be in this state.
-pub fn stands(site: &KillSite, state: &str) -> Result<Value> {
-    let rollout = wait_for("the rollout to stand", WITHIN, || {
+/// Waits until the rollout has ended or waits for a person.
+fn settled(site: &KillSite) -> Result<Value> {
+    wait_for("the rollout to stand", WITHIN, || {
         let rollout = night::status(site)?["rollout"].take();
         Ok((rollout["ended"].is_u64() || rollout["why"][0]["owner"] == "person").then_some(rollout))
-    })?;
-    ensure!(rollout["state"] == state, "{} {:#}", rollout["state"], rollout["why"]);
+    })
+}
+
+/// The same, and it must be in this state.
+pub fn stands(site: &KillSite, state: &str) -> Result<Value> {
+    let rollout = settled(site)?;
+    let (found, why) = (&rollout["state"], &rollout["why"]);
+    ensure!(found == state, "{found}, not {state}: {why:#}\nafter {:#?}", site.acts()?);
     Ok(rollout)
 }
 
@@ -53,18 +62,21 @@ fn members_that_die_while_the_last_one_starts_halt_it_and_retry_starts_them() ->
         &format!(r#"if ! grep -q stopped "$root"/state/n? && mkdir "$root/died"; then {others}; fi"#),
     )?;
     night::begin(&site)?;
-    // Usually each death halts it. The leader may also record both before the first retry, which then starts both.
+    // The second death halts it again, unless the leader records it before the first retry arrives. No earlier status tells which.
+    let mut rollout = stands(&site, "halted")?;
     for _ in 0..2 {
-        let halted = stands(&site, "halted")?;
-        ensure!(halted["why"][0]["code"] == "member-failed");
-        site.group.must(&["retry"])?;
-        if halted["steps"].as_array().into_iter().flatten().filter(|step| step["state"] == "failed").count()
-            == 2
-        {
-            break;
+        if rollout["state"] == "halted" {
+            ensure!(rollout["why"][0]["code"] == "member-failed", "{:#}", rollout["why"]);
+            site.group.must(&["retry"])?;
+            rollout = settled(&site)?;
         }
     }
     stands(&site, "completed")?;
+    let acts = site.acts()?;
+    let mut starts =
+        NAMES.map(|name| acts.iter().filter(|act| act.ends_with(&format!("{name} start"))).count());
+    starts.sort_unstable();
+    ensure!(starts == [1, 2, 2], "only the two that died are started again: {acts:#?}");
     ensure!(site.turned()?.iter().all(|(what, state)| !what.ends_with("/service") || state == "running"));
 
     site.stop_by_hand("n2")?;
