@@ -74,7 +74,7 @@ impl Why {
 }
 
 /// The last time anything moved: what is pending waits at least since then.
-fn since(rollout: &Rollout) -> LogTime {
+pub(super) fn since(rollout: &Rollout) -> LogTime {
     match rollout.status() {
         Status::Paused(Decision { since, .. }) | Status::Halted { since, .. } => since,
         Status::Running

@@ -32,8 +32,13 @@ fn started(file: &str, strategy: Strategy, to: &str) -> Group {
 
 /// Every agent that runs checks its application now, then the rollout goes as far as it can.
 fn report(group: &mut Group, dead: &[&str]) {
+    report_as(group, HealthState::Stopped, dead);
+}
+
+/// The same, with this result for these members. The others are healthy.
+fn report_as(group: &mut Group, found: HealthState, members: &[&str]) {
     let reports = group.up.iter().filter_map(|name| {
-        let state = if dead.contains(&name.as_str()) { HealthState::Stopped } else { HealthState::Healthy };
+        let state = if members.contains(&name.as_str()) { found } else { HealthState::Healthy };
         Some((name.clone(), Health { state, round: round(&group.state, name)?, ..Health::default() }))
     });
     group.health = Some(reports.collect());
@@ -135,6 +140,25 @@ fn a_silent_member_holds_the_end_until_it_is_excluded() {
     group.work(|_| false);
     report(&mut group, &[]);
     assert!(group.state.rollout.is_none());
+}
+
+#[test]
+fn an_unknown_result_holds_an_upgrade_and_asks_a_person_if_it_lasts() {
+    for (strategy, to) in [(Strategy::Offline, "26.5.0"), (Strategy::Rolling, "20.6.1")] {
+        let mut group = started(SAMPLE, strategy, to);
+        let entries = group.log.len();
+        for (later, owner) in [(0, Owner::Rollout), (30_000, Owner::Rollout), (30_000, Owner::Person)] {
+            group.clock += later;
+            report_as(&mut group, HealthState::Unknown, &["n1"]);
+            assert_eq!(group.log.len(), entries, "it went on without evidence");
+            assert_eq!(first_wait(&mut group), ("recheck".into(), owner));
+        }
+        report(&mut group, &[]);
+        assert!(group.log.len() > entries, "the next result lets it go on");
+    }
+    let mut night = rolled_back(UNATTENDED_FEATURE);
+    report_as(&mut night.group, HealthState::Unknown, &["n1"]);
+    assert_eq!(night.group.state.history[0].status().word(), "restored", "it does not hold a rollback");
 }
 
 #[test]

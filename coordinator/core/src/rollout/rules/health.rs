@@ -7,15 +7,21 @@ use crate::{
     observe::{Health, HealthState},
     plan::{ActionKind, Direction, Step},
     rollout::{
+        advice::manual,
         apply::is_all_done,
         automatic::UNATTENDED_FEATURE,
         command::HaltCause,
         excluded::about,
         next::Facts,
         state::{Rollout, State},
+        why::{Owner, since},
         word::Word,
     },
+    time::Millis,
 };
+
+/// How long a rollout stands for an unknown result before it asks a person: time for several checks.
+const UNKNOWN_AT_MOST: Millis = Millis::from_secs(60);
 
 /// Each member in service with its health check, and its agent's report if that is of the present round.
 fn reports<'a>(rollout: &'a Rollout, facts: &'a Facts) -> Vec<(&'a MemberName, StepId, Option<&'a Health>)> {
@@ -45,27 +51,41 @@ pub(in crate::rollout) fn failure(rollout: &Rollout, facts: &Facts) -> Option<Ha
     })
 }
 
-/// A member whose report is still missing.
+/// A member whose report is still missing, or does not tell whether it serves. What needs a person comes first.
 pub(in crate::rollout) fn unconfirmed(rollout: &Rollout, facts: &Facts) -> Option<Wait> {
-    let missing = reports(rollout, facts).into_iter().filter(|(_, _, health)| health.is_none());
-    // A rollback has nothing better to offer for a member whose agent is silent, so it ends without that report.
-    let counts =
-        |member: &&MemberName| rollout.way() == Direction::Forward || facts.is_alive(member, rollout);
-    let member = missing
-        .map(|(member, ..)| member)
-        .filter(counts)
-        .min_by_key(|member| facts.is_alive(member, rollout))?;
-    if facts.is_alive(member, rollout) {
-        return Some(Wait::for_rollout(
-            Word::Recheck,
-            format!("the health of {member} is being checked again"),
-        ));
-    }
+    // A rollback has nothing better to offer for a member of which nothing can be learnt, so it ends without that.
+    let needs_all = rollout.way() == Direction::Forward;
+    let waits = reports(rollout, facts).into_iter().filter_map(|(member, _, health)| match health {
+        None if facts.is_alive(member, rollout) => Some(pending(member)),
+        None => needs_all.then(|| silent(rollout, facts, member)),
+        Some(health) => (needs_all && health.state == HealthState::Unknown)
+            .then(|| unknown(rollout, facts, member, health)),
+    });
+    waits.min_by_key(|wait| wait.owner != Owner::Person)
+}
+
+fn pending(member: &MemberName) -> Wait {
+    Wait::for_rollout(Word::Recheck, format!("the health of {member} is being checked again"))
+}
+
+fn silent(rollout: &Rollout, facts: &Facts, member: &MemberName) -> Wait {
     let text = format!(
         "the health of {member} is unknown: its agent has been unreachable for {}",
         facts.silence(member)
     );
-    Some(Wait::for_person(Word::MemberAway, text, remedy::away(rollout, member)))
+    Wait::for_person(Word::MemberAway, text, remedy::away(rollout, member))
+}
+
+/// The agent checks again by itself, so a person is asked only if that has not helped.
+fn unknown(rollout: &Rollout, facts: &Facts, member: &MemberName, health: &Health) -> Wait {
+    let cause = if health.text.is_empty() { "its check gave no result" } else { &health.text };
+    let text = format!("the health of {member} is unknown: {cause}");
+    if facts.wall.is_none_or(|now| now.0.saturating_sub(since(rollout).0) < UNKNOWN_AT_MOST.0) {
+        return Wait::for_rollout(Word::Recheck, text);
+    }
+    let mend =
+        manual(format!("check the application on {member}, and why its service's state cannot be read"));
+    Wait::for_person(Word::Recheck, text, remedy::or(mend, remedy::without(rollout, member)))
 }
 
 pub(super) fn holds(sight: &Sight<'_>, step: &Step) -> Option<Wait> {
