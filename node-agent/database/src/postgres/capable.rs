@@ -64,8 +64,12 @@ impl Checks for Postgres {
         ];
         let dumps = self.spec.way_back != WayBack::Copy;
         let locks = async { super::room::locks::enough(&self.inspector(found).await?, dumps).await }.await;
-        let restores = restores && locks.is_ok();
+        let jobs = self.jobs().filter(|_| dumps);
+        let sessions =
+            async { super::room::sessions::enough(&self.inspector(found).await?, jobs).await }.await;
+        let restores = restores && locks.is_ok() && sessions.is_ok();
         acts.extend(locks.err().map(|refusal| ("lock all tables", Err(refusal))));
+        acts.extend(sessions.err().map(|refusal| ("open a session for each job", Err(refusal))));
         match self.spec.way_back {
             WayBack::Copy => acts.push(("copy the database's files", self.may_copy(found).await)),
             // A restore point comes back by a dump, too.

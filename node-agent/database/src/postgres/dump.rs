@@ -59,7 +59,7 @@ fn connection(name: &str) -> String {
 
 impl Postgres {
     /// Tables that are worked on at once, where the cluster file or a rate says it.
-    fn jobs(&self) -> Option<u32> {
+    pub(super) fn jobs(&self) -> Option<u32> {
         if self.engine.rate.is_some() { Some(1) } else { self.spec.jobs }
     }
 
@@ -71,7 +71,7 @@ impl Postgres {
         from: &Session,
         what: What<'_>,
     ) -> Answer<()> {
-        // Also for the structure alone, so that `check` finds a server that has too few sessions left.
+        // Also for the structure alone, so that `check` tries the format of the backup.
         let jobs = self.jobs().filter(|jobs| *jobs > 1 && what != What::Nothing);
         let jobs = jobs.map(|jobs| format!("--jobs={jobs}"));
         let format = if jobs.is_some() { "--format=directory" } else { "--format=custom" };

@@ -3,6 +3,7 @@
 
 mod df;
 pub(super) mod locks;
+pub(super) mod sessions;
 
 use super::{
     Found, Postgres,

@@ -3,6 +3,7 @@
 use super::{
     bed::*,
     copied::{CONTENT, databases},
+    versions::{blocked, without_superuser},
 };
 use lockkeeper_database::DatabaseAdapter;
 use std::{
@@ -70,16 +71,24 @@ async fn every_change_inside_a_dumps_directory_is_refused() {
 #[tokio::test(flavor = "multi_thread")]
 async fn more_jobs_than_the_server_has_sessions_for_are_found_by_day() {
     let mut bed = bed();
-    bed.server.sql("postgres", "alter system set max_connections = 14");
-    bed.server.restart();
-    let refused = async |bed: &Bed| {
-        let acts = bed.adapter("n1").capabilities().await;
-        acts.into_iter().filter_map(|(_, seen)| Some(seen.err()?.text)).collect::<String>()
-    };
-    assert_eq!(refused(&bed).await, "");
-    bed.spec.jobs = Some(30);
-    let refused = refused(&bed).await;
-    assert!(refused.contains("too many clients"), "{refused}");
+    without_superuser(&bed);
+    let limits = [
+        ("alter role lockkeeper connection limit 16", "alter role lockkeeper connection limit -1"),
+        ("alter database appdb connection limit 16", "alter database appdb connection limit -1"),
+        ("alter system set max_connections = 19", "alter system reset max_connections"),
+    ];
+    for (set, reset) in limits {
+        bed.server.sql("postgres", set);
+        bed.server.restart();
+        bed.spec.jobs = Some(15);
+        let adapter = bed.adapter("n1");
+        let [failure] = blocked(&adapter).await.try_into().unwrap();
+        let trial = adapter.copier().unwrap().copy(None, &|_| {}).await.err().unwrap();
+        assert_eq!([failure.code.as_str(), trial.code.as_str()], ["LK5228"; 2], "{set}");
+        bed.spec.jobs = Some(3);
+        assert_eq!(blocked(&bed.adapter("n1")).await, [], "{set}");
+        bed.server.sql("postgres", reset);
+    }
     let left = fs::read_dir(bed.home().join("n1/run/work")).unwrap().map(|entry| entry.unwrap().path());
     let left: Vec<_> = left.filter(|path| path.extension().is_none_or(|kind| kind != "lock")).collect();
     assert!(left.is_empty(), "{left:?} stay");

@@ -22,7 +22,7 @@ fn as_application(bed: &Bed, sql: &str) {
 }
 
 /// Leaves the administrator the rights that docs/how-to/databases.md names for a managed server.
-fn without_superuser(bed: &Bed) {
+pub fn without_superuser(bed: &Bed) {
     let option = if major() >= 16 { "with admin option" } else { "" };
     let rights = format!(
         "alter role lockkeeper nosuperuser createrole createdb;
