@@ -15,6 +15,11 @@ fn main() -> Result<(), Box<dyn Error>> {
     embed("../../deploy/errors", "md", "pages.rs")?;
     embed("products", "toml", "products.rs")?;
     println!("cargo::rustc-env=LOCKKEEPER_VERSION={}", version()?);
+    // An unoptimised program has 400,000 addresses to relocate at each start, and the demo and the tests start it thousands of times.
+    // What is installed is optimised, and stays position-independent.
+    if env::var("OPT_LEVEL")? == "0" && env::var("TARGET")?.ends_with("-linux-gnu") {
+        println!("cargo::rustc-link-arg-bins=-no-pie");
+    }
     Ok(())
 }
 
