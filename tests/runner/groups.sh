@@ -22,7 +22,8 @@ declare -A about=(
   [real-products]="fifteen products that are installed as their vendors document, two also with Docker Compose, from discover to rollback; prints a table row for each; needs micromamba"
   [windows]="an agent on Windows, under Wine"
 )
-default_groups=(lint unit raft adapters simulation end-to-end sites)
+# In the order in which they run. `sites` mostly waits, so it comes while the calculating groups still have work.
+default_groups=(lint unit raft sites adapters simulation end-to-end)
 other_groups=(databases database-versions failover agents hosts products simulation-long installing releases large-releases real-products windows)
 # For the default groups, without the build. Exceeding it fails nothing, since machines differ.
 budget_minutes=30
