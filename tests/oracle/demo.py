@@ -322,7 +322,9 @@ def judge_rollout(table, keep, result, last, upgrade):
     began, admitted = done[0][0], max((at for at, action in done if action in ("admit", "maintenance-off")), default=last)
     # After the last step the members are checked once more, of which agents log nothing.
     recheck = ended - max(step["ended"] or 0 for step in rollout["steps"])
-    table.compare("wall_ms by the agents' logs", result.get("wall_ms"), round(admitted - began) + recheck, WALL_TOLERANCE_MS)
+    # The logs are read from the end of the first step, which can take a second on a busy machine.
+    first = min(step["ended"] for step in rollout["steps"] if step["ended"]) - rollout["started"]
+    table.compare("wall_ms by the agents' logs", result.get("wall_ms"), first + round(admitted - began) + recheck, WALL_TOLERANCE_MS)
     leads = [(at, member) for at, member, line in said if line["message"] == "leading" and at <= last]
     changes = sum(at >= began and member != before for (_, before), (at, member) in zip(leads, leads[1:]))
     table.compare("leader_changes", result.get("leader_changes"), changes)
