@@ -64,9 +64,12 @@ impl Checks for Postgres {
         ];
         let dumps = self.spec.way_back != WayBack::Copy;
         let locks = async { super::room::locks::enough(&self.inspector(found).await?, dumps).await }.await;
-        let jobs = self.jobs().filter(|_| dumps);
-        let sessions =
-            async { super::room::sessions::enough(&self.inspector(found).await?, jobs).await }.await;
+        let sessions = match self.parallel_jobs().filter(|_| dumps) {
+            Some(jobs) => {
+                async { super::room::sessions::enough(&self.inspector(found).await?, jobs).await }.await
+            }
+            None => Ok(()),
+        };
         let restores = restores && locks.is_ok() && sessions.is_ok();
         acts.extend(locks.err().map(|refusal| ("lock all tables", Err(refusal))));
         acts.extend(sessions.err().map(|refusal| ("open a session for each job", Err(refusal))));

@@ -367,7 +367,9 @@ impl Postgres {
         };
         readable(&live).await?;
         super::room::locks::enough(&live, true).await.map_err(of_reading)?;
-        super::room::sessions::enough(&live, self.jobs()).await.map_err(of_reading)?;
+        if let Some(jobs) = self.parallel_jobs() {
+            super::room::sessions::enough(&live, jobs).await.map_err(of_reading)?;
+        }
         let size = live.value("select pg_database_size(current_database())::text", &[]).await?;
         let bytes = size.parse().unwrap_or(0);
         let directory = self.trial_directory()?;

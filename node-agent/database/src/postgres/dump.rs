@@ -59,8 +59,13 @@ fn connection(name: &str) -> String {
 
 impl Postgres {
     /// Tables that are worked on at once, where the cluster file or a rate says it.
-    pub(super) fn jobs(&self) -> Option<u32> {
+    fn jobs(&self) -> Option<u32> {
         if self.engine.rate.is_some() { Some(1) } else { self.spec.jobs }
+    }
+
+    /// The jobs of a dump, if there are several.
+    pub(super) fn parallel_jobs(&self) -> Option<u32> {
+        self.jobs().filter(|jobs| *jobs > 1)
     }
 
     /// Dumps the session's database into `file`, which is a directory if several jobs write: `pg_restore` reads both alike.
@@ -72,7 +77,7 @@ impl Postgres {
         what: What<'_>,
     ) -> Answer<()> {
         // Also for the structure alone, so that `check` tries the format of the backup.
-        let jobs = self.jobs().filter(|jobs| *jobs > 1 && what != What::Nothing);
+        let jobs = self.parallel_jobs().filter(|_| what != What::Nothing);
         let jobs = jobs.map(|jobs| format!("--jobs={jobs}"));
         let format = if jobs.is_some() { "--format=directory" } else { "--format=custom" };
         let mut arguments = vec![format, COMPRESSION, "--no-password"];

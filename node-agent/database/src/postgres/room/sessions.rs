@@ -19,8 +19,7 @@ const FREE: &str = "
 const BESIDE_JOBS: u64 = 2;
 
 /// Refuses if the server of the `live` database has no room now for a dump by several `jobs`.
-pub async fn enough(live: &Session, jobs: Option<u32>) -> Answer<()> {
-    let Some(jobs) = jobs.filter(|jobs| *jobs > 1) else { return Ok(()) };
+pub async fn enough(live: &Session, jobs: u32) -> Answer<()> {
     let [free] = numbers([live.value(FREE, &[]).await?])?;
     let needed = u64::from(jobs) + BESIDE_JOBS;
     if needed <= free {
