@@ -97,10 +97,10 @@ pub fn repeat(seed: u64, plant: Option<Planted>, tier: Tier) -> String {
     let light = if tier == Tier::Light { " --light" } else { "" };
     match plant {
         None => format!(
-            "cargo run --profile tests --config .cargo/simulation.toml -p lockkeeper-chaos -- seed {seed}{light} --trace"
+            "cargo run --profile test --config .cargo/simulation.toml -p lockkeeper-chaos -- seed {seed}{light} --trace"
         ),
         Some(plant) => format!(
-            "cargo run --profile tests --config .cargo/simulation.toml -p lockkeeper-chaos --features plant -- seed {seed}{light} --plant {} --trace",
+            "cargo run --profile test --config .cargo/simulation.toml -p lockkeeper-chaos --features plant -- seed {seed}{light} --plant {} --trace",
             plant.as_str()
         ),
     }

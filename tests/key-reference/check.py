@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Compares the key descriptions with the pages, the schema and the program's own readers.
 
-    LOCKKEEPER=target/tests/lockkeeper tests/key-reference/check.py [Pages|Readers|Schema]
+    LOCKKEEPER=target/debug/lockkeeper tests/key-reference/check.py [Pages|Readers|Schema]
 """
 
 import json

@@ -52,12 +52,12 @@ save_dependencies() (
 
 # Builds the program that end-to-end tests run, with whatever else is named, and tells the tests where it is.
 build_program() {
-  restore_dependencies tests
-  cargo build --profile tests "${features[@]}" --package lockkeeper --bin lockkeeper "$@"
-  export LOCKKEEPER_BIN=$target/tests/lockkeeper
+  restore_dependencies debug
+  cargo build --profile test "${features[@]}" --package lockkeeper --bin lockkeeper "$@"
+  export LOCKKEEPER_BIN=$target/debug/lockkeeper
 }
 
 # Builds the program under which the tests of the adapters run commands.
 build_step_runner() {
-  cargo build --profile tests "${features[@]}" --package lockkeeper-adapters --example step-runner
+  cargo build --profile test "${features[@]}" --package lockkeeper-adapters --example step-runner
 }

@@ -6,7 +6,7 @@
 build_programs() {
   local build=$1 name directory program
   shift
-  cargo test --profile tests "${features[@]}" "$@" --tests --no-run --message-format=json-render-diagnostics |
+  cargo test --profile test "${features[@]}" "$@" --tests --no-run --message-format=json-render-diagnostics |
     jq -r 'select(.executable and .profile.test)
       | (.package_id | capture("[#/]lockkeeper-(?<name>[a-z]+)[@#]").name // "cli") as $package
       | [$package + "/" + (if .target.kind == ["lib"] then "lib" else .target.name end),
@@ -30,12 +30,12 @@ build_programs() {
 build_tests() {
   build_programs tests --workspace --exclude lockkeeper-chaos
   build_step_runner
-  save_dependencies tests
+  save_dependencies debug
 }
 
 build_simulation() {
   [ ! -s "$work/simulation.tests" ] || return 0
-  restore_dependencies tests "$target/simulation/tests"
+  restore_dependencies debug "$target/simulation/debug"
   build_programs simulation "${optimised[@]}" --package lockkeeper-chaos
 }
 

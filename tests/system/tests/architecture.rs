@@ -3,6 +3,8 @@
 
 #![allow(clippy::disallowed_methods, reason = "a test of the repository reads it")]
 
+#[path = "architecture/builds.rs"]
+mod builds;
 #[path = "architecture/docs.rs"]
 mod docs;
 #[path = "architecture/layers.rs"]
@@ -411,29 +413,6 @@ fn no_test_is_left_out_of_the_build() {
         let may_hold_tests = source.contains("test]") || source.contains("::test(") || has_more_files;
         assert!(target["kind"][0] != "lib" && !may_hold_tests, "{} is not tested", target["src_path"]);
     }
-}
-
-/// Every dependency that is built for a selection of packages, with its features.
-fn features(selection: &[&str]) -> BTreeSet<String> {
-    let mut tree = Command::new(env!("CARGO"));
-    tree.args(["tree", "--offline", "--prefix=none", "--format={p} {f}"]).args(selection);
-    let out = tree.current_dir(root()).output().unwrap();
-    assert!(out.status.success(), "cargo tree: {}", String::from_utf8_lossy(&out.stderr));
-    let lines = String::from_utf8(out.stdout).unwrap();
-    let others = lines.lines().filter(|line| !line.is_empty() && !line.starts_with("lockkeeper"));
-    others.map(|line| line.trim_end_matches(" (*)").to_owned()).collect()
-}
-
-/// Otherwise `tests/quick` builds dependencies again for each package.
-#[test]
-fn one_feature_set_serves_every_package() {
-    let (all, ours) = (features(&["--workspace"]), features(&["--package=lockkeeper-features"]));
-    assert!(all.len() > 100, "{all:?}");
-    assert_eq!(
-        all.difference(&ours).collect::<Vec<_>>(),
-        [""; 0],
-        "add them to tests/runner/features/Cargo.toml"
-    );
 }
 
 /// `tests/mixed-builds` makes a next build of this source by the words it finds in it.

@@ -1,4 +1,4 @@
-//! Real agents killed at places of a rollout that a printed seed draws. All places: `cargo run --profile tests -p
+//! Real agents killed at places of a rollout that a printed seed draws. All places: `cargo run --profile test -p
 //! lockkeeper-tests --bin kills -- FILE`.
 
 use anyhow::{Result, ensure};

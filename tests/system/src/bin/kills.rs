@@ -1,6 +1,6 @@
 //! Kills a real agent at every place of a rollout, or goes on where it was stopped: a line a place in a file,
 //! which is read first; the totals are its last line once every place was played.
-//! `cargo run --profile tests -p lockkeeper-tests --bin kills -- FILE`; see `docs/internals/simulation.md`.
+//! `cargo run --profile test -p lockkeeper-tests --bin kills -- FILE`; see `docs/internals/simulation.md`.
 
 use anyhow::{Context, Result};
 use lockkeeper_tests::kills::{
