@@ -1,5 +1,7 @@
 //! Dependencies are not compiled more often than they have to be.
 
+#![allow(clippy::unwrap_used, reason = "tests")]
+
 use super::root;
 use serde_json::Value;
 use std::{
@@ -64,7 +66,7 @@ fn libraries(command: &[&str]) -> BTreeSet<u64> {
 /// One setting of a profile, or one more feature of a crate that all use, makes the tests compile everything again.
 #[test]
 fn the_tests_reuse_most_of_the_first_build() {
-    let (first, tests) = (libraries(&["build"]), libraries(&["test", "--workspace", "--tests"]));
+    let (first, tests) = (libraries(&["build"]), libraries(&["test", "--workspace", "--lib", "--bins"]));
     let reused = first.intersection(&tests).count();
     assert!(reused * 4 > first.len() * 3, "only {reused} of {} crates are reused", first.len());
 }
