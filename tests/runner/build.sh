@@ -11,7 +11,7 @@ target=$(cargo metadata --format-version 1 --no-deps | sed 's/.*"target_director
 # shellcheck disable=SC2034
 features=(--package lockkeeper-features --features lockkeeper-features/plant)
 
-# What builds the simulation, beside --profile tests.
+# What builds the simulation, beside --profile test.
 # shellcheck disable=SC2034
 optimised=(--config .cargo/simulation.toml --target-dir "$target/simulation")
 
