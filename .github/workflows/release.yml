@@ -16,7 +16,7 @@ defaults:
 
 env:
   # The rust-version of Cargo.toml.
-  RUSTUP_TOOLCHAIN: "1.95"
+  RUSTUP_TOOLCHAIN: "1.100"
 
 jobs:
   # The packages take their version from Cargo.toml, so a wrong tag would publish them under another name.
@@ -47,7 +47,7 @@ jobs:
       - name: Install cargo-audit
         run: |
           rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile minimal
-          cargo install --locked --version 0.22.1 cargo-audit
+          cargo install --locked --version 0.23.0 cargo-audit
       - name: Check Cargo.lock
         run: cargo audit
 

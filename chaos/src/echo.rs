@@ -4,7 +4,7 @@ use crate::knobs::Knobs;
 use async_trait::async_trait;
 use lockkeeper_core::rollout::Reply;
 use lockkeeper_proto::port::{Group, GroupError, Proposal, View};
-use rand::{Rng as _, SeedableRng as _, rngs::StdRng};
+use rand::{RngExt as _, SeedableRng as _, rngs::StdRng};
 use std::{
     sync::{Arc, Mutex, PoisonError},
     time::Duration,

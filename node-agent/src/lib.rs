@@ -23,3 +23,5 @@ pub mod settings;
 pub mod task;
 
 pub use node::{Node, Parts};
+
+pub use lockkeeper_proto::transport::crypto_provider;

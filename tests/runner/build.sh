@@ -2,7 +2,7 @@
 # shellcheck shell=bash
 
 [ ! -d "$HOME/.cargo/bin" ] || PATH=$HOME/.cargo/bin:$PATH
-command -v cargo >/dev/null || { echo "Rust is missing; this project needs 1.95 or newer (rustup)" >&2; exit 1; }
+command -v cargo >/dev/null || { echo "Rust is missing; this project needs 1.100 or newer (rustup)" >&2; exit 1; }
 cache=$(tests/runner/cache-directory)
 target=$(cargo metadata --format-version 1 --no-deps | sed 's/.*"target_directory":"\([^"]*\)".*/\1/')
 
@@ -19,18 +19,17 @@ optimised=(--config .cargo/simulation.toml --target-dir "$target/simulation")
 # there; its last name must be the profile's. Cargo decides as always what is still good. Our own crates are never cached, so no clone runs another one's code.
 restore_dependencies() {
   local from=$cache/dependencies/$1 to=${2:-$target/$1}
-  [ ! -e "$to/.fingerprint" ] && [ -d "$from" ] || return 0
+  [ ! -e "$to/build" ] && [ -d "$from" ] || return 0
   mkdir -p "${to%/*}"
   rm -rf "$to" "$to.part"
   flock --shared "$cache/dependencies.lock" cp -a --reflink=auto "$from" "$to.part"
   mv "$to.part" "$to"
 }
 
-# What cargo made in a profile's build directory for other crates than ours. All files of a crate carry its hash.
+# What cargo made in a profile's build directory for other crates than ours. Each build of a crate is in build/NAME/HASH.
 dependency_files() (
   cd "$1"
-  find .fingerprint build deps -mindepth 1 -maxdepth 1 |
-    grep -Ff <(find .fingerprint -mindepth 1 -maxdepth 1 ! -name 'lockkeeper*' | sed 's/.*-//') | sort
+  find build -mindepth 2 -maxdepth 2 ! -path 'build/lockkeeper*' | sort
 )
 
 # save_dependencies NAME [DIRECTORY]: after a build that succeeded. The cache gets the whole new state or keeps the old one.
@@ -39,13 +38,13 @@ save_dependencies() (
   files=$(dependency_files "$from")
   exec 9>"$cache/dependencies.lock"
   # A later build saves them if another is at work now.
-  flock --nonblock 9 && flock --nonblock "$from/.cargo-lock" true || return 0
+  flock --nonblock 9 && flock --nonblock "$from/.cargo-build-lock" true || return 0
   # Nothing is new.
   [ ! -d "$to" ] || [ -n "$(comm -23 <(echo "$files") <(dependency_files "$to"))" ] || return 0
   rm -rf "$to.part"
   mkdir -p "$to.part"
   # Cargo's own lock: another build may be writing there.
-  (cd "$from" && flock .cargo-lock xargs cp -a --reflink=auto --parents -t "$to.part" <<<"$files")
+  (cd "$from" && flock .cargo-build-lock xargs cp -a --reflink=auto --parents -t "$to.part" <<<"$files")
   rm -rf "$to"
   mv "$to.part" "$to"
 )

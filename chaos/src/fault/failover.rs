@@ -3,7 +3,7 @@
 use super::{Fault, Kind, Trigger, random::pick};
 use crate::people::Order;
 use lockkeeper_core::plan::ActionKind;
-use rand::{Rng as _, SeedableRng as _, rngs::StdRng};
+use rand::{RngExt as _, SeedableRng as _, rngs::StdRng};
 
 const FORWARD: [ActionKind; 10] = [
     ActionKind::ProveNoWriters,

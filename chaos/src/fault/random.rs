@@ -3,7 +3,7 @@
 use super::{Fault, Kind, Trigger, kind::Victim};
 use crate::{people::Order, world::Thing};
 use lockkeeper_core::plan::ActionKind;
-use rand::{Rng, rngs::StdRng};
+use rand::{RngExt, rngs::StdRng};
 
 pub(super) fn pick<'a, T>(random: &mut StdRng, all: &'a [T]) -> &'a T {
     &all[random.random_range(0..all.len())]

@@ -13,7 +13,7 @@ use crate::{
     world::{Thing, Tool},
 };
 use lockkeeper_core::plan::ActionKind;
-use rand::{Rng, SeedableRng as _, rngs::StdRng};
+use rand::{RngExt, SeedableRng as _, rngs::StdRng};
 
 /// When a fault strikes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

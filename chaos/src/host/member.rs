@@ -9,7 +9,7 @@ use lockkeeper_core::{
     time::Millis,
 };
 use lockkeeper_proto::port::Clock as _;
-use rand::Rng as _;
+use rand::RngExt as _;
 
 const RUNNING: &str = "running";
 const STOPPED: &str = "stopped";

@@ -33,7 +33,7 @@ use lockkeeper_core::{
     time::Millis,
 };
 use lockkeeper_proto::port::{Clock as _, Observer};
-use rand::Rng as _;
+use rand::RngExt as _;
 use std::sync::MutexGuard;
 
 /// How long a host tries to reach a shared thing before it gives up.

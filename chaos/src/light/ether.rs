@@ -15,7 +15,7 @@ use lockkeeper_coordinator::{
     group::machine::StateMachine,
 };
 use lockkeeper_core::ids::{LogIndex, MemberName, NodeId};
-use rand::{Rng as _, SeedableRng as _, rngs::StdRng};
+use rand::{RngExt as _, SeedableRng as _, rngs::StdRng};
 use std::{
     collections::{BTreeMap, VecDeque},
     sync::{Arc, Mutex, MutexGuard, PoisonError},

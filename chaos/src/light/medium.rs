@@ -11,7 +11,7 @@ use lockkeeper_coordinator::{
     raft::Machine as _,
 };
 use lockkeeper_core::ids::{LogIndex, MemberName, NodeId};
-use rand::{Rng as _, rngs::StdRng};
+use rand::{RngExt as _, rngs::StdRng};
 use std::{
     collections::{BTreeMap, VecDeque},
     sync::Arc,

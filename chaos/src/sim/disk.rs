@@ -5,7 +5,7 @@
 
 use crate::plant::{self, Planted};
 use lockkeeper_agent::journal::Disk;
-use rand::{Rng as _, SeedableRng as _, rngs::StdRng};
+use rand::{RngExt as _, SeedableRng as _, rngs::StdRng};
 use std::{
     io,
     sync::{Arc, Mutex, MutexGuard, PoisonError},
@@ -245,24 +245,28 @@ fn place(offset: u64) -> io::Result<usize> {
 }
 
 impl redb::StorageBackend for SimStore {
-    fn len(&self) -> io::Result<u64> {
-        u64::try_from(self.power.alive(self.life)?.store.now.len()).map_err(io::Error::other)
+    fn len(&self) -> Result<u64, redb::BackendError> {
+        Ok(u64::try_from(self.power.alive(self.life)?.store.now.len()).map_err(io::Error::other)?)
     }
 
-    fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
+    fn read(&self, offset: u64, out: &mut [u8]) -> Result<(), redb::BackendError> {
         let switch = self.power.alive(self.life)?;
         let start = place(offset)?;
-        let bytes = switch.store.now.get(start..start + out.len()).ok_or(io::ErrorKind::UnexpectedEof)?;
+        let bytes = switch
+            .store
+            .now
+            .get(start..start + out.len())
+            .ok_or(io::Error::from(io::ErrorKind::UnexpectedEof))?;
         out.copy_from_slice(bytes);
         Ok(())
     }
 
-    fn set_len(&self, len: u64) -> io::Result<()> {
+    fn set_len(&self, len: u64) -> Result<(), redb::BackendError> {
         self.power.alive(self.life)?.store.change(Pending::Length(place(len)?));
         Ok(())
     }
 
-    fn sync_data(&self) -> io::Result<()> {
+    fn sync_data(&self) -> Result<(), redb::BackendError> {
         let mut switch = self.power.alive(self.life)?;
         switch.before_sync()?;
         switch.syncs += 1;
@@ -273,7 +277,7 @@ impl redb::StorageBackend for SimStore {
         Ok(())
     }
 
-    fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {
+    fn write(&self, offset: u64, data: &[u8]) -> Result<(), redb::BackendError> {
         self.power.alive(self.life)?.store.change(Pending::Write(place(offset)?, data.to_vec()));
         Ok(())
     }

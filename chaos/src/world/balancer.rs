@@ -2,7 +2,7 @@
 
 use super::{Fact, World, site::fits};
 use lockkeeper_core::ids::MemberName;
-use rand::Rng as _;
+use rand::RngExt as _;
 use std::{collections::BTreeMap, fmt};
 
 /// How often it checks its servers.

@@ -1,7 +1,7 @@
 //! How effects go wrong on their own: decided by the seed, active while faults are.
 
 use super::unit::Tool;
-use rand::Rng;
+use rand::RngExt;
 
 /// What a host meets when it acts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -46,12 +46,12 @@ impl Default for Luck {
 
 impl Luck {
     /// Whether the new release misbehaves now. It has few occasions, so its odds are three times those of an effect.
-    pub fn release_fails(&self, random: &mut impl Rng) -> bool {
+    pub fn release_fails(&self, random: &mut impl RngExt) -> bool {
         self.per_mille > 0 && random.random_ratio(self.per_mille.saturating_mul(3).min(900), 1000)
     }
 
     /// What happens to the next effect.
-    pub fn draw(&self, random: &mut impl Rng) -> Option<Misfortune> {
+    pub fn draw(&self, random: &mut impl RngExt) -> Option<Misfortune> {
         if !random.random_ratio(self.per_mille.min(1000), 1000) {
             return None;
         }

@@ -6,7 +6,7 @@ use lockkeeper_core::{
     ids::{MemberName, Token},
     rollout::Mark,
 };
-use rand::{Rng as _, SeedableRng as _, rngs::StdRng};
+use rand::{RngExt as _, SeedableRng as _, rngs::StdRng};
 use std::collections::BTreeMap;
 
 /// The replicated fields of [`Database`] at one position of its log.

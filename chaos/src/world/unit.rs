@@ -2,7 +2,7 @@
 
 use super::{EffectId, Fact, Login, NEW, OLD, SessionId, World, setting::INSTALLATION};
 use lockkeeper_core::ids::MemberName;
-use rand::Rng as _;
+use rand::RngExt as _;
 
 /// How the vendor's tool changes the schema.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

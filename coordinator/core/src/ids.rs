@@ -80,20 +80,34 @@ macro_rules! name {
     };
 }
 
-name!(/// The cluster's name for people.
-    ClusterName);
-name!(/// A member or witness, by its name in the cluster file.
-    MemberName);
-name!(/// A balancer, by its name in the cluster file.
-    BalancerName);
-name!(/// A database, by its name in the cluster file.
-    DatabaseName);
-name!(/// A profile, by name.
-    ProfileName);
-name!(/// A setting that a rollout changes and gives back, by its name in the profile.
-    SettingName);
-name!(/// A person or script that holds an operator certificate.
-    ActorName);
+name!(
+    /// The cluster's name for people.
+    ClusterName
+);
+name!(
+    /// A member or witness, by its name in the cluster file.
+    MemberName
+);
+name!(
+    /// A balancer, by its name in the cluster file.
+    BalancerName
+);
+name!(
+    /// A database, by its name in the cluster file.
+    DatabaseName
+);
+name!(
+    /// A profile, by name.
+    ProfileName
+);
+name!(
+    /// A setting that a rollout changes and gives back, by its name in the profile.
+    SettingName
+);
+name!(
+    /// A person or script that holds an operator certificate.
+    ActorName
+);
 
 /// Made once by `init`; two clusters never share one, whatever their names.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]

@@ -2,7 +2,7 @@
 //! port which is free now can be taken as somebody's source port.
 
 use anyhow::Context as _;
-use rand::Rng as _;
+use rand::RngExt as _;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::ops::Range;
 use std::process::ExitCode;

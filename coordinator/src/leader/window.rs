@@ -1,7 +1,7 @@
 //! How a maintenance window stands at some moment: the wall clock and the rules of time zones, which the core knows
 //! nothing of. Decides nothing.
 
-use jiff::{Timestamp, ToSpan as _, Zoned, civil::Date, tz::TimeZone};
+use jiff::{Timestamp, ToSpan as _, ZonedDateTime, civil::Date, tz::TimeZone};
 use lockkeeper_core::{
     cluster::{DayTime, Window, window::zone_data},
     rollout::{Hours, State},
@@ -28,8 +28,9 @@ fn look(window: &Window, wall_ms: u64) -> Result<Hours, jiff::Error> {
     // The host's rules are newer than this build's, where it has any.
     let zone = TimeZone::get(&window.tz)
         .or_else(|_| TimeZone::tzif(&window.tz, zone_data(&window.tz).unwrap_or_default()))?;
-    let now = Timestamp::from_millisecond(i64::try_from(wall_ms).unwrap_or(i64::MAX))?.to_zoned(zone);
-    let left = |until: &Zoned| {
+    let now =
+        Timestamp::from_millisecond(i64::try_from(wall_ms).unwrap_or(i64::MAX))?.to_zoned_datetime(zone);
+    let left = |until: &ZonedDateTime| {
         let ms = until.timestamp().as_millisecond().saturating_sub(now.timestamp().as_millisecond());
         Millis(u64::try_from(ms).unwrap_or(0))
     };
@@ -56,14 +57,19 @@ fn look(window: &Window, wall_ms: u64) -> Result<Hours, jiff::Error> {
 }
 
 /// When the clocks show `time` next after `start` on `day`.
-fn following(day: Date, start: DayTime, time: DayTime, now: &Zoned) -> Result<Zoned, jiff::Error> {
+fn following(
+    day: Date,
+    start: DayTime,
+    time: DayTime,
+    now: &ZonedDateTime,
+) -> Result<ZonedDateTime, jiff::Error> {
     at(if time > start { day } else { day.checked_add(1.day())? }, time, now)
 }
 
 /// A time of day on a day; one that the clocks skip is as much later, one that comes twice is the first.
-fn at(day: Date, time: DayTime, now: &Zoned) -> Result<Zoned, jiff::Error> {
+fn at(day: Date, time: DayTime, now: &ZonedDateTime) -> Result<ZonedDateTime, jiff::Error> {
     let (hour, minute) = (time.hour() as i8, time.minute() as i8);
-    day.at(hour, minute, 0, 0).to_zoned(now.time_zone().clone())
+    day.at(hour, minute, 0, 0).to_zoned_datetime(now.time_zone().clone())
 }
 
 #[cfg(test)]

@@ -85,7 +85,7 @@ impl Presence {
                                 informed = self.clock.boot();
                             }
                             unconfirmed = if answer.leading { 0 } else { unconfirmed.saturating_add(1) };
-                            self.group.doubt(Some(name).filter(|_| unconfirmed >= DOUBTED_AFTER));
+                            self.group.doubt((unconfirmed >= DOUBTED_AFTER).then_some(name));
                         }
                         known = answer.map(|answer| answer.facts_digest).unwrap_or_default();
                     }

@@ -136,7 +136,7 @@ impl JoinToken {
             secret: self.secret.0,
             expires: self.expires.0,
         };
-        let body = postcard::to_stdvec(&body).map_err(|_| TokenError::Content { field: "body" })?;
+        let body = postcard::to_vec(&body).map_err(|_| TokenError::Content { field: "body" })?;
         let length = u16::try_from(body.len()).map_err(|_| TokenError::Content { field: "length" })?;
         let mut bytes = length.to_be_bytes().to_vec();
         bytes.extend(body);

@@ -39,9 +39,8 @@ pub enum RecordError {
 }
 
 fn seal<T: Serialize>(body: &T) -> Result<Vec<u8>, RecordError> {
-    let record = vec![RECORD_VERSION, 0, 0, 0, 0];
-    let mut record =
-        postcard::to_extend(body, record).map_err(|error| RecordError::Decode(error.to_string()))?;
+    let mut record = vec![RECORD_VERSION, 0, 0, 0, 0];
+    postcard::to_extend(body, &mut record).map_err(|error| RecordError::Decode(error.to_string()))?;
     let checksum = crc32fast::hash(&record[HEADER_LEN..]);
     record[1..HEADER_LEN].copy_from_slice(&checksum.to_le_bytes());
     Ok(record)

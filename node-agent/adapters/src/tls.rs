@@ -62,7 +62,7 @@ impl Trust {
     fn new(authorities: Vec<CertificateDer<'static>>, pinned: Vec<CertificateDer<'static>>) -> Option<Self> {
         let mut roots = RootCertStore::empty();
         roots.add_parsable_certificates(authorities);
-        let provider = Arc::new(rustls::crypto::ring::default_provider());
+        let provider = Arc::new(lockkeeper_agent::crypto_provider());
         let authorities =
             WebPkiServerVerifier::builder_with_provider(Arc::new(roots), provider).build().ok()?;
         Some(Self { authorities, pinned })
@@ -92,7 +92,7 @@ pub(crate) fn client(trust: Option<Trust>) -> Result<ClientConfig, String> {
 /// A client configuration that accepts every certificate, for a health check whose cluster file asks for that.
 pub(crate) fn unverified() -> Result<ClientConfig, String> {
     let mut config = client(None)?;
-    let algorithms = rustls::crypto::ring::default_provider().signature_verification_algorithms;
+    let algorithms = lockkeeper_agent::crypto_provider().signature_verification_algorithms;
     config.dangerous().set_certificate_verifier(Arc::new(AnyCertificate(algorithms)));
     Ok(config)
 }

@@ -6,9 +6,7 @@
 use std::process::Command;
 
 fn run(kind: &str, case: &str) {
-    let test = std::env::current_exe().unwrap();
-    let runner = test.parent().unwrap().with_file_name("examples").join("step-runner");
-    assert!(runner.exists(), "{} is missing: `tests/quick adapters` builds it", runner.display());
+    let runner = lockkeeper_kit::files::step_runner();
     let work = tempfile::tempdir().unwrap();
     let ended = Command::new("timeout")
         .args([

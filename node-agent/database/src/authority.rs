@@ -34,7 +34,7 @@ pub(super) fn roots(file: &Path) -> Answer<RootCertStore> {
 
 /// A TLS client that accepts servers certified by `roots` and shows no certificate itself.
 pub fn client(roots: RootCertStore) -> Result<ClientConfig, rustls::Error> {
-    let builder = ClientConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()));
+    let builder = ClientConfig::builder_with_provider(Arc::new(lockkeeper_agent::crypto_provider()));
     Ok(builder.with_safe_default_protocol_versions()?.with_root_certificates(roots).with_no_client_auth())
 }
 

@@ -65,7 +65,7 @@ pub fn to_bytes(identity: &Identity) -> Result<Vec<u8>, IdentityError> {
             .collect(),
         macs: identity.fingerprint.macs.iter().map(|mac| mac.0.clone()).collect(),
     };
-    let payload = postcard::to_stdvec(&stored).map_err(|_| IdentityError::Damaged("it cannot be encoded"))?;
+    let payload = postcard::to_vec(&stored).map_err(|_| IdentityError::Damaged("it cannot be encoded"))?;
     let length = u32::try_from(payload.len())
         .ok()
         .filter(|length| u64::from(*length) + HEADER as u64 <= LENGTH_MAX)

@@ -45,7 +45,7 @@ pub struct TooLong {
 /// The payload of `record`.
 pub fn to_bytes(record: &Record) -> Result<Vec<u8>, TooLong> {
     // Plain data with known lengths: postcard can only fail for lack of room, and a vector has none to lack.
-    let bytes = postcard::to_stdvec(&RecordV1::from(record)).map_err(|_| TooLong { found: usize::MAX })?;
+    let bytes = postcard::to_vec(&RecordV1::from(record)).map_err(|_| TooLong { found: usize::MAX })?;
     if bytes.len() > PAYLOAD_MAX { Err(TooLong { found: bytes.len() }) } else { Ok(bytes) }
 }
 

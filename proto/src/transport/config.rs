@@ -98,7 +98,7 @@ impl Configs {
 
 /// A configuration for a joiner: no certificate of its own, any node under the named authority.
 pub(super) fn joiner(cluster: ClusterId, authority: CaDigest) -> Result<Arc<ClientConfig>, TransportError> {
-    let provider = Arc::new(rustls::crypto::ring::default_provider());
+    let provider = Arc::new(super::crypto_provider());
     let wanted = Wanted::Authority { cluster, authority };
     let mut config = client_builder(wanted, &provider)?.with_no_client_auth();
     finish_client(&mut config, ALPN_JOIN);

@@ -41,7 +41,7 @@ pub use revocation::Revocations;
 pub use serve::{ServeError, joining_server, peer_server, renewing_server};
 pub use site::{Guests, Site};
 pub use speaking::{Speaking, speaker};
-pub use tls::{Credentials, Tls, install_crypto};
+pub use tls::{Credentials, Tls, crypto_provider, install_crypto};
 pub use trace::{InjectTrace, TraceParent, adopt_trace};
 #[cfg(unix)]
 pub use unix::listen_local;

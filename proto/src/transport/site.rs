@@ -42,7 +42,7 @@ pub(super) fn is_browser(offered: &[Vec<u8>]) -> bool {
 
 impl Shown {
     pub fn new(site: Site) -> Result<Self, TransportError> {
-        let provider = rustls::crypto::ring::default_provider();
+        let provider = super::crypto_provider();
         let key = PrivateKeyDer::try_from(site.key).map_err(|_| unusable("the private key"))?;
         let chain = site.chain.into_iter().map(CertificateDer::from).collect();
         let certified = CertifiedKey::from_der(chain, key, &provider);

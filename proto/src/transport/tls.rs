@@ -47,11 +47,17 @@ pub(super) struct State {
     pub configs: Configs,
 }
 
+/// The cryptography of every TLS connection.
+#[expect(deprecated, reason = "ring has no post-quantum key exchange: docs/internals/decisions/0004-tls.md")]
+pub fn crypto_provider() -> rustls::crypto::CryptoProvider {
+    rustls::crypto::ring::default_provider()
+}
+
 /// Installs ring as the process's TLS provider. Idempotent. Other TLS users in the tree (database clients) take the
 /// process's default, and with two providers compiled in rustls panics unless one is installed by name.
 pub fn install_crypto() {
     // An error means that somebody installed one before; ours is passed explicitly everywhere in this module.
-    let _ = rustls::crypto::ring::default_provider().install_default();
+    let _ = crypto_provider().install_default();
 }
 
 impl Tls {
@@ -125,7 +131,7 @@ impl State {
         if chain.is_empty() || chain.len() >= CHAIN_MAX || roots.is_empty() || roots.len() > ROOTS_MAX {
             return Err(unusable("the number of certificates in the chain, or of roots"));
         }
-        let provider = Arc::new(rustls::crypto::ring::default_provider());
+        let provider = Arc::new(crypto_provider());
         let roots: Vec<CertificateDer<'static>> = roots.into_iter().map(CertificateDer::from).collect();
         let mut store = RootCertStore::empty();
         for root in &roots {

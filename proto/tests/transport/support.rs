@@ -293,7 +293,7 @@ pub fn raw_client(alpn: &[&[u8]], own: Option<&Credentials>) -> Arc<rustls::Clie
             self.0.signature_verification_algorithms.supported_schemes()
         }
     }
-    let provider = Arc::new(rustls::crypto::ring::default_provider());
+    let provider = Arc::new(lockkeeper_proto::transport::crypto_provider());
     let builder = rustls::ClientConfig::builder_with_provider(provider.clone())
         .with_safe_default_protocol_versions()
         .unwrap()

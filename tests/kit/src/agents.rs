@@ -60,7 +60,7 @@ impl Members for Agents {
         run(self.1[at].1, &[&process::words(&self.0.program), words].concat())
     }
 
-    #[expect(clippy::print_stdout, reason = "scripts read the answer")]
+    #[allow(clippy::print_stdout, reason = "scripts read the answer")]
     fn start(&mut self, at: usize) -> Result<()> {
         let (Installation { log, program, .. }, init) = (&self.0, self.1[at].1);
         let Some(log) = log else {

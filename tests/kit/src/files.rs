@@ -73,3 +73,10 @@ pub(crate) fn template(name: &str, user: &str, make: impl FnOnce(&Path)) -> Path
     }
     kept
 }
+
+/// The program under which the tests of the adapters run commands. Cargo puts it some directories above a test's own program.
+pub fn step_runner() -> PathBuf {
+    let test = std::env::current_exe().unwrap();
+    let found = test.ancestors().map(|above| above.join("examples/step-runner")).find(|path| path.exists());
+    found.expect("examples/step-runner is missing: `tests/quick adapters` builds it")
+}

@@ -106,7 +106,7 @@ fn exec_tied(signal: &str, argv: &[&str]) -> Result<()> {
     exec(&mut process::command(&process::tied(parent_id(), signal, argv)))
 }
 
-#[expect(clippy::print_stdout, reason = "scripts read the answers")]
+#[allow(clippy::print_stdout, reason = "scripts read the answers")]
 fn main() -> Result<()> {
     match Kit::parse() {
         Kit::PostgresPrograms => println!("{}", postgres::bin().display()),

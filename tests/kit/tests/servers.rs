@@ -28,7 +28,6 @@ fn balancer_file(directory: &Path, port: u16) -> PathBuf {
 
 /// Starts servers as Rust tests and scripts do, and prints their ports and directories.
 #[expect(clippy::zombie_processes, reason = "nothing here stops them")]
-#[expect(clippy::print_stdout, reason = "the test that starts this one reads it")]
 fn start_servers(directory: &Path) {
     // A server outlives the thread that started it.
     let (frozen, maria) =

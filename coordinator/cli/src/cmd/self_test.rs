@@ -121,7 +121,7 @@ pub async fn run(scene: &Scene, args: Args) -> Result<Exit, CliError> {
     let work = directory("--work-dir", &args.work_dir.clone().unwrap_or_else(std::env::temp_dir))?;
     let programs = args.database_programs.as_ref().map(|given| directory("--database-programs", given));
     let programs = programs.transpose()?.unwrap_or_default();
-    if let Some(parent) = args.output.as_deref().and_then(Path::parent).filter(|parent| *parent != "") {
+    if let Some(parent) = args.output.as_deref().and_then(Path::parent).filter(|parent| !parent.is_empty()) {
         directory("--output", parent)?;
     }
     let terminal =

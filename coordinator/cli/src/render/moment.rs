@@ -55,7 +55,7 @@ impl Moment {
         // Only a view with a nonsensical time gets here; showing the number beats hiding the view.
         time.map_or_else(
             || format!("{ms} ms"),
-            |t| t.to_zoned(self.zone.clone()).strftime(format).to_string(),
+            |t| t.to_zoned_datetime(self.zone.clone()).strftime(format).to_string(),
         )
     }
 }

@@ -283,7 +283,7 @@ pub(super) fn good_answers(rollout: &Rollout, live: Option<&Counts>) -> Option<u
             Some(_) => 0,
             None => earlier.and(Some(0))?,
         };
-        Some(earlier.unwrap_or(Some(0))? + now).filter(|_| is_exact)
+        is_exact.then_some(earlier.unwrap_or(Some(0))? + now)
     };
     admitted.map(good).sum()
 }

@@ -81,7 +81,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         for version in [AppVersion::V1, AppVersion::V2] {
             let release = dir.path().join(version.as_str());
-            write(&release, version).unwrap();
+            assert_eq!(write(&release, version).unwrap(), ExitCode::SUCCESS);
             assert_eq!(read(&release).unwrap(), version);
         }
     }

@@ -86,7 +86,7 @@ pub(super) fn open_file(path: &Path, create: bool) -> Result<Database, StoreErro
     options.read(true).write(true).create(create).truncate(false);
     lockkeeper_platform::fs::OpenOptionsExt::mode(&mut options, 0o600);
     let file = options.open(path).map_err(failed)?;
-    let database = builder().create_file(file).map_err(StoreError::engine("open the store"))?;
+    let database = open_backend(redb::backends::FileBackend::new(file))?;
     if create {
         // The name of a new file is on disk only when its directory is.
         let directory = match path.parent() {
@@ -98,7 +98,7 @@ pub(super) fn open_file(path: &Path, create: bool) -> Result<Database, StoreErro
     Ok(database)
 }
 
-/// Opens a store that is not a file: a simulated disk.
+/// Opens a store on a file, in memory or on a simulated disk.
 pub(super) fn open_backend(backend: impl StorageBackend) -> Result<Database, StoreError> {
     builder().create_with_backend(backend).map_err(StoreError::engine("open the store"))
 }
@@ -115,7 +115,10 @@ pub(super) fn open_copy(path: &Path) -> Result<Database, StoreError> {
         return Err(StoreError::damaged("the file is empty"));
     }
     let memory = redb::backends::InMemoryBackend::new();
-    memory.set_len(bytes.len() as u64).and_then(|()| memory.write(0, &bytes)).map_err(failed)?;
+    memory
+        .set_len(bytes.len() as u64)
+        .and_then(|()| memory.write(0, &bytes))
+        .map_err(|error| failed(error.into()))?;
     let mut database = open_backend(memory)?;
     // A store that was closed is not compared with its checksums when it is opened; a copy need not be so fast.
     match database.check_integrity().map_err(StoreError::engine("check the copy"))? {

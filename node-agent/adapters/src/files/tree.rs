@@ -19,6 +19,9 @@ use walkdir::DirEntry;
 /// in the path, such as `/`.
 pub const ENTRIES_MAX: usize = 1_000_000;
 
+/// How many directories one walk may hold open.
+const OPEN_DIRECTORIES_MAX: usize = 32;
+
 /// Names the format; a change of what is hashed changes the name, so that old and new hashes never look equal.
 const TREE: &[u8] = b"lockkeeper tree 1\n";
 
@@ -107,8 +110,13 @@ fn counts(root: &Path, entry: &DirEntry, own: &[String]) -> bool {
     !entry.file_type().is_dir() && !own.iter().any(|own| wildcard::covers(own, inside(root, entry)))
 }
 
+/// A walk through everything under `root`. However deep the application has nested its directories, it holds only a few open.
+pub(crate) fn walker(root: impl AsRef<Path>) -> walkdir::WalkDir {
+    walkdir::WalkDir::new(root).max_open(OPEN_DIRECTORIES_MAX)
+}
+
 pub(super) fn walk(root: &Path) -> walkdir::IntoIter {
-    walkdir::WalkDir::new(root).min_depth(1).sort_by_file_name().into_iter()
+    walker(root).min_depth(1).sort_by_file_name().into_iter()
 }
 
 /// Everything under `root`, a directory before what is in it, by name. What a database belongs to may have many millions.
@@ -124,7 +132,7 @@ pub(crate) fn release_entries(root: &Path) -> impl Iterator<Item = Result<DirEnt
 
 fn limited(
     root: &Path,
-    all: impl Iterator<Item = walkdir::Result<DirEntry>>,
+    all: impl Iterator<Item = Result<DirEntry, walkdir::Error>>,
 ) -> impl Iterator<Item = Result<DirEntry, Failure>> {
     all.enumerate().map(move |(number, entry)| {
         if number >= ENTRIES_MAX {
@@ -154,7 +162,7 @@ pub(crate) fn inside<'e>(root: &Path, entry: &'e DirEntry) -> &'e Path {
 
 /// Of the entry itself, not of what a link leads to.
 pub(crate) fn metadata(entry: &DirEntry) -> Result<Metadata, Failure> {
-    entry.metadata().map_err(|e| failed("inspecting", entry.path())(e.into()))
+    entry.path().symlink_metadata().map_err(failed("inspecting", entry.path()))
 }
 
 /// What an entry is, and what tells it from others of its kind: where a link points, a file's hash.

@@ -40,15 +40,17 @@ pub(crate) fn module_of(path: &str) -> Option<&str> {
 /// The ids of the modules in an archive.
 pub(crate) fn modules(path: &Path) -> io::Result<BTreeSet<String>> {
     let archive = open(path)?;
-    Ok(archive.iter().flat_map(ZipArchive::file_names).filter_map(module_of).map(str::to_owned).collect())
+    let names: Vec<_> = archive.iter().flat_map(ZipArchive::file_names).collect::<Result<_, _>>()?;
+    Ok(names.iter().filter_map(|name| module_of(name)).map(str::to_owned).collect())
 }
 
 /// A hash of the names and contents of its files. None for any other file, which is compared byte by byte.
 pub(super) fn content_hash(path: &Path) -> io::Result<Option<blake3::Hash>> {
     let is_war = path.extension().is_some_and(|ending| ending == "war");
     let Some(mut archive) = is_war.then(|| open(path)).transpose()?.flatten() else { return Ok(None) };
+    let names: Vec<_> = archive.file_names().collect::<Result<_, _>>()?;
     let homes: BTreeSet<String> =
-        archive.file_names().filter_map(|name| name.strip_suffix(RECORD)).map(str::to_owned).collect();
+        names.iter().filter_map(|name| name.strip_suffix(RECORD)).map(str::to_owned).collect();
     let Some((above, _)) = homes.first().and_then(|home| home.rsplit_once('/')) else { return Ok(None) };
     let (backups, mut files) = (format!("{above}{BACKUPS}"), Vec::new());
     for index in 0..archive.len() {
@@ -56,7 +58,7 @@ pub(super) fn content_hash(path: &Path) -> io::Result<Option<blake3::Hash>> {
         if file.is_dir() {
             continue;
         }
-        let (name, mut hasher) = (file.name().to_owned(), blake3::Hasher::new());
+        let (name, mut hasher) = (file.name()?.into_owned(), blake3::Hasher::new());
         let is_of_module = |ending: &str| name.strip_suffix(ending).is_some_and(|home| homes.contains(home));
         if is_of_module(RECORD) || is_of_module(DESCRIPTION) {
             let mut bytes = Vec::new();

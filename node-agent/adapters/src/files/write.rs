@@ -4,6 +4,7 @@ use super::{
     failed,
     tree::{entries, inside},
 };
+use crate::files::tree::walker;
 use crate::{
     code::HostCode,
     trusted::{self, Pinned},
@@ -87,7 +88,7 @@ pub(crate) fn copy_entry(entry: &DirEntry, to: &Path) -> Result<(), Failure> {
 pub(super) fn give_away_directories(source: &Path, target: &Path) -> Result<(), Failure> {
     let copy_of = |entry: &DirEntry| target.join(inside(source, entry));
     // Looked for again, because a content store may have millions of them.
-    for entry in walkdir::WalkDir::new(source).min_depth(1).contents_first(true) {
+    for entry in walker(source).min_depth(1).contents_first(true) {
         let entry = entry.map_err(|e| failed("reading", source)(e.into()))?;
         if entry.file_type().is_dir() {
             finish(&pin(entry.path())?, &pin(&copy_of(&entry))?)?;

@@ -19,10 +19,6 @@ use std::{collections::BTreeMap, fs};
 const WITHIN: Millis = Millis::from_secs(60);
 const CREDENTIAL: &str = "/srv/private/credential.ini";
 
-fn program() -> PathBuf {
-    std::env::current_exe().unwrap().parent().unwrap().with_file_name("examples").join("step-runner")
-}
-
 fn like(unit: &str, user: &str, files: &[&str]) -> CredentialDelivery {
     let files = files.iter().map(|file| (*file).to_owned()).collect();
     CredentialDelivery::Application {
@@ -65,7 +61,7 @@ async fn migration_by(credential: CredentialDelivery, command: CommandSpec) -> J
         installs: None,
     };
     let place = Place {
-        program: &program(),
+        program: &lockkeeper_kit::files::step_runner(),
         targets: &targets,
         credential: CREDENTIAL.into(),
         saves: None,
@@ -75,12 +71,15 @@ async fn migration_by(credential: CredentialDelivery, command: CommandSpec) -> J
 }
 
 async fn for_real(job: Job) -> RunResult {
-    Units::new(program(), "/srv/spool").run(&uuid::Uuid::now_v7().to_string(), job, &|_| ()).await.unwrap()
+    Units::new(lockkeeper_kit::files::step_runner(), "/srv/spool")
+        .run(&uuid::Uuid::now_v7().to_string(), job, &|_| ())
+        .await
+        .unwrap()
 }
 
 async fn in_trial(job: Job) -> RunResult {
     let directory = tempfile::tempdir().unwrap();
-    Apart::default().run(&program(), directory.path(), &job).await.unwrap()
+    Apart::default().run(&lockkeeper_kit::files::step_runner(), directory.path(), &job).await.unwrap()
 }
 
 #[track_caller]
@@ -119,7 +118,7 @@ async fn twelve_vendors_units_give_the_migration_what_they_give_the_service() {
         let job = migration(like(unit, "", &[]), &["/srv/probe", "migrate"]).await;
         assert_eq!(output(in_trial(job).await), wanted, "{unit}: the trial's migration");
         let start = Launch { service: Some(Service::read(unit).await.unwrap()), ..Launch::default() };
-        let start = start.job(&program(), Job::look(Vec::new(), WITHIN)).unwrap();
+        let start = start.job(&lockkeeper_kit::files::step_runner(), Job::look(Vec::new(), WITHIN)).unwrap();
         assert_eq!(output(in_trial(start).await), of_service, "{unit}: the trial's start");
 
         let own = systemd::Units {
@@ -212,7 +211,7 @@ async fn a_transient_unit_ends_as_its_command_does_and_with_its_job() {
 
     // Nothing but its control group tells whose it is.
     let (units, job) = (
-        Units::new(program(), "/srv/spool"),
+        Units::new(lockkeeper_kit::files::step_runner(), "/srv/spool"),
         script("exec env -i /bin/sh -c 'echo $$ >/tmp/pid; exec sleep 300'").await,
     );
     let begun = async {
@@ -266,7 +265,7 @@ async fn any_command_that_names_a_unit_gets_its_settings() {
     if !is_on_host() {
         return;
     }
-    like_service::use_program(&program());
+    like_service::use_program(&lockkeeper_kit::files::step_runner());
     sh(&format!("install -d -m 700 /srv/private; echo temporary >{CREDENTIAL}; chmod 600 {CREDENTIAL}"));
     install(
         "== shop.service\n[Service]\nUser=www-data\nEnvironment=SHOP=open\nRuntimeDirectory=shop\n\
@@ -303,7 +302,10 @@ async fn any_command_that_names_a_unit_gets_its_settings() {
     let (settle, interval, stop_wait) = (Millis(0), Millis(100), Millis(100));
     let until = Until { probes, settle, interval, stop_wait, log: String::new(), stays: false };
     let start = Launch { service: Some(Service::read("shop").await.unwrap()), ..Launch::default() };
-    let start = start.job(&program(), Job::look(Vec::new(), WITHIN)).unwrap().until(Some(until));
+    let start = start
+        .job(&lockkeeper_kit::files::step_runner(), Job::look(Vec::new(), WITHIN))
+        .unwrap()
+        .until(Some(until));
     let tried = in_trial(start).await;
     assert!(matches!(tried.end, End::Through(_)), "{tried:?}");
 

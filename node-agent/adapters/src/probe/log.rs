@@ -5,6 +5,7 @@
 //! probe does not pass.
 
 use super::Sight;
+use crate::files::tree::walker;
 use crate::{code::HostCode, files::wildcard, trusted};
 use flate2::read::MultiGzDecoder;
 use lockkeeper_core::{ids::Digest, output::quoted};
@@ -229,7 +230,7 @@ fn compressed(path: &Path, length: u64, before: &Digest) -> Option<impl Read + u
     if !(1..=COMPRESSED_MAX).contains(&length) {
         return None;
     }
-    let all = walkdir::WalkDir::new(directory(path)).max_depth(2).into_iter().flatten();
+    let all = walker(directory(path)).max_depth(2).into_iter().flatten();
     let all = all
         .filter(|entry| entry.file_type().is_file() && entry.path().extension().is_some_and(|e| e == "gz"));
     let mut all: Vec<_> =

@@ -32,7 +32,8 @@ pub(crate) fn read<T: DeserializeOwned>(file: &Path) -> io::Result<Option<T>> {
 pub(crate) fn write(file: &Path, record: &impl Serialize) -> io::Result<()> {
     let partial = file.with_extension("partial");
     make_directory(file.parent().unwrap_or(file))?;
-    let bytes = postcard::to_extend(record, HEADER.to_vec()).map_err(io::Error::other)?;
+    let mut bytes = HEADER.to_vec();
+    postcard::to_extend(record, &mut bytes).map_err(io::Error::other)?;
     platform::sync_all(&trusted::write(&partial, &bytes)?)?;
     rename(&partial, file)
 }

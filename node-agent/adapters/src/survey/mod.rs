@@ -10,6 +10,7 @@ pub mod sql;
 
 pub use network::{probe, resolve};
 
+use crate::files::tree::walker;
 use crate::{
     balancer::running,
     files::matching,
@@ -81,7 +82,7 @@ async fn package(survey: &mut Survey, file: &str) -> Vec<String> {
 /// Path and text of the unit files that may name an image.
 fn container_units() -> Result<Vec<(String, String)>, String> {
     let places = ["/etc/systemd/system", "/etc/containers/systemd"].map(std::path::Path::new);
-    let all = places.into_iter().filter(|place| place.exists()).flat_map(walkdir::WalkDir::new);
+    let all = places.into_iter().filter(|place| place.exists()).flat_map(walker);
     let all: Vec<_> = all.collect::<Result<_, _>>().map_err(|error| error.to_string())?;
     let files = all.into_iter().filter(|entry| entry.file_type().is_file()).map(walkdir::DirEntry::into_path);
     let is_unit = |file: &std::path::PathBuf| {

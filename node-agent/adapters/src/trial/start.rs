@@ -241,8 +241,7 @@ mod tests {
         assert_eq!(beside.iter().map(Service::name).collect::<Vec<_>>(), ["front.service"]);
         assert_eq!(lacking(&server, &beside, &served), None);
 
-        let program =
-            std::env::current_exe().unwrap().parent().unwrap().with_file_name("examples/step-runner");
+        let program = lockkeeper_kit::files::step_runner();
         let (settle, interval, stop_wait) = (Millis(0), Millis(100), Millis(100));
         let until =
             Until { probes: probes.into(), settle, interval, stop_wait, log: String::new(), stays: false };

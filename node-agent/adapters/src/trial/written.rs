@@ -1,5 +1,6 @@
 //! What commands have written into the layers of a sandbox. All of it blocks.
 
+use crate::files::tree::walker;
 use crate::{sandbox::LOWER, spawn::transcript::masked, trusted};
 use lockkeeper_platform::fs::MetadataExt as _;
 use std::{
@@ -24,8 +25,8 @@ pub(super) fn all_entries(layers: &Path) -> impl Iterator<Item = (PathBuf, PathB
         Some((fs::read_link(layer.path().join(LOWER)).ok()?, layer.path().join("upper")))
     });
     layers.flat_map(|(lower, upper)| {
-        walkdir::WalkDir::new(&upper).min_depth(1).into_iter().flatten().filter_map(move |entry| {
-            let found = entry.metadata().ok()?;
+        walker(&upper).min_depth(1).into_iter().flatten().filter_map(move |entry| {
+            let found = entry.path().symlink_metadata().ok()?;
             Some((lower.join(entry.path().strip_prefix(&upper).ok()?), entry.into_path(), found))
         })
     })

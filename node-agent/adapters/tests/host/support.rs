@@ -24,13 +24,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-/// The program that knows `step-runner`; an example of this crate.
-pub fn program() -> PathBuf {
-    let test = std::env::current_exe().unwrap();
-    let program = test.parent().unwrap().parent().unwrap().join("examples/step-runner");
-    assert!(program.exists(), "{} is missing: `tests/quick adapters` builds it", program.display());
-    program
-}
+pub use lockkeeper_kit::files::step_runner as program;
 
 /// A host below `data`.
 pub fn host(data: &Path) -> SystemHost {

@@ -159,7 +159,7 @@ pub fn admit(plan: &Plan, name: &DatabaseName) -> Vec<String> {
 
 fn read_version(plan: &Plan, upgrade: &UpgradeDatabase) -> Vec<String> {
     vec![
-        format!("# ONCE, on one host, with every application stopped. Read the schema version:"),
+        "# ONCE, on one host, with every application stopped. Read the schema version:".to_owned(),
         ask(plan, &upgrade.database, &upgrade.schema.query),
         format!(
             "# {:?} before, {:?} after. Run the tool only at {:?}{}:",

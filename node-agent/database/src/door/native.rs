@@ -4,7 +4,7 @@
 //! a secret of 256 random bits; a password that a person chose must never be sent like this.
 
 use crate::refusal::{Answer, DatabaseCode};
-use rand::RngCore;
+use rand::Rng;
 use secrecy::{ExposeSecret, SecretString};
 use sha1::{Digest, Sha1};
 

@@ -4,7 +4,7 @@
 //! be sent like this.
 
 use crate::refusal::{Answer, DatabaseCode};
-use rand::RngCore;
+use rand::Rng;
 use secrecy::{ExposeSecret, SecretString};
 use sha2::{Digest, Sha512};
 

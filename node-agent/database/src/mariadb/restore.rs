@@ -121,7 +121,7 @@ pub(super) async fn drop_database(session: &Session, name: &str) -> Answer<()> {
 async fn drop_most_tables(session: &Session, scratch: &str) -> Answer<()> {
     const AT_ONCE: usize = 200;
     let tables = "select table_name from information_schema.tables where table_schema = {database} and table_type = 'BASE TABLE'";
-    for some in session.column(&sql::about(tables, scratch)).await?.chunks_exact(AT_ONCE) {
+    for some in session.column(&sql::about(tables, scratch)).await?.as_chunks::<AT_ONCE>().0 {
         let names: Vec<String> =
             some.iter().map(|table| format!("{}.{}", sql::name(scratch), sql::name(table))).collect();
         session.run("set session foreign_key_checks = 0").await?;

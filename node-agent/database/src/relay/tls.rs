@@ -71,7 +71,7 @@ fn issue(hosts: &[String]) -> Result<(TlsAcceptor, String), Box<dyn std::error::
     server.distinguished_name.push(DnType::CommonName, hosts.first().map_or("localhost", String::as_str));
     let certificate = server.signed_by(&key, &Issuer::new(authority, authority_key))?;
 
-    let config = ServerConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()))
+    let config = ServerConfig::builder_with_provider(Arc::new(lockkeeper_agent::crypto_provider()))
         .with_safe_default_protocol_versions()?
         .with_no_client_auth()
         .with_single_cert(

@@ -113,7 +113,7 @@ async fn greet(instance: &Instance) -> io::Result<(TcpStream, Vec<u8>)> {
 
 /// TLS 1.2 alone: what 1.3 sends after its handshake would come when the packets are no longer wrapped.
 fn config(authority: &Path) -> Answer<ClientConfig> {
-    let provider = Arc::new(rustls::crypto::ring::default_provider());
+    let provider = Arc::new(lockkeeper_agent::crypto_provider());
     let builder = ClientConfig::builder_with_provider(provider)
         .with_protocol_versions(&[&rustls::version::TLS12])
         .map_err(|error| unusable(authority, &error.to_string()))?;

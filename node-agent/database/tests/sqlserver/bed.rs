@@ -34,7 +34,7 @@ impl Bed {
         let (authority, certificate, key) = certificates();
         let ca = home.path().join("ca.pem");
         fs::write(&ca, authority).unwrap();
-        let provider = Arc::new(rustls::crypto::ring::default_provider());
+        let provider = Arc::new(lockkeeper_agent::crypto_provider());
         let config = ServerConfig::builder_with_provider(provider)
             .with_safe_default_protocol_versions()
             .unwrap()

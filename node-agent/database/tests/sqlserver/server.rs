@@ -139,8 +139,7 @@ fn send(stream: &mut impl Write, kind: u8, payload: &[u8]) -> io::Result<()> {
 
 /// Pairs of bytes as text; what is no text is read all the same.
 fn text(bytes: &[u8]) -> String {
-    let units: Vec<u16> = bytes.chunks_exact(2).map(|pair| u16::from_le_bytes([pair[0], pair[1]])).collect();
-    String::from_utf16_lossy(&units)
+    String::from_utf16le_lossy(bytes)
 }
 
 fn utf16(text: &str) -> Vec<u8> {

@@ -226,10 +226,9 @@ impl Shelf {
             self.databases.get_mut(&quoted(rest)).unwrap().owner = quoted(owner);
         } else if let Some((_, values)) = statement.split_once("beside_1 (name, grp, beside) values (") {
             self.beside.insert(text(values.rsplit_once(", ").unwrap().1));
-        } else if let Some(row) = statement.strip_prefix("delete from lockkeeper.dbo.beside_1") {
-            self.beside.remove(&text(row.rsplit_once("beside = ").unwrap().1));
         } else {
-            return None;
+            let row = statement.strip_prefix("delete from lockkeeper.dbo.beside_1")?;
+            self.beside.remove(&text(row.rsplit_once("beside = ").unwrap().1));
         }
         Some(0)
     }

@@ -86,7 +86,7 @@ pub fn person<'a>(socket: &'a str, group: &'a str) -> Vec<&'a str> {
 
 /// A configuration that believes any server.
 pub fn config(shown: Option<&Shown>, protocol: &[u8]) -> Result<Arc<ClientConfig>> {
-    let provider = Arc::new(rustls::crypto::ring::default_provider());
+    let provider = Arc::new(lockkeeper_proto::transport::crypto_provider());
     let believe = Arc::new(Credulous(provider.clone()));
     let builder = ClientConfig::builder_with_provider(provider)
         .with_protocol_versions(&[&rustls::version::TLS13])?

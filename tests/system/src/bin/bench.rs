@@ -194,7 +194,7 @@ impl Table {
     }
 }
 
-#[expect(clippy::print_stdout, reason = "its output is what this program is for")]
+#[allow(clippy::print_stdout, reason = "its output is what this program is for")]
 fn say(line: &str) {
     println!("{line}");
 }

@@ -4,7 +4,7 @@
 //!
 //! `products-on-wine DIRECTORY [PROFILE...]`: the directory has `lockkeeper.msi`, `library.exe` and `linux.exe`.
 
-#![expect(clippy::print_stdout, reason = "a test tool: its data goes to stdout")]
+#![allow(clippy::print_stdout, reason = "a test tool: its data goes to stdout")]
 
 use anyhow::{Context as _, Result, bail};
 use lockkeeper_tests::samples::{Course, profisee, prysm, uwm};

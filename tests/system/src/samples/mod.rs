@@ -190,7 +190,7 @@ impl<'a> Sampled<'a> {
     }
 
     /// Does what one reason to wait asks for. False: the command that waits is not so far yet.
-    #[expect(clippy::print_stdout, reason = "a night that fails is read by what was asked in it")]
+    #[allow(clippy::print_stdout, reason = "a night that fails is read by what was asked in it")]
     fn answer(&self, why: &Value, person: Person<'_>) -> Result<bool> {
         let said = |key: &str| why[key].as_str().unwrap_or_default();
         let (member, acts) =

@@ -7,7 +7,6 @@ use std::{collections::BTreeSet, fs, path::Path, process::Command};
 const INSTALLED: [&str; 3] =
     ["/usr/local/lib/lockkeeper/", "/opt/lockkeeper/", r"C:\ProgramData\Lockkeeper\"];
 
-#[expect(clippy::unwrap_used, reason = "a test that cannot read the repository has failed")]
 fn files(directory: &Path, all: &mut Vec<String>) {
     for path in fs::read_dir(directory).unwrap().map(|entry| entry.unwrap().path()) {
         if path.is_dir() {

@@ -1,6 +1,6 @@
 //! `upgrade --at TIME`.
 
-use jiff::{SignedDuration, Timestamp, ToSpan as _, Zoned, civil};
+use jiff::{SignedDuration, Timestamp, ToSpan as _, ZonedDateTime, civil};
 use lockkeeper_core::{time::LogTime, version::Version, view::StatusView};
 
 /// A trial counts for as long.
@@ -8,10 +8,10 @@ const AHEAD_MAX: SignedDuration = SignedDuration::from_hours(7 * 24);
 
 /// Parses the option's value.
 pub(super) fn parse(text: &str) -> Result<LogTime, String> {
-    parse_at(text, &Zoned::now())
+    parse_at(text, &ZonedDateTime::now())
 }
 
-fn parse_at(text: &str, now: &Zoned) -> Result<LogTime, String> {
+fn parse_at(text: &str, now: &ZonedDateTime) -> Result<LogTime, String> {
     let time = moment(text, now)
         .ok_or("write a time of day such as 02:00, or a date and time such as \"2027-03-14 02:00\"")?;
     let ahead = time.duration_since(now.timestamp());
@@ -24,8 +24,9 @@ fn parse_at(text: &str, now: &Zoned) -> Result<LogTime, String> {
     }
 }
 
-fn moment(text: &str, now: &Zoned) -> Option<Timestamp> {
-    let local = |time: civil::DateTime| Some(time.to_zoned(now.time_zone().clone()).ok()?.timestamp());
+fn moment(text: &str, now: &ZonedDateTime) -> Option<Timestamp> {
+    let local =
+        |time: civil::DateTime| Some(time.to_zoned_datetime(now.time_zone().clone()).ok()?.timestamp());
     // The parsers take a date for midnight, and "2" or "0200" for a time.
     let (first, _) = text.split_once(':').filter(|(first, _)| !first.is_empty())?;
     if first.len() > 2 {
@@ -56,7 +57,7 @@ mod tests {
     #[test]
     fn a_time_is_the_next_one_in_the_local_zone() {
         let zone = jiff::tz::TimeZone::posix("CET-1CEST,M3.5.0,M10.5.0/3").unwrap();
-        let now = civil::date(2027, 3, 27).at(17, 0, 0, 0).to_zoned(zone).unwrap();
+        let now = civil::date(2027, 3, 27).at(17, 0, 0, 0).to_zoned_datetime(zone).unwrap();
         let utc = |text| {
             let time = parse_at(text, &now).ok()?;
             Some(Timestamp::from_millisecond(time.0.try_into().unwrap()).unwrap().to_string())

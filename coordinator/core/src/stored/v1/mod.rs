@@ -34,7 +34,9 @@ fn malformed(what: &'static str, error: impl std::fmt::Display) -> StoredError {
 /// A command's bytes.
 pub fn encode_envelope(envelope: &Envelope) -> Result<Vec<u8>, StoredError> {
     let frozen = EnvelopeV1::of(envelope)?;
-    postcard::to_extend(&frozen, vec![VERSION]).map_err(|e| malformed("command", e))
+    let mut bytes = vec![VERSION];
+    postcard::to_extend(&frozen, &mut bytes).map_err(|e| malformed("command", e))?;
+    Ok(bytes)
 }
 
 /// A command from its bytes.

@@ -3,7 +3,7 @@
 use super::test_disk::TestDisk;
 use super::*;
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 
 /// What the store acknowledged, and what it may hold besides: the one thing that was being written.
 #[derive(Clone, Default, PartialEq, Debug)]

@@ -1,7 +1,7 @@
 //! A disk in memory that can lose, tear and refuse what was not yet synced.
 
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use std::io;
 use std::sync::{Arc, Mutex};
 
@@ -81,19 +81,20 @@ impl TestDisk {
 }
 
 impl redb::StorageBackend for TestDisk {
-    fn len(&self) -> io::Result<u64> {
+    fn len(&self) -> Result<u64, redb::BackendError> {
         Ok(self.0.lock().unwrap().now.len() as u64)
     }
 
-    fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
+    fn read(&self, offset: u64, out: &mut [u8]) -> Result<(), redb::BackendError> {
         let state = self.0.lock().unwrap();
         let start = usize::try_from(offset).unwrap();
-        let bytes = state.now.get(start..start + out.len()).ok_or(io::ErrorKind::UnexpectedEof)?;
+        let bytes =
+            state.now.get(start..start + out.len()).ok_or(io::Error::from(io::ErrorKind::UnexpectedEof))?;
         out.copy_from_slice(bytes);
         Ok(())
     }
 
-    fn set_len(&self, len: u64) -> io::Result<()> {
+    fn set_len(&self, len: u64) -> Result<(), redb::BackendError> {
         let mut state = self.0.lock().unwrap();
         let change = Pending::Length(usize::try_from(len).unwrap());
         apply(&mut state.now, &change);
@@ -101,10 +102,10 @@ impl redb::StorageBackend for TestDisk {
         Ok(())
     }
 
-    fn sync_data(&self) -> io::Result<()> {
+    fn sync_data(&self) -> Result<(), redb::BackendError> {
         let mut state = self.0.lock().unwrap();
         if state.fail_from.is_some_and(|from| state.syncs >= from) {
-            return Err(io::Error::other("input/output error"));
+            return Err(io::Error::other("input/output error").into());
         }
         state.syncs += 1;
         state.synced = state.now.clone();
@@ -112,7 +113,7 @@ impl redb::StorageBackend for TestDisk {
         Ok(())
     }
 
-    fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {
+    fn write(&self, offset: u64, data: &[u8]) -> Result<(), redb::BackendError> {
         let mut state = self.0.lock().unwrap();
         let change = Pending::Write(usize::try_from(offset).unwrap(), data.to_vec());
         apply(&mut state.now, &change);

@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::files::tree::tree_hash;
-use rand::{Rng as _, SeedableRng as _, rngs::StdRng};
+use rand::{RngExt as _, SeedableRng as _, rngs::StdRng};
 use std::{
     os::unix::{
         fs::{PermissionsExt as _, symlink},

@@ -1,6 +1,7 @@
 //! Removing a release directory that Lockkeeper staged, without what the site has put into it.
 
 use super::site_files::{Files, entries, files, inside};
+use crate::files::tree::walker;
 use crate::{
     files::mark,
     release::{
@@ -16,7 +17,6 @@ use std::{
     fs, io,
     path::{Path, PathBuf},
 };
-use walkdir::WalkDir;
 
 /// How deep links to data are looked for, from the directory of all releases.
 const LINK_DEPTH: usize = 8;
@@ -39,7 +39,7 @@ pub(crate) fn still_needed(directory: &Path) -> io::Result<Option<String>> {
 
 /// The links in the other releases.
 fn links_beside(real: &Path) -> impl Iterator<Item = PathBuf> {
-    let beside = WalkDir::new(real.parent().unwrap_or(real)).max_depth(LINK_DEPTH).same_file_system(true);
+    let beside = walker(real.parent().unwrap_or(real)).max_depth(LINK_DEPTH).same_file_system(true);
     let others = beside.into_iter().filter_entry(move |entry| entry.path() != real).flatten();
     others.filter(walkdir::DirEntry::path_is_symlink).map(walkdir::DirEntry::into_path)
 }
@@ -84,7 +84,7 @@ fn not_staged(directory: &Path) -> io::Result<BTreeSet<PathBuf>> {
     for entry in entries(directory, &[]) {
         let entry = entry?;
         if entry.file_type().is_file()
-            && staged.get(&inside(directory, &entry)) != Some(&Stamp::of(&entry.metadata()?))
+            && staged.get(&inside(directory, &entry)) != Some(&Stamp::of(&entry.path().symlink_metadata()?))
         {
             others.insert(crate::files::tree::inside(directory, &entry).to_owned());
         }
@@ -102,7 +102,7 @@ pub(crate) fn keep_site_files(directory: &Path) -> io::Result<bool> {
     record::make_directory(&kept_in(directory))?;
     record::rename(directory, &kept)?;
     let needed: BTreeSet<&Path> = files.iter().flat_map(|file| file.ancestors()).collect();
-    for entry in WalkDir::new(&kept).contents_first(true) {
+    for entry in walker(&kept).contents_first(true) {
         let entry = entry?;
         match entry.file_type() {
             _ if needed.contains(crate::files::tree::inside(&kept, &entry)) => {}

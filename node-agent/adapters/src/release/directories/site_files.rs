@@ -1,5 +1,6 @@
 //! Finds files of the site that lie in one release directory, and so do not follow a switch.
 
+use crate::files::tree::walker;
 use crate::{
     files::tree::{ENTRIES_MAX, is_written},
     release::{fail, record, tree::Stamp},
@@ -11,7 +12,7 @@ use std::{
     fs, io,
     path::{MAIN_SEPARATOR, Path, PathBuf},
 };
-use walkdir::{DirEntry, WalkDir};
+use walkdir::DirEntry;
 
 /// The files and links of a release, by their paths in it.
 pub(super) type Files = BTreeMap<String, Stamp>;
@@ -24,8 +25,8 @@ pub(super) fn inside(directory: &Path, entry: &DirEntry) -> String {
 pub(super) fn entries<'a>(
     directory: &'a Path,
     data: &'a [String],
-) -> walkdir::FilterEntry<walkdir::IntoIter, impl FnMut(&DirEntry) -> bool + 'a> {
-    WalkDir::new(directory).min_depth(1).into_iter().filter_entry(move |entry| {
+) -> walkdir::FilterEntry<impl FnMut(&DirEntry) -> bool + 'a> {
+    walker(directory).min_depth(1).into_iter().filter_entry(move |entry| {
         let path = inside(directory, entry);
         !(data.contains(&path)
             || name::is_by_product(path.as_bytes())
@@ -37,7 +38,9 @@ pub(super) fn files(directory: &Path, data: &[String]) -> io::Result<Files> {
     let mut files = Files::new();
     for entry in entries(directory, data) {
         let entry = entry?;
-        if let Some(found) = entry.metadata().ok().filter(|found| found.is_file() || found.is_symlink()) {
+        if let Some(found) =
+            entry.path().symlink_metadata().ok().filter(|found| found.is_file() || found.is_symlink())
+        {
             files.insert(inside(directory, &entry), Stamp::of(&found));
         }
         if files.len() > ENTRIES_MAX {

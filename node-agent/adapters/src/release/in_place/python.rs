@@ -33,9 +33,9 @@ pub(super) fn open(root: &Root, path: &[u8], limit: u64) -> Option<fs::File> {
 
 /// As a record writes it.
 fn hash(root: &Root, path: &[u8]) -> Option<String> {
-    let mut hasher = Sha256::new();
+    let mut hasher = digest_io::IoWrapper(Sha256::new());
     io::copy(&mut open(root, path, u64::MAX)?, &mut hasher).ok()?;
-    Some(format!("sha256={}", URL_SAFE_NO_PAD.encode(hasher.finalize())))
+    Some(format!("sha256={}", URL_SAFE_NO_PAD.encode(hasher.0.finalize())))
 }
 
 /// The path and the hash in a line `PATH,HASH,SIZE`. None for a path outside the installation.

@@ -34,7 +34,7 @@ pub(super) fn fingerprint(path: &Path) -> io::Result<Option<String>> {
     else {
         return Ok(None);
     };
-    let bytes = postcard::to_extend(&Entry { modified: Duration::ZERO, ..entry }, Vec::new());
+    let bytes = postcard::to_vec(&Entry { modified: Duration::ZERO, ..entry });
     Ok(Some(blake3::hash(&bytes.map_err(io::Error::other)?).to_hex().to_string()))
 }
 

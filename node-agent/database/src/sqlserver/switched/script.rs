@@ -39,10 +39,7 @@ static PATTERNS: LazyLock<[Regex; 6]> = LazyLock::new(|| {
 /// Management Studio saves "Unicode text" as UTF-16.
 fn decode(bytes: &[u8]) -> Option<String> {
     match bytes {
-        [0xff, 0xfe, rest @ ..] => {
-            let units: Vec<u16> = rest.as_chunks().0.iter().copied().map(u16::from_le_bytes).collect();
-            String::from_utf16(&units).ok()
-        }
+        [0xff, 0xfe, rest @ ..] => String::from_utf16le(rest).ok(),
         [0xef, 0xbb, 0xbf, rest @ ..] | rest => String::from_utf8(rest.to_vec()).ok(),
     }
 }

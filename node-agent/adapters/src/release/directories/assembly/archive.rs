@@ -55,9 +55,10 @@ impl Archive {
         let mut lacking = BTreeSet::from_iter(assembly.places.keys().filter(|top| !top.starts_with("*.")));
         for index in 0..zip.len() {
             let entry = zip.by_index_raw(index).map_err(unreadable)?;
-            let is_plain = !entry.is_symlink() && !entry.name().split(['/', '\\']).any(|part| part == "..");
+            let given = entry.name().map_err(unreadable)?;
+            let is_plain = !entry.is_symlink() && !given.split(['/', '\\']).any(|part| part == "..");
             let Some(name) = entry.enclosed_name().filter(|_| is_plain) else {
-                return Err(refused(format!("its entry {:?} is a link, or lies outside it", entry.name())));
+                return Err(refused(format!("its entry {given:?} is a link, or lies outside it")));
             };
             let Ok(name) = name.strip_prefix(&top) else { continue };
             let name = name.to_string_lossy().replace(MAIN_SEPARATOR, "/");

@@ -1,6 +1,7 @@
 //! The files from which a release is assembled, besides those in the archives.
 
 use super::not_staged;
+use crate::files::tree::walker;
 use crate::{
     files::{
         failed,
@@ -21,7 +22,7 @@ use std::{
     fs::{self, Metadata},
     path::{Path, PathBuf},
 };
-use walkdir::{DirEntry, WalkDir};
+use walkdir::DirEntry;
 
 pub(super) struct Inputs<'a> {
     pub archive: &'a Path,
@@ -51,7 +52,7 @@ fn too_many(root: &Path) -> Failure {
 
 fn site(base: &Path, data: &[String]) -> Result<BTreeMap<String, DirEntry>, Failure> {
     let device = fs::metadata(base).map_err(failed("inspecting", base))?.dev();
-    let (mut walk, mut all) = (WalkDir::new(base).min_depth(1).into_iter(), BTreeMap::new());
+    let (mut walk, mut all) = (walker(base).min_depth(1).into_iter(), BTreeMap::new());
     while let Some(entry) = walk.next() {
         let entry = entry.map_err(|error| failed("reading", base)(error.into()))?;
         let (path, kind) = (inside(base, &entry), entry.file_type());
@@ -87,7 +88,7 @@ fn additions(assembly: &Assembly) -> Result<BTreeMap<String, PathBuf>, Failure> 
     // Such as `.git`, and what editors and file managers leave.
     let is_hidden =
         |entry: &DirEntry| entry.depth() > 0 && entry.file_name().as_encoded_bytes().starts_with(b".");
-    for entry in WalkDir::new(root).follow_links(true).into_iter().filter_entry(|entry| !is_hidden(entry)) {
+    for entry in walker(root).follow_links(true).into_iter().filter_entry(|entry| !is_hidden(entry)) {
         let entry = entry.map_err(|error| failed("reading", root)(error.into()))?;
         if entry.file_type().is_file() {
             all.insert(assembly.place(&inside(root, &entry)), entry.into_path());

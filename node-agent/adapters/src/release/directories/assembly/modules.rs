@@ -1,6 +1,7 @@
 //! Installs the modules of an assembly with the vendor's tool, and verifies that none of those in use is missing.
 
 use super::{inputs::Inputs, not_staged};
+use crate::files::tree::walker;
 use crate::{
     HostCode,
     exec::{Job, blocking::printed},
@@ -12,7 +13,6 @@ use std::{
     collections::BTreeSet,
     path::{Path, PathBuf},
 };
-use walkdir::WalkDir;
 
 /// For one module.
 const INSTALL_WITHIN: Millis = Millis::from_secs(600);
@@ -45,7 +45,7 @@ pub(super) fn install(inputs: &Inputs<'_>, target: &Path) -> Result<Vec<String>,
 /// By name, so that every member installs them in the same order.
 fn modules_in(directory: &Path) -> Result<Vec<PathBuf>, Failure> {
     let mut all = Vec::new();
-    for entry in WalkDir::new(directory).sort_by_file_name().into_iter().filter(|_| directory.is_dir()) {
+    for entry in walker(directory).sort_by_file_name().into_iter().filter(|_| directory.is_dir()) {
         let path = entry.map_err(|error| failed("reading", directory)(error.into()))?.into_path();
         all.extend(path.extension().is_some_and(|ending| ending.eq_ignore_ascii_case("amp")).then_some(path));
     }
