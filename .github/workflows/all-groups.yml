@@ -37,7 +37,7 @@ jobs:
         group: ${{ fromJSON(needs.list.outputs.groups) }}
     # The tests need Debian 12, and start hosts in namespaces of their own.
     container:
-      image: rust:1.95-bookworm
+      image: rust:1.100-bookworm
       options: --privileged --init --volume /var/cache/lockkeeper-tests --volume /var/tmp
     steps:
       - uses: actions/checkout@v4
@@ -48,6 +48,12 @@ jobs:
       - uses: mamba-org/setup-micromamba@v2
         with:
           init-shell: none
+      - name: Install Python
+        run: |
+          micromamba create --yes --prefix /opt/python --channel conda-forge "python=$(cat .python-version)"
+          mkdir /opt/python-only
+          ln -s /opt/python/bin/python3 /opt/python-only/python3
+          echo /opt/python-only >>"$GITHUB_PATH"
       - name: Run the group
         env:
           GROUP: ${{ matrix.group }}

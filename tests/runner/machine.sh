@@ -27,6 +27,14 @@ if python=$(python3 -c 'import sys; print(sys.executable)' 2>/dev/null) && ! [ "
   PATH=${python%/*}:$PATH
 fi
 
+# Debian's own Python serves the test hosts. The scripts that run outside them need the one that the project names.
+require_python() {
+  local wanted
+  wanted=$(cat .python-version)
+  printf '%s\n' "$wanted" "$(python3 -V 2>/dev/null | cut -d' ' -f2)" | sort --version-sort --check=quiet ||
+    die "needs Python $wanted or newer as python3, for example from: uv python install --default $wanted"
+}
+
 export DEBIAN_FRONTEND=noninteractive
 apt=(apt-get -qq -o DPkg::Lock::Timeout=300 -o Acquire::Retries=3)
 guard=/usr/sbin/policy-rc.d
