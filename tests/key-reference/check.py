@@ -1,4 +1,4 @@
-#!/usr/bin/env python3
+#!/usr/bin/python3
 """Compares the key descriptions with the pages, the schema and the program's own readers.
 
     LOCKKEEPER=target/debug/lockkeeper tests/key-reference/check.py [Pages|Readers|Schema]

@@ -4,7 +4,7 @@ use std::process::Command;
 
 fn check(class: &str) {
     let script = concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/key-reference/check.py");
-    let output = Command::new("python3")
+    let output = Command::new("/usr/bin/python3")
         .args(["-B", script, class])
         .env("LOCKKEEPER", env!("CARGO_BIN_EXE_lockkeeper"))
         .output()
