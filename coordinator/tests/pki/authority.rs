@@ -77,7 +77,7 @@ fn what_is_issued_is_accepted_by_the_transport() {
 fn the_authority_sets_every_name_and_the_request_none() {
     let rig = rig();
     // A request that asks for everything: another name, to be an authority, to be admin.
-    let key = KeyPair::generate().unwrap();
+    let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap();
     let mut greedy = CertificateParams::default();
     greedy.subject_alt_names = vec![
         SanType::URI("spiffe://0192f0c1-aaaa/node/n9/9".try_into().unwrap()),

@@ -173,7 +173,7 @@ mod tests {
     }
 
     async fn server_called(name: &str) -> (Url, String) {
-        let key = KeyPair::generate().unwrap();
+        let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap();
         let certificate = CertificateParams::new([name.to_owned()]).unwrap().self_signed(&key).unwrap();
         let provider = Arc::new(lockkeeper_agent::crypto_provider());
         let config = rustls::ServerConfig::builder_with_provider(provider)

@@ -73,7 +73,10 @@ fn a_role_is_exact() {
     }
     assert!(read(&uri, &[]).is_err());
     // Two roles: the library cannot write such a subject, so the second unit is made out of an organisation.
-    let (key, mut params) = (rcgen::KeyPair::generate().unwrap(), rcgen::CertificateParams::default());
+    let (key, mut params) = (
+        rcgen::KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap(),
+        rcgen::CertificateParams::default(),
+    );
     params.subject_alt_names = vec![rcgen::SanType::URI(uri.try_into().unwrap())];
     params.distinguished_name = rcgen::DistinguishedName::new();
     params.distinguished_name.push(rcgen::DnType::OrganizationalUnitName, "role=viewer");

@@ -85,7 +85,10 @@ fn ca_params(name: &str, below: u8) -> CertificateParams {
 
 impl TestCa {
     pub fn new() -> Self {
-        let (root_key, issuing_key) = (KeyPair::generate().unwrap(), KeyPair::generate().unwrap());
+        let (root_key, issuing_key) = (
+            KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap(),
+            KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap(),
+        );
         let root_params = ca_params("test root", 1);
         let root = root_params.self_signed(&root_key).unwrap().der().to_vec();
         let root_issuer = Issuer::new(root_params, root_key);
@@ -95,7 +98,7 @@ impl TestCa {
     }
 
     pub fn leaf(&self, leaf: Leaf) -> Credentials {
-        let key = KeyPair::generate().unwrap();
+        let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap();
         let mut params = CertificateParams::default();
         params.distinguished_name = DistinguishedName::new();
         for unit in leaf.units {

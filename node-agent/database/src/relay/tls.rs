@@ -49,7 +49,10 @@ impl ClientTls {
 }
 
 fn issue(hosts: &[String]) -> Result<(TlsAcceptor, String), Box<dyn std::error::Error + Send + Sync>> {
-    let (authority_key, key) = (KeyPair::generate()?, KeyPair::generate()?);
+    let (authority_key, key) = (
+        KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)?,
+        KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)?,
+    );
     let mut authority = CertificateParams::default();
     authority.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
     authority.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
