@@ -51,7 +51,8 @@ class Lazy:
 class Decoder:
     """The defaults of json, for its scanner."""
 
-    strict, object_hook, object_pairs_hook, parse_float, parse_int, parse_constant = True, None, None, float, int, float
+    strict, parse_float, parse_int, parse_constant = True, float, int, float
+    array_hook = object_hook = object_pairs_hook = None
 
 
 fcntl, fnmatch, json, os, re = map(Lazy, ["fcntl", "fnmatch", "json", "os", "re"])
