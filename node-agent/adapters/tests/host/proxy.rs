@@ -148,19 +148,8 @@ pub fn certificate(name: &str) -> tempfile::TempDir {
     // No capitals in its name, which `Proxy::start` might replace.
     let directory =
         tempfile::Builder::new().prefix(&uuid::Uuid::now_v7().to_string()).rand_bytes(0).tempdir().unwrap();
-    let mut authority = rcgen::CertificateParams::default();
-    authority.is_ca = rcgen::IsCa::Ca(rcgen::BasicConstraints::Unconstrained);
-    authority.distinguished_name.push(rcgen::DnType::CommonName, "test CA");
-    let authority = rcgen::CertifiedIssuer::self_signed(
-        authority,
-        rcgen::KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap(),
-    )
-    .unwrap();
-    let key = rcgen::KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap();
-    let own = rcgen::CertificateParams::new([name.to_owned()]).unwrap().signed_by(&key, &authority).unwrap();
-    for (file, text) in
-        [("ca.pem", authority.pem()), ("cert.pem", own.pem()), ("key.pem", key.serialize_pem())]
-    {
+    let (authority, own, key) = lockkeeper_kit::certificates::for_server(&[name]);
+    for (file, text) in [("ca.pem", authority), ("cert.pem", own), ("key.pem", key)] {
         fs::write(directory.path().join(file), text).unwrap();
     }
     directory
