@@ -3,10 +3,13 @@
 use crate::{
     proxy::Proxy,
     support::{carry_out, targets, wait_for},
-    web::Page,
+    web::{Page, Web},
 };
 use lockkeeper_adapters::{
-    balancer::{Admin, Haproxy, HoldWatch, Nginx},
+    balancer::{
+        Admin, Haproxy, HoldWatch, Nginx,
+        hold::{Saved, release},
+    },
     by_hand,
 };
 use lockkeeper_agent::host::{Host as _, Precheck, Work};
@@ -22,6 +25,7 @@ use lockkeeper_core::{
 use std::{sync::Arc, time::Duration};
 use tokio::{
     io::{AsyncReadExt as _, AsyncWriteExt as _},
+    net::{UnixListener, UnixStream},
     task::JoinSet,
     time::{Instant, sleep, timeout},
 };
@@ -127,6 +131,14 @@ impl Site {
         assert!(typed.status.success(), "{typed:?}");
     }
 
+    async fn admit_cold(&self) -> Cold<'_> {
+        let web = &self.proxy.webs[0];
+        web.set(Page { delay: Duration::from_secs(600), ..Page::ok("cold") });
+        let cold = Cold { web, before: web.count(), since: Instant::now() };
+        self.run(0, Action::Admit).await;
+        cold
+    }
+
     /// Ten writes that are waiting when this returns.
     async fn requests(&self) -> JoinSet<String> {
         self.so_many_requests(10).await
@@ -149,6 +161,37 @@ impl Site {
     }
 }
 
+/// A member that has been admitted and answers nothing yet.
+struct Cold<'a> {
+    web: &'a Web,
+    before: u64,
+    /// From before the admission, so that a slow machine cannot make the pace seem early.
+    since: Instant,
+}
+
+impl Cold<'_> {
+    /// The invariant: it has 2 requests at most, and twice as many for each 6 s of silence.
+    fn requests(&self) -> u64 {
+        let (count, silent) = (self.web.count() - self.before, self.since.elapsed());
+        assert!(count <= 2 << (silent.as_secs() / 6), "{count} requests at a time after {silent:?}");
+        count
+    }
+
+    async fn gets(&self, count: u64) {
+        wait_for("requests at the member", || self.requests() >= count).await;
+    }
+
+    /// Begins to answer once it has had so many requests for 3 s, in which the pace is reconsidered.
+    async fn warm_up_with(&self, count: u64) {
+        self.gets(count).await;
+        for _ in 0..30 {
+            sleep(Duration::from_millis(100)).await;
+            self.requests();
+        }
+        self.web.set(Page::ok("warm"));
+    }
+}
+
 /// The invariant: every waiting request gets this answer within so many seconds.
 async fn hold_bounded(requests: JoinSet<String>, seconds: u64, answer: &str) -> bool {
     let answers = timeout(Duration::from_secs(seconds), requests.join_all()).await;
@@ -163,15 +206,8 @@ async fn held_requests_are_released_at_the_pace_and_counted() {
         let (begin, web) = (Instant::now(), &site.proxy.webs[0]);
         let (open, _) = site.begin().await;
         let (requests, before) = (site.requests().await, web.count());
-        web.set(Page { delay: Duration::from_secs(600), ..Page::ok("cold") });
-        site.run(0, Action::Admit).await;
-        let warm_up = async {
-            wait_for("the first requests", || web.count() >= before + 2).await;
-            sleep(Duration::from_secs(1)).await;
-            assert_eq!(web.count(), before + 2);
-            web.set(Page::ok("warm"));
-        };
-        let (figures, ()) = tokio::join!(site.end(&open), warm_up);
+        let cold = site.admit_cold().await;
+        let (figures, ()) = tokio::join!(site.end(&open), cold.warm_up_with(2));
         assert!(hold_bounded(requests, 5, "warm").await);
         assert_eq!((figures.held, figures.failed, web.count() - before), (10, 0, 10));
         assert!((2000..=begin.elapsed().as_millis()).contains(&figures.longest_wait_ms.into()), "{figures}");
@@ -182,18 +218,63 @@ async fn held_requests_are_released_at_the_pace_and_counted() {
 #[tokio::test]
 async fn a_member_that_is_slow_to_answer_at_first_is_not_flooded() {
     for site in [Site::haproxy(HAPROXY, 30, 35).await, Site::nginx(30).await] {
-        let ((open, _), web) = (site.begin().await, &site.proxy.webs[0]);
-        let (requests, before) = (site.so_many_requests(100).await, web.count());
-        web.set(Page { delay: Duration::from_secs(600), ..Page::ok("cold") });
-        site.run(0, Action::Admit).await;
-        let warm_up = async {
-            sleep(Duration::from_secs(9)).await;
-            assert!(web.count() - before <= 4, "{} requests at a time", web.count() - before);
-            web.set(Page::ok("warm"));
-        };
-        tokio::join!(site.end(&open), warm_up);
+        let (open, _) = site.begin().await;
+        let requests = site.so_many_requests(100).await;
+        let cold = site.admit_cold().await;
+        tokio::join!(site.end(&open), cold.warm_up_with(4));
         assert!(hold_bounded(requests, 10, "warm").await);
     }
+}
+
+#[tokio::test]
+async fn the_time_before_the_outage_does_not_raise_the_pace() {
+    let site = Site::nginx(30).await;
+    site.run(0, on).await;
+    sleep(Duration::from_secs(5)).await;
+    tokio::join!(site.run(0, Action::Drain), site.run(1, Action::Drain));
+    let requests = site.requests().await;
+    site.admit_cold().await.warm_up_with(2).await;
+    assert!(hold_bounded(requests, 10, "warm").await);
+}
+
+#[tokio::test]
+async fn if_the_member_leaves_again_the_rest_is_held_and_released_at_the_first_pace() {
+    let site = Site::nginx(60).await;
+    site.begin().await;
+    let (requests, web) = (site.so_many_requests(20).await, &site.proxy.webs[0]);
+    let (cold, nginx) = (site.admit_cold().await, Nginx::new("app", &site.proxy.command).unwrap());
+    cold.gets(4).await;
+    nginx.set(&web.address.to_string(), Admin::Maint).await.unwrap();
+    web.set(Page::ok("warm"));
+    sleep(Duration::from_secs(1)).await;
+    site.admit_cold().await.warm_up_with(2).await;
+    assert!(hold_bounded(requests, 10, "warm").await);
+}
+
+#[tokio::test]
+async fn a_reading_that_arrives_late_does_not_end_the_pacing() {
+    let site = Site::haproxy(HAPROXY, 30, 35).await;
+    let (open, _) = site.begin().await;
+    let (socket, far) = (site.proxy.path("sock"), site.proxy.path("far"));
+    let listener = UnixListener::bind(&far).unwrap();
+    tokio::spawn(async move {
+        while let Ok((mut client, _)) = listener.accept().await {
+            let (mut question, mut answer) = (Vec::new(), Vec::new());
+            let mut haproxy = UnixStream::connect(&socket).await.unwrap();
+            client.read_buf(&mut question).await.unwrap();
+            haproxy.write_all(&question).await.unwrap();
+            haproxy.read_to_end(&mut answer).await.unwrap();
+            if String::from_utf8_lossy(&answer).contains(",BACKEND,") {
+                sleep(Duration::from_millis(1300)).await;
+            }
+            client.write_all(&answer).await.unwrap();
+        }
+    });
+    let far = Haproxy::new(&format!("unix:{}", far.display()), "app").unwrap();
+    let (saved, requests) = (Saved::parse(&open.captured).unwrap(), site.requests().await);
+    let cold = site.admit_cold().await;
+    tokio::join!(release(&far, &saved, open.spec.hold.unwrap()), cold.warm_up_with(2)).0.unwrap();
+    assert!(hold_bounded(requests, 10, "warm").await);
 }
 
 #[tokio::test]

@@ -148,10 +148,12 @@ pub async fn release(haproxy: &Haproxy, saved: &Saved, hold: Hold) -> Result<(),
     let (mut pace, mut window) = (Pace::new(hold.pace), None);
     let (mut adjust_at, mut long_lived) = (begin, BTreeMap::new());
     loop {
+        // A reading that arrives late still shows the time when it was asked for.
+        let has_retried = begin.elapsed() >= RETRY;
         let stat = haproxy.stat().await?;
         let (queued, open) =
             (stat.sum("qcur") + stat.count(Stat::BACKEND, "qcur"), stat.count(Stat::BACKEND, "scur"));
-        let all_placed = open <= stat.sum("scur") + queued || begin.elapsed() >= RETRY;
+        let all_placed = open <= stat.sum("scur") + queued || has_retried;
         let paced: Vec<_> =
             saved.limits.iter().filter(|(server, own)| stat.count(server, "slim") != *own).collect();
         if all_placed && (queued == 0 || paced.is_empty())

@@ -25,7 +25,7 @@ use std::{
 use tokio::{
     io::{AsyncReadExt as _, AsyncWriteExt as _},
     net::{TcpListener, TcpStream},
-    sync::{Semaphore, SemaphorePermit},
+    sync::{OwnedSemaphorePermit, Semaphore},
     time::{Instant, interval, sleep, timeout},
 };
 
@@ -73,14 +73,56 @@ struct State {
     /// When the first request of this round began to wait.
     since: Option<Instant>,
     turn: usize,
+    release: Release,
+}
+
+/// The pacing after one outage. What the gate saw before that outage says nothing about the member that comes back.
+struct Release {
     pace: Pace,
+    /// One for each request that may be at a member. Closed when the next outage begins.
+    places: Arc<Semaphore>,
     /// The start of the pace's window, and the answers since. None while no member is back.
     window: Option<(Instant, u64)>,
 }
 
+impl Release {
+    fn new(hold: Hold) -> Self {
+        Self {
+            pace: Pace::new(hold.pace),
+            places: Arc::new(Semaphore::new(hold.pace as usize)),
+            window: None,
+        }
+    }
+
+    fn adjust(&mut self, waiting: u64) {
+        let (since, answers) = *self.window.get_or_insert((Instant::now(), 0));
+        if since.elapsed() >= Duration::from(Pace::WINDOW) {
+            let before = self.pace.at_a_time;
+            self.pace.observe(answers, waiting);
+            self.places
+                .add_permits(usize::try_from(self.pace.at_a_time.saturating_sub(before)).unwrap_or_default());
+            self.window = Some((Instant::now(), 0));
+        }
+    }
+}
+
+impl State {
+    fn has_member(&self) -> bool {
+        self.servers.iter().any(|server| !server.backup)
+    }
+
+    fn adjust_pace(&mut self) {
+        if self.has_member() {
+            self.release.adjust(self.report.waiting);
+        } else if self.release.window.is_some() {
+            self.release.places.close();
+            self.release = Release::new(self.orders.hold);
+        }
+    }
+}
+
 struct Gate {
     state: Mutex<State>,
-    pace: Semaphore,
 }
 
 /// `step-runner --gate ORDERS`.
@@ -93,9 +135,9 @@ async fn serve(file: &Path) -> io::Result<()> {
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await?;
     let (process, port) = (proc::identity(std::process::id())?, listener.local_addr()?.port());
     let report = Report { id: orders.id.clone(), process, port, waiting: 0, figures: HoldFigures::default() };
-    let (places, pace) = (Semaphore::new(orders.hold.pace as usize), Pace::new(orders.hold.pace));
-    let state = State { orders, report, servers: Vec::new(), since: None, turn: 0, pace, window: None };
-    let gate = Arc::new(Gate { state: Mutex::new(state), pace: places });
+    let release = Release::new(orders.hold);
+    let state = State { orders, report, servers: Vec::new(), since: None, turn: 0, release };
+    let gate = Arc::new(Gate { state: Mutex::new(state) });
     let (mut ticks, mut reported, mut last_open) = (interval(POLL), None, Instant::now());
     while Arc::strong_count(&gate) > 1
         || last_open.elapsed() < LINGER && file.parent().is_some_and(Path::exists)
@@ -128,7 +170,7 @@ impl Gate {
             state.servers =
                 servers(&edit::with_gate(&text, None)).into_iter().filter(|server| !server.down).collect();
         }
-        self.adjust_pace(&mut state);
+        state.adjust_pace();
         let orders = read_json::<Orders>(file).unwrap_or_else(|_| Some(state.orders.clone()));
         let Some(orders) = orders.filter(|orders| orders.id == state.orders.id) else {
             state.orders.halted = true;
@@ -141,24 +183,8 @@ impl Gate {
         Some(state.report.clone())
     }
 
-    fn adjust_pace(&self, state: &mut State) {
-        if state.servers.iter().all(|server| server.backup) {
-            state.window = None;
-            return;
-        }
-        let (since, answers) = *state.window.get_or_insert((Instant::now(), 0));
-        if since.elapsed() >= Duration::from(Pace::WINDOW) {
-            let before = state.pace.at_a_time;
-            state.pace.observe(answers, state.report.waiting);
-            self.pace.add_permits(
-                usize::try_from(state.pace.at_a_time.saturating_sub(before)).unwrap_or_default(),
-            );
-            state.window = Some((Instant::now(), 0));
-        }
-    }
-
     fn answered(&self) {
-        if let Some((_, answers)) = &mut self.state().window {
+        if let Some((_, answers)) = &mut self.state().release.window {
             *answers += 1;
         }
     }
@@ -183,33 +209,42 @@ impl Gate {
     }
 
     /// Waits for a member and for this request's turn. None when the hold is over without one.
-    async fn member(&self) -> Option<(TcpStream, Option<SemaphorePermit<'_>>)> {
-        let (arrived, hold) = (Instant::now(), self.state().orders.hold);
-        // It joins the queue now, so that the oldest request is released first.
-        let mut turn = std::pin::pin!(self.pace.acquire());
-        let at_once = futures::FutureExt::now_or_never(&mut turn);
-        let mut held = false;
+    async fn member(&self) -> Option<(TcpStream, Option<OwnedSemaphorePermit>)> {
+        let (arrived, hold, mut held) = (Instant::now(), self.state().orders.hold, false);
+        loop {
+            let places = self.state().release.places.clone();
+            // It joins the queue now, so that the oldest request is released first.
+            let mut turn = std::pin::pin!(places.clone().acquire_owned());
+            let at_once = futures::FutureExt::now_or_never(&mut turn);
+            self.until_a_member_is_back(arrived, hold, &mut held).await?;
+            let turn = match at_once {
+                Some(turn) => turn.ok(),
+                None => timeout(hold.pace_limit().into(), turn).await.ok().and_then(Result::ok),
+            };
+            // Otherwise the members have left again before its turn, as for a rollback.
+            if !places.is_closed() {
+                return Some((self.connect(false).await?, turn));
+            }
+        }
+    }
+
+    /// None when the hold is over. `held` tells whether the request has been counted.
+    async fn until_a_member_is_back(&self, arrived: Instant, hold: Hold, held: &mut bool) -> Option<()> {
         loop {
             {
                 let mut state = self.state();
-                if state.servers.iter().any(|server| !server.backup) {
-                    break;
+                if state.has_member() {
+                    return Some(());
                 }
                 let first = *state.since.get_or_insert(arrived);
                 let since = if state.orders.per_request { arrived } else { arrived.min(first) };
                 if state.orders.halted || since.elapsed() >= Duration::from(hold.budget) {
                     return None;
                 }
-                state.report.figures.held += u64::from(!held);
-                held = true;
+                state.report.figures.held += u64::from(!std::mem::replace(held, true));
             }
             sleep(POLL).await;
         }
-        let turn = match at_once {
-            Some(turn) => turn.ok(),
-            None => timeout(hold.pace_limit().into(), turn).await.ok().and_then(Result::ok),
-        };
-        Some((self.connect(false).await?, turn))
     }
 
     async fn pass(self: Arc<Self>, mut client: TcpStream) -> io::Result<()> {
