@@ -49,7 +49,7 @@ groups_covering() {
 groups_of_paths() {
   local paths pattern groups unknown
   paths=$(cat)
-  unknown=$(grep -vEf <(awk '/^[^#]/ {print "^(" $1 ")"}' tests/runner/covers.txt) <<<"$paths" || true)
+  unknown=$(grep -vEf <(awk '/^[^#]/ && $1 !~ /^\.\*/ {print "^(" $1 ")"}' tests/runner/covers.txt) <<<"$paths" || true)
   [ -z "$unknown" ] || echo "tests/runner/covers.txt does not know ${unknown%%$'\n'*}, so all groups are selected" >&2
   {
     printf '%s\n' lint unit ${unknown:+"${default_groups[@]}" "${other_groups[@]}"}

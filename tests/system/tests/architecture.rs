@@ -473,7 +473,9 @@ fn changed_sources_can_select_every_group_and_an_unknown_file_selects_all() {
     let all = selected_groups(None);
     assert_eq!(selected_groups(Some("coordinator node-agent")), all);
     assert_eq!(selected_groups(Some("docs/README.md")), ["lint", "unit"].map(str::to_owned).into());
-    let script = ". tests/runner/groups.sh; echo new/src/lib.rs | groups_of_paths";
-    let unknown = Command::new("bash").args(["-c", script]).current_dir(root()).output().unwrap().stdout;
-    assert_eq!(String::from_utf8(unknown).unwrap().lines().count(), all.len());
+    for name in ["lib", "hold", "trial", "compose", "failover", "assembly", "managed", "writes"] {
+        let script = format!(". tests/runner/groups.sh; echo new/src/{name}.rs | groups_of_paths");
+        let unknown = Command::new("bash").args(["-c", &script]).current_dir(root()).output().unwrap().stdout;
+        assert_eq!(String::from_utf8(unknown).unwrap().lines().count(), all.len(), "{name}");
+    }
 }
