@@ -57,7 +57,7 @@ impl Texts {
 pub fn add(files: &[String], name: &str, version: &str) -> Result<Vec<String>, String> {
     let backend = Backend::of(files, name).ok_or("it is in none of HAProxy's files")?;
     let (Some(last), None) = (backend.own.last(), backend.obstacle()) else {
-        return Err(backend.obstacle().unwrap_or_default());
+        return Err(backend.obstacle().map(|obstacle| obstacle.why.to_owned()).unwrap_or_default());
     };
     let mut texts =
         Texts(files.iter().map(|text| text.split_inclusive('\n').map(str::to_owned).collect()).collect());
@@ -72,7 +72,7 @@ pub fn add(files: &[String], name: &str, version: &str) -> Result<Vec<String>, S
         }
         new.push((format!("{key} {value}"), None));
     }
-    if !names_retry_after(files) {
+    if !names_retry_after(files, name) {
         new.push((RETRY_AFTER_LINE.to_owned(), None));
     }
     if first(&|line| line.text.contains("set-priority-class")).is_none() {

@@ -12,6 +12,9 @@ pub const RETRY_AFTER_LINE: &str = "http-after-response set-header Retry-After 3
 
 const ABORT_LINE: &str = "option abortonclose";
 
+/// HAProxy's default. Any other value repeats a request that a member has received, once for each of the `retries`.
+pub const RETRY_ON_LINE: &str = "retry-on conn-failure";
+
 /// The words that begin a section.
 const SECTIONS: &str = "global defaults frontend backend listen resolvers peers ring userlist cache program mailers \
                         http-errors log-forward log-profile fcgi-app crt-store traces acme";
@@ -21,9 +24,24 @@ pub fn oldest_first(backend: &str) -> String {
     format!("http-request set-priority-class date,mod(2000),sub(2047) if {{ srv_is_up({backend}/hold) }}")
 }
 
-/// Any section counts, because a frontend can add the header too.
-pub fn names_retry_after(files: &[String]) -> bool {
-    lines(files).any(|line| line.words().any(|word| word.eq_ignore_ascii_case("retry-after")))
+/// Any section but another backend counts, because a frontend can add the header too.
+pub fn names_retry_after(files: &[String], backend: &str) -> bool {
+    let mut is_other = false;
+    lines(files).any(|line| {
+        if line.begins_section() {
+            is_other = line.begins_backend() && line.word(1) != backend;
+        }
+        !is_other && line.words().any(|word| word.eq_ignore_ascii_case("retry-after"))
+    })
+}
+
+/// A decision of the site that rules out a hold.
+#[derive(Debug, Clone, Copy)]
+pub struct Obstacle {
+    /// What the backend has.
+    pub why: &'static str,
+    /// The change that would remove it.
+    pub remedy: &'static str,
 }
 
 /// A line that is not empty, with single spaces and without its comment.
@@ -41,6 +59,14 @@ impl Line {
 
     fn word(&self, nth: usize) -> &str {
         self.words().nth(nth).unwrap_or_default()
+    }
+
+    fn begins_section(&self) -> bool {
+        SECTIONS.split(' ').any(|word| word == self.word(0))
+    }
+
+    fn begins_backend(&self) -> bool {
+        matches!(self.word(0), "backend" | "listen")
     }
 
     /// Whether it sets `key`, or turns it off.
@@ -89,7 +115,7 @@ impl Backend {
     pub fn all(files: &[String]) -> impl Iterator<Item = Self> {
         let mut sections: Vec<(Line, Self)> = Vec::new();
         for line in lines(files) {
-            if SECTIONS.split(' ').any(|word| word == line.word(0)) {
+            if line.begins_section() {
                 let from = line.words().skip_while(|word| *word != "from").nth(1);
                 let is_parent = |head: &Line| {
                     head.word(0) == "defaults"
@@ -104,10 +130,7 @@ impl Backend {
                 section.own.push(line);
             }
         }
-        sections
-            .into_iter()
-            .filter(|(head, _)| matches!(head.word(0), "backend" | "listen"))
-            .map(|(_, backend)| backend)
+        sections.into_iter().filter(|(head, _)| head.begins_backend()).map(|(_, backend)| backend)
     }
 
     fn last(&self, key: &str) -> Option<&Line> {
@@ -145,12 +168,22 @@ impl Backend {
     pub fn missing(&self, seconds: u64, version: &str) -> Vec<String> {
         let mut all: Vec<String> =
             self.too_low(seconds).map(|(key, value)| format!("`{key} {value}`")).collect();
+        if self.replays().is_some() && self.too_low(seconds).any(|(key, _)| key == "retries") {
+            all.push(format!("`{RETRY_ON_LINE}` instead of its `retry-on`"));
+        }
         all.extend(self.value("option allbackups").map(|_| "`no option allbackups`".to_owned()));
         if self.keeps_abandoned() {
             all.push(format!("`{ABORT_LINE}` instead of `no {ABORT_LINE}`"));
         } else if self.lacks_abort(version) {
             all.push(format!("`{ABORT_LINE}` in defaults"));
         }
+        all
+    }
+
+    /// The same of a backend whose files cannot be read.
+    pub fn unseen(seconds: u64, version: &str) -> Vec<String> {
+        let mut all = Self::default().missing(seconds, version);
+        all.push(format!("`{RETRY_ON_LINE}` (the default)"));
         all
     }
 
@@ -180,16 +213,20 @@ impl Backend {
     }
 
     /// Why the lines cannot be added without overruling a decision of the site.
-    pub fn obstacle(&self) -> Option<String> {
+    pub fn obstacle(&self) -> Option<Obstacle> {
         let is_foreign =
             |line: &Line| line.text.starts_with("server hold ") && !line.words().any(|word| word == "backup");
         let all = [
-            (self.value("mode") != Some("http"), "it is not in `mode http`"),
-            (self.value("option allbackups").is_some(), "it has `option allbackups`"),
-            (self.keeps_abandoned(), "it has `no option abortonclose`"),
-            (self.replays().is_some(), "its `retry-on` would repeat a request hundreds of times"),
-            (self.own.iter().any(is_foreign), "one of its servers is called hold"),
+            (self.value("mode") != Some("http"), "it is not in `mode http`", "write `mode http`"),
+            (self.value("option allbackups").is_some(), "it has `option allbackups`", "remove that line"),
+            (self.keeps_abandoned(), "it has `no option abortonclose`", "remove that line"),
+            (
+                self.replays().is_some(),
+                "its `retry-on` would repeat a request hundreds of times",
+                "write `retry-on conn-failure`",
+            ),
+            (self.own.iter().any(is_foreign), "one of its servers is called hold", "rename that server"),
         ];
-        all.into_iter().find(|(applies, _)| *applies).map(|(_, why)| why.to_owned())
+        all.into_iter().find(|(applies, ..)| *applies).map(|(_, why, remedy)| Obstacle { why, remedy })
     }
 }

@@ -89,6 +89,31 @@ fn the_line_in_defaults_goes_with_the_last_backend() {
 }
 
 #[test]
+fn retry_after_counts_only_where_it_reaches_the_backend() {
+    let line = " http-response set-header Retry-After 9\n";
+    for (before, after, is_added) in [
+        (format!("backend other\n{line}"), "", true),
+        (format!("listen other\n{line}"), "", true),
+        (format!("frontend front\n{line}"), "", false),
+        (format!("defaults web\n{line}"), "", false),
+        (String::new(), line, false),
+    ] {
+        let text = added(&[&format!("{before}backend app\n mode http\n{after}")]).concat();
+        assert_eq!(text.contains(super::RETRY_AFTER_LINE), is_added, "{text}");
+    }
+}
+
+#[test]
+fn more_retries_are_never_advised_without_the_safe_retry_on() {
+    let files = texts(&["defaults\n retry-on 500\nbackend few\nbackend many\n retries 35\n"]);
+    let has_it = |lines: Vec<String>| lines.iter().any(|line| line.contains("retry-on conn-failure"));
+    assert!(has_it(Backend::of(&files, "few").unwrap().missing(30, OLD)));
+    assert!(has_it(Backend::unseen(30, OLD)));
+    // A site that holds already is only warned.
+    assert!(!has_it(Backend::of(&files, "many").unwrap().missing(30, OLD)));
+}
+
+#[test]
 fn what_the_site_has_decided_is_not_overruled() {
     for line in [
         "mode tcp",

@@ -10,6 +10,9 @@ use std::collections::{BTreeMap, BTreeSet};
 /// Follows the mark where the site had a directive of its own, and precedes that.
 const INSTEAD: &str = ", instead of ";
 
+/// What [`passes_to`] gives for a target that begins with a variable.
+const VARIABLE: &str = "";
+
 /// The directive `name` with a value that covers `hold = "auto"` and the release of the requests.
 pub fn hold_line(name: &str) -> String {
     format!("{name} {}s;", (Hold::AUTO_MAX.0 + Hold::AUTO_PACE_MAX.0) / 1000 + 5)
@@ -27,6 +30,12 @@ struct Pass<'c> {
     location: Placed<'c>,
     /// None if the value is not understood.
     seconds: Option<u64>,
+}
+
+impl Pass<'_> {
+    fn is_short(&self) -> bool {
+        self.seconds.is_some_and(|seconds| seconds <= Hold::AUTO_MAX.0 / 1000)
+    }
 }
 
 fn seconds(value: &str) -> Option<u64> {
@@ -64,19 +73,34 @@ impl Configuration {
         !self.passes(upstream).is_empty()
     }
 
-    /// The read time-outs in force where requests are passed to an upstream: the directive's name, and seconds.
+    /// The read time-outs in force where requests are passed to an upstream: the directive's name, and seconds. If no location
+    /// names it, those of the locations that take their target from a variable.
     pub fn read_timeouts(&self, upstream: &str) -> BTreeSet<(String, u64)> {
-        self.passes(upstream).into_iter().filter_map(|pass| Some((pass.name, pass.seconds?))).collect()
+        let passes = self.passes(if self.passes_http_to(upstream) { upstream } else { VARIABLE });
+        passes.into_iter().filter_map(|pass| Some((pass.name, pass.seconds?))).collect()
+    }
+
+    /// Why [`Self::with_hold`] does not suffice. A variable may lead to other upstreams too, so its locations are left alone.
+    pub fn hold_obstacle(&self, upstream: &str) -> Option<String> {
+        if self.passes_http_to(upstream) {
+            return None;
+        }
+        let passes = self.passes(VARIABLE);
+        if passes.is_empty() {
+            return Some("no location passes requests to it".to_owned());
+        }
+        let line = hold_line(&passes.iter().find(|pass| pass.is_short())?.name);
+        Some(format!(
+            "no location names it. Write `{line}` in each location that takes its target from a variable"
+        ))
     }
 
     /// The new text of each file in which a read time-out is too short for `hold = "auto"`.
     pub fn with_hold(&self, upstream: &str) -> BTreeMap<String, String> {
-        let is_short =
-            |pass: &Pass<'_>| pass.seconds.is_some_and(|seconds| seconds <= Hold::AUTO_MAX.0 / 1000);
         // By file, start and directive: the end, and the new text.
         let mut edits = BTreeMap::new();
         for Pass { name, location: (file, location), .. } in
-            self.passes(upstream).into_iter().filter(is_short)
+            self.passes(upstream).into_iter().filter(Pass::is_short)
         {
             // nginx takes no second one in a block.
             let own =

@@ -509,6 +509,29 @@ async fn files_that_haproxy_refuses_are_not_written_and_unloaded_ones_are_loaded
 }
 
 #[tokio::test]
+async fn a_backend_that_repeats_requests_is_not_offered_more_retries() {
+    let site = Site::haproxy(&PLAIN.replace("mode http", "mode http\n retry-on 500"), 100, 0).await;
+    let failure = site.runtime().enable_hold(true).await.unwrap_err();
+    assert!(failure.code == "LK5515" && !failure.text.contains("retries 305"), "{failure}");
+}
+
+#[tokio::test]
+async fn an_upstream_that_no_location_names_is_not_called_prepared() {
+    let site = Site { auto: true, ..Site::nginx(100).await };
+    let (nginx, before) = (Nginx::new("app", &site.proxy.command).unwrap(), site.proxy.text("main.conf"));
+    for (pass, is_prepared, warnings) in [
+        ("set $to app; proxy_pass http://$to", false, 1),
+        ("set $to app; proxy_read_timeout 425s; proxy_pass http://$to", true, 0),
+        ("return 204", false, 0),
+    ] {
+        std::fs::write(site.proxy.path("main.conf"), before.replace("proxy_pass http://app", pass)).unwrap();
+        let changed = nginx.enable_hold(false).await.map_err(|failure| failure.code);
+        assert_eq!(changed, if is_prepared { Ok(Vec::new()) } else { Err("LK5515".into()) }, "{pass}");
+        assert_eq!(site.proxy.check(&site.step(0, on)).await, Ok(warnings), "{pass}");
+    }
+}
+
+#[tokio::test]
 async fn nginx_holds_beyond_its_read_timeout_once_that_is_raised() {
     let site = Site { auto: true, ..Site::nginx(100).await };
     let nginx = Nginx::new("app", &site.proxy.command).unwrap();

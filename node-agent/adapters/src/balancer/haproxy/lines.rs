@@ -6,7 +6,10 @@ use crate::{
     balancer::{Admin, files},
 };
 use lockkeeper_agent::host::Failure;
-use lockkeeper_core::{haproxy::edit, spec::Hold};
+use lockkeeper_core::{
+    haproxy::{Backend, Obstacle, RETRY_ON_LINE, edit},
+    spec::Hold,
+};
 use std::path::PathBuf;
 
 impl Haproxy {
@@ -15,7 +18,7 @@ impl Haproxy {
         let by_hand = |why: String| {
             let (name, lines) = (&self.backend, edit::all_lines(&self.backend).join("\n  "));
             HostCode::HoldSetup.failure(format!(
-                "cannot prepare backend {name}: {why}. Remove `hold` from the cluster file, or add these lines yourself:\n  {lines}"
+                "cannot prepare backend {name}: {why}. Remove `hold` from the cluster file, or add these lines yourself:\n  {lines}\n  {RETRY_ON_LINE}   (the default; no other value is safe)"
             ))
         };
         let is_loaded = self.has_hold_server().await?;
@@ -25,6 +28,14 @@ impl Haproxy {
             None if is_loaded => return Ok(Vec::new()),
             None => return Err(by_hand(UNREADABLE.to_owned())),
         };
+        if let Some(Obstacle { why, remedy }) =
+            Backend::of(&old, &self.backend).and_then(|found| found.obstacle())
+        {
+            return Err(HostCode::HoldSetup.failure(format!(
+                "cannot prepare backend {}: {why}. Remove `hold` from the cluster file, or {remedy} and try again",
+                self.backend
+            )));
+        }
         let new = edit::add(&old, &self.backend, &self.info("Version").await?).map_err(by_hand)?;
         if new == old && is_loaded {
             return Ok(Vec::new());

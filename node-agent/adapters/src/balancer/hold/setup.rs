@@ -31,13 +31,14 @@ pub async fn check(
         missing.push(format!("`{SERVER_LINE}` before server {page}"));
     }
     let version = haproxy.info("Version").await?;
-    let unseen = Backend::default().missing(seconds, &version);
+    let unseen = Backend::unseen(seconds, &version);
     match &settings {
         Some(settings) => missing.extend(settings.missing(seconds, &version)),
         None if !missing.is_empty() => missing.extend(unseen.iter().cloned()),
         None => {}
     }
-    let lacks_retry_after = spec.maintenance.is_none() && !names_retry_after(&configuration);
+    let lacks_retry_after =
+        spec.maintenance.is_none() && !names_retry_after(&configuration, haproxy.backend());
     if !missing.is_empty() {
         missing.extend(lacks_retry_after.then(|| format!("`{RETRY_AFTER_LINE}`")));
         if !configuration.iter().any(|text| text.contains("set-priority-class")) {

@@ -113,7 +113,7 @@ impl Nginx {
             configuration.read_timeouts(&self.upstream).into_iter().filter(|(_, seconds)| *seconds <= budget);
         Ok(short
             .map(|(name, seconds)| {
-                let remedy = if hold.auto {
+                let remedy = if hold.auto && configuration.passes_http_to(&self.upstream) {
                     format!("lockkeeper setup adds `{}`", lockkeeper_core::nginx::hold_line(&name))
                 } else {
                     format!("write `{name} {}s;`", 2 * budget)

@@ -27,6 +27,11 @@ impl Nginx {
         Err(HostCode::NginxSetup.failure(format!("upstream {} {why}", self.upstream)))
     }
 
+    /// Fails unless nginx has this upstream.
+    pub async fn verify_exists(&self) -> Result<(), Failure> {
+        self.find(&self.instance().await?.tested().await?).map(drop)
+    }
+
     /// That Lockkeeper's file alone decides about these servers.
     pub(super) fn verify(
         &self,
@@ -219,6 +224,11 @@ impl Nginx {
     pub async fn enable_hold(&self, dry: bool) -> Result<Vec<PathBuf>, Failure> {
         self.rewrite(dry, |_, configuration| {
             self.find(configuration)?;
+            if let Some(why) = configuration.hold_obstacle(&self.upstream) {
+                return Err(
+                    HostCode::HoldSetup.failure(format!("cannot prepare upstream {}: {why}", self.upstream))
+                );
+            }
             edits_of(configuration, configuration.with_hold(&self.upstream))
         })
         .await
