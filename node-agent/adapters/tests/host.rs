@@ -27,6 +27,8 @@ mod front;
 mod health_url;
 #[path = "host/hold.rs"]
 mod hold;
+#[path = "host/hold_setup.rs"]
+mod hold_setup;
 #[path = "host/in_place.rs"]
 mod in_place;
 #[path = "host/nginx.rs"]

@@ -39,14 +39,14 @@ listen app\n bind FRONT\n retries RETRIES\n option redispatch 1\n timeout queue 
  server N1 N1\n server N2 N2 maxconn 50
  server hold 127.0.0.1:1 backup disabled no-check\n server sorry DIR/page backup disabled\n";
 
-struct Site {
-    proxy: Proxy,
-    kind: BalancerKind,
-    budget: u64,
-    auto: bool,
+pub struct Site {
+    pub proxy: Proxy,
+    pub kind: BalancerKind,
+    pub budget: u64,
+    pub auto: bool,
 }
 
-fn on(at: BalancerServer) -> Action {
+pub fn on(at: BalancerServer) -> Action {
     Action::MaintenanceOn(MaintenanceServer { balancer: at.balancer, server: "sorry".into() })
 }
 
@@ -55,7 +55,7 @@ fn off(at: BalancerServer) -> Action {
 }
 
 impl Site {
-    async fn haproxy(text: &str, budget: u64, retries: u64) -> Self {
+    pub async fn haproxy(text: &str, budget: u64, retries: u64) -> Self {
         let proxy = Proxy::start(
             lockkeeper_kit::haproxy::WITH_MASTER,
             &text.replace("RETRIES", &retries.to_string()),
@@ -68,17 +68,17 @@ impl Site {
         Self { proxy, kind, budget, auto: false }
     }
 
-    async fn nginx(budget: u64) -> Self {
+    pub async fn nginx(budget: u64) -> Self {
         let (proxy, nginx, kind) = crate::nginx::start().await;
         nginx.enable(false).await.unwrap();
         Self { proxy, kind, budget, auto: false }
     }
 
-    fn runtime(&self) -> Haproxy {
+    pub fn runtime(&self) -> Haproxy {
         Haproxy::new(&format!("unix:{}", self.proxy.path("sock").display()), "app").unwrap()
     }
 
-    fn step(&self, nth: usize, action: fn(BalancerServer) -> Action) -> Work {
+    pub fn step(&self, nth: usize, action: fn(BalancerServer) -> Action) -> Work {
         let work = self.proxy.step(&self.kind, nth, 600_000, action);
         let mut balancers = work.targets.balancers.clone();
         for spec in balancers.values_mut() {
@@ -88,12 +88,12 @@ impl Site {
         Work { targets: Arc::new(targets(balancers)), inputs: [(OPEN.into(), "1".into())].into(), ..work }
     }
 
-    async fn run(&self, nth: usize, action: fn(BalancerServer) -> Action) {
+    pub async fn run(&self, nth: usize, action: fn(BalancerServer) -> Action) {
         carry_out(&self.proxy.host, &self.step(nth, action)).await.unwrap();
     }
 
     /// Holds and drains.
-    async fn begin(&self) -> (OpenHold, HoldWatch) {
+    pub async fn begin(&self) -> (OpenHold, HoldWatch) {
         let work = self.step(0, on);
         let seen = self.proxy.host.precheck(&work).await;
         let Precheck::Ready { captured } = seen else { panic!("{seen:?}") };
@@ -117,7 +117,7 @@ impl Site {
         (open, watch)
     }
 
-    async fn end(&self, open: &OpenHold) -> HoldFigures {
+    pub async fn end(&self, open: &OpenHold) -> HoldFigures {
         let work = Work { captured: Some(open.captured.clone()), ..self.step(0, off) };
         let mut done = carry_out(&self.proxy.host, &work).await.unwrap();
         assert_eq!(done.read_back, work.captured);
@@ -140,7 +140,7 @@ impl Site {
     }
 
     /// Ten writes that are waiting when this returns.
-    async fn requests(&self) -> JoinSet<String> {
+    pub async fn requests(&self) -> JoinSet<String> {
         self.so_many_requests(10).await
     }
 
@@ -193,7 +193,7 @@ impl Cold<'_> {
 }
 
 /// The invariant: every waiting request gets this answer within so many seconds.
-async fn hold_bounded(requests: JoinSet<String>, seconds: u64, answer: &str) -> bool {
+pub async fn hold_bounded(requests: JoinSet<String>, seconds: u64, answer: &str) -> bool {
     let answers = timeout(Duration::from_secs(seconds), requests.join_all()).await;
     eprintln!("{answers:?}");
     answers.is_ok_and(|all| all.iter().all(|found| found.contains(answer)))
@@ -447,107 +447,4 @@ async fn a_hold_is_set_again_after_a_reload_and_the_figures_say_so() {
     let figures = site.end(&open).await;
     assert!(hold_bounded(requests, 5, "n1").await);
     assert_eq!((figures.held, figures.failed, figures.reloads), (13, 3, 1));
-}
-
-/// Nothing of a hold, and time-outs that are shorter than one.
-const PLAIN: &str = "global\n zero-warning\n maxconn 200\n stats socket DIR/sock level admin
-defaults\n mode http\n timeout connect 2s\n timeout client 1s\n timeout server 90s
-listen page\n bind DIR/page\n http-request return status 418
-listen app\n bind FRONT\n retries 1\n timeout queue 1s\n server N1 N1\n server N2 N2\n server sorry DIR/page backup disabled\n";
-
-#[tokio::test]
-async fn haproxy_holds_with_the_added_lines_and_loses_them_without_a_trace() {
-    let site = Site { auto: true, ..Site::haproxy(PLAIN, 100, 0).await };
-    let (haproxy, before, second) =
-        (site.runtime(), site.proxy.text("main.conf"), site.proxy.webs[1].address.to_string());
-    assert_eq!(site.proxy.check(&site.step(0, on)).await, Err("LK5515".into()));
-    haproxy.set(&second, Admin::Maint).await.unwrap();
-    assert_eq!(
-        (haproxy.enable_hold(true).await.unwrap().len(), site.proxy.text("main.conf")),
-        (1, before.clone())
-    );
-
-    assert_eq!(haproxy.enable_hold(false).await.unwrap(), [site.proxy.path("main.conf")]);
-    assert_eq!(site.proxy.check(&site.step(0, on)).await, Ok(0));
-    assert_eq!(site.proxy.answering().await, ["n1"], "the reload must let no server in");
-    let pid = haproxy.info("Pid").await.unwrap();
-    assert!(haproxy.enable_hold(false).await.unwrap().is_empty());
-    assert_eq!(haproxy.info("Pid").await.unwrap(), pid);
-
-    let (open, _) = site.begin().await;
-    let requests = site.requests().await;
-    assert_eq!(haproxy.disable_hold(false).await.unwrap_err().code, "LK5515");
-    sleep(Duration::from_secs(2)).await;
-    site.run(0, Action::Admit).await;
-    site.end(&open).await;
-    assert!(hold_bounded(requests, 5, "n1").await);
-
-    haproxy.disable_hold(false).await.unwrap();
-    assert_eq!(site.proxy.text("main.conf"), before);
-    assert!(haproxy.read("hold").await.is_err() && haproxy.disable_hold(false).await.unwrap().is_empty());
-}
-
-#[tokio::test]
-async fn files_that_haproxy_refuses_are_not_written_and_unloaded_ones_are_loaded() {
-    let site = Site::haproxy(PLAIN, 100, 0).await;
-    let (haproxy, file, before) =
-        (site.runtime(), site.proxy.path("main.conf"), site.proxy.text("main.conf"));
-    let (broken, count) =
-        (format!("{before} nonsense\n"), || site.proxy.root.path().read_dir().unwrap().count());
-    std::fs::write(&file, &broken).unwrap();
-    let (files, pid) = (count(), haproxy.info("Pid").await.unwrap());
-    assert_eq!(haproxy.enable_hold(false).await.unwrap_err().code, "LK5515");
-    assert_eq!(
-        (site.proxy.text("main.conf"), count(), haproxy.info("Pid").await.unwrap()),
-        (broken, files, pid)
-    );
-
-    std::fs::write(&file, lockkeeper_core::haproxy::edit::add(&[before], "app", "").unwrap().concat())
-        .unwrap();
-    haproxy.enable_hold(false).await.unwrap();
-    haproxy.read("hold").await.unwrap();
-}
-
-#[tokio::test]
-async fn a_backend_that_repeats_requests_is_not_offered_more_retries() {
-    let site = Site::haproxy(&PLAIN.replace("mode http", "mode http\n retry-on 500"), 100, 0).await;
-    let failure = site.runtime().enable_hold(true).await.unwrap_err();
-    assert!(failure.code == "LK5515" && !failure.text.contains("retries 305"), "{failure}");
-}
-
-#[tokio::test]
-async fn an_upstream_that_no_location_names_is_not_called_prepared() {
-    let site = Site { auto: true, ..Site::nginx(100).await };
-    let (nginx, before) = (Nginx::new("app", &site.proxy.command).unwrap(), site.proxy.text("main.conf"));
-    for (pass, is_prepared, warnings) in [
-        ("set $to app; proxy_pass http://$to", false, 1),
-        ("set $to app; proxy_read_timeout 425s; proxy_pass http://$to", true, 0),
-        ("return 204", false, 0),
-    ] {
-        std::fs::write(site.proxy.path("main.conf"), before.replace("proxy_pass http://app", pass)).unwrap();
-        let changed = nginx.enable_hold(false).await.map_err(|failure| failure.code);
-        assert_eq!(changed, if is_prepared { Ok(Vec::new()) } else { Err("LK5515".into()) }, "{pass}");
-        assert_eq!(site.proxy.check(&site.step(0, on)).await, Ok(warnings), "{pass}");
-    }
-}
-
-#[tokio::test]
-async fn nginx_holds_beyond_its_read_timeout_once_that_is_raised() {
-    let site = Site { auto: true, ..Site::nginx(100).await };
-    let nginx = Nginx::new("app", &site.proxy.command).unwrap();
-    let before =
-        site.proxy.text("main.conf").replace("access_log off;", "access_log off; proxy_read_timeout 1s;");
-    std::fs::write(site.proxy.path("main.conf"), &before).unwrap();
-    assert_eq!(site.proxy.check(&site.step(0, on)).await, Ok(1));
-    assert_eq!(nginx.enable_hold(false).await.unwrap().len(), 1);
-    assert!(nginx.enable_hold(false).await.unwrap().is_empty());
-    assert_eq!(site.proxy.check(&site.step(0, on)).await, Ok(0));
-
-    let (open, _) = site.begin().await;
-    let requests = site.requests().await;
-    site.run(0, Action::Admit).await;
-    site.end(&open).await;
-    assert!(hold_bounded(requests, 5, "n1").await);
-    nginx.disable_hold(false).await.unwrap();
-    assert_eq!(site.proxy.text("main.conf"), before);
 }
