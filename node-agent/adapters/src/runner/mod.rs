@@ -201,22 +201,31 @@ async fn unit(
         Err(error) => End::NotStarted(error.to_string()),
         Ok((mut child, readers)) => {
             let mut missing = String::new();
+            let own_end = |end| match end {
+                End::Exited(0) if beside.is_some() => End::Early("ended".to_owned()),
+                End::Exited(code) if job.until.is_some() => End::Early(format!("exited with status {code}")),
+                End::Signalled(signal) if job.until.is_some() => {
+                    End::Early(format!("was killed by signal {signal}"))
+                }
+                end => end,
+            };
             let mut end = tokio::select! {
-                // The command's own end first: after a stand-still of the host its limit may be over and its agent gone as
-                // well, and what was done must not be called cut off.
                 biased;
-                status = ended(&mut child, beside) => match status.map_or_else(|e| End::NotStarted(e.to_string()), how) {
-                    End::Exited(0) if beside.is_some() => End::Early("ended".to_owned()),
-                    End::Exited(code) if job.until.is_some() => End::Early(format!("exited with status {code}")),
-                    End::Signalled(signal) if job.until.is_some() => End::Early(format!("was killed by signal {signal}")),
-                    end => end,
-                },
+                status = ended(&mut child, beside) => own_end(status.map_or_else(|e| End::NotStarted(e.to_string()), how)),
                 end = proven(through, &mut missing) => end,
                 () = tokio::time::sleep(job.timeout.into()) => End::TimedOut,
                 () = agent_gone(&mut agent, job.on_agent_loss) => End::AgentLost,
                 () = &mut told_to_end => End::Killed,
                 never = tails.follow() => never,
             };
+            // After a stand-still of the host the limit may be over and the agent gone, but what was done must not be called
+            // cut off. The runtime may hear of the command's end last, so the system is asked.
+            if matches!(end, End::TimedOut | End::AgentLost)
+                && let Ok(Some(status)) = child.try_wait()
+                && (beside.is_none() || !status.success())
+            {
+                end = own_end(how(status));
+            }
             if let (Some((examination, doors)), End::Through(_), false) = (examination, &end, cannot_fail) {
                 examined.took = Some(clock::boot().since(started));
                 tokio::select! {

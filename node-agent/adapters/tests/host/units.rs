@@ -220,6 +220,29 @@ async fn what_was_done_is_not_lost_with_the_agent() {
 }
 
 #[tokio::test]
+async fn what_was_done_is_not_lost_if_the_runner_stood_still_before_it_began_to_wait() {
+    let bed = Bed::new();
+    let job = bed.job("kill -STOP $PPID; echo $$ > $D/pid", OnAgentLoss::Kill);
+    fs::write(bed.path("job.json"), serde_json::to_vec(&job).unwrap()).unwrap();
+    // On one processor and with this policy, the command has its turn before the runner goes on.
+    let processor = rustix::thread::sched_getcpu().to_string();
+    let mut agent = Command::new("taskset")
+        .args(["-c", &processor, "chrt", "--batch", "0"])
+        .arg(program())
+        .arg("unit")
+        .args([bed.root.path(), &bed.path("job.json")])
+        .spawn()
+        .unwrap();
+    let unit = bed.unit_of_the_agent().await;
+    let pid = pid_in(&bed.path("pid")).await;
+    wait_for("the command's end", || !lives(pid)).await;
+    agent.kill().unwrap();
+    agent.wait().unwrap();
+    send(unit.pid, Signal::CONT);
+    assert_eq!(bed.units().wait(&unit).await.unwrap().end, End::Exited(0));
+}
+
+#[tokio::test]
 async fn a_limit_ends_the_whole_group_even_if_it_will_not() {
     let bed = Bed::new();
     let mut job = bed.job("trap '' TERM; while :; do sleep 0.05; done", OnAgentLoss::Kill);
