@@ -50,6 +50,13 @@ async fn carry_out(
         None => Holder::Nginx(name.clone(), command),
     };
     let files = set(&holder, action == "enable", check).await?;
+    // A mistyped name has no lines either.
+    if files.is_empty() {
+        match &holder {
+            Holder::Haproxy(name, socket) => drop(Haproxy::new(socket, name)?.stat().await?),
+            Holder::Nginx(name, command) => Nginx::new(name, command)?.verify_exists().await?,
+        }
+    }
     Ok(outcome(&format!("holding for {name}"), &format!("{action}d"), check, &files))
 }
 

@@ -10,6 +10,7 @@ mod doctor;
 mod error_pages;
 mod following;
 mod founding;
+mod hold;
 mod key_reference;
 mod offline;
 mod planning;
