@@ -66,9 +66,14 @@ impl Bed {
 
     /// A process of its own that starts the job as unit `u` and lives until it is killed.
     fn agent(&self, job: &Job) -> Child {
+        self.agent_by(&mut Command::new(program()), job)
+    }
+
+    /// The same, with a command that ends in the agent's program.
+    fn agent_by(&self, command: &mut Command, job: &Job) -> Child {
         let file = self.path("job.json");
         fs::write(&file, serde_json::to_vec(job).unwrap()).unwrap();
-        Command::new(program()).arg("unit").arg(self.root.path()).arg(&file).spawn().unwrap()
+        command.arg("unit").arg(self.root.path()).arg(&file).spawn().unwrap()
     }
 
     async fn unit_of_the_agent(&self) -> Unit {
@@ -112,15 +117,8 @@ async fn the_end_and_the_output_are_spooled() {
 async fn a_command_does_not_inherit_the_agents_umask() {
     let bed = Bed::new();
     let job = bed.job("umask > $D/seen.tmp; mv $D/seen.tmp $D/seen", OnAgentLoss::Kill);
-    let file = bed.path("job.json");
-    fs::write(&file, serde_json::to_vec(&job).unwrap()).unwrap();
-    let mut agent = Command::new("sh")
-        .args(["-c", "umask 077; exec \"$0\" unit \"$@\""])
-        .arg(program())
-        .arg(bed.root.path())
-        .arg(&file)
-        .spawn()
-        .unwrap();
+    let mut agent =
+        bed.agent_by(Command::new("sh").args(["-c", "umask 077; exec \"$0\" \"$@\""]).arg(program()), &job);
     wait_for("the command", || bed.path("seen").exists()).await;
     agent.kill().unwrap();
     agent.wait().unwrap();
@@ -223,16 +221,12 @@ async fn what_was_done_is_not_lost_with_the_agent() {
 async fn what_was_done_is_not_lost_if_the_runner_stood_still_before_it_began_to_wait() {
     let bed = Bed::new();
     let job = bed.job("kill -STOP $PPID; echo $$ > $D/pid", OnAgentLoss::Kill);
-    fs::write(bed.path("job.json"), serde_json::to_vec(&job).unwrap()).unwrap();
     // On one processor and with this policy, the command has its turn before the runner goes on.
     let processor = rustix::thread::sched_getcpu().to_string();
-    let mut agent = Command::new("taskset")
-        .args(["-c", &processor, "chrt", "--batch", "0"])
-        .arg(program())
-        .arg("unit")
-        .args([bed.root.path(), &bed.path("job.json")])
-        .spawn()
-        .unwrap();
+    let mut agent = bed.agent_by(
+        Command::new("taskset").args(["-c", &processor, "chrt", "--batch", "0"]).arg(program()),
+        &job,
+    );
     let unit = bed.unit_of_the_agent().await;
     let pid = pid_in(&bed.path("pid")).await;
     wait_for("the command's end", || !lives(pid)).await;
