@@ -193,7 +193,28 @@ async fn each_step_is_finished_by_a_later_attempt_wherever_it_was_cut_off() {
     }
     rollout.step(&executor, "n1", Do::Open, token(attempt)).await;
     judge.same().unwrap();
-    assert_eq!(bed.databases("lk\\_restore"), "");
+    assert_eq!(bed.databases("lk"), "");
+}
+
+/// The tables come from a scratch database, or in a rollback from the copy. The next attempt has the same token or a later one.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_restore_that_died_after_its_move_leaves_no_empty_database() {
+    for (goes_back, next, kept) in [(false, 30, COPY), (true, 30, ""), (true, 31, "")] {
+        let bed = Bed::new().by_files(0);
+        let (judge, executor) = (judge(&bed), bed.adapter("n1"));
+        let (mut rollout, _set) = backed_up(&executor).await;
+        bed.server.sql("appdb", "delete from record where id > 300");
+        rollout.inputs.extend(goes_back.then(|| (GOES_BACK.to_owned(), String::new())));
+        let aside =
+            "select count(*) from information_schema.tables where table_schema = 'appdb__failed_1_30'";
+        let moved = || bed.server.sql("", aside) != "0";
+        assert!(!dies_when(&executor, &rollout.work("n1", Do::Restore, token(30)), moved).await);
+        assert_ne!(bed.databases("lk"), kept, "it died too late");
+        rollout.step(&executor, "n1", Do::Restore, token(next)).await;
+        assert_eq!(bed.databases("lk"), kept, "goes back: {goes_back}, token {next}");
+        rollout.step(&executor, "n1", Do::Open, token(32)).await;
+        judge.same().unwrap();
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]

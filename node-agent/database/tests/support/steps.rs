@@ -195,13 +195,17 @@ impl Rollout {
 
 /// Acts, and dies after so many steps of the future. Answers whether it got to the end.
 pub async fn dies_after(adapter: &dyn DatabaseAdapter, work: &Work, polls: u32) -> bool {
+    let mut left = 0..polls;
+    dies_when(adapter, work, || left.next().is_none()).await
+}
+
+/// The same, but `dies` is asked before each step.
+pub async fn dies_when(adapter: &dyn DatabaseAdapter, work: &Work, mut dies: impl FnMut() -> bool) -> bool {
     let mut act = pin!(adapter.perform(work));
-    let mut left = polls;
     std::future::poll_fn(|context| {
-        if left == 0 {
+        if dies() {
             return Poll::Ready(false);
         }
-        left -= 1;
         act.as_mut().poll(context).map(|ended| {
             ended.unwrap();
             true

@@ -72,7 +72,7 @@ async fn rename(act: &Act<'_, Maria>, renames: &[String]) -> Answer<()> {
 }
 
 impl MariaDb {
-    /// Finishes a move that this or an earlier attempt has begun.
+    /// Finishes a move that this or an earlier attempt has begun, and drops the database that it has emptied.
     pub(super) async fn finish_move(&self, work: &Work, found: &Found) -> Answer<()> {
         let (session, live) = (&found.server.session, self.spec.name.as_str());
         let kept = format!("select schema_name from information_schema.schemata where {}", is_kept_of(live));
@@ -95,6 +95,11 @@ impl MariaDb {
                         &format!("the remaining tables, the failed ones to {failed}"),
                     )
                     .await?;
+                }
+                // A move in one statement has no marker.
+                None if tables(session, scratch).await?.is_empty() => {
+                    drop_database(session, scratch).await?;
+                    act.release().await?;
                 }
                 Some(_) | None => act.release().await?,
             }
