@@ -150,7 +150,8 @@ mod tests {
             proof.seen.as_ref().is_err_and(|why| why.contains("inactive") && why.contains("but it answers")),
             "{proof:?}"
         );
-        drop(listener);
+        // A closed socket would go on listening in a child that another test has just forked.
+        rustix::net::shutdown(&listener, rustix::net::Shutdown::Both).unwrap();
         let proof = seen("echo inactive; exit 3", port()).await;
         assert!(proof.seen.is_ok() && proof.warns, "{proof:?}");
     }

@@ -2,6 +2,7 @@
 
 use std::{
     net::SocketAddr,
+    os::fd::{AsFd as _, OwnedFd},
     sync::{
         Arc,
         atomic::{AtomicU64, Ordering},
@@ -37,6 +38,7 @@ pub struct Web {
     /// Requests beside health checks (`/check`).
     pub served: Arc<AtomicU64>,
     task: JoinHandle<()>,
+    port: OwnedFd,
 }
 
 impl Web {
@@ -50,8 +52,9 @@ impl Web {
         let listener = bound(address).listen(1024).unwrap();
         let address = listener.local_addr().unwrap();
         let ((page, shown), served) = (watch::channel(page), Arc::new(AtomicU64::new(0)));
+        let port = listener.as_fd().try_clone_to_owned().unwrap();
         let task = tokio::spawn(accept(listener, shown, served.clone()));
-        Self { address, page, served, task }
+        Self { address, page, served, task, port }
     }
 
     /// Also for requests that wait for their answer.
@@ -67,6 +70,8 @@ impl Web {
     pub async fn stop(self) {
         self.task.abort();
         let _cancelled = self.task.await;
+        // Closing is not enough: a child that another test has just forked holds the socket until it executes its program.
+        rustix::net::shutdown(&self.port, rustix::net::Shutdown::Both).unwrap();
     }
 }
 
