@@ -35,6 +35,7 @@ cases! {
     what_the_installer_deletes_stays_in_use_if_it_is_the_sites,
     without_the_old_archive_only_what_came_later_or_is_another_accounts_stays,
     libraries_that_the_old_run_could_not_fetch_do_not_stay,
+    scripts_of_a_moved_virtualenv_are_no_edits,
     edits_in_a_virtualenv_are_known_from_its_records,
     root_neither_runs_the_applications_programs_nor_writes_through_its_links,
     a_store_that_the_application_swaps_leads_nothing_elsewhere,

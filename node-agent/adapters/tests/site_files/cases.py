@@ -193,16 +193,36 @@ def wheel(home: Path, version: str, files: dict) -> None:
             archive.writestr(name, text)
 
 
-def edits_in_a_virtualenv_are_known_from_its_records(home: Path) -> None:
-    same = {"shop/page, one.html": "default", "shop/sample.txt": "sample"}
-    for version in ["1.0", "2.0"]:
-        wheel(home, version, same | {"shop/VERSION": version, "shop/views.txt": version, f"shop/{'old' if version == '1.0' else 'new'}.txt": "x"})
+def virtualenv(home: Path) -> Installation:
+    """With 1.0 of the wheels in `home` installed."""
     site = Installation(home, RELEASES, version=["sh", "-c", "cat lib/*/site-packages/shop/VERSION"])
     site.install = (
         f"bin/python {home}/pip.whl/pip -q install --no-index --no-cache-dir --disable-pip-version-check --find-links {home} shop=={{version}}"
     )
     site.run("rm -r ./*; /usr/bin/python3 -m venv --without-pip .; cp /usr/share/python-wheels/pip-*.whl ../pip.whl")
     site.run(site.install.replace("{version}", "1.0") + " 2>/dev/null; rm ../shop-1.0-*")
+    return site
+
+
+def scripts_of_a_moved_virtualenv_are_no_edits(home: Path) -> None:
+    for edit, edited in {"sed -i '1s|^#!.*|#!/bin/false|' bin/shop*": 0, "echo '# ours' >>bin/shop": 1}.items():
+        place = home / str(edited)
+        place.mkdir()
+        for version in ["1.0", "2.0"]:
+            scripts = f"[console_scripts]\nshop = shop:main{version[0]}\nshop-admin = shop:admin{version[0]}\n"
+            wheel(place, version, {"shop/VERSION": version, f"shop-{version}.dist-info/entry_points.txt": scripts})
+        site = virtualenv(place)
+        site.run(edit)
+        site.upgrade("1.0", "2.0")
+        assert len(site.set_aside()) == edited, site.set_aside()
+        assert "main2" in site.files()["bin/shop"]
+
+
+def edits_in_a_virtualenv_are_known_from_its_records(home: Path) -> None:
+    same = {"shop/page, one.html": "default", "shop/sample.txt": "sample"}
+    for version in ["1.0", "2.0"]:
+        wheel(home, version, same | {"shop/VERSION": version, "shop/views.txt": version, f"shop/{'old' if version == '1.0' else 'new'}.txt": "x"})
+    site = virtualenv(home)
     (shop,) = site.path.glob("lib/*/site-packages/shop")
     sh(f"printf edited >page*; printf patched >views.txt; rm sample.txt; chmod 640 VERSION; chown -hR {OWNER} '{site.path}'", shop)
     site.upgrade("1.0", "2.0")

@@ -55,6 +55,12 @@ fn listed(directory: &[u8], line: &str) -> Option<(Name, String)> {
     Some((whole, hash.to_owned()))
 }
 
+/// Whether a package in the directory `packages` has installed this file as a command.
+fn is_script(path: &[u8], packages: &[u8]) -> bool {
+    let directory = name::split(path).and_then(|(directory, _)| name::split(directory));
+    !path.starts_with(packages) && directory.is_some_and(|(_, last)| last == b"bin")
+}
+
 /// A record has no permissions. They are taken to be the new file's, so that others count as the site's.
 fn shipped_as(content: Content, before: Option<&Entry>, after: Option<&Entry>) -> Option<Entry> {
     let (old, new) = (before.or(after)?, after.or(before)?);
@@ -68,16 +74,25 @@ pub(super) fn complete(baseline: &mut Baseline, new: Installed<'_>, live: &Root,
     // A package that goes without a successor may have been installed by the site.
     let successors: BTreeSet<_> = new.after.keys().filter_map(|path| package(path)).collect();
     let (mut hashes, mut all, mut directories) = (BTreeMap::new(), BTreeSet::new(), BTreeSet::new());
+    let mut scripts = BTreeMap::new();
     for (record, package) in new.before.keys().filter_map(|path| Some((path, package(path)?))) {
         let Some(file) = open(live, record, RECORD_MAX) else { return };
         let text = io::read_to_string(file).unwrap_or_default();
         for (path, hash) in text.lines().filter_map(|line| listed(package.0, line)) {
             all.extend(name::upwards(&path).map(<[u8]>::to_vec));
+            if is_script(&path, package.0) && hash.starts_with("sha256=") {
+                scripts.insert(path.clone(), hash.clone());
+            }
             if successors.contains(&package) && (hash.starts_with("sha256=") || path == *record) {
                 hashes.insert(path, hash);
             }
         }
         directories.insert(package.0.to_vec());
+    }
+    // A script names its interpreter by its full path. Whoever moves a virtualenv rewrites that in each, but not in the records.
+    scripts.retain(|path, recorded| hash(live, path).is_some_and(|found| found != *recorded));
+    if scripts.len() > 1 {
+        hashes.retain(|path, _| !scripts.contains_key(path));
     }
     for (path, recorded) in hashes {
         let (before, after) = (new.before.get(&path), new.after.get(&path));
