@@ -240,6 +240,9 @@ pub struct HostFacts {
     /// Whether the release was found to differ from [`StagingQuery::tried`].
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub changed_since_trial: bool,
+    /// With `staging`: the agent cannot see which files a migration changes.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub cannot_trace: bool,
     /// The answer about a rollback, if that was asked.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rollback: Option<RollbackFacts>,

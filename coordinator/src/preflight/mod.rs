@@ -93,6 +93,7 @@ impl<'a> Preflight<'a> {
         {
             known = known.without(&TrialWay::of(plan));
         }
+        findings.extend(preflight::trial::unsaved_files(plan, &known, looks));
         findings.extend(gate::trials(plan, &known, self.now(), self.config.spec.policy.trial));
         findings
     }

@@ -1,14 +1,17 @@
 //! Whether an upgrade still needs a trial, or an acknowledgement of what one has found.
 
-use super::{Finding, FindingVerdict, code, gate};
+use super::{Finding, FindingVerdict, Looks, code, gate};
 use crate::{
     fault::FaultCode,
     ids::DatabaseName,
+    observe::APPLICATION,
     plan::{
-        Plan,
+        Action, Plan,
         trial::{LOST_ROWS_FEATURE, TrialHistory, TrialWay, against, backup_only, order},
     },
+    rollout::files::has_own_commands,
     spec::trial::TrialSettings,
+    step::release::ReleaseKind,
     time::LogTime,
 };
 use serde::{Deserialize, Serialize};
@@ -75,6 +78,36 @@ pub fn lost_rows(plan: &Plan, known: &TrialHistory, settings: &TrialSettings) ->
         Some(Finding::new(database.as_str(), FindingVerdict::Blocked, code::ROWS_LOST, text, remedy))
     });
     found.collect()
+}
+
+/// A finding if the site has data among its files, and neither a trial nor tracing tells what the migration does to them.
+pub fn unsaved_files(plan: &Plan, known: &TrialHistory, looks: &Looks) -> Option<Finding> {
+    let data = plan.steps.iter().find_map(|step| match &step.action {
+        Action::SwitchRelease(switch) => match switch.release.as_ref().map(|release| &release.kind) {
+            Some(ReleaseKind::InPlace(spec)) => spec.data.first(),
+            _ => switch.data.first(),
+        },
+        _ => None,
+    })?;
+    let written = known.vouching(plan).and_then(|trial| trial.report.written.as_ref());
+    if migrated(plan).is_empty() || written.is_some_and(|written| written.complete) {
+        return None;
+    }
+    let untraced = looks.iter().find(|(_, look)| look.as_ref().is_ok_and(|facts| facts.cannot_trace));
+    let trial = format!("run lockkeeper trial --to {}", plan.to);
+    let (why, remedy) = if let Some((member, _)) = untraced {
+        (format!("the agent on {member} is not root"), "run the agents as root".to_owned())
+    } else if plan.steps.iter().any(|step| step.begins_stay().is_some()) {
+        ("its first start stays in service".to_owned(), format!("{trial}, or set stays = false"))
+    } else if has_own_commands(plan) {
+        ("the profile changes the members by its own commands".to_owned(), trial)
+    } else {
+        return None;
+    };
+    let text = format!(
+        "a rollback could not undo changes to release.data, such as {data}: no trial has listed all files that the migration changes, and it cannot be traced because {why}"
+    );
+    Some(Finding::new(APPLICATION, FindingVerdict::Blocked, code::NOT_CARRIED, text, remedy))
 }
 
 /// A finding for each passed trial that counted no rows, once the cluster's `feature` level says that a new one would.

@@ -3,7 +3,7 @@
 use super::state::{Rollout, State, Status};
 use crate::{
     observe::StagingQuery,
-    plan::{Action, ActionKind, Direction, Step, Target, Who, trial::TrialWay},
+    plan::{Action, ActionKind, Direction, Plan, Step, Target, Who, trial::TrialWay},
 };
 
 /// The feature of `release.data`, and of the files in a trial's report.
@@ -49,6 +49,14 @@ pub fn carried_size(lengths: impl Iterator<Item = u64>) -> u64 {
     lengths.map(|length| length + EACH).sum()
 }
 
+/// See [`OWN_COMMANDS`].
+pub(crate) fn has_own_commands(plan: &Plan) -> bool {
+    plan.steps.iter().any(|step| match (&step.action, &step.target) {
+        (Action::Run(run), Target::Member(_)) => !run.only_looks(),
+        _ => false,
+    })
+}
+
 /// For the closing text of a rollback: the files that it has not put back.
 pub(super) fn not_restored(rollout: &Rollout) -> impl Iterator<Item = String> {
     let (plan, is_back) =
@@ -84,12 +92,8 @@ pub(super) fn inputs(state: &State, rollout: &Rollout, step: &Step) -> Vec<(Stri
             });
             let member = super::assignment::attempt_at(rollout, step.id).map(|attempt| attempt.member);
             let staging = member.and_then(|member| StagingQuery::of(plan, &member, &state.trials));
-            let changes_member = |step: &Step| match (&step.action, &step.target) {
-                (Action::Run(run), Target::Member(_)) => !run.only_looks(),
-                _ => false,
-            };
             vec![
-                (OWN_COMMANDS, plan.steps.iter().any(changes_member).then(String::new)),
+                (OWN_COMMANDS, has_own_commands(plan).then(String::new)),
                 (MIGRATION_WRITES, written),
                 (STAGING, staging.and_then(|staging| serde_json::to_string(&staging).ok())),
             ]

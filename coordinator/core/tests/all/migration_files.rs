@@ -1,7 +1,8 @@
 //! What the checks and the closing text say about the files that a migration writes.
 
 use crate::{
-    common::{SAMPLE, night::main},
+    common::{SAMPLE, cluster, drive::BEFORE, member, night::main, observed, plan},
+    products::shipped,
     recovery::{admit, fail, finish, night, settles},
 };
 use lockkeeper_core::{
@@ -9,7 +10,7 @@ use lockkeeper_core::{
     plan::{
         ActionKind::{Prove, ProveNoWriters},
         StepValue,
-        trial::{Trial, TrialReport, TrialVerdict, WrittenFiles},
+        trial::{Trial, TrialHistory, TrialReport, TrialVerdict, TrialWay, WrittenFiles},
     },
     preflight,
     rollout::{Rollout, closing::closing, files::FILES_UNKNOWN},
@@ -53,5 +54,32 @@ fn a_migration_that_changes_too_much_stops_the_upgrade_unless_the_members_share_
         let looks = spec.members.keys().cloned().zip([seen(1), seen(inode)]).collect();
         let findings = preflight::findings(&state, &spec, &looks, LogTime(0));
         assert_eq!(findings.iter().any(|found| found.code == "LK5312"), stops);
+    }
+}
+
+#[test]
+fn data_that_neither_a_trial_nor_tracing_covers_stops_the_upgrade() {
+    // `release.data`, whether the first start stays, whether agents are root, whether a trial's list is complete; the verdict.
+    for (data, stays, is_root, listed, stops) in [
+        ("['themes']", true, true, None, true),
+        ("['themes']", true, true, Some(false), true),
+        ("['themes']", true, true, Some(true), false),
+        ("['themes']", false, true, None, false),
+        ("['themes']", false, false, None, true),
+        ("[]", true, false, None, false),
+    ] {
+        let parameters = format!("[parameters]\nrelease.data = {data}\nstays = {stays}");
+        let spec = cluster(&shipped("keycloak").replace("[parameters]", &parameters));
+        let (plan, _) = plan(&spec, &observed(&spec, "26.5.0", BEFORE), "26.5.1").unwrap();
+        let mut known = TrialHistory::default();
+        if let Some(complete) = listed {
+            let written = Some(WrittenFiles { complete, ..WrittenFiles::default() });
+            let report = TrialReport { written, release: "tried".into(), ..TrialReport::default() };
+            let passed = crate::trial::tried(TrialVerdict::Succeeded, Millis(1));
+            known.add(&main(), &Trial { report, way: TrialWay::of(&plan), ..passed });
+        }
+        let looks = [(member("n1"), Ok(HostFacts { cannot_trace: !is_root, ..HostFacts::default() }))].into();
+        let found = preflight::trial::unsaved_files(&plan, &known, &looks);
+        assert_eq!(found.map(|found| found.code), stops.then(|| "LK5312".to_owned()), "{parameters}");
     }
 }

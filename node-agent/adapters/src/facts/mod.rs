@@ -18,7 +18,7 @@ use crate::{
     isolation::{CHECKED, Isolation, check},
     release::{
         steps::{
-            migration_files::packed,
+            migration_files::{can_trace, packed},
             site_files::{StagingFacts, look_at_staging},
         },
         version::version,
@@ -240,6 +240,7 @@ impl Inspector {
         facts.proofs.extend(application.flatten());
         facts.proofs.extend(required.into_iter().chain(launched).flatten());
         facts.changed_since_trial = staging.0;
+        facts.cannot_trace = query.staging.is_some() && !can_trace();
         facts.proofs.extend(staging.1);
         facts.late = looking.late();
         facts

@@ -41,6 +41,11 @@ fn is_enough(written: &WrittenFiles, step: &UpgradeDatabase, scope: &Scope) -> b
     written.complete && written.moved.is_empty() && (step.until.is_some() || writes_nothing())
 }
 
+/// A command that another account than root traces cannot use `sudo`.
+pub(crate) fn can_trace() -> bool {
+    cfg!(unix) && lockkeeper_platform::process::is_root()
+}
+
 /// None if the command cannot be traced, or if its files are written by a daemon.
 #[cfg(unix)]
 fn watch(step: &UpgradeDatabase, scope: Scope) -> Option<Watch> {
@@ -48,11 +53,7 @@ fn watch(step: &UpgradeDatabase, scope: Scope) -> Option<Watch> {
     let is_image = matches!(step.installs.as_ref().map(|release| &release.kind), Some(ReleaseKind::Image(_)));
     let token = uuid::Uuid::now_v7().to_string();
     let socket = crate::exec::traced::meeting::socket_name(token.as_bytes());
-    (lockkeeper_platform::process::is_root() && !step.stays() && !is_image).then_some(Watch {
-        scope,
-        socket,
-        token,
-    })
+    (can_trace() && !step.stays() && !is_image).then_some(Watch { scope, socket, token })
 }
 
 #[cfg(windows)]
