@@ -146,7 +146,6 @@ def offline(root: Path, expected: dict[str, str], views: Views) -> None:
     text("plan file: show", "plan", "show", plan, want=(0, 2), holds=expected["plan"][:8])
     json_of("plan show", run("plan", "show", plan, "--json"), (0, 2), views)
     json_of("plan diff", run("plan", "diff", plan, halted / "operator/demo.plan", "--json"), (0, 2), views)
-    json_of("plan simulate", run("plan", "simulate", plan, "--seeds", "1", "--json"), (0, 2, 5), views)
     text("cluster file: check", "cluster", "check", done / "operator/cluster.toml", want=(0, 2))
     json_of("cluster check", run("cluster", "check", done / "operator/cluster.toml", "--json"), (0, 2), views)
     text("profile file: check", "profile", "check", exports / "profile.toml")

@@ -312,7 +312,7 @@ fn generated_types_stop_at_the_wire() {
 }
 
 /// Products are profiles: code that names one does for it what a profile of somebody's own cannot say. Stand-ins and
-/// simulated nights may; they are no part of what ships.
+/// the simulation may; they are no part of what ships.
 #[test]
 fn products_are_data() {
     let products = ["alfresco", "profisee", "prysm", "synthesis", "appsense", "ivanti", "uwm"];

@@ -86,7 +86,6 @@ fn every_command_of_the_design_exists() {
         "audit verify",
         "record export",
         "replay",
-        "plan simulate",
         "completions",
         "man",
         "demo",

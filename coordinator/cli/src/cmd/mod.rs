@@ -54,7 +54,6 @@ pub mod restore;
 pub mod rollback;
 pub mod self_test;
 pub mod setup;
-pub mod simulate;
 pub mod status;
 pub mod takeover;
 pub mod token;

@@ -88,13 +88,6 @@ enum Command {
         #[arg(long)]
         json: bool,
     },
-    /// Simulate a plan with injected faults. Needs no cluster.
-    ///
-    /// Runs the real rollout logic against simulated agents and operators; the same plan and --seeds give the
-    /// same result. Operators follow the advice of `status --why`, up to six times. It does not test your
-    /// commands, health checks or backups: use `trial` or `rehearse` for that.
-    #[command(after_long_help = super::simulate::HELP)]
-    Simulate(super::simulate::Args),
     /// Withdraw or reject the plan that is waiting for approval.
     #[command(visible_alias = "reject", after_long_help = WITHDRAW_HELP)]
     Withdraw {
@@ -160,7 +153,6 @@ Example:
 pub async fn run(scene: &Scene, args: Args) -> Result<Exit, CliError> {
     match args.command {
         Some(Command::Show { file, commands, json }) => show(scene, &file, commands, json),
-        Some(Command::Simulate(args)) => super::simulate::run(scene, &args),
         Some(Command::Diff { first, second, json }) => diff(scene, &first, &second, json),
         Some(Command::Withdraw { reason }) => pending::withdraw(scene, &reason).await,
         None => make(scene, args).await,

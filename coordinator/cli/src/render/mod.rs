@@ -20,7 +20,6 @@ pub mod moment;
 pub mod owed;
 pub mod paint;
 pub mod rollback;
-pub mod simulated;
 pub mod source;
 pub mod status;
 pub mod step;

@@ -71,11 +71,6 @@ impl Window {
         self.start.until(self.end)
     }
 
-    /// How long after its opening a rollout may still begin.
-    pub fn beginning(&self) -> Millis {
-        self.last_start.map_or(self.length(), |last| self.start.until(last))
-    }
-
     /// What is left of it for a rollout that begins as late as it may.
     pub fn least(&self) -> Millis {
         self.last_start.map_or(self.length(), |last| last.until(self.end))

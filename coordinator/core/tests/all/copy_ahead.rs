@@ -12,7 +12,6 @@ use lockkeeper_core::{
     fault::FaultCode,
     lint::lint,
     plan::{Action, ActionKind, Observed, Phase, Plan},
-    record::{Ending, FaultKind, Night},
     rollout::{Command, Hours, amend::as_planned},
     time::Millis,
 };
@@ -60,12 +59,6 @@ fn nothing_is_copied_ahead_into_a_release_or_against_the_cluster_file() {
     assert_eq!(with(new).len(), 1);
     assert_eq!(with(&format!("{new}, ahead = false")).len(), 0);
     assert_eq!(with("new = \"/opt/alfresco/{to}/alf_data\"").len(), 0);
-}
-
-#[test]
-fn a_plan_that_copies_ahead_can_be_simulated() {
-    let outcome = Night::outcome(&planned(&sample("alfresco")), FaultKind::ALL[0], 1).unwrap();
-    assert_eq!(outcome.ending, Ending::Completed);
 }
 
 #[test]

@@ -1,90 +1,61 @@
-//! The flight recorder: 1,000 simulated rollouts replay to the bit, and what is not as recorded is found.
+//! The flight recorder: a rollout replays to the bit, and what is not as recorded is found.
 
-use crate::common;
-use crate::common::generate::Shape;
+use crate::common::{SAMPLE, drive::Group};
 use lockkeeper_core::{
-    ids::Digest,
-    plan::Plan,
-    record::{Difference, Ending, FaultKind, Night, Script, parse, play, render, simulate},
-    rollout::Command,
+    ids::{ClusterId, Digest, LogIndex},
+    record::{Decision, Difference, Entry, Head, Script, parse, play, render, seal},
+    rollout::{Command, State, apply},
 };
-use std::collections::BTreeMap;
 
-fn plan_of(shape: &Shape) -> Plan {
-    let spec = common::cluster(&shape.text());
-    common::plan(&spec, &common::observed(&spec, "20.6.1", "23"), "26.5.0")
-        .unwrap_or_else(|r| panic!("{r}"))
-        .0
-}
+/// More turns of the leader than the sample's rollout takes.
+const WHOLE: usize = 1_000;
 
-fn small() -> Plan {
-    plan_of(&Shape { members: 2, witnesses: 1, databases: 1, balancers: 0, postgres: true, process: false })
-}
-
-fn sample() -> Plan {
-    let spec = common::cluster(common::SAMPLE);
-    common::plan(&spec, &common::observed(&spec, "20.6.1", "23"), "26.5.0")
-        .unwrap_or_else(|r| panic!("{r}"))
-        .0
-}
-
-#[test]
-fn a_thousand_recorded_nights_replay_identically() {
-    let (plans, began) = ([small(), sample()], std::time::Instant::now());
-    let (mut nights, mut entries, mut decisions) = (0, 0, 0);
-    let mut endings: BTreeMap<(FaultKind, Ending), u64> = BTreeMap::new();
-    'all: for seed in 1.. {
-        for kind in FaultKind::ALL {
-            // Every twentieth with the sample's plan, which is three times as long.
-            let plan = &plans[usize::from(nights % 20 == 7)];
-            let (outcome, script) = Night::run(plan, kind, seed).unwrap();
-            assert_ne!(outcome.ending, Ending::Stuck, "{kind} {seed}");
-            // Every tenth through the file as well; it is the same script then.
-            let script = if nights % 10 == 0 {
-                let read = parse(&render(&script).unwrap()).unwrap_or_else(|e| panic!("{kind} {seed}: {e}"));
-                assert_eq!(read, script);
-                read
-            } else {
-                script
-            };
-            let played = play(&script).unwrap_or_else(|e| panic!("{kind} {seed}: {e}"));
-            assert_eq!(played.entries, script.entries.len() as u64);
-            assert_eq!(played.audited, played.entries);
-            nights += 1;
-            entries += played.entries;
-            decisions += played.decisions;
-            *endings.entry((kind, outcome.ending)).or_insert(0) += 1;
-            if nights == 1_000 {
-                break 'all;
-            }
+/// The record of a group from its founding, with at most `turns` turns of the leader in a rollout.
+fn recorded(turns: usize) -> Script {
+    let mut group = Group::new(SAMPLE);
+    let plan = group.plan("26.5.0");
+    group.approve_and_start(&plan);
+    let mut decisions = Vec::new();
+    while group.state.rollout.is_some() && decisions.len() < turns {
+        let (after, facts) = (group.state.applied, group.facts());
+        let commands = group.lead().into_iter().map(|(command, _)| command).collect();
+        decisions.push(Decision { after, facts, commands });
+        for assignment in group.assignments() {
+            group.finish(&assignment);
         }
     }
-    println!("{nights} nights identical: {entries} commands, {decisions} decisions, {:?}", began.elapsed());
-    for ((kind, ending), times) in &endings {
-        println!("  {kind:<14} {ending:?}: {times}");
-    }
-    let some = |kind, ending| endings.get(&(kind, ending)).copied().unwrap_or(0);
-    assert_eq!(some(FaultKind::None, Ending::Completed), 91);
-    assert!(some(FaultKind::Abort, Ending::Aborted) > 20);
-    assert!(some(FaultKind::Abort, Ending::Completed) > 5, "aborts past the point of no return are refused");
-    assert!(some(FaultKind::UpgradeFailed, Ending::Completed) > 10);
-    assert!(some(FaultKind::UpgradeFailed, Ending::NeedsPerson) > 10, "a touched database needs its restore");
-    assert!(some(FaultKind::MemberLost, Ending::Completed) > 50);
+    let head = Head {
+        record: 1,
+        build: "test".into(),
+        cluster_id: ClusterId("c-1".into()),
+        source: "n1".into(),
+        from: LogIndex(0),
+        to: group.state.applied,
+        live: Some(group.state.digest()),
+    };
+    let mut state = State::default();
+    let entries = group.log.into_iter().map(|(index, envelope)| {
+        apply(&mut state, index, &envelope);
+        Entry { index, envelope, state: Digest(String::new()), audit: Some(state.audit.clone()) }
+    });
+    seal(Script { head, base: State::default(), entries: entries.collect(), decisions }).unwrap()
 }
 
 #[test]
-fn the_same_seed_gives_the_same_night_and_another_one_another() {
-    let plan = small();
-    let run = |seed| Night::run(&plan, FaultKind::StepFailed, seed).unwrap();
-    assert_eq!(run(7), run(7));
-    assert!((1..20).any(|seed| run(seed).0.struck != run(seed + 1).0.struck));
-    assert_eq!(Night::outcome(&plan, FaultKind::StepFailed, 7).unwrap(), run(7).0);
+fn a_recorded_rollout_replays_identically() {
+    let script = recorded(WHOLE);
+    assert!(script.decisions.len() < WHOLE, "the rollout did not end");
+    assert_eq!(parse(&render(&script).unwrap()).unwrap(), script);
+    let played = play(&script).unwrap();
+    assert_eq!(played.entries, script.entries.len() as u64);
+    assert_eq!(played.audited, played.entries);
+    assert_eq!(played.decisions, script.decisions.len() as u64);
 }
 
-/// One thing is changed in a recorded night; playing must name the place.
+/// One thing is changed in a record; playing must name the place.
 #[test]
 fn the_first_difference_is_located() {
-    let (_, script) = Night::run(&small(), FaultKind::StepFailed, 3).unwrap();
+    let script = recorded(WHOLE);
     let at = script.entries.len() / 2;
     let index = script.entries[at].index;
     let changed = |change: &dyn Fn(&mut Script)| {
@@ -133,7 +104,7 @@ fn the_first_difference_is_located() {
 
 #[test]
 fn a_changed_or_cut_off_file_is_refused() {
-    let (_, script) = Night::run(&small(), FaultKind::None, 1).unwrap();
+    let script = recorded(3);
     let text = render(&script).unwrap();
     let lines: Vec<&str> = text.split_inclusive('\n').collect();
     let mut refused = 0;
@@ -149,21 +120,4 @@ fn a_changed_or_cut_off_file_is_refused() {
     }
     assert!(parse("").is_err());
     println!("{refused} changes of {} lines refused", lines.len());
-}
-
-#[test]
-fn simulating_a_plan_tells_what_each_trouble_comes_to() {
-    let table = simulate(&sample(), 6);
-    println!("{}", serde_json::to_string_pretty(&table).unwrap());
-    assert_eq!(table.stuck(), 0);
-    let row = |kind| table.rows.iter().find(|r| r.fault == kind).unwrap();
-    assert_eq!(row(FaultKind::None).endings, BTreeMap::from([(Ending::Completed, 6)]));
-    assert_eq!((row(FaultKind::None).halted, row(FaultKind::None).owed), (0, 0));
-    for kind in [FaultKind::LeaderChange, FaultKind::Reordered, FaultKind::Blocked, FaultKind::Pause] {
-        assert_eq!(row(kind).endings.get(&Ending::Completed), Some(&6), "{kind}");
-    }
-    let failed = row(FaultKind::StepFailed);
-    assert!(failed.halts.iter().any(|(h, _)| h.remedy.contains("lockkeeper retry")), "{:?}", failed.halts);
-    assert!(row(FaultKind::UpgraderLost).halts.iter().all(|(h, _)| h.code == "upgrader-lost"));
-    assert!(row(FaultKind::UpgraderLost).outage > row(FaultKind::None).outage);
 }

@@ -15,7 +15,6 @@ use lockkeeper_core::{
     ids::{ClusterId, DatabaseName, Digest, MemberName, RolloutId, StepId, Token},
     lint::lint,
     plan::{Action, ActionKind, Glyphs, Plan, PlanInput, PlanReport, Step, Strategy, plan},
-    record::{self, Ending, FaultKind},
     rollout::{Command, late_stop, strayed, trust::FEATURE},
     view::{
         breakglass::{Hands, Known, breakglass},
@@ -107,12 +106,6 @@ fn a_hold_does_not_shorten_the_drain_that_ends_a_stay() {
     let (plan, _) = planned(&holding, &profile());
     let drains = plan.steps.iter().filter(|step| step.ends_stay && step.action.kind() == ActionKind::Drain);
     assert_eq!(drains.map(|step| step.estimate.0).collect::<Vec<_>>(), [60_000; 3]);
-}
-
-#[test]
-fn such_a_plan_can_be_simulated() {
-    let outcome = record::Night::outcome(&planned(&cluster(), &profile()).0, FaultKind::ALL[0], 1).unwrap();
-    assert_eq!(outcome.ending, Ending::Completed);
 }
 
 #[test]

@@ -7,7 +7,6 @@ use crate::common::{
 use lockkeeper_core::{
     identity::Role,
     plan::{ActionKind, Plan, Strategy},
-    record::{Ending, FaultKind, Night},
     rollout::{Command, Hours, LastLook, Owner, Status, Why, Word, puts_users_out, why},
     time::Millis,
 };
@@ -162,13 +161,4 @@ fn without_a_clock_to_rely_on_it_holds_and_says_so() {
         assert!(group.assignments().is_empty());
         assert_eq!(waits(&mut group, Word::ClockSkew).owner, Owner::Person);
     }
-}
-
-/// A simulated night begins when the window opens.
-#[test]
-fn simulated_nights_know_the_window() {
-    let (_, plan) = started(Strategy::Offline, None);
-    let (outcome, script) = Night::run(&plan, FaultKind::ALL[0], 7).unwrap();
-    assert_eq!(outcome.ending, Ending::Completed);
-    assert!(script.decisions.iter().all(|d| d.facts.window.is_some() || d.commands.is_empty()));
 }

@@ -40,23 +40,6 @@ pub enum Hours {
     },
 }
 
-impl Hours {
-    /// How a window stands so long after it opened, on days without a change of the clocks: for simulated nights.
-    pub fn after_opening(window: &Window, since: Millis) -> Self {
-        const DAY: u64 = 24 * 3_600_000;
-        let passed = since.0 % DAY;
-        let again = Millis(DAY - passed);
-        match window.length().0.checked_sub(passed) {
-            None | Some(0) => Self::Shut { again },
-            Some(left) => Self::Open {
-                left: Millis(left),
-                begin: Millis(window.beginning().0.saturating_sub(passed)),
-                again,
-            },
-        }
-    }
-}
-
 /// It would not be over, or taken back, before the window closes.
 pub(super) fn holds(sight: &Sight<'_>, step: &Step) -> Option<Wait> {
     let is_held = || !goes_ahead(sight.rollout, step) && !is_inside(sight.rollout, step);
