@@ -193,7 +193,7 @@ def offline(root: Path, expected: dict[str, str], views: Views) -> None:
     json_of("backup list", run("backup", "list", "--directory", done / "backups", "--json"), (0,), views)
     found = (
         json_of(
-            "breakglass show", run("breakglass", "show", "--data", halted / "agents/n1/data", "--json"), (0,), views
+            "emergency show", run("emergency", "show", "--data", halted / "agents/n1/data", "--json"), (0,), views
         )
         or {}
     )
@@ -257,7 +257,7 @@ def live(root: Path, which: str, views: Views, steps: int) -> None:
             ("status", ("status",), (0,)),
             ("history", ("history",), (0,)),
             ("members", ("members",), (0,)),
-            ("owed", ("owed",), (0,)),
+            ("changes", ("changes",), (0,)),
             ("locks", ("locks",), (0, 2)),
             ("cluster show", ("cluster", "show"), (0,)),
             ("operator list", ("operator", "list"), (0,)),

@@ -68,7 +68,7 @@ impl Cli {
 }
 
 /// What people type in a hurry, and what does it here.
-const MEANT: [(&[&str], &str); 6] = [
+const MEANT: [(&[&str], &str); 10] = [
     (
         &["stop", "halt", "interrupt"],
         "to stop a rollout: lockkeeper pause --reason R; before the point of no return also lockkeeper abort",
@@ -84,6 +84,10 @@ const MEANT: [(&[&str], &str); 6] = [
         "a step's output: lockkeeper logs STEP; what was done: lockkeeper history; the agent's log: journalctl -u lockkeeper",
     ),
     (&["list", "nodes", "ps"], "who belongs to the cluster: lockkeeper members"),
+    (&["owed"], "for temporary changes: lockkeeper changes"),
+    (&["breakglass"], "when the agents cannot act: lockkeeper emergency show"),
+    (&["prove"], "to test an isolation: lockkeeper isolation verify MEMBER"),
+    (&["simulate"], "to test an upgrade on a copy: lockkeeper trial --to VERSION"),
 ];
 
 /// Says what was meant where the nearest word means something else: that of `stop` is `restore`.
@@ -167,7 +171,7 @@ pub enum Command {
     Notify(cmd::notify::Args),
     Restore(cmd::restore::Args),
     Rollback(cmd::rollback::Args),
-    #[command(name = "changes", visible_alias = "owed")]
+    #[command(name = "changes")]
     Owed(cmd::owed::Args),
     Locks(cmd::locks::Args),
     Doctor(cmd::doctor::Args),
@@ -180,7 +184,7 @@ pub enum Command {
     Health(cmd::health::Args),
     Member(cmd::member::Args),
     Ca(cmd::ca::Args),
-    #[command(name = "emergency", visible_alias = "breakglass")]
+    #[command(name = "emergency")]
     Breakglass(cmd::breakglass::Args),
     Recover(cmd::recover::Args),
     Audit(cmd::audit::Args),
@@ -193,7 +197,8 @@ pub enum Command {
     Include(cmd::exclude::IncludeArgs),
     Guard(cmd::guard::Args),
     Windows(cmd::windows::Args),
-    #[command(name = "manual", visible_alias = "by-hand")]
+    // Built-in profiles and stored plans run `by-hand`, and the profiles' digests enter the hashes of plans.
+    #[command(name = "manual", alias = "by-hand")]
     ByHand(cmd::by_hand::Args),
     /// Print the version, as --version does.
     #[command(hide = true)]

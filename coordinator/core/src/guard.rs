@@ -25,7 +25,7 @@ use std::collections::{BTreeMap, BTreeSet};
 /// How old the last known idle state may be before it proves nothing.
 pub const GUARD_TRUST: Millis = Millis::from_secs(24 * 3600);
 
-/// How long `breakglass guard-open` without a time waits for the one start it lets through.
+/// How long `emergency guard-open` without a time waits for the one start it lets through.
 pub const OPEN_ONCE: Millis = Millis::from_secs(3600);
 
 /// The longest time a guard can be opened for.
@@ -103,7 +103,7 @@ pub struct Seen {
     pub knowledge: Knowledge,
     /// What was read of the databases.
     pub databases: Databases,
-    /// A person opened the guard on this host (`breakglass guard-open`), and that still counts.
+    /// A person opened the guard on this host (`emergency guard-open`), and that still counts.
     pub opened: bool,
 }
 

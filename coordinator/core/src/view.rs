@@ -1,4 +1,4 @@
-//! Read models: what `status`, `history`, `members`, `owed`, `locks` and `audit` show. The keys are stable, scripts depend on
+//! Read models: what `status`, `history`, `members`, `changes`, `locks` and `audit` show. The keys are stable, scripts depend on
 //! them. Every view says whose knowledge it is and as of when.
 
 mod audience;

@@ -1,4 +1,4 @@
-//! The views behind `status`, `members`, `owed`, `locks`, `history`, `audit` and `cluster show`, with whose knowledge they are.
+//! The views behind `status`, `members`, `changes`, `locks`, `history`, `audit` and `cluster show`, with whose knowledge they are.
 
 use super::Api;
 use crate::{leader::window, peers::sight::told_sights, planning};
@@ -13,7 +13,7 @@ use lockkeeper_proto::port::{Group as _, GroupError, View};
 use serde::Serialize;
 use std::{collections::BTreeMap, sync::Arc};
 
-/// `owed --json`.
+/// `changes --json`.
 #[derive(Debug, Serialize)]
 struct OwedList {
     #[serde(flatten)]

@@ -1,4 +1,4 @@
-//! The console: one page on every agent, for people with a browser. It shows what `lockkeeper status`, `owed` and `history` show,
+//! The console: one page on every agent, for people with a browser. It shows what `lockkeeper status`, `changes` and `history` show,
 //! and asks what the command line asks, with the same rights.
 //!
 //! It answers on the agents' port, where a browser is told from everybody else by the protocols it offers. What is shown is made

@@ -37,21 +37,15 @@ pub const GROUPS: [(&str, &[&str]); 8] = [
 /// Replaces clap's flat list of commands by the groups.
 pub fn grouped(top: Command) -> Command {
     let (header, literal) = (*top.get_styles().get_header(), *top.get_styles().get_literal());
-    let (mut list, mut older) = (String::new(), String::new());
+    let mut list = String::new();
     for (heading, names) in GROUPS {
         list += &format!("\n {literal}{heading}{literal:#}\n");
         for command in names.iter().filter_map(|name| top.find_subcommand(name)) {
             let about = command.get_about().map(ToString::to_string).unwrap_or_default();
             let name = command.get_name();
             list += &format!("  {literal}{name:12}{literal:#} {about}\n");
-            older.extend(
-                command
-                    .get_visible_aliases()
-                    .map(|alias| format!("  {literal}{alias:12}{literal:#} The same as {name}\n")),
-            );
         }
     }
-    list += &format!("\n {literal}Older names{literal:#}\n{older}");
     top.help_template(format!(
         "{{about-with-newline}}\n{{usage-heading}} {{usage}}\n\n{header}Commands:{header:#}{list}\n\
          {header}Options:{header:#}\n{{options}}{{after-help}}"

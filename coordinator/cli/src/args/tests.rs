@@ -80,7 +80,6 @@ fn every_command_of_the_design_exists() {
         "members",
         "isolate",
         "isolation verify",
-        "isolation prove",
         "isolation lift",
         "audit show",
         "audit verify",
@@ -136,13 +135,9 @@ fn every_command_is_in_exactly_one_group() {
 }
 
 #[test]
-fn plain_aliases_mean_the_released_commands() {
+fn the_name_that_profiles_call_means_manual() {
     let read = |line: &str| format!("{:?}", Cli::read(words_of(&format!("lockkeeper {line}"))).unwrap());
-    for (plain, released) in
-        [("changes", "owed"), ("manual done", "by-hand done"), ("emergency show", "breakglass show")]
-    {
-        assert_eq!(read(plain), read(released));
-    }
+    assert_eq!(read("by-hand confirmed credentials"), read("manual confirmed credentials"));
 }
 
 /// The nearest word to `stop` is `restore`.
@@ -158,6 +153,10 @@ fn who_is_in_a_hurry_is_told_what_does_it() {
         ("plan v2.0", "lockkeeper plan --to v2.0"),
         ("apply --to 2.0", "lockkeeper plan --to VERSION"),
         ("check cluster.toml", "lockkeeper cluster check cluster.toml"),
+        ("owed --json", "lockkeeper changes"),
+        ("breakglass show", "lockkeeper emergency"),
+        ("isolation prove n2", "lockkeeper isolation verify"),
+        ("plan simulate upgrade.plan", "lockkeeper trial"),
         ("statsu", "'status'"),
     ] {
         let refused = Cli::read(["lockkeeper"].into_iter().chain(typed.split(' '))).unwrap_err().to_string();
@@ -284,7 +283,7 @@ fn mistakes_are_refused() {
         "lockkeeper token create UPPER",
         "lockkeeper token create n1 --valid soon",
         "lockkeeper operator create alice",
-        "lockkeeper owed accept front/n1",
+        "lockkeeper changes accept front/n1",
         "lockkeeper status --why --watch",
         "lockkeeper --socket a --context b status",
         "lockkeeper --socket a status --context b",

@@ -105,7 +105,7 @@ Example:
   lockkeeper emergency guard-open --reason 'the database is ours, INC-7'
   lockkeeper emergency guard-open --reason INC-7 --for 2h";
 
-/// `breakglass show --json`.
+/// `emergency show --json`.
 #[derive(Debug, Serialize)]
 struct Shown<'a> {
     source: &'a Source,

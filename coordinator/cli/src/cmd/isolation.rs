@@ -50,9 +50,6 @@ enum Command {
     /// Reconnect this machine to the network; needs an approver's certificate.
     #[command(after_long_help = LIFT_HELP)]
     Lift(LiftArgs),
-    /// The older name of verify.
-    #[command(after_long_help = PROVE_HELP)]
-    Prove(ProveArgs),
 }
 
 #[derive(Debug, clap::Args)]
@@ -138,7 +135,7 @@ pub async fn isolate(scene: &Scene, args: IsolateArgs) -> Result<Exit, CliError>
 
 pub async fn run(scene: &Scene, args: Args) -> Result<Exit, CliError> {
     match args.command {
-        Command::Verify(args) | Command::Prove(args) => proven(scene, args).await,
+        Command::Verify(args) => proven(scene, args).await,
         Command::Lift(args) => lift(scene, args).await,
     }
 }

@@ -1,10 +1,10 @@
-//! `owed` as text: every setting that was changed, with the value it had.
+//! `changes` as text: every setting that was changed, with the value it had.
 
 use super::{moment::Moment, source, table::Table};
 use lockkeeper_core::view::{ChangeState, OwedView, Stamp};
 use serde::Deserialize;
 
-/// `owed --json`.
+/// `changes --json`.
 #[derive(Debug, Deserialize)]
 pub struct OwedList {
     /// Where this comes from.

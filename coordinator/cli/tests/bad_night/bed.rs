@@ -12,7 +12,7 @@ use std::{
 
 pub fn show(data: &Path, more: &[&str]) -> Output {
     let mut command = Command::new(env!("CARGO_BIN_EXE_lockkeeper"));
-    command.args(["breakglass", "show", "--data"]).arg(data).args(more);
+    command.args(["emergency", "show", "--data"]).arg(data).args(more);
     command.output().unwrap()
 }
 

@@ -1,4 +1,4 @@
-//! `breakglass show` on a real data directory in the middle of an upgrade: by the sheet alone the site comes back by
+//! `emergency show` on a real data directory in the middle of an upgrade: by the sheet alone the site comes back by
 //! hand, or to its new version. And what it says of stores that are absent, empty or damaged.
 
 use crate::{

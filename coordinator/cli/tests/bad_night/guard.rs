@@ -126,12 +126,12 @@ fn a_member_that_was_off_during_the_rollout_does_not_start_its_application() {
 
 fn a_person_opens_it_once(demo: &Demo) {
     let data = demo.data("n3").display().to_string();
-    let silent = lockkeeper(demo, &["breakglass", "guard-open", "--data", &data, "--reason", ""]);
+    let silent = lockkeeper(demo, &["emergency", "guard-open", "--data", &data, "--reason", ""]);
     assert_eq!(silent.status.code(), Some(64), "{}", text(&silent));
-    let long = ["breakglass", "guard-open", "--data", &data, "--reason", "x", "--for", "25h"];
+    let long = ["emergency", "guard-open", "--data", &data, "--reason", "x", "--for", "25h"];
     assert_eq!(lockkeeper(demo, &long).status.code(), Some(64));
     must_not_boot(demo, "LK7418");
-    must(demo, &["breakglass", "guard-open", "--data", &data, "--reason", "INC-7"]);
+    must(demo, &["emergency", "guard-open", "--data", &data, "--reason", "INC-7"]);
     let sheet = text(&show(Path::new(&data), &[]));
     assert!(sheet.contains("boot guard of this host is OPEN for the next start"), "{sheet}");
     must_boot(demo, "warning[LK7414]");
@@ -149,7 +149,7 @@ fn a_person_opens_it_once(demo: &Demo) {
 
 /// What was done without a quorum is in the audit once there is one, and `status` shows it while it lasts.
 fn the_group_is_told(demo: &Demo) {
-    let open = ["breakglass", "guard-open", "--config", &config("n1"), "--reason", "INC-8", "--for", "1h"];
+    let open = ["emergency", "guard-open", "--config", &config("n1"), "--reason", "INC-8", "--for", "1h"];
     must(demo, &open);
     let _agents = [start(demo, &config("n1"), "n1.log"), start(demo, &config("n2"), "n2.log")];
     let shown = wait_for("the group to know of the opened guard", || {

@@ -194,7 +194,7 @@ impl Operator for Service {
     }
 
     async fn owed(&self, _: Request<OperatorViewRequest>) -> Answer<OperatorView> {
-        self.view("owed")
+        self.view("changes")
     }
 
     async fn locks(&self, _: Request<OperatorViewRequest>) -> Answer<OperatorView> {

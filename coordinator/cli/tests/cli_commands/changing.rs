@@ -16,7 +16,7 @@ async fn each_decision_reaches_the_agent_as_it_was_said() {
     bed.run(&["resume"]).await.ends(0);
     bed.run(&["abort", "--reason", "load test"]).await.ends(0);
     bed.run(&["retry", "12"]).await.ends(0);
-    bed.run(&["owed", "accept", "front/n1", "--reason", "replaced"]).await.ends(0);
+    bed.run(&["changes", "accept", "front/n1", "--reason", "replaced"]).await.ends(0);
     bed.run(&["exclude", "n3", "--reason", "its disk died"]).await.ends(0);
     bed.run(&["exclude", "n3", "--powered-off", "--reason", "unplugged"]).await.ends(0);
     bed.run(&["exclude", "--address", "10.0.0.9", "--reason", "old job"]).await.ends(0);
@@ -49,7 +49,7 @@ async fn a_rejection_ends_with_4_its_code_and_what_to_do() {
         (&["resume"], Rejection::NoRollout, "rejected[LK3002]"),
         (&["retry", "3"], Rejection::NotFailed(lockkeeper_core::ids::StepId(3)), "rejected[LK3012]"),
         (
-            &["owed", "accept", "front/n9", "--reason", "x"],
+            &["changes", "accept", "front/n9", "--reason", "x"],
             Rejection::NotOwed(OwedKey("front/n9".into())),
             "rejected[LK3021]",
         ),

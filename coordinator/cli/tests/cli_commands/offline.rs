@@ -159,7 +159,7 @@ async fn completions_and_manual_pages_come_for_every_shell_and_command() {
         assert!(bed.run_plain(&["completions", shell]).await.ends(0).out.contains("lockkeeper"), "{shell}");
     }
     assert!(bed.run_plain(&["man"]).await.ends(0).out.contains(".TH lockkeeper"));
-    assert!(bed.run_plain(&["man", "owed", "accept"]).await.ends(0).out.contains("accept"));
+    assert!(bed.run_plain(&["man", "changes", "accept"]).await.ends(0).out.contains("accept"));
     bed.run_plain(&["man", "nonsense"]).await.ends(64);
     std::fs::create_dir(bed.path("man")).unwrap();
     bed.run_plain(&["man", "-o", "man"]).await.ends(0);

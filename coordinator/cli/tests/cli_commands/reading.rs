@@ -9,8 +9,13 @@ use tonic::Status;
 async fn every_view_is_json_as_it_came_or_text_with_its_source() {
     let bed = Bed::new();
     let agent = bed.agent(RUNNING);
-    let views =
-        [("history", HISTORY), ("members", MEMBERS), ("owed", OWED), ("locks", LOCKS), ("status", RUNNING)];
+    let views = [
+        ("history", HISTORY),
+        ("members", MEMBERS),
+        ("changes", OWED),
+        ("locks", LOCKS),
+        ("status", RUNNING),
+    ];
     agent.set(|s| {
         s.views = views
             .into_iter()

@@ -37,7 +37,7 @@ pub struct Known<'a> {
     pub last: &'a State,
 }
 
-/// `breakglass show --json`, the part that comes from the state.
+/// `emergency show --json`, the part that comes from the state.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Sheet {
     /// The cluster's name; empty before `init`.

@@ -152,7 +152,7 @@ pub fn paste(bed: &Bed, line: &str) {
     assert!(output.status.success(), "{line}: {}", String::from_utf8_lossy(&output.stderr));
 }
 
-/// No adapter acts after the migration broke: what `breakglass show` prints is enough.
+/// No adapter acts after the migration broke: what `emergency show` prints is enough.
 #[tokio::test(flavor = "multi_thread")]
 async fn the_lines_of_the_sheet_alone_bring_a_touched_database_back() {
     let (bed, rollout, set, before) = half_way().await;

@@ -140,7 +140,7 @@ async fn privileges_survive_a_crash_in_the_middle_of_taking_and_giving() {
     assert!(cut > 6, "only {cut} acts were cut, so the test says little");
 }
 
-/// Without any agent, what `breakglass show` prints is enough.
+/// Without any agent, what `emergency show` prints is enough.
 #[tokio::test(flavor = "multi_thread")]
 async fn the_lines_of_the_sheet_give_privileges_back() {
     let bed = Bed::new();

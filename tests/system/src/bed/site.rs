@@ -339,11 +339,11 @@ impl Site {
         let views: [&[&str]; 8] = [
             &["status", "--json"],
             &["history", "--diff", "--json"],
-            &["owed", "--json"],
+            &["changes", "--json"],
             &["locks", "--json"],
             &["doctor", "--json"],
             &["cluster", "show", "--json"],
-            &["breakglass", "show"],
+            &["emergency", "show"],
             &["audit", "show", "--json"],
         ];
         let log = bed.hosts()[0].directory().join("log");

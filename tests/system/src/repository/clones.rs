@@ -135,7 +135,7 @@ impl<'a> Clones<'a> {
         must(&["isolate", host.name(), "--reason", "a rehearsal"])?;
         fs::remove_dir_all(host.directory().join("lib/lockkeeper"))?;
         must(&["isolate", host.name(), "--reason", "a rehearsal"])?;
-        must(&["isolation", "prove", host.name()])
+        must(&["isolation", "verify", host.name()])
     }
 
     /// Their agents run until their hosts end.

@@ -64,7 +64,7 @@ struct Asked<'a> {
     acts: &'a str,
     /// What is to be confirmed afterwards.
     word: Option<&'a str>,
-    /// What `by-hand show` prints.
+    /// What `manual show` prints.
     shown: &'a str,
 }
 
@@ -199,17 +199,17 @@ impl<'a> Sampled<'a> {
         let word = said("text").split_once("lockkeeper manual confirm ").map(|(_, rest)| rest);
         let word = word.and_then(|rest| rest.split(|c: char| c.is_whitespace() || "\"\\".contains(c)).next());
         let waits = !said("text").contains("not yet");
-        let shown = if waits { server.lockkeeper(&["by-hand", "show"])? } else { String::new() };
+        let shown = if waits { server.lockkeeper(&["manual", "show"])? } else { String::new() };
         if waits && shown.is_empty() {
             return Ok(false);
         }
         println!("{}: {}", said("subject"), said("remedy"));
         let succeeded = person(&Asked { server, acts, word, shown: &shown })?;
         match word {
-            Some(word) => server.lockkeeper(&["by-hand", "confirm", word])?,
+            Some(word) => server.lockkeeper(&["manual", "confirm", word])?,
             None if !waits => String::new(),
-            None if succeeded => server.lockkeeper(&["by-hand", "done"])?,
-            None => server.lockkeeper(&["by-hand", "failed", "--reason", "the dialog says Failed"])?,
+            None if succeeded => server.lockkeeper(&["manual", "done"])?,
+            None => server.lockkeeper(&["manual", "failed", "--reason", "the dialog says Failed"])?,
         };
         Ok(true)
     }

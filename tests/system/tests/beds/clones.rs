@@ -105,7 +105,7 @@ fn a_copy_under_another_hypervisor_id_sends_nothing_at_all() -> Result<()> {
     ensure!(again - proven < 60_000, "it waited for the timer: {} ms", again - proven);
     a_route_unproves(&bed)?;
 
-    let proof = bed.must("copy", &["isolation", "prove", "n2", "--json"])?.stdout;
+    let proof = bed.must("copy", &["isolation", "verify", "n2", "--json"])?.stdout;
     let proof: serde_json::Value = serde_json::from_str(&proof)?;
     ensure!(
         proof["refused"].as_array().map(Vec::len) == Some(3),
@@ -120,11 +120,11 @@ fn a_copy_under_another_hypervisor_id_sends_nothing_at_all() -> Result<()> {
     bed.host("copy")
         .run(SOON, &["nft", "add", "rule", "inet", "lockkeeper_isolation", "output", "accept"])?
         .ok()?;
-    let ran = bed.run("copy", &["isolation", "prove", "n2"])?;
+    let ran = bed.run("copy", &["isolation", "verify", "n2"])?;
     ensure!(ran.code == 1 && ran.stderr.contains("LK5602"), "{}{}", ran.stdout, ran.stderr);
     bed.signal_agent("copy", "CONT")?;
     wait_for("the agent to close the hole and to prove that", SOON, || bed.proven("copy"))?;
-    bed.must("copy", &["isolation", "prove", "n2"])?;
+    bed.must("copy", &["isolation", "verify", "n2"])?;
 
     let ran = bed.run("copy", &["isolation", "lift", "n2", "--reference", "CHG-1"])?;
     ensure!(ran.code == 3 && ran.stderr.contains("LK7022"), "{}{}", ran.stdout, ran.stderr);
