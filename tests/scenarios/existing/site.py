@@ -140,9 +140,10 @@ class Site:
         assert password not in str(found)
         for file in self.desk.glob("[!.]*"):
             assert PASSWORD not in file.read_text() and (password not in file.read_text() or file.stat().st_mode & 0o777 == 0o600), file
-        # setup asks before it prepares a balancer.
+        # setup asks before it prepares a balancer or edits pg_hba.conf.
         holds = any(value["key"].endswith(".hold") and value.get("basis") == "chosen" for value in found["values"])
-        return [f"{command} --yes" if holds and command.startswith("lockkeeper setup") else command for command in found["next"]]
+        asks = holds or any(command.startswith("# add to the end of pg_hba.conf") for command in found["next"])
+        return [f"{command} --yes" if asks and command.startswith("lockkeeper setup") else command for command in found["next"]]
 
 
 class Users:

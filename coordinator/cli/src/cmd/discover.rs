@@ -14,8 +14,8 @@ use crate::{
 };
 use lockkeeper_core::{
     discover::{
-        Basis, DATABASE_KEYS, Given, NATIVE_HASH, PASSWORD_FILE, PLAIN_PASSWORD, Proposal, RULES_SCRIPT,
-        SCRAM_HASH, SHA2_HASH, SQL_FILE,
+        Basis, DATABASE_KEYS, Given, NATIVE_HASH, PASSWORD_FILE, PLAIN_PASSWORD, Proposal, SCRAM_HASH,
+        SHA2_HASH, SQL_FILE,
     },
     setup::{THIS_HOST, service_name},
 };
@@ -71,7 +71,7 @@ pub struct Args {
 }
 
 const HELP: &str = "\
-Changes: nothing on any host; a temporary copy of this program runs there. Here cluster.toml, hosts.toml and pg_hba.sh, and with mode 0600 database.password and login.sql.
+Changes: nothing on any host; a temporary copy of this program runs there. Here cluster.toml and hosts.toml, and with mode 0600 database.password and login.sql.
 Needs: root or passwordless sudo on every host, and ssh without a prompt to all but this one.
 Ctrl-C: ends this command only; the files are written last.
 Exit codes: 0 written; 1 error; 2 written, and you must confirm, fill in or correct something.
@@ -162,10 +162,7 @@ fn take_answers(args: &Args, proposal: &mut Proposal, is_due: impl Fn(&str) -> b
 fn write(args: &Args, proposal: &Proposal) -> Result<(), CliError> {
     let path = |name| args.output.join(name);
     let (cluster, hosts) = (proposal.cluster_file(), proposal.hosts_file());
-    let mut texts = vec![(path("cluster.toml"), cluster.as_str()), (path("hosts.toml"), hosts.as_str())];
-    if proposal.preparation.iter().any(|command| command.ends_with(RULES_SCRIPT)) {
-        texts.push((path(RULES_SCRIPT), include_str!("discover/pg_hba.sh")));
-    }
+    let texts = [(path("cluster.toml"), cluster.as_str()), (path("hosts.toml"), hosts.as_str())];
     if let Some((file, _)) = texts
         .iter()
         .find(|(file, text)| !args.force && fs::read(file).is_ok_and(|there| there != text.as_bytes()))

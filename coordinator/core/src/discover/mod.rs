@@ -53,8 +53,6 @@ pub use unexplained::{names_to_compare, overlooked, unexplained};
 pub const PASSWORD_FILE: &str = "database.password";
 /// The file that creates that login.
 pub const SQL_FILE: &str = "login.sql";
-/// The script that adds lines to `pg_hba.conf` and validates them.
-pub const RULES_SCRIPT: &str = "pg_hba.sh";
 /// A PostgreSQL role without privileges. If it exists, temporary logins are its members, so that `pg_hba.conf` can admit them alone.
 pub const TEMPORARY_GROUP: &str = "lockkeeper_temporary";
 /// Creates that role, unless it exists.

@@ -1,8 +1,8 @@
 //! What the database server needs for Lockkeeper: a login, and the commands that create it.
 
 use super::{
-    CREATE_TEMPORARY_GROUP, Family, NATIVE_HASH, PASSWORD_FILE, PLAIN_PASSWORD, RULES_SCRIPT, SCRAM_HASH,
-    SHA2_HASH, SQL_FILE, Site, Target, survey::Survey,
+    CREATE_TEMPORARY_GROUP, Family, NATIVE_HASH, PASSWORD_FILE, PLAIN_PASSWORD, SCRAM_HASH, SHA2_HASH,
+    SQL_FILE, Site, Target, survey::Survey,
 };
 use serde::Deserialize;
 use std::collections::BTreeSet;
@@ -95,7 +95,7 @@ impl Site<'_> {
         }
     }
 
-    /// Shell commands that prepare the server, or comments where it is out of reach.
+    /// Shell commands that prepare the server, and comments for what is left to a person.
     pub(super) fn preparation(&self) -> Vec<String> {
         if let Some((provider, _)) = self.provider() {
             return vec![format!("# run {SQL_FILE} as the master user of {provider}")];
@@ -118,9 +118,10 @@ impl Site<'_> {
         }
         let mut commands = Vec::new();
         if let Some(missing) = self.added_rules() {
-            let lines: Vec<String> = missing.lines.iter().map(|rule| quoted(rule)).collect();
-            let add = there(format!("sh -s {} {}", target.port, lines.join(" ")));
-            commands.push(format!("{add} < {RULES_SCRIPT}"));
+            commands.push(format!(
+                "# add to the end of pg_hba.conf, and reload the server: {}",
+                missing.lines.join("; ")
+            ));
         }
         let client = match family {
             Family::Postgres => {
