@@ -49,8 +49,6 @@ mod program;
 mod proxy;
 #[path = "host/release_files.rs"]
 mod release_files;
-#[path = "host/replication.rs"]
-mod replication;
 #[path = "host/responses.rs"]
 mod responses;
 #[path = "host/round_trip.rs"]
@@ -69,8 +67,6 @@ mod support;
 mod systemd;
 #[path = "host/time_limits.rs"]
 mod time_limits;
-#[path = "../../database/tests/support/tsql.rs"]
-mod tsql;
 #[path = "host/units.rs"]
 mod units;
 #[path = "host/unused.rs"]

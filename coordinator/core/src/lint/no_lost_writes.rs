@@ -7,7 +7,7 @@ use crate::{
     plan::{Action, ActionKind, Step, action::Setting},
 };
 
-/// The shipped script that drops a publication. Profiles of earlier releases call it without `loses_writes`.
+/// The script that drops a publication, which releases up to 0.5.0 shipped. Sites keep their copies, and profiles call it without `loses_writes`.
 const DROPPING_SCRIPT: &str = "/replication/sqlserver";
 
 fn loses_writes(case: &Case<'_>, setting: &Setting) -> bool {

@@ -31,7 +31,7 @@ ready = ["/opt/lockkeeper/replication/sqlserver", "ready", "/etc/lockkeeper/repl
 write = ["/opt/lockkeeper/replication/sqlserver", "{setting.value}", "/etc/lockkeeper/replication/{database}"]
 "#;
 
-/// `deploy/replication/sqlserver` for the stand-in's databases.
+/// The site's script for the stand-in's databases.
 const REPLICATION: &str =
     "#!/bin/sh\nexec /opt/uwm/uwmctl replication \"${2##*/}\" $([ $1 = read ] || echo $1)\n";
 
