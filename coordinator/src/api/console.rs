@@ -8,7 +8,6 @@ use super::{
     plans::precondition,
     readers::shown_to,
     rights,
-    rollback::Check,
 };
 use crate::console::{Pass, unwritten};
 use lockkeeper_core::{
@@ -291,7 +290,7 @@ impl OperatorApi {
         // A dialog may have stood open for long, and the same takeover means something else after another attempt.
         let open = Open::Advice { rollout, choice: choice.clone() };
         self.0.dialog(&actor, open).await.map_err(|why| precondition("LK3009", why))?;
-        self.0.may_go_back(&actor, &command, Check::Full).await?;
+        self.0.may_go_back(&actor, &command).await?;
         self.changed(request_id, actor, tracing::Span::current(), command).await
     }
 }

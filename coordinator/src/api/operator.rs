@@ -9,7 +9,6 @@ use super::{
     people,
     readers::shown_to,
     records, rights,
-    rollback::Check,
 };
 use crate::limits;
 use futures::Stream;
@@ -284,10 +283,12 @@ impl Operator for OperatorApi {
 
     async fn restore(&self, request: Request<OperatorRestoreRequest>) -> Changed {
         let actor = self.actor(&request, Right::Operate)?;
-        let check = Check::asked(&request, request.get_ref().anyway, Check::Brief);
+        let anyway = request.get_ref().anyway();
         let (span, r) = (span(&request, "restore"), request.into_inner());
         let command = Command::Restore { reason: r.reason, accept_loss: r.accept_loss };
-        self.0.may_go_back(&actor, &command, check).await?;
+        if !anyway {
+            self.0.may_go_back(&actor, &command).await?;
+        }
         self.changed(r.request_id, actor, span, command).await
     }
 
@@ -308,11 +309,12 @@ impl Operator for OperatorApi {
 
     async fn rollback(&self, request: Request<OperatorRollbackRequest>) -> Changed {
         let actor = self.actor(&request, Right::Operate)?;
-        // The command line of 0.3.0 has refused by the preview already, unless it was given --anyway.
-        let check = Check::asked(&request, request.get_ref().anyway, Check::Skipped);
+        let anyway = request.get_ref().anyway();
         let (span, r) = (span(&request, "rollback"), request.into_inner());
         let (id, command) = (r.request_id.clone(), self.0.rollback_command(r));
-        self.0.may_go_back(&actor, &command, check).await?;
+        if !anyway {
+            self.0.may_go_back(&actor, &command).await?;
+        }
         self.changed(id, actor, span, command).await
     }
 

@@ -16,7 +16,6 @@ use lockkeeper_core::{
         Command, Rollout, State,
         rollback::{Method, ROLLBACK_FEATURE, approval_subject, candidate},
     },
-    time::Millis,
     version::Version,
     view::{
         Audience,
@@ -25,33 +24,6 @@ use lockkeeper_core::{
 };
 use lockkeeper_proto::{pb::OperatorRollbackRequest, port::Group as _};
 use tonic::{Request, Status};
-
-/// How long hosts are waited for on behalf of a command line that gives up after 15 seconds.
-const OLDER_CLIENT_WAITS: Millis = Millis::from_secs(10);
-
-/// What is checked before a command that takes a rollout back.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Check {
-    /// Everything that the preview reports as a problem.
-    Full,
-    /// The same, if the hosts answer within [`OLDER_CLIENT_WAITS`].
-    Brief,
-    /// Nothing.
-    Skipped,
-}
-
-impl Check {
-    /// `older` is for the command lines up to 0.3.0, which cannot send `anyway`. Later ones always send it, and clients in other
-    /// languages name another library.
-    pub(super) fn asked<T>(request: &Request<T>, anyway: Option<bool>, older: Self) -> Self {
-        let library = request.metadata().get("user-agent").and_then(|value| value.to_str().ok());
-        match anyway {
-            Some(true) => Self::Skipped,
-            None if library.is_some_and(|library| library.starts_with("tonic/")) => older,
-            Some(false) | None => Self::Full,
-        }
-    }
-}
 
 impl Api {
     pub(super) async fn rollback_json(&self, to: &str, audience: Audience) -> Result<String, Status> {
@@ -71,25 +43,10 @@ impl Api {
     }
 
     /// Refuses a command that would stop members for a rollback that cannot succeed. All other commands pass.
-    pub(super) async fn may_go_back(
-        &self,
-        by: &Actor,
-        command: &Command,
-        check: Check,
-    ) -> Result<(), Status> {
-        if check == Check::Skipped {
-            return Ok(());
-        }
+    pub(super) async fn may_go_back(&self, by: &Actor, command: &Command) -> Result<(), Status> {
         let view = self.group.read().await.map_err(|e| group_status(&e))?;
         let Some(rollout) = subject(&view.state, by, command) else { return Ok(()) };
-        let preview = tokio::select! {
-            biased;
-            preview = self.preview(&view.state, rollout) => preview?,
-            () = self.clock.sleep(OLDER_CLIENT_WAITS), if check == Check::Brief => {
-                tracing::warn!(by = %by.name, "the hosts answer too slowly for this client; restoring unchecked");
-                return Ok(());
-            }
-        };
+        let preview = self.preview(&view.state, rollout).await?;
         may_begin(&preview).map_err(|why| precondition(NOT_READY, why.to_string()))
     }
 
@@ -142,26 +99,5 @@ impl Api {
                 Command::Rollback { rollout: RolloutId(rollout), reason, accept_loss }
             }
         }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn only_older_command_lines_are_checked_less_without_saying_so() {
-        let check = |library: Option<&'static str>, anyway| {
-            let mut request = Request::new(());
-            if let Some(library) = library {
-                request.metadata_mut().insert("user-agent", library.parse().unwrap());
-            }
-            Check::asked(&request, anyway, Check::Brief)
-        };
-        assert_eq!(check(Some("tonic/0.14.2"), None), Check::Brief);
-        assert_eq!(check(Some("tonic/0.14.2"), Some(false)), Check::Full);
-        assert_eq!(check(Some("grpc-python/1.62.0"), None), Check::Full);
-        assert_eq!(check(None, None), Check::Full);
-        assert_eq!(check(None, Some(true)), Check::Skipped);
     }
 }
