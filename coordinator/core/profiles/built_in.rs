@@ -35,68 +35,6 @@ pub const PARTS: [(&str, &str); 13] = [
     ("version", include_str!("shared/version.part")),
 ];
 
-/// Parameters that 0.4.0 added, as (profile, beginning of the key). An older agent would plan as if they were not set.
-pub const ADDED_PARAMETERS: [(&str, &[&str]); 7] = [
-    ("generic", &["release.data", "https.", "ready.version"]),
-    (
-        "linux",
-        &[
-            "release.data",
-            "https.",
-            "replication.",
-            "service.kind",
-            "service.timeout",
-            "service.log",
-            "upgrade.env.",
-            "upgrade.template",
-            "upgrade.until_",
-            "upgrade.soft",
-            "upgrade.hard",
-            "upgrade.estimate",
-            "ready.headers.",
-            "ready.json.",
-            "ready.old_json.",
-            "ready.log_",
-            "ready.interval",
-        ],
-    ),
-    ("keycloak", &["release.data", "schema.same", "service."]),
-    (
-        "alfresco-v2",
-        &[
-            "release.data",
-            "release.kind",
-            "release.each",
-            "schema.same",
-            "paths.",
-            "version.",
-            "content.store",
-            "service.units",
-            "upgrade.command",
-            "upgrade.env.",
-            "upgrade.dir",
-        ],
-    ),
-    ("profisee-v2", &["https.", "schema.same"]),
-    ("prysm-chc-v2", &["https.", "schema.same"]),
-    ("uwm-v2", &["https.", "schema.same", "has.", "role."]),
-];
-
-/// Parameters that were added after 0.4.0, as (profile, key).
-pub const NEWEST_PARAMETERS: [(&str, &str); 11] = [
-    ("linux", "release.project"),
-    ("linux", "release.env_files"),
-    ("linux", "release.services"),
-    ("alfresco-v2", "release.archive"),
-    ("alfresco-v2", "release.additions"),
-    ("alfresco-v2", "release.java"),
-    ("alfresco-v2", "release.module_options"),
-    ("alfresco-v2", "release.omit"),
-    ("uwm-v2", "background.last"),
-    ("uwm-v2", "background.start"),
-    ("uwm-v2", "background.started"),
-];
-
 /// Those that 0.3.0 added, besides successors.
 pub const ADDED: [&str; 2] = ["linux", "keycloak"];
 

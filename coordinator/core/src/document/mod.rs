@@ -63,7 +63,6 @@ pub struct Document<'t> {
     lines: Lines<'t>,
     faults: RefCell<Vec<Fault>>,
     secrets: RefCell<Vec<Range<usize>>>,
-    new_names: Cell<bool>,
     /// The first fault says that the text is Markdown, and all others follow from that.
     fenced: Cell<bool>,
 }
@@ -78,7 +77,6 @@ impl<'t> Document<'t> {
             lines,
             faults: RefCell::default(),
             secrets: RefCell::default(),
-            new_names: Cell::new(false),
             fenced: Cell::new(false),
         };
         if text.len() > FILE_MAX {
@@ -195,11 +193,6 @@ impl<'t> Document<'t> {
     /// Whether a fault of one of these kinds was recorded so far.
     pub fn has(&self, codes: &[FaultCode]) -> bool {
         self.faults.borrow().iter().any(|fault| codes.contains(&fault.code))
-    }
-
-    /// Whether a key or value was read under a name that releases before 0.3.0 do not know.
-    pub fn uses_new_names(&self) -> bool {
-        self.new_names.get()
     }
 
     /// Hides these bytes from every excerpt.

@@ -31,12 +31,11 @@ impl<'d> Section<'d> {
     /// The value of a key that also has a former name. Using both is an error.
     pub fn get_renamed(&self, key: &'static str, former: &'static str) -> Option<Item<'d>> {
         let (current, old) = (self.get(key), self.get_unlisted(former));
-        if current.is_some() {
-            self.document().new_names.set(true);
-            if let Some(old) = &old {
-                let text = format!("{} has both {key:?} and its former name {former:?}", self.place());
-                old.fault(Fault::new(FaultCode::DuplicateKey, text).help(format!("delete {former}")));
-            }
+        if current.is_some()
+            && let Some(old) = &old
+        {
+            let text = format!("{} has both {key:?} and its former name {former:?}", self.place());
+            old.fault(Fault::new(FaultCode::DuplicateKey, text).help(format!("delete {former}")));
         }
         current.or(old)
     }
@@ -50,11 +49,7 @@ impl<'d> Section<'d> {
 impl<'d> Item<'d> {
     /// The text of a value that may have been renamed, by its current name.
     pub fn renamed_text(&self) -> Option<&'d str> {
-        let text = self.text()?;
-        if VALUES.iter().any(|(_, current)| *current == text) {
-            self.document.new_names.set(true);
-        }
-        Some(current_name(text))
+        self.text().map(current_name)
     }
 
     /// One of `words`, by either of its names. An error lists the current names only.

@@ -23,19 +23,8 @@ pub static BUILT_IN: LazyLock<[(&str, &str); built_in::FILES.len()]> = LazyLock:
 const SUCCESSOR_SUFFIX: &str = "-v2";
 
 /// Whether a built-in profile of this name was added in 0.3.0.
-pub(crate) fn is_new(name: &ProfileName) -> bool {
+fn is_new(name: &ProfileName) -> bool {
     is_successor(name) || built_in::ADDED.contains(&name.as_str())
-}
-
-/// Whether 0.4.0 added this parameter to a built-in profile.
-pub(crate) fn is_added_parameter(profile: &ProfileName, key: &str) -> bool {
-    let added = built_in::ADDED_PARAMETERS.iter().filter(|(name, _)| *name == profile.as_str());
-    added.flat_map(|(_, starts)| *starts).any(|start| key.starts_with(start))
-}
-
-/// Whether a built-in profile got this parameter after 0.4.0.
-pub(crate) fn is_newest_parameter(profile: &ProfileName, key: &str) -> bool {
-    built_in::NEWEST_PARAMETERS.contains(&(profile.as_str(), key))
 }
 
 /// Whether this is the name of a profile that supersedes another.

@@ -17,8 +17,8 @@ mod roles;
 pub mod template;
 mod units;
 
+pub(crate) use catalog::is_successor;
 pub use catalog::{BUILT_IN, ProfileCatalog};
-pub(crate) use catalog::{is_added_parameter, is_new, is_newest_parameter, is_successor};
 pub use facts::VersionQuery;
 pub(crate) use facts::command_spec;
 pub use model::*;

@@ -60,10 +60,6 @@ pub struct Profile {
     pub undo: Vec<Stage>,
     /// What a restore does with the new release, before the set takes the database's place.
     pub restore: Vec<Stage>,
-    /// Whether its text has names that agents before 0.3.0 cannot read.
-    pub(crate) uses_new_names: bool,
-    /// Whether it has keys or conditions that agents before 0.4.0 refuse.
-    pub(crate) uses_keys_of_0_4: bool,
     /// For each parameter what may stand in it, from all the places it is used at.
     pub(crate) uses: BTreeMap<String, Place>,
 }

@@ -29,10 +29,7 @@ use crate::{
     ids::ProfileName,
     step::ActionKind,
 };
-use std::{
-    cell::{Cell, RefCell},
-    collections::BTreeMap,
-};
+use std::{cell::RefCell, collections::BTreeMap};
 
 /// The profile format this version reads.
 pub const FORMAT: i64 = 1;
@@ -42,8 +39,6 @@ pub(super) struct Context {
     parameters: BTreeMap<String, ParameterDecl>,
     uses: RefCell<BTreeMap<String, Place>>,
     settings: Vec<SettingTemplate>,
-    /// See [`Profile::uses_keys_of_0_4`].
-    uses_keys_of_0_4: Cell<bool>,
 }
 
 /// Reads a profile from its text.
@@ -75,12 +70,8 @@ fn profile(top: &Section<'_>, text: &str) -> Option<Profile> {
     }
     let name = top.need("profile", "write profile = \"NAME\"").and_then(|item| item.name::<ProfileName>());
     let about = top.get("about").and_then(|item| item.text()).unwrap_or_default().to_owned();
-    let mut context = Context {
-        parameters: parameters::read(top),
-        uses: RefCell::default(),
-        settings: Vec::new(),
-        uses_keys_of_0_4: Cell::default(),
-    };
+    let mut context =
+        Context { parameters: parameters::read(top), uses: RefCell::default(), settings: Vec::new() };
     let ladder = ladder::read(top, &context);
     let upgrader = upgrader(top);
     let needs_sysadmin = top.get("needs_sysadmin").and_then(|item| item.flag());
@@ -104,24 +95,6 @@ fn profile(top: &Section<'_>, text: &str) -> Option<Profile> {
         whole(top, &service, &stages, (&undo, &restore));
     }
     let ladder::Paths { ladder, rungs, same_schema, oldest } = ladder?;
-    let has = |table, keys: &[&str]| {
-        top.get(table).is_some_and(|item| keys.iter().any(|key| item.value().get(*key).is_some()))
-    };
-    let has_new_keys =
-        has("release", &["kind", "path", "install", "packages", "migration", "image", "files", "variable"])
-            || has("schema", &["from_trial"])
-            || service.iter().any(|service| matches!(service.what, ServiceTemplate::Systemd { .. }))
-            || credential
-                .iter()
-                .any(|credential| matches!(credential.what, CredentialTemplate::Application { .. }));
-    let uses_keys_of_0_4 = context.uses_keys_of_0_4.get()
-        || has("release", &["data"])
-        || has("schema", &["same", "may_stay"])
-        || has("upgrader", &["roles"])
-        || context.settings.iter().any(|setting| setting.loses_writes)
-        || !oldest.is_empty()
-        || shared.is_some()
-        || https.is_some();
     Some(Profile {
         name: name?,
         about,
@@ -145,11 +118,6 @@ fn profile(top: &Section<'_>, text: &str) -> Option<Profile> {
         stages,
         undo,
         restore,
-        uses_new_names: top.document().uses_new_names()
-            || needs_sysadmin.is_some()
-            || has_new_keys
-            || text.contains("{credential.server}"),
-        uses_keys_of_0_4,
         uses: context.uses.into_inner(),
     })
 }

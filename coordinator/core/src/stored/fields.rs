@@ -6,7 +6,6 @@
 
 use crate::rollout::{
     Command, Rejection, State,
-    files::FILES_FEATURE,
     trust::{FEATURE, FEATURE_BASE},
 };
 use serde::Deserialize;
@@ -27,11 +26,21 @@ enum Shape {
 static FIELDS: LazyLock<BTreeMap<String, (u32, Shape)>> =
     LazyLock::new(|| serde_json::from_slice(include_bytes!("fields.json")).unwrap_or_default());
 
-/// Refuses to propose a command that some agent could not read whole.
+/// The feature of release 0.5.0. Older agents stay in the group during an update, but get no new cluster file or plan.
+const OLDEST_SUPPORTED: u32 = 10;
+
+/// Refuses to propose a command that some agent could not read whole, or is too old to carry out.
 ///
 /// `apply` does not ask this: earlier releases let some such entries into the log, and those must apply as they did.
 pub fn check_readable(state: &State, command: &Command) -> Result<(), Rejection> {
     state.known_to_all(command)?;
+    // An agent that has never run has feature 0.
+    let oldest = state.nodes.values().map(|node| node.feature).filter(|feature| *feature > 0).min();
+    if let Some(has) = oldest.filter(|feature| *feature < OLDEST_SUPPORTED)
+        && matches!(command, Command::SetCluster { .. } | Command::Submit { .. } | Command::Apply { .. })
+    {
+        return Err(Rejection::FeatureMissing { needs: OLDEST_SUPPORTED, has });
+    }
     // The floor stands still during a rollout, whose plan may be amended after all agents were updated.
     let announced = state.nodes.values().map(|node| node.feature).min().unwrap_or_default();
     let has = state.floor().max(announced);
@@ -48,72 +57,7 @@ pub fn fields_feature(command: &Command) -> u32 {
         // These are frozen structs, to which no field can be added.
         _ => return FEATURE_BASE,
     };
-    json.and_then(|json| serde_json::from_slice(&json))
-        .map_or(FEATURE, |value| of_type(name, &value))
-        .max(profile_feature(command))
-        .max(values_feature(command))
-        .max(single_host_feature(command))
-}
-
-/// The feature of release 0.3.0, which renamed keys and steps of profiles.
-const NEW_NAMES_FEATURE: u32 = 8;
-
-/// A site's own profile is stored as text, which every agent parses. A built-in one is stored by name.
-fn profile_feature(command: &Command) -> u32 {
-    let Command::SetCluster { profile, spec, .. } = command else { return FEATURE_BASE };
-    let mut keys = spec.parameters.keys();
-    if profile.is_empty() && keys.clone().any(|key| crate::profile::is_newest_parameter(&spec.profile, key)) {
-        return SINGLE_HOST_FEATURE;
-    }
-    if profile.is_empty() && keys.any(|key| crate::profile::is_added_parameter(&spec.profile, key)) {
-        return FILES_FEATURE;
-    }
-    if profile.is_empty() && crate::profile::is_new(&spec.profile) {
-        return NEW_NAMES_FEATURE;
-    }
-    match crate::profile::read_profile("profile", profile) {
-        Ok(profile) if profile.release.assemble.is_some() || !profile.release.services.is_empty() => {
-            SINGLE_HOST_FEATURE
-        }
-        Ok(profile) if profile.uses_keys_of_0_4 => FILES_FEATURE,
-        Ok(profile) if profile.uses_new_names => NEW_NAMES_FEATURE,
-        _ => FEATURE_BASE,
-    }
-}
-
-/// Released fields with values that only 0.3.0 can act on: no schema query, or a named instance of SQL Server.
-fn values_feature(command: &Command) -> u32 {
-    let new = match command {
-        Command::Apply { plan, .. } | Command::Submit { plan } => {
-            plan.bound.databases.values().any(|bound| crate::step::fingerprint::is_fingerprint(&bound.schema))
-        }
-        Command::SetCluster { spec, .. } => {
-            let catalog = crate::profile::ProfileCatalog::built_in();
-            spec.databases.iter().any(|(name, database)| {
-                let query =
-                    catalog.get(&spec.profile).and_then(|profile| profile.schema_query(spec, name).ok());
-                query.is_some_and(|query| query.is_empty()) || database.named_instance().is_some()
-            })
-        }
-        _ => false,
-    };
-    if new { NEW_NAMES_FEATURE } else { FEATURE_BASE }
-}
-
-/// The feature of release 0.5.0.
-const SINGLE_HOST_FEATURE: u32 = 10;
-
-/// Older agents reject the election of a database's executor, so they would apply the log differently. Nor can they lock out a superuser.
-fn single_host_feature(command: &Command) -> u32 {
-    let has_superuser = |database: &crate::spec::DatabaseSpec| database.access.superuser().is_some();
-    let new = match command {
-        Command::Apply { plan, .. } | Command::Submit { plan } => {
-            plan.policy.sole_agents().next().is_some() || plan.targets.databases.values().any(has_superuser)
-        }
-        Command::SetCluster { spec, .. } => spec.databases.values().any(has_superuser),
-        _ => false,
-    };
-    if new { SINGLE_HOST_FEATURE } else { FEATURE_BASE }
+    json.and_then(|json| serde_json::from_slice(&json)).map_or(FEATURE, |value| of_type(name, &value))
 }
 
 fn highest(features: impl Iterator<Item = u32>) -> u32 {

@@ -9,9 +9,7 @@ use lockkeeper_core::{
     lint::lint,
     plan::{ActionKind, Plan},
     preflight::{Needs, questions},
-    rollout::Command,
     step::HostCondition,
-    stored::fields_feature,
 };
 
 const OLD_ZIP: &str = "/srv/media/alfresco-content-services-distribution-23.3.0.zip";
@@ -63,18 +61,4 @@ fn the_checks_ask_for_both_archives_and_for_no_file_that_is_yet_to_be_built() {
 fn one_archive_for_all_versions_is_refused() {
     let text = shipped("alfresco").replace("-{version}.zip", ".zip");
     assert!(read_cluster("cluster.toml", &text, &catalog("")).unwrap_err().text().contains("LK2012"));
-}
-
-#[test]
-fn it_waits_until_every_agent_can_build_it() {
-    let feature = |text: &str| {
-        fields_feature(&Command::SetCluster {
-            text: String::new(),
-            profile: String::new(),
-            spec: Box::new(crate::common::earlier::stored_by_0_5(text)),
-        })
-    };
-    let text = shipped("alfresco").replace("\nlongest_outage ", "\n# ");
-    assert_eq!(feature(&text), 10);
-    assert!(feature(&text.replace("\narchive ", "\n# ").replace("\nadditions ", "\n# ")) < 10);
 }

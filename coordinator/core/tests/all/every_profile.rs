@@ -23,7 +23,6 @@ use lockkeeper_core::{
         automatic::UNATTENDED_FEATURE,
         rollback::{approval_subject, candidate},
     },
-    stored::fields_feature,
 };
 use std::collections::BTreeMap;
 
@@ -284,21 +283,6 @@ fn released_cluster_files_get_the_plans_of_the_released_profiles() {
         }
         assert_eq!(is.hash == was.hash, name != "alfresco-v2", "{name}");
     }
-}
-
-#[test]
-fn a_parameter_that_an_older_agent_would_ignore_waits_for_all_agents() {
-    let feature = |spec: ClusterSpec| {
-        fields_feature(&Command::SetCluster {
-            text: String::new(),
-            profile: String::new(),
-            spec: Box::new(spec),
-        })
-    };
-    let spec = crate::common::earlier::stored_by_0_5(&released("deploy/sample/alfresco.toml"));
-    let mut stays = spec.clone();
-    stays.parameters.insert("content.store".to_owned(), Parameter::Text("/srv/content".to_owned()));
-    assert_eq!([spec, stays].map(feature), [8, 9]);
 }
 
 #[test]

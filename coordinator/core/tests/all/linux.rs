@@ -274,19 +274,13 @@ fn a_plan_asks_for_the_tried_release_unless_it_was_made_without_that_trial() {
 }
 
 #[test]
-fn data_paths_reach_the_switch_and_wait_for_agents_that_know_them() {
-    for (data, feature) in [("", 8), (r#", data = ["./media/", "media/big"]"#, 9)] {
+fn data_paths_reach_the_switch() {
+    for (data, kept) in [("", None), (r#", data = ["./media/", "media/big"]"#, Some("media"))] {
         let text = site(&format!(r#"kind = "directories", directory = "/opt/shop"{data}"#));
         let plan = Group::new(&text).plan_by(Strategy::Offline, "20.6.2");
         let paths = &plan.link_switch_of(&member("n1")).unwrap().data;
-        assert_eq!(*paths, Vec::from_iter((feature == 9).then_some("media")));
+        assert_eq!(*paths, Vec::from_iter(kept));
         assert_eq!(plan.stage_of(&member("n1")).unwrap().own, *paths);
-        let set = Command::SetCluster {
-            spec: crate::common::earlier::stored_by_0_5(&text).into(),
-            profile: String::new(),
-            text,
-        };
-        assert_eq!(lockkeeper_core::stored::fields_feature(&set), feature);
     }
 }
 

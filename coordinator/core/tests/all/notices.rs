@@ -197,7 +197,6 @@ fn only_a_refused_recipient_is_sent_the_mail_again() {
     };
     // The feature of 0.2.0: without the newer keys, mail needs no more.
     group.learn(6);
-    assert_eq!(lockkeeper_core::stored::check_readable(&group.state, &set), Ok(()));
     group.must(Some(&person("ada", Role::Admin)), set);
     let plan = group.plan("26.5.0");
     group.approve_and_start(&plan);

@@ -1,12 +1,10 @@
 //! Renamed keys and values: both names give the same result.
 
-use crate::common::{SAMPLE, cluster, drive::Group};
+use crate::common::{SAMPLE, cluster};
 use lockkeeper_core::{
     cluster::read_cluster,
     fault::{FaultCode, Report},
     profile::{ProfileCatalog, read_profile},
-    rollout::{Command, Rejection},
-    stored::check_readable,
 };
 
 const PROFILE: &str = include_str!("../../../../deploy/sample/profile.toml");
@@ -107,23 +105,4 @@ fn both_names_of_a_key_are_one_error() {
         let report = read_profile("p.toml", &with_both(PROFILE, key, former)).unwrap_err();
         assert_eq!(codes(&report), [FaultCode::DuplicateKey], "{report}");
     }
-}
-
-#[test]
-fn a_profile_with_new_names_waits_until_every_agent_can_parse_it() {
-    let set = |profile: &str| Command::SetCluster {
-        text: SAMPLE.into(),
-        profile: profile.into(),
-        spec: Box::new(crate::common::earlier::stored_by_0_5(SAMPLE)),
-    };
-    let old = replaced(PROFILE, &PROFILE_NAMES);
-    let mut group = Group::new(SAMPLE);
-    group.learn(6);
-    assert_eq!(check_readable(&group.state, &set(&old)), Ok(()));
-    for (current, former) in PROFILE_NAMES {
-        let refused = check_readable(&group.state, &set(&replaced(&old, &[(former, current)])));
-        assert_eq!(refused, Err(Rejection::FeatureMissing { needs: 8, has: 6 }), "{current}");
-    }
-    group.learn(8);
-    assert_eq!(check_readable(&group.state, &set(PROFILE)), Ok(()));
 }

@@ -15,7 +15,6 @@ use lockkeeper_core::{
     plan::ActionKind,
     profile::ProfileCatalog,
     rollout::{Command, assignment::SOLE_AGENT, trust::FEATURE},
-    stored::fields_feature,
 };
 
 const WITNESSES: &str =
@@ -39,7 +38,7 @@ fn started(witnesses: &str, policy: &str) -> Night {
 }
 
 #[test]
-fn the_plan_has_one_warning_and_is_kept_from_older_agents() {
+fn the_plan_has_one_warning() {
     for witnesses in ["", WITNESSES] {
         let spec = cluster(&text(witnesses, ""));
         let (plan, report) = plan(&spec, &observed(&spec, "20.6.1", "23"), "26.5.0").unwrap();
@@ -50,7 +49,6 @@ fn the_plan_has_one_warning_and_is_kept_from_older_agents() {
             !linted.has(FaultCode::LawExecutorNotHolder) && !linted.has(FaultCode::FewExecutors),
             "{linted}"
         );
-        assert_eq!(fields_feature(&Command::Submit { plan: Box::new(plan) }), 10);
     }
 }
 
@@ -127,9 +125,8 @@ fn a_superuser_as_application_is_named_and_accepted() {
     let with =
         |keys: &str| format!("{head}{keys}{}", rest.split_once("\n]").unwrap().1).replace("owner  ", "# ");
     let spec = cluster(&with("infrastructure = []\napplication = 'app'\naccept_sysadmin = 'Ada'"));
-    let (plan, report) = plan(&spec, &observed(&spec, "20.6.1", "23"), "26.5.0").unwrap();
+    let (_, report) = plan(&spec, &observed(&spec, "20.6.1", "23"), "26.5.0").unwrap();
     assert!(report.warnings.iter().any(|warning| warning.message.contains("acts as the superuser app")));
-    assert_eq!(fields_feature(&Command::Submit { plan: Box::new(plan) }), 10);
     for (keys, code) in [
         ("accept_sysadmin = 'Ada'", FaultCode::SharedLogin),
         (

@@ -6,7 +6,6 @@ use crate::{
 };
 use lockkeeper_core::{
     cluster::read_cluster, fault::FaultCode, ids::ProfileName, lint::lint, profile::BUILT_IN,
-    rollout::Command, stored::fields_feature,
 };
 
 /// Cluster files for the superseded profiles, in the order of `PRODUCTS`.
@@ -42,24 +41,6 @@ fn a_superseded_profile_still_plans_with_a_warning() {
         assert_eq!(lint(&plan(&spec, &observed(&spec, from, schema), to).unwrap().0).errors(), 0);
         assert!(!read(&sample(name)).1.has(FaultCode::SupersededProfile));
     }
-}
-
-#[test]
-fn what_older_built_in_profiles_lack_waits_for_all_agents() {
-    let feature = |spec| {
-        fields_feature(&Command::SetCluster {
-            text: String::new(),
-            profile: String::new(),
-            spec: Box::new(spec),
-        })
-    };
-    assert!(feature(crate::common::earlier::stored_by_0_5(RELEASED[0])) < 8);
-    let released = sample("alfresco").replace("on_failure", "# on_failure").replace("keep_up", "# keep_up");
-    assert_eq!(feature(crate::common::earlier::stored_by_0_5(&released)), 8);
-    let mut generic = crate::common::earlier::stored_by_0_5(SAMPLE);
-    assert!(feature(generic.clone()) < 8);
-    generic.parameters.remove("schema.query");
-    assert_eq!(feature(generic), 8);
 }
 
 #[test]

@@ -13,7 +13,6 @@ impl Context {
         if item.value().as_array().is_none() {
             return self.one_condition(&item);
         }
-        self.uses_keys_of_0_4.set(true);
         Condition::All(item.list().unwrap_or_default().iter().map(|item| self.one_condition(item)).collect())
     }
 
@@ -33,10 +32,6 @@ impl Context {
             Some(value) => Condition::Is(key, value.to_owned()),
             None => Condition::Set(key),
         };
-        if negated.is_none() {
-            return plain;
-        }
-        self.uses_keys_of_0_4.set(true);
-        Condition::Not(Box::new(plain))
+        if negated.is_some() { Condition::Not(Box::new(plain)) } else { plain }
     }
 }

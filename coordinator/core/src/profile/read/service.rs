@@ -51,7 +51,6 @@ pub(super) fn service(table: &Section<'_>, context: &Context) -> Option<ServiceT
             let roles = table_or_empty(table, "roles", context, Place::PLAIN);
             let wait = context.text_or(table, "wait", "2min", Place::PLAIN);
             let log = context.text_or(table, "log", "", Place::PLAIN.of_member().with_versions());
-            context.uses_keys_of_0_4.update(|uses| uses || table.get("log").is_some());
             Some(ServiceTemplate::Systemd { units: units?, roles, wait, log })
         }
     }

@@ -44,7 +44,6 @@ fn stage(item: &Item<'_>, context: &Context, names: &mut BTreeSet<String>) -> Op
     let phases = [("before", Phase::Before), ("outage", Phase::Outage), ("after", Phase::After)];
     let phase = table.get("phase").and_then(|i| i.word(&phases));
     let affects_trial = table.get("affects_trial").and_then(|i| i.flag());
-    context.uses_keys_of_0_4.update(|uses| uses || affects_trial.is_some());
     let items = table.need("step", "give the stage at least one [[…step]]").and_then(|i| i.list());
     let steps: Vec<StepTemplate> =
         items.unwrap_or_default().iter().filter_map(|item| step(item, context)).collect();
