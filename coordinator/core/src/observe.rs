@@ -115,12 +115,6 @@ pub struct FactsQuery {
     /// tells enough.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub elsewhere: BTreeSet<DatabaseName>,
-    /// Between agents of which one is older than 0.3.0, in place of `requires`: by database the files of its migration.
-    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub needed: BTreeMap<DatabaseName, BTreeSet<String>>,
-    /// As `needed`: by database the tool that migrates it.
-    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub tools: BTreeMap<DatabaseName, ToolQuery>,
     /// With `prove`: this member's application, which should serve.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub application: Option<ApplicationQuery>,
@@ -172,15 +166,6 @@ pub struct Requirement {
     pub step: ActionKind,
     /// What must hold.
     pub condition: HostCondition,
-}
-
-/// A vendor's tool that has to work at once, with users out.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ToolQuery {
-    /// Its program; empty: not to be looked at.
-    pub program: String,
-    /// The template by which it is told its password; empty: it is told otherwise.
-    pub login: String,
 }
 
 /// An application that should serve, and what a rollout would want to see of it.

@@ -12,10 +12,10 @@ use lockkeeper_core::{
     observe::{APPLICATION, FactsQuery, HostFacts, StagingQuery},
     preflight::{
         self, Addresses, Looks, Needs,
-        questions::{application, balancers_of, for_older_agent, is_executor, own_query, query, trying},
+        questions::{application, balancers_of, is_executor, own_query, query, trying},
     },
     profile::Profile,
-    rollout::{State, health::OBSERVED_FEATURE},
+    rollout::State,
     version::Version,
     view::Sighting,
 };
@@ -71,9 +71,6 @@ impl Preflight<'_> {
             }
             let of_others = restores.iter().filter(|(_, by)| *by != member).map(|(name, _)| name);
             asked.elsewhere.extend(of_others.chain(&self.spared).cloned());
-            if state.nodes.get(member).is_some_and(|node| node.feature < OBSERVED_FEATURE) {
-                for_older_agent(&mut asked);
-            }
             Ok(asked)
         };
         let mut looks = asked_of(api, state, |_| true, question).await;

@@ -4,13 +4,13 @@ use super::Needs;
 use crate::{
     cluster::{BalancerKind, BalancerSpec, ClusterSpec, DatabaseSpec},
     ids::{BalancerName, DatabaseName, MemberName, SettingName},
-    observe::{ApplicationQuery, DatabaseQuery, FactsQuery, Requirement, SiteQuery},
+    observe::{ApplicationQuery, DatabaseQuery, FactsQuery, SiteQuery},
     plan::{
         self,
         action::{CommandSpec, ServiceSpec},
     },
     profile::Profile,
-    step::{ActionKind, HostCondition, Precondition},
+    step::Precondition,
     version::Version,
 };
 use std::collections::BTreeMap;
@@ -194,50 +194,6 @@ pub fn trying(
             .filter(|_| needs.has(member, &Precondition::Application)),
         ..asked
     })
-}
-
-/// Says in the words of 0.2.0 what such an agent can evaluate of [`FactsQuery::requires`].
-pub fn for_older_agent(query: &mut FactsQuery) {
-    for need in std::mem::take(&mut query.requires)
-        .into_iter()
-        .filter(|need| need.step == ActionKind::UpgradeDatabase)
-    {
-        let Ok(database) = DatabaseName::new(need.subject) else { continue };
-        let (files, tool) =
-            (query.needed.entry(database.clone()).or_default(), query.tools.entry(database).or_default());
-        match need.condition {
-            HostCondition::Program(path) => tool.program = path,
-            HostCondition::LoginTemplate(path) => {
-                files.insert(path.clone());
-                tool.login = path;
-            }
-            HostCondition::File(path) | HostCondition::Directory(path) => drop(files.insert(path)),
-            _ => {}
-        }
-    }
-}
-
-/// What a host is asked to evaluate, also by an agent of 0.2.0.
-pub fn requirements(query: &FactsQuery) -> Vec<Requirement> {
-    let files = query
-        .needed
-        .iter()
-        .flat_map(|(name, files)| files.iter().map(move |file| (name, HostCondition::File(file.clone()))));
-    let tools = query.tools.iter().flat_map(|(name, tool)| {
-        [
-            (name, HostCondition::Program(tool.program.clone())),
-            (name, HostCondition::LoginTemplate(tool.login.clone())),
-        ]
-    });
-    let older = files.chain(tools).filter_map(|(name, mut condition)| {
-        let is_asked = query.prove.is_some() && !condition.path_mut()?.is_empty();
-        is_asked.then(|| Requirement {
-            subject: name.to_string(),
-            step: ActionKind::UpgradeDatabase,
-            condition,
-        })
-    });
-    query.requires.iter().cloned().chain(older).collect()
 }
 
 #[cfg(test)]

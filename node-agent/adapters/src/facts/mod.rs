@@ -471,7 +471,7 @@ async fn ask(subject: &str, name: &SettingName, command: &CommandSpec, limit: Mi
 }
 
 async fn required(query: &FactsQuery) -> Vec<Proof> {
-    let needs = lockkeeper_core::preflight::questions::requirements(query);
+    let needs = query.requires.clone();
     if needs.is_empty() {
         return Vec::new();
     }

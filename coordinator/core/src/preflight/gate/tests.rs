@@ -314,21 +314,3 @@ fn a_health_address_is_doubted_if_members_share_it() {
         assert_eq!(["n1", "n2"].map(asks), doubted, "{host}");
     }
 }
-
-#[test]
-fn agents_of_both_releases_evaluate_the_migration_for_each_other() {
-    use crate::preflight::questions::{for_older_agent, requirements};
-    let mut requires = needs(&plan()).on_host(&MemberName::new("n1").unwrap());
-    let mut query = crate::observe::FactsQuery {
-        requires: requires.clone(),
-        prove: Some([].into()),
-        ..Default::default()
-    };
-    for_older_agent(&mut query);
-    requires.retain(|need| need.step == ActionKind::UpgradeDatabase);
-    assert!(
-        query.requires.is_empty()
-            && requires.len() == 2
-            && requires.iter().all(|need| requirements(&query).contains(need))
-    );
-}
