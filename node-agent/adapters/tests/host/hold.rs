@@ -227,6 +227,31 @@ async fn a_member_that_is_slow_to_answer_at_first_is_not_flooded() {
 }
 
 #[tokio::test]
+async fn requests_wait_while_a_member_fails_its_checks_under_the_released_ones() {
+    let site = Site::haproxy(HAPROXY, 30, 35).await;
+    let ((open, _), web) = (site.begin().await, &site.proxy.webs[0]);
+    let health = async |state: &str| {
+        let mut socket = UnixStream::connect(site.proxy.path("sock")).await.unwrap();
+        let command = format!("set server app/{} health {state}\n", web.address);
+        socket.write_all(command.as_bytes()).await.unwrap();
+        socket.read_to_end(&mut Vec::new()).await.unwrap();
+    };
+    let early = site.requests().await;
+    let cold = site.admit_cold().await;
+    let meanwhile = async {
+        cold.gets(2).await;
+        health("down").await;
+        let late = site.requests().await;
+        web.set(Page::ok("warm"));
+        health("up").await;
+        late
+    };
+    let (figures, late) = tokio::join!(site.end(&open), meanwhile);
+    assert!(hold_bounded(early, 10, "warm").await && hold_bounded(late, 10, "warm").await);
+    assert_eq!(figures.failed, 0);
+}
+
+#[tokio::test]
 async fn the_time_before_the_outage_does_not_raise_the_pace() {
     let site = Site::nginx(30).await;
     site.run(0, on).await;

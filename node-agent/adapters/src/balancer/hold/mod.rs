@@ -10,7 +10,7 @@ mod streams;
 
 pub use drain::drain;
 
-use super::{Admin, Haproxy, haproxy::answer::Stat};
+use super::{Admin, Haproxy, Reading, haproxy::answer::Stat};
 use crate::HostCode;
 use lockkeeper_agent::host::Failure;
 use lockkeeper_core::spec::{BalancerSpec, Hold, pace::Pace};
@@ -23,6 +23,9 @@ const RETRY: Duration = Duration::from_millis(1200);
 
 /// How often the limits are adjusted while no new long-lived connection is seen.
 const ADJUST_EVERY: Duration = Duration::from_millis(500);
+
+/// How long members that have worked off the queue may take to pass HAProxy's checks again.
+const RECOVERY: Duration = Duration::from_secs(15);
 
 /// A `maxconn` that no server reaches, and how long the queues may take to empty under it.
 pub(crate) const HIGH_LIMIT: u64 = 1_000_000;
@@ -141,24 +144,35 @@ pub async fn pace(haproxy: &Haproxy, server: &str, hold: Hold) -> Result<(), Fai
     haproxy.limit(server, capped(hold.pace.into(), haproxy.stat().await?.count(server, "slim"))).await
 }
 
-/// Ends the hold, lets the members work off the queue, and reverts their limits. The maintenance server stays as it is. May be repeated.
+/// Lets the members work off the queue, ends the hold, and reverts their limits. The maintenance server stays as it is. May be repeated.
+///
+/// HAProxy's checks wait behind the released requests, and can time out. So the hold lasts until a member passes them again.
 pub async fn release(haproxy: &Haproxy, saved: &Saved, hold: Hold) -> Result<(), Failure> {
-    haproxy.set(Hold::SERVER, Admin::Maint).await?;
+    let members = Vec::from_iter(saved.limits.iter().map(|(server, _)| server.as_str()));
+    let is_served = haproxy.read_all(&members).await?.iter().any(Reading::is_trusted);
+    if !is_served {
+        haproxy.set(Hold::SERVER, Admin::Maint).await?;
+    }
     let begin = Instant::now();
+    let (mut last_held, mut failing_since) = (begin, None);
     let (mut pace, mut window) = (Pace::new(hold.pace), None);
     let (mut adjust_at, mut long_lived) = (begin, BTreeMap::new());
     loop {
         // A reading that arrives late still shows the time when it was asked for.
-        let has_retried = begin.elapsed() >= RETRY;
+        let has_retried = last_held.elapsed() >= RETRY;
         let stat = haproxy.stat().await?;
         let (queued, open) =
             (stat.sum("qcur") + stat.count(Stat::BACKEND, "qcur"), stat.count(Stat::BACKEND, "scur"));
         let all_placed = open <= stat.sum("scur") + queued || has_retried;
         let paced: Vec<_> =
             saved.limits.iter().filter(|(server, own)| stat.count(server, "slim") != *own).collect();
-        if all_placed && (queued == 0 || paced.is_empty())
-            || begin.elapsed() >= Duration::from(hold.pace_limit())
-        {
+        let mut is_over = all_placed && (queued == 0 || paced.is_empty());
+        if is_over && is_served && !haproxy.read_all(&members).await?.iter().any(Reading::serves) {
+            last_held = Instant::now();
+            is_over = failing_since.get_or_insert(last_held).elapsed() >= RECOVERY;
+        }
+        if is_over || begin.elapsed() >= Duration::from(hold.pace_limit()) {
+            haproxy.set(Hold::SERVER, Admin::Maint).await?;
             return revert_limits(haproxy, &paced).await;
         }
         // Errors are no reason to send more.
