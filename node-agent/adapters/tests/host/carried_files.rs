@@ -48,6 +48,21 @@ async fn uploads_follow_without_being_copied_and_return_with_a_rollback() {
 }
 
 #[tokio::test]
+async fn what_has_followed_once_follows_again_after_a_rollback() {
+    let mut site = shipped_site().await;
+    site.sh("cp -a 2.0 3.0; mkdir 1.0/media; echo a >1.0/media/a; sleep .05");
+    assert_eq!(site.stage("").await, None);
+    site.go("2.0").await;
+    site.go("1.0").await;
+    for to in ["2.0", "3.0"] {
+        site.to = to;
+        assert_eq!((site.findings().await, site.stage("").await), (vec![], None), "{to}");
+    }
+    site.go("3.0").await;
+    assert_eq!(site.sh("cat 3.0/media/a; test ! -L 3.0/media"), "a");
+}
+
+#[tokio::test]
 async fn edits_follow_where_the_old_release_is_known_and_the_vendor_has_changed_nothing() {
     let mut site = shipped_site().await;
     site.source = site.path("source-2.0");

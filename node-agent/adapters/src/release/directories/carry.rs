@@ -3,7 +3,7 @@
 
 use super::{
     data,
-    site_files::{Releases, Staged},
+    site_files::{IN_USE_SINCE, Releases, Staged},
 };
 use crate::{
     files::carried,
@@ -62,6 +62,16 @@ impl Releases<'_> {
         paths.extend(more.iter().cloned());
         record::make_directory(&carried::notes(release))?;
         carried::write(release, &paths)
+    }
+
+    /// Keeps the date that tells the site's files from those of the release in use, unless there is a record of that.
+    fn note_date(&self) -> io::Result<()> {
+        if Staged::of(&self.old)?.is_some() {
+            return Ok(());
+        }
+        let since = self.in_use_since()?;
+        Self::note(&self.old, &BTreeSet::new())?;
+        record::write(&carried::notes(&self.old).join(IN_USE_SINCE), &since)
     }
 
     /// Makes the new release what it was shipped as, at each noted path for which `is_obsolete` holds.
@@ -129,6 +139,9 @@ pub(crate) fn stage(
         Releases::note(&releases.new, &BTreeSet::new()).and_then(|()| staged.save(&releases.new))
     {
         tracing::warn!(%error, "the release could not be recorded, so the switch will read it again");
+    }
+    if let Err(error) = releases.note_date() {
+        tracing::warn!(%error, "after a rollback, the site's files may be uncertain");
     }
     notes.extend(data::share(&releases.make_way(&found)?, directory)?);
     for (what, paths) in [

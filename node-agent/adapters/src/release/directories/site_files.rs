@@ -23,7 +23,11 @@ use std::{
     collections::BTreeSet,
     io,
     path::{Path, PathBuf},
+    time::Duration,
 };
+
+/// Among the notes of a release that Lockkeeper has not staged.
+pub(super) const IN_USE_SINCE: &str = "in-use-since";
 
 /// What staging has found out. It lies beside the new release.
 #[derive(Default, Serialize, Deserialize)]
@@ -158,9 +162,16 @@ impl<'a> Releases<'a> {
         let written = new.keys().cloned().collect();
         let trees = Installed { before: &live.tree, after: new, written: &written };
         from_package_records(&mut baseline, trees, &self.old, &self.new)?;
-        let linked = since_1970(Path::new(&self.switch.link).symlink_metadata()?.modified());
-        live.decide(&mut baseline, new, linked.unwrap_or_default());
+        live.decide(&mut baseline, new, self.in_use_since()?);
         Ok(baseline)
+    }
+
+    /// When the release in use was first put into use. A rollback makes its link anew.
+    pub(super) fn in_use_since(&self) -> io::Result<Duration> {
+        let file = carried::notes(&self.old).join(IN_USE_SINCE);
+        let noted = carried::paths(&self.old).map_or(Ok(None), |_| record::read(&file))?;
+        let linked = since_1970(Path::new(&self.switch.link).symlink_metadata()?.modified());
+        Ok(noted.or(linked).unwrap_or_default())
     }
 
     /// Compares the two from scratch.
