@@ -7,6 +7,22 @@ use super::{
 };
 use std::collections::{BTreeMap, BTreeSet};
 
+/// Directories that are usually built from a release's program files. What they hold must not serve another release.
+const BUILT: [&str; 12] = [
+    ".next",
+    ".nuxt",
+    ".venv",
+    "_build",
+    "build",
+    "dist",
+    "node_modules",
+    "static",
+    "staticfiles",
+    "target",
+    "vendor",
+    "venv",
+];
+
 /// The result of [`carry`].
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Carried {
@@ -99,7 +115,11 @@ pub fn carry(old: &Baseline, live: &Tree, new: &Tree, data: &BTreeSet<Name>) -> 
             && (entry.is_directory() || name::is_code(path))
             && name::split(path).is_some_and(|(_, last)| last.iter().any(u8::is_ascii_digit))
             && versioned.contains(&without_numbers(path));
-        if is_superseded { &mut carried.uncertain } else { &mut carried.paths }.insert(path.clone());
+        let may_be_built = shipped.is_none()
+            && entry.is_directory()
+            && name::split(path).is_some_and(|(_, last)| BUILT.map(str::as_bytes).contains(&last));
+        let stays = is_superseded || may_be_built;
+        if stays { &mut carried.uncertain } else { &mut carried.paths }.insert(path.clone());
     }
     let is_left = |path: &&Name| !name::upwards(path).any(|above| carried.paths.contains(above));
     let deleted = new.iter().filter(is_file).map(|(path, _)| path).filter(|path| !wanted.contains_key(*path));
@@ -135,6 +155,7 @@ mod tests {
             ("gone/a.py=o", "gone/a.py=o gone/__pycache__/a.pyc=c cache/x=g app.pid=1", "v=2", "|||"),
             ("gone/a.py=o", "gone/a.py=o gone/own=s", "v=2", "gone/own|||"),
             ("v=1", "v=1 lib/pg-4.1.jar=s", "v=2 lib/pg-4.7.jar=n", "|||lib/pg-4.1.jar"),
+            ("v=1", "v=1 dist/a.js=b own/dist/a.js=s", "v=2", "own|||dist"),
             ("v=1", "v=1 undecided=u var/data/a=s var/b=t", "v=2", "var/b|||undecided"),
         ] {
             let old = Baseline { shipped: tree(shipped), undecided: [b"undecided".to_vec()].into() };

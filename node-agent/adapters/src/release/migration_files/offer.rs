@@ -21,7 +21,7 @@ use lockkeeper_core::{
 use lockkeeper_platform::{fs::MetadataExt as _, handle::path_of};
 use serde::{Deserialize, Serialize};
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     fs::File,
     io::{self, Read as _},
     path::{Path, PathBuf},
@@ -108,24 +108,27 @@ impl MigrationFiles {
     /// What it has written into the new release's directory, except for code. No rollback needs that, so it was not recorded.
     fn changed_in(&self, release: &Path) -> io::Result<BTreeMap<Name, Was>> {
         let Ok(began) = self.directory.join(BEGAN).metadata() else { return Ok(BTreeMap::new()) };
-        let (shipped, mut all) = (Staged::of(release)?.unwrap_or_default().shipped, BTreeMap::new());
-        for entry in release_entries(release).flatten().filter(|entry| entry.file_type().is_file()) {
-            let inside = name_of(crate::files::tree::inside(release, &entry));
-            let is_new = |found: std::fs::Metadata| {
-                (found.ctime(), found.ctime_nsec()) >= (began.ctime(), began.ctime_nsec())
-            };
-            if !name::is_code(&inside)
-                && !name::is_in_library(&inside)
-                && entry.path().symlink_metadata().is_ok_and(is_new)
-            {
-                for path in name::upwards(&inside)
-                    .filter(|path| *path == inside || !(path.is_empty() || shipped.contains_key(*path)))
-                {
-                    all.insert(
-                        name::join(&name_of(release), path),
-                        Was::Shipped(content(shipped.get(path)).cloned()),
-                    );
-                }
+        let shipped = Staged::of(release)?.unwrap_or_default().shipped;
+        let is_new = |found: std::fs::Metadata| {
+            (found.ctime(), found.ctime_nsec()) >= (began.ctime(), began.ctime_nsec())
+        };
+        let (code, others): (Vec<Name>, Vec<Name>) = release_entries(release)
+            .flatten()
+            .filter(|entry| entry.file_type().is_file() && entry.path().symlink_metadata().is_ok_and(is_new))
+            .map(|entry| name_of(crate::files::tree::inside(release, &entry)))
+            .filter(|path| !name::is_byte_code(path))
+            .partition(|path| name::is_code(path) || name::is_in_library(path));
+        let is_added = |path: &&[u8]| !(path.is_empty() || shipped.contains_key(*path));
+        // A member that got a part of a build, such as its manifest, would take it for the whole.
+        let built =
+            BTreeSet::from_iter(code.iter().flat_map(|path| name::upwards(path).skip(1)).filter(is_added));
+        let is_built =
+            |path: &Name| !name::is_setting(path) && name::upwards(path).any(|above| built.contains(above));
+        let mut all = BTreeMap::new();
+        for file in others.iter().filter(|file| !is_built(file)) {
+            for path in name::upwards(file).filter(|path| *path == file.as_slice() || is_added(path)) {
+                let was = Was::Shipped(content(shipped.get(path)).cloned());
+                all.insert(name::join(&name_of(release), path), was);
             }
         }
         Ok(all)
@@ -208,4 +211,28 @@ fn pack<'a>(
         }
     }
     Ok(pack)
+}
+
+#[cfg(all(test, unix))]
+mod tests {
+    use super::*;
+    use lockkeeper_core::ids::RolloutId;
+
+    #[test]
+    fn no_part_of_a_build_is_offered() {
+        let home = tempfile::tempdir().unwrap();
+        let (files, release) =
+            (MigrationFiles::new(home.path(), RolloutId(1), StepId(1)), home.path().join("2.0"));
+        files.begin().unwrap();
+        for file in
+            ["keys/token", "made/manifest.json", "made/css/a.css", "made/js/a.js", "made/site.key", "a.js"]
+        {
+            let file = release.join(file);
+            std::fs::create_dir_all(file.parent().unwrap()).unwrap();
+            std::fs::write(file, "").unwrap();
+        }
+        let offered = Vec::from_iter(files.changed_in(&release).unwrap().into_keys());
+        let expected = ["keys", "keys/token", "made", "made/site.key"];
+        assert_eq!(offered, expected.map(|path| name_of(&release.join(path))));
+    }
 }
