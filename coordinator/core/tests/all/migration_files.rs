@@ -68,8 +68,8 @@ fn data_that_neither_a_trial_nor_tracing_covers_stops_the_upgrade() {
         ("['themes']", false, false, None, true),
         ("[]", true, false, None, false),
     ] {
-        let parameters = format!("[parameters]\nrelease.data = {data}\nstays = {stays}");
-        let spec = cluster(&shipped("keycloak").replace("[parameters]", &parameters));
+        let parameters = format!("[parameters]\nrelease.data = {data}\nstays = {stays}\n");
+        let spec = cluster(&shipped("keycloak").replace("[parameters]\n", &parameters));
         let (plan, _) = plan(&spec, &observed(&spec, "26.5.0", BEFORE), "26.5.1").unwrap();
         let mut known = TrialHistory::default();
         if let Some(complete) = listed {

@@ -212,7 +212,7 @@ def scripts_of_a_moved_virtualenv_are_no_edits(home: Path) -> None:
             scripts = f"[console_scripts]\nshop = shop:main{version[0]}\nshop-admin = shop:admin{version[0]}\n"
             wheel(place, version, {"shop/VERSION": version, f"shop-{version}.dist-info/entry_points.txt": scripts})
         site = virtualenv(place)
-        site.run(edit)
+        site.run(f"{edit}; chown -hR {OWNER} .")
         site.upgrade("1.0", "2.0")
         assert len(site.set_aside()) == edited, site.set_aside()
         assert "main2" in site.files()["bin/shop"]
