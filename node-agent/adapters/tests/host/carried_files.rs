@@ -1,8 +1,12 @@
 //! The site's files that nobody has declared follow a release directory, or stop the upgrade.
 
-use crate::release_files::Site;
+use crate::{release_files::Site, support::carry_out};
 use lockkeeper_adapters::files::tree::release_hash;
-use lockkeeper_core::observe::FileFacts;
+use lockkeeper_core::{
+    observe::{FileFacts, StagingQuery},
+    rollout::files::STAGING,
+};
+use serde_json::json;
 
 /// Each file of the release in use that is no link, with its content.
 const IN_USE: &str = "cd current/; find . -type f | LC_ALL=C sort | xargs grep -H '' | cut -c3-";
@@ -60,6 +64,30 @@ async fn what_has_followed_once_follows_again_after_a_rollback() {
     }
     site.go("3.0").await;
     assert_eq!(site.sh("cat 3.0/media/a; test ! -L 3.0/media"), "a");
+}
+
+#[tokio::test]
+async fn a_rollback_takes_out_what_the_migration_added_to_the_new_release() {
+    for (end, listed) in [("true", None), ("true", Some(&[][..])), ("exit 1", None)] {
+        let site = shipped_site().await;
+        let shipped = release_hash(site.path("2.0").as_ref(), &[]).unwrap();
+        site.sh("echo old >1.0/token.key");
+        assert_eq!(site.stage("").await, None);
+        let script = "mkdir -p 2.0/made/js; echo made >2.0/made/js/a.js; echo new >2.0/next; mv 2.0/next 2.0/token.key";
+        let mut migration = site.migration(&format!("{script}; {end}"), listed);
+        let staging = StagingQuery { stage: site.staging(""), switch: Some(site.switch("2.0")), tried: None };
+        migration.inputs.insert(STAGING.to_owned(), json!(staging).to_string());
+        if carry_out(&site.bed.host(), &migration).await.is_ok() {
+            site.go("2.0").await;
+            site.sh("echo later >2.0/uploads/a");
+        }
+        site.go("1.0").await;
+        assert_eq!(release_hash(site.path("2.0").as_ref(), &[]).unwrap(), shipped, "{end}");
+        let kept =
+            "cat 1.0/token.key .2.0.lockkeeper-replaced/*/token.key .2.0.lockkeeper-replaced/*/made/js/a.js";
+        assert_eq!(site.sh(&format!("test ! -e 2.0/made; {kept}")), "old new made");
+        assert_eq!(site.sh("cat 1.0/uploads/a || true"), if end == "true" { "later" } else { "" });
+    }
 }
 
 #[tokio::test]

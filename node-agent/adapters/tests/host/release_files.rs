@@ -77,7 +77,7 @@ impl Site {
         }
     }
 
-    fn staging(&self, tried: &str) -> StageRelease {
+    pub(crate) fn staging(&self, tried: &str) -> StageRelease {
         let SwitchRelease { directory, version, data, release, .. } = self.switch(self.to);
         StageRelease {
             source: self.source.clone(),

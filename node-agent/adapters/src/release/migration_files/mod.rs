@@ -1,5 +1,6 @@
 //! Files that a migration writes: saved before it, while the database is as in its backup, and put back by a rollback.
 
+mod added;
 mod before;
 mod offer;
 mod receive;
@@ -245,7 +246,9 @@ impl MigrationFiles {
 
     /// Removes what is left of files that have been put back.
     fn clear(&self) -> io::Result<()> {
-        [SAVED, UNDO, JOURNAL, "rolled-back"].iter().try_for_each(|left| remove(&self.directory.join(left)))
+        [SAVED, UNDO, JOURNAL, added::ADDED, "rolled-back"]
+            .iter()
+            .try_for_each(|left| remove(&self.directory.join(left)))
     }
 
     fn undo(&self, before: &Before) -> io::Result<Change> {
@@ -292,6 +295,7 @@ impl MigrationFiles {
                 }
             }
         }
+        self.record_added()?;
         if before.complete {
             record::write(&self.directory.join(COVERED), &())?;
         }
@@ -318,6 +322,10 @@ impl MigrationFiles {
                     .run(&self.directory)?;
             }
             renames::finish(&renames, &mut Writer::at("/".as_ref())?, &mut Writer::at(&outgoing)?)?;
+            // The old release does not need this.
+            if let Err(error) = self.take_out_added() {
+                tracing::warn!(%error, "files of the migration stay in the new release");
+            }
         }
         // They may have been made of files that no trial has seen.
         if outgoing.exists() {

@@ -1,11 +1,8 @@
 //! What a migration has written on its own host, packed for the other members. The log learns only that there is something.
 
-use super::{BEGAN, MigrationFiles, SAVED, Scope, renames};
+use super::{MigrationFiles, SAVED, Scope, renames};
 use crate::{
-    files::{
-        shared::{LocalDisks, directories},
-        tree::release_entries,
-    },
+    files::shared::{LocalDisks, directories},
     release::{
         directories::site_files::Staged,
         record,
@@ -18,7 +15,7 @@ use lockkeeper_core::{
     rollout::files::{CARRIED_MAX, carried_size},
     tree::{Content, Edit, Entry, Name, content, name},
 };
-use lockkeeper_platform::{fs::MetadataExt as _, handle::path_of};
+use lockkeeper_platform::handle::path_of;
 use serde::{Deserialize, Serialize};
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -105,17 +102,12 @@ impl MigrationFiles {
         Ok(changed.map(|(path, edit)| (path.clone(), was(path, edit))).collect())
     }
 
-    /// What it has written into the new release's directory, except for code. No rollback needs that, so it was not recorded.
+    /// What it has written into the new release's directory, except for code.
     fn changed_in(&self, release: &Path) -> io::Result<BTreeMap<Name, Was>> {
-        let Ok(began) = self.directory.join(BEGAN).metadata() else { return Ok(BTreeMap::new()) };
         let shipped = Staged::of(release)?.unwrap_or_default().shipped;
-        let is_new = |found: std::fs::Metadata| {
-            (found.ctime(), found.ctime_nsec()) >= (began.ctime(), began.ctime_nsec())
-        };
-        let (code, others): (Vec<Name>, Vec<Name>) = release_entries(release)
-            .flatten()
-            .filter(|entry| entry.file_type().is_file() && entry.path().symlink_metadata().is_ok_and(is_new))
-            .map(|entry| name_of(crate::files::tree::inside(release, &entry)))
+        let (code, others): (Vec<Name>, Vec<Name>) = self
+            .written_in(release)
+            .into_iter()
             .filter(|path| !name::is_byte_code(path))
             .partition(|path| name::is_code(path) || name::is_in_library(path));
         let is_added = |path: &&[u8]| !(path.is_empty() || shipped.contains_key(*path));

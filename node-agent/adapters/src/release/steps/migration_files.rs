@@ -104,7 +104,7 @@ impl Steps {
         let (files, work, step) =
             (MigrationFiles::new(&data_dir, work.rollout, work.step), work.clone(), step.clone());
         on_files(move || {
-            let (scope, _) = scope(&work, &data_dir);
+            let (scope, release) = scope(&work, &data_dir);
             let is_enough = written.as_ref().is_some_and(|written| is_enough(written, &step, &scope));
             // Such commands go on changing the same files, and their rollback expects them as they left them.
             let is_left = is_enough || work.inputs.contains_key(OWN_COMMANDS);
@@ -118,6 +118,9 @@ impl Steps {
                 files.put_back()?;
             }
             files.begin()?;
+            if let Some(release) = release.filter(|_| !work.inputs.contains_key(OWN_COMMANDS)) {
+                files.note_release(&release)?;
+            }
             let written = written.unwrap_or_default();
             if in_task {
                 files.announce(&attempt).map(|()| Some(Saves { files, written, watch }))
