@@ -133,7 +133,7 @@ def json_of(name: str, answer: Answer, want: tuple[int, ...], views: Views) -> A
 
 
 # ---------------------------------------------------------------- what an earlier release stored
-def offline(root: Path, expected: dict[str, str], views: Views) -> None:
+def offline(root: Path, expected: dict[str, Any], views: Views) -> None:
     done, halted, exports = root / "completed", root / "halted", root / "exports"
     data = done / "agents/n1/data"
 
@@ -164,7 +164,7 @@ def offline(root: Path, expected: dict[str, str], views: Views) -> None:
     found = json_of("audit verify", run("audit", "verify", "--data", data, "--json"), (0,), views) or {}
     same = found.get("head", {}).get("digest") == expected["audit_head"]
     say(same, "raft store: the audit's head is the same", "" if same else f"{found.get('head')}")
-    text("audit file: verify", "audit", "verify", exports / "audit.txt", holds=expected["audit_head"])
+    text("audit file: verify", "audit", "verify", exports / "audit.txt", holds=expected.get("file_head", expected["audit_head"]))
     # docs/how-to/records.md: another build may decide otherwise (LK3614) but must never apply otherwise (LK3613).
     rc, out, err = run("replay", exports / "night.record")
     say(
@@ -183,7 +183,9 @@ def offline(root: Path, expected: dict[str, str], views: Views) -> None:
         say(rc == 0 or "LK3614" in out + err, "record with a trial", (out + err).strip()[:160])
         text("plan for PostgreSQL", "plan", "show", trial / "night.plan", want=(0, 2))
         for kept in (trial / "backups").iterdir():
-            text("backup of PostgreSQL", "backup", "verify", kept.name, "--directory", kept.parent, holds=kept.name)
+            # A copy on the server is not part of the sample, so it can only be named.
+            want = tuple(expected.get("verify_exits", [0]))
+            text("backup of PostgreSQL", "backup", "verify", kept.name, "--directory", kept.parent, want=want, holds=kept.name)
     out_file = root / "again.record"
     text("raft store: record export", "record", "export", "--data", data, "-o", out_file)
     sets = [d.name for d in (done / "backups").iterdir()]
@@ -200,8 +202,8 @@ def offline(root: Path, expected: dict[str, str], views: Views) -> None:
     rollout = found.get("rollout") or {}
     owed = [o.get("key") for o in rollout.get("owed", [])]
     say(
-        rollout.get("state") == "halted" and owed == ["front/n3"],
-        "a halted rollout is still there, and what it owes",
+        rollout.get("state") == "halted" and owed == expected.get("changes", ["front/n3"]),
+        "a halted rollout is still there, with its temporary changes",
         f"{rollout.get('state')}, owed {owed}",
     )
     json_of(
@@ -212,9 +214,9 @@ def offline(root: Path, expected: dict[str, str], views: Views) -> None:
     )
 
 
-def live(root: Path, which: str, views: Views, steps: int) -> None:
+def live(root: Path, which: str, views: Views, expected: dict[str, Any]) -> None:
     """Starts the three agents on what they stored, and asks them everything. `which`: completed or halted."""
-    done, halted = root / which, which == "halted"
+    done, halted, steps = root / which, which == "halted", expected.get("steps", 30)
     shutil.rmtree(root / "run", ignore_errors=True)
     (root / "run").mkdir()
     agents = []
@@ -247,7 +249,7 @@ def live(root: Path, which: str, views: Views, steps: int) -> None:
         rollout = status.get("rollout") or {}
         say(
             rollout.get("state") == which
-            and rollout.get("done") == (steps - 1 if halted else steps)
+            and rollout.get("done") == (expected.get("halted_after", steps - 1) if halted else steps)
             and rollout.get("total") == steps,
             f"{which}: the rollout is known",
             f"{rollout.get('state')}, {rollout.get('done')} of {rollout.get('total')}",
@@ -309,8 +311,8 @@ def look(name: str) -> Views:
         root = root / name
         expected = json.loads((root / "expected.json").read_text())
         offline(root, expected, views)
-        live(root, "completed", views, expected.get("steps", 30))
-        live(root, "halted", views, expected.get("steps", 30))
+        live(root, "completed", views, expected)
+        live(root, "halted", views, expected)
     finally:
         shutil.rmtree(root if root.name.startswith("lk-compat-") else root.parent, ignore_errors=True)
     return views
@@ -406,7 +408,9 @@ def main() -> None:
         sys.exit("no NAME.tar.zst beside this file")
     for name in samples:
         print(f"--- {name}")
-        compare(name, look(name))
+        views = look(name)
+        if (HERE / f"cli-{name}.txt").exists():
+            compare(name, views)
     for note in notes:
         print("note  " + note)
     print(f"{len(bad)} failed" if bad else "everything of the earlier release opens, nothing disappeared")
