@@ -101,7 +101,11 @@ impl Watch {
         let past = state.history.iter().map(|rollout| &rollout.events);
         let lines = past.chain(state.rollout.iter().map(|rollout| &rollout.events)).flatten();
         for event in lines.filter(|event| event.index > told) {
-            self.saw(at, who, Seen::Event { index: event.index, step: event.step, text: event.text.clone() });
+            self.saw(
+                at,
+                who,
+                Seen::Event { index: event.index, step: event.step, text: event.kind.sentence() },
+            );
         }
         let mut inner = self.lock();
         inner.told = told.max(state.applied);

@@ -109,8 +109,9 @@ fn a_blocked_attempt_is_told_once_and_taken_back() {
     let (after, end, _) = live(&fresh(), &Plot::default());
     assert_eq!(end, End::Finished);
     let events = &after.log.state.history.back().unwrap().events;
-    let told =
-        |what: &str| events.iter().filter(|e| e.step == Some(StepId(1)) && e.text.starts_with(what)).count();
+    let told = |what: &str| {
+        events.iter().filter(|e| e.step == Some(StepId(1)) && e.kind.sentence().starts_with(what)).count()
+    };
     assert_eq!((told("blocked: LK5301"), told("no longer blocked")), (1, 1), "{events:#?}");
 }
 
@@ -124,7 +125,10 @@ fn an_upgrade_that_finds_others_at_work_is_told_and_tried_again() {
     assert!(after.log.failures.is_empty(), "{:?}", after.log.failures);
     assert!(after.world.doubles.is_empty(), "{:?}", after.world.doubles);
     let events = &after.log.state.history.back().unwrap().events;
-    let told = events.iter().filter(|e| e.text.starts_with("blocked: LK5011: another installation")).count();
+    let told = events
+        .iter()
+        .filter(|e| e.kind.sentence().starts_with("blocked: LK5011: another installation"))
+        .count();
     assert_eq!(told, 2, "{events:#?}");
 }
 
@@ -164,7 +168,11 @@ fn an_abort_goes_on_by_itself_from_an_effect_that_waits_for_others() {
     assert!(after.log.failures.is_empty(), "{:?}", after.log.failures);
     let rollout = after.log.state.history.back().unwrap();
     assert!(matches!(rollout.status(), Status::Aborted { .. }), "{:?}", rollout.status());
-    assert!(rollout.events.iter().all(|event| !event.text.starts_with("HALT")), "{:#?}", rollout.events);
+    assert!(
+        rollout.events.iter().all(|event| !event.kind.sentence().starts_with("HALT")),
+        "{:#?}",
+        rollout.events
+    );
 }
 
 #[test]
@@ -188,7 +196,7 @@ fn a_proof_that_does_not_hold_for_long_is_told_once_and_nothing_is_in_the_way() 
     let (after, end, _) = live(&outside, &Plot::default());
     assert_eq!(end, End::Finished);
     let events = &after.log.state.history.back().unwrap().events;
-    let told = |what: &str| events.iter().filter(|e| e.text.starts_with(what)).count();
+    let told = |what: &str| events.iter().filter(|e| e.kind.sentence().starts_with(what)).count();
     assert_eq!(told("not proven yet: it still starts"), 1, "{events:#?}");
     assert_eq!(told("no longer blocked"), 1, "only the one that was blocked: {events:#?}");
 }

@@ -31,6 +31,6 @@ pub(super) fn applied(reply: Reply) -> Result<(), Status> {
     Err(coded_status(
         Code::FailedPrecondition,
         rejection.code(),
-        format!("{}: {}", rejection.code(), lockkeeper_core::wording::rejection(&rejection)),
+        format!("{}: {rejection}", rejection.code()),
     ))
 }

@@ -49,7 +49,7 @@ impl LocalEnrolment {
             };
             view = group.read().await.map_err(|e| unavailable(&e))?;
             if view.state.next_node() == node_id {
-                return Err(EnrolError::Unavailable(lockkeeper_core::wording::rejection(&rejection)));
+                return Err(EnrolError::Unavailable(rejection.to_string()));
             }
         }
     }

@@ -4,7 +4,7 @@ use super::{Api, answer::bad, asked::reasoned, claim};
 use crate::planning;
 use lockkeeper_core::{
     ids::{BalancerName, MemberName},
-    rollout::{Command, Rejection},
+    rollout::{Cause, Command, Rejection},
 };
 use lockkeeper_proto::{pb::OperatorExcludeRequest, port::Group as _};
 use tonic::Status;
@@ -28,7 +28,7 @@ pub(super) async fn exclusion(
             if r.powered_off && is_new && claim::answers(api, &member).await {
                 let reason = "its agent answers, so its host is not off; without --powered-off the agent stops \
                               the application by itself";
-                return Ok(Err(Rejection::CannotExclude { member, reason: reason.to_owned() }));
+                return Ok(Err(Rejection::CannotExclude { member, reason: Cause::Text(reason.to_owned()) }));
             }
             Command::Exclude { member, reason, powered_off: r.powered_off }
         }
@@ -40,7 +40,7 @@ pub(super) async fn exclusion(
             if let Some(member) = planning::reaches(api, &state, &balancer).await {
                 // It would go on to send users to members that are stopped.
                 let reason = format!("{member} can still reach it; continue with lockkeeper retry");
-                return Ok(Err(Rejection::CannotLeaveOut { balancer, reason }));
+                return Ok(Err(Rejection::CannotLeaveOut { balancer, reason: Cause::Text(reason) }));
             }
             Command::ExcludeBalancer { balancer, reason }
         }

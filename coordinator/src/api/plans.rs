@@ -14,12 +14,7 @@ use lockkeeper_core::{
     plan::{self, Glyphs, Plan, PlanReport, Strategy, read_timings},
     preflight::{self, Finding, FindingVerdict, gate},
     profile::{Profile, ProfileCatalog},
-    rollout::{
-        Command, Envelope, Reply, Rollout, State,
-        amend::{amendment, made_again},
-        apply, clean_up,
-        state::Config,
-    },
+    rollout::{Command, Envelope, Reply, Rollout, State, amend::amendment, apply, clean_up, state::Config},
     time::LogTime,
     version::Version,
     view::Audience,
@@ -180,10 +175,7 @@ impl Api {
             Ok((plan, _)) => match amendment(rollout, plan, view.state.floor()) {
                 Ok(again) => again,
                 Err(rejection) => {
-                    return Err(precondition(
-                        rejection.code(),
-                        lockkeeper_core::wording::rejection(&rejection),
-                    ));
+                    return Err(precondition(rejection.code(), rejection.to_string()));
                 }
             },
             Err(_) => BTreeSet::new(),
@@ -327,7 +319,8 @@ fn planned(
 fn amends(rollout: &Rollout, again: &BTreeSet<StepId>) -> String {
     let settled =
         rollout.plan.steps.iter().filter(|s| rollout.is_settled(s.id) && !again.contains(&s.id)).count();
-    let again = made_again(again);
+    let steps = Vec::from_iter(again.iter().map(StepId::to_string)).join(", ");
+    let again = if again.is_empty() { String::new() } else { format!(", step {steps} made again") };
     format!(
         "AMENDS rollout {}: {settled} steps stay as they are{again}; failed steps are retried",
         rollout.id

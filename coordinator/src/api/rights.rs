@@ -65,7 +65,7 @@ pub fn counts(actor: &Actor, policy: &PlanPolicy) -> Result<(), Status> {
         return Ok(());
     }
     let rejection = Rejection::NotAPerson(actor.name.clone());
-    let text = format!("{}: {}", rejection.code(), lockkeeper_core::wording::rejection(&rejection));
+    let text = format!("{}: {rejection}", rejection.code());
     Err(coded_status(Code::FailedPrecondition, rejection.code(), text))
 }
 

@@ -34,8 +34,8 @@ impl Api {
     pub(super) async fn rollback_view(&self, to: &str, audience: Audience) -> Result<RollbackView, Status> {
         let to = (!to.is_empty()).then(|| Version::new(to)).transpose().map_err(|e| bad("to", e))?;
         let view = self.group.read().await.map_err(|e| group_status(&e))?;
-        let rollout = candidate(&view.state, to.as_ref())
-            .map_err(|no| precondition(no.code(), lockkeeper_core::wording::rejection(&no)))?;
+        let rollout =
+            candidate(&view.state, to.as_ref()).map_err(|no| precondition(no.code(), no.to_string()))?;
         let mut preview = self.preview(&view.state, rollout).await?;
         audience.filter(&mut preview.problems);
         audience.filter(preview.files.values_mut().flat_map(|files| &mut files.unknown));

@@ -108,7 +108,7 @@ impl Api {
     ) -> Result<Result<Tried, String>, Status> {
         if let Some(rollout) = &state.rollout {
             let rejection = Rejection::DuringRollout(rollout.id);
-            return Err(precondition(rejection.code(), lockkeeper_core::wording::rejection(&rejection)));
+            return Err(precondition(rejection.code(), rejection.to_string()));
         }
         let plan =
             match self.plan_from(state, &PlanRequest { for_trial: true, ..PlanRequest::new(to) }).await? {

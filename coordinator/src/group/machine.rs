@@ -6,7 +6,7 @@ use crate::raft::{Machine, MachineError, SnapshotJob};
 use lockkeeper_core::{
     audit::Trail,
     ids::LogIndex,
-    rollout::{Rejection, Reply, State, apply_audited},
+    rollout::{Cause, Rejection, Reply, State, apply_audited},
     stored,
 };
 use std::sync::{Arc, PoisonError, RwLock};
@@ -65,7 +65,7 @@ impl Machine for StateMachine {
             // while an older voter is there, so this is reached by a bug only. Every node answers the same.
             Err(error) => {
                 tracing::error!(index = index.0, %error, "a committed command does not decode");
-                Reply::Rejected(Rejection::BadPlan(error.to_string()))
+                Reply::Rejected(Rejection::BadPlan(Cause::Text(error.to_string())))
             }
         };
         stored::encode_reply(&reply)

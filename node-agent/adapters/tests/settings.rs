@@ -203,7 +203,7 @@ async fn replication_of_a_real_database_is_off_and_on_again() {
         let settings = BTreeMap::from([(DatabaseName::new("site").unwrap(), looks)]);
         let query = FactsQuery { prove: Some(BTreeMap::new()), settings, ..FactsQuery::default() };
         let mut proofs = host.facts(&query).await.proofs;
-        assert_eq!((proofs.len(), proofs[0].act.as_str()), (1, "look at thing"));
+        assert_eq!((proofs.len(), proofs[0].act.as_str()), (1, "check thing"));
         proofs.remove(0).seen
     };
 

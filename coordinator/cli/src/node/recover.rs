@@ -86,7 +86,7 @@ pub fn recover<'a>(data: &'a DataDir, settings: &Settings, wish: Recovery) -> Re
     };
     let (reply, entry) = apply_audited(&mut state, index, &envelope);
     if let Reply::Rejected(rejection) = reply {
-        return Err(CliError::CannotRecover(lockkeeper_core::wording::rejection(&rejection)));
+        return Err(CliError::CannotRecover(rejection.to_string()));
     }
     // The audit goes on unbroken over the new generation.
     let mut trail = (*machine.trail().read()).clone();

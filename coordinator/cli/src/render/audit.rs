@@ -1,7 +1,7 @@
 //! `audit show` as text: one line an entry.
 
 use super::{moment::Moment, source, table::Table};
-use lockkeeper_core::{view::AuditView, wording::stored_rejection};
+use lockkeeper_core::{stored::shown_rejection, view::AuditView};
 
 /// The entries of the view; `dropped` is the number of entries the source does not keep.
 pub fn text(view: &AuditView, dropped: u64, moment: &Moment) -> String {
@@ -25,7 +25,7 @@ pub fn text(view: &AuditView, dropped: u64, moment: &Moment) -> String {
                 if e.text.is_empty() {
                     e.answer.clone()
                 } else {
-                    format!("{}: {}", e.answer, stored_rejection(&e.text))
+                    format!("{}: {}", e.answer, shown_rejection(&e.text))
                 },
                 e.about.clone(),
                 e.why.clone(),

@@ -2,7 +2,7 @@
 
 use super::{paint::Paint, visible};
 use crate::{error::CliError, pages};
-use lockkeeper_core::{output::plain, rollout::Rejection, wording};
+use lockkeeper_core::{output::plain, rollout::Rejection};
 use std::error::Error as _;
 
 /// An error with everything a person needs.
@@ -22,7 +22,7 @@ pub fn rejection(rejection: &Rejection, paint: Paint) -> String {
     let head = paint.warn(&format!("rejected[{}]", rejection.code()));
     format!(
         "{head} {}: nothing was changed{}",
-        without_code(&visible::lines(&wording::rejection(rejection))),
+        without_code(&visible::lines(&rejection.to_string())),
         advice(rejection.code())
     )
 }

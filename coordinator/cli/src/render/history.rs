@@ -5,10 +5,7 @@ use super::{
     picture, source,
     table::Table,
 };
-use lockkeeper_core::{
-    view::{ChangeState, HistoryRollout, HistoryView, StepState},
-    wording,
-};
+use lockkeeper_core::view::{ChangeState, HistoryRollout, HistoryView, StepState};
 
 /// How much of each rollout is told.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -129,7 +126,7 @@ fn diff(entry: &HistoryRollout, moment: &Moment, verbose: bool) -> String {
             super::owed::state(owed.state)
         ));
     }
-    for event in entry.events.iter().filter(|event| verbose || !wording::is_detail(&event.text)) {
+    for event in entry.events.iter().filter(|event| verbose || !event.detail) {
         text.push_str(&format!("    {} log {} {}\n", moment.stamp(event.time.0), event.index, event.text));
     }
     text

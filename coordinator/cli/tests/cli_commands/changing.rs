@@ -57,7 +57,7 @@ async fn a_rejection_ends_with_4_its_code_and_what_to_do() {
             &["exclude", "n3", "--reason", "x"],
             Rejection::CannotExclude {
                 member: "n3".parse().unwrap(),
-                reason: "it is the last member".into(),
+                reason: lockkeeper_core::rollout::Cause::LastMember,
             },
             "rejected[LK3035] n3 cannot be excluded: it is the last member",
         ),

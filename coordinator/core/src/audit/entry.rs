@@ -33,7 +33,7 @@ pub struct AuditEntry {
     pub why: String,
     /// `applied`, or the code of the rejection.
     pub answer: String,
-    /// The rejection's words; empty when applied.
+    /// The rejection, which `stored::shown_rejection` words for people; empty when applied.
     pub text: String,
     /// BLAKE3 of the whole command.
     pub command: Digest,

@@ -18,7 +18,6 @@ use crate::{
         picture::{self, MemberPicture},
         service::{self, SILENT_MS, Service, Users},
     },
-    wording,
 };
 use std::sync::Arc;
 
@@ -69,7 +68,7 @@ pub fn sections(state: &State, page: &Page, clock: Clock<'_>) -> [(&'static str,
     let rollout = page.status.rollout.as_ref();
     let timeline =
         rollout.and_then(|rollout| lanes::picture(rollout, &page.halts, &page.failed_attempts, now, clock));
-    let newest = page.events.iter().rev().filter(|event| !wording::is_detail(&event.text)).take(EVENTS);
+    let newest = page.events.iter().rev().filter(|event| !event.detail).take(EVENTS);
     [
         ("now", now_part(page, state.submission.is_some(), clock)),
         ("pending", plan::submitted(state, LogTime(now), clock)),

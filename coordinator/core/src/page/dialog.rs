@@ -19,7 +19,6 @@ use crate::{
     },
     time::LogTime,
     view::rollback::{BackupView, RollbackView},
-    wording,
 };
 use serde::{Deserialize, Serialize};
 use std::cmp::Reverse;
@@ -81,7 +80,7 @@ impl Dialog {
 
 /// A rejection with its code.
 pub fn refusal(rejection: &Rejection) -> String {
-    format!("{}: {}", rejection.code(), wording::rejection(rejection))
+    format!("{}: {rejection}", rejection.code())
 }
 
 /// Before a pause.

@@ -5,7 +5,7 @@ use super::{
     node::{Element, el, says},
     parts::{capitalised, error, moment},
 };
-use crate::{rollout::state::FailedAttempt, time::span, view::HaltView, wording};
+use crate::{rollout::state::FailedAttempt, time::span, view::HaltView};
 
 /// How long it has lasted; none if that was not recorded.
 pub(super) fn duration(halt: &HaltView, now: u64) -> Option<u64> {
@@ -37,5 +37,5 @@ pub(super) fn attempt(failed: &FailedAttempt, clock: Clock<'_>) -> Element {
         .put(moment(failed.ended.0, clock))
         .put(says("b", format!("Step {} failed on {} after {took}", failed.step, failed.member)))
         .put(says("code", &*failed.code))
-        .put(error(&wording::failure(&failed.text)))
+        .put(error(&failed.text))
 }

@@ -25,16 +25,13 @@ pub fn report(cluster: &str, entry: &HistoryRollout, stamp: &Stamp, clock: Clock
     if let Some(picture) = lanes::picture(rollout, &entry.halts, &entry.failed_attempts, stamp.as_of, clock) {
         main = main.put(part("Timeline").put(picture));
     }
-    let main =
-        main.put(steps(rollout, clock))
-            .put(changed(rollout, clock))
-            .put(lost(entry, clock))
-            .put(part("Events").put(events(
-                entry.events.iter().filter(|event| !crate::wording::is_detail(&event.text)),
-                clock,
-            )))
-            .put(source(stamp, clock))
-            .html();
+    let main = main
+        .put(steps(rollout, clock))
+        .put(changed(rollout, clock))
+        .put(lost(entry, clock))
+        .put(part("Events").put(events(entry.events.iter().filter(|event| !event.detail), clock)))
+        .put(source(stamp, clock))
+        .html();
     format!(
         "<!doctype html>\n<html lang=\"en\">\n<head>\n<meta charset=\"utf-8\">\n\
          <meta http-equiv=\"Content-Security-Policy\" content=\"default-src 'none'; style-src 'unsafe-inline'\">\n\

@@ -59,7 +59,6 @@ fn coded<'a>(subject: &str, told: &'a str, otherwise: &'a str) -> &'a str {
 
 /// One finding for each code, so that skipping one hides no other.
 fn who_could((subject, act): (&str, &str), by: &[Tried<'_>], worst: FindingVerdict) -> Vec<Finding> {
-    let act = crate::wording::check(act);
     let mut unable: BTreeMap<&str, Vec<String>> = BTreeMap::new();
     for (member, seen) in by {
         if let Err(why) = seen {

@@ -6,7 +6,7 @@
 use super::{
     Command, Facts,
     apply::{may_exclude_lost, stopped_by_rollout},
-    automatic::{self, BY_POLICY, Recourse, Stage},
+    automatic::{self, Recourse, Stage},
     command::{CommandKind, HaltCause},
     excluded::about,
     outlook::{Outlook, outlook},
@@ -32,7 +32,7 @@ impl Rollout {
         self.excluded
             .members
             .iter()
-            .filter(|(_, exclusion)| exclusion.by == BY_POLICY)
+            .filter(|(_, exclusion)| exclusion.by == crate::stored::v1::text::BY_POLICY)
             .map(|(member, _)| member)
     }
 

@@ -5,6 +5,7 @@
 //! or a proof that reads differently is made again, and with it everything that was started or proven there afterwards.
 
 use super::{
+    Cause,
     apply::{failed_steps, may_retry},
     excluded::about,
     rejection::Rejection,
@@ -74,26 +75,26 @@ pub fn as_planned(rollout: &Rollout, now: &Observed) -> Observed {
 ///
 /// `floor` is [`State::floor`](super::State::floor): older agents amend nothing between two grants.
 pub fn amendment(rollout: &Rollout, plan: &Plan, floor: u32) -> Result<BTreeSet<StepId>, Rejection> {
-    let no = |text: String| Err(Rejection::NotAmended(text));
+    let no = |cause| Err(Rejection::NotAmended(cause));
     let way = rollout.way();
     if way != Direction::Forward && floor < super::automatic::UNATTENDED_FEATURE {
-        return no("it goes back".into());
+        return no(Cause::AmendsRollback);
     }
     if way != Direction::Forward && rollout.goes_on() {
-        return no("a rollback can be amended only when it has halted".into());
+        return no(Cause::RollbackNotHalted);
     }
     if rollout.goes_on() {
-        return no(format!("it is {}; pause it first", rollout.status().word()));
+        return no(Cause::NotPaused { status: rollout.status().word().to_owned() });
     }
     if let Some((id, _)) = rollout.steps.iter().find(|(_, r)| matches!(r.phase, StepPhase::Assigned { .. })) {
-        return no(format!("step {id} is under way, its outcome comes first"));
+        return no(Cause::StepRunning { step: *id });
     }
     for (database, grant) in &rollout.grants {
         if grant.state != GrantState::Closed {
-            return no(format!("{} is not proven out of {database} yet", grant.member));
+            return no(Cause::NotLockedOutOf { member: grant.member.clone(), database: database.clone() });
         }
         if grant.restore_first && floor < AMENDS_RESTORED {
-            return no(format!("the set of {database} is being put back, and older agents are there"));
+            return no(Cause::RestoringWithOldAgents { database: database.clone() });
         }
     }
     same_course(&rollout.plan, plan).map_err(Rejection::NotAmended)?;
@@ -104,12 +105,11 @@ pub fn amendment(rollout: &Rollout, plan: &Plan, floor: u32) -> Result<BTreeSet<
     let back = rollout.way_steps().iter().zip(plan.way(way)).filter(|_| way != Direction::Forward);
     for (was, is) in rollout.plan.steps.iter().zip(&plan.steps).chain(back) {
         if rollout.is_done(was.id) && !still_stands(&was.action, &is.action) {
-            return no(format!(
-                "step {} ({} {}) is done, and would do something else",
-                was.id,
-                was.action.kind(),
-                was.target
-            ));
+            return no(Cause::DoneStepChanged {
+                step: was.id,
+                kind: was.action.kind(),
+                target: was.target.clone(),
+            });
         }
     }
     for failed in failed_steps(rollout) {
@@ -118,48 +118,36 @@ pub fn amendment(rollout: &Rollout, plan: &Plan, floor: u32) -> Result<BTreeSet<
     Ok(rollout.plan.bound.members.keys().flat_map(|member| again(rollout, plan, member)).collect())
 }
 
-/// Which steps an amended plan makes again, for people; empty for none.
-pub fn made_again(again: &BTreeSet<StepId>) -> String {
-    let ids: Vec<String> = again.iter().map(ToString::to_string).collect();
-    if ids.is_empty() { String::new() } else { format!(", step {} made again", ids.join(", ")) }
-}
-
 /// The same way from the same facts; else what differs.
-fn same_course(was: &Plan, is: &Plan) -> Result<(), String> {
+fn same_course(was: &Plan, is: &Plan) -> Result<(), Cause> {
     if (&was.from, &was.to, was.strategy, &was.hops, &was.adopt)
         != (&is.from, &is.to, is.strategy, &is.hops, &is.adopt)
     {
-        return Err(format!("it leads from {} to {} another way", is.from, is.to));
+        return Err(Cause::OtherRoute { from: is.from.clone(), to: is.to.clone() });
     }
     let (a, b) = (&was.bound, &is.bound);
     if let Some(name) = a.members.keys().find(|name| a.members.get(*name) != b.members.get(*name)) {
-        return Err(format!("{name} is not what it was when the plan was made"));
+        return Err(Cause::MemberChanged { member: name.clone() });
     }
     if let Some(name) = a.databases.keys().find(|name| a.databases.get(*name) != b.databases.get(*name)) {
-        return Err(format!("{name} is another database than when the plan was made"));
+        return Err(Cause::DatabaseChanged { database: name.clone() });
     }
     if (&a.cluster_id, &a.profile, &a.out, &a.excluded, a.members.len(), a.databases.len())
         != (&b.cluster_id, &b.profile, &b.out, &b.excluded, b.members.len(), b.databases.len())
     {
-        return Err("it is about another cluster, profile, member or database".into());
+        return Err(Cause::OtherSubject);
     }
     same_steps(&was.steps, &is.steps)
 }
 
-fn same_steps(was: &[Step], is: &[Step]) -> Result<(), String> {
+fn same_steps(was: &[Step], is: &[Step]) -> Result<(), Cause> {
     if was.len() != is.len() {
-        return Err(format!("it has {} steps, and had {}", is.len(), was.len()));
+        return Err(Cause::StepCountChanged { now: is.len(), then: was.len() });
     }
+    let name = |step: &Step| format!("{} {}", step.action.kind(), step.target);
     match was.iter().zip(is).find(|(was, is)| !same_place(was, is)) {
         None => Ok(()),
-        Some((was, is)) => Err(format!(
-            "step {} was {} {}, and is {} {} or waits for others",
-            was.id,
-            was.action.kind(),
-            was.target,
-            is.action.kind(),
-            is.target
-        )),
+        Some((was, is)) => Err(Cause::StepChanged { step: was.id, then: name(was), now: name(is) }),
     }
 }
 

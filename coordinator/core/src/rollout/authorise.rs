@@ -7,7 +7,7 @@
 //! This runs before a command is proposed and is no part of `apply`: the planner may differ between releases.
 
 use super::{
-    Rejection, State,
+    Cause, Rejection, State,
     amend::as_planned,
     apply::check_config,
     clean_up, earlier, proven,
@@ -38,7 +38,7 @@ pub enum Refusal {
 /// Of `now` only two things are read: the trials, for a forecast that decides something, and the identities of the
 /// databases, for an amendment.
 pub fn authorise(state: &State, profile: &Profile, plan: &Plan, now: &Observed) -> Result<(), Refusal> {
-    let stale = |text: &str| Err(Refusal::Outdated(Rejection::StalePlan(text.to_owned())));
+    let stale = |cause| Err(Refusal::Outdated(Rejection::StalePlan(cause)));
     match &state.rollout {
         // Applying it again only attaches.
         Some(active) if active.plan.hash == plan.hash => return Ok(()),
@@ -46,26 +46,25 @@ pub fn authorise(state: &State, profile: &Profile, plan: &Plan, now: &Observed) 
             return Err(Refusal::Outdated(Rejection::RolloutActive(active.id)));
         }
         None if plan.parent.is_some() => {
-            let over = "the rollout whose plan it amends is over".to_owned();
-            return Err(Refusal::Outdated(Rejection::NotAmended(over)));
+            return Err(Refusal::Outdated(Rejection::NotAmended(Cause::AmendedRolloutEnded)));
         }
         Some(_) | None => {}
     }
     let (Some(group), Some(config)) = (&state.group, &state.config) else {
-        return stale("no cluster file is in force");
+        return stale(Cause::NoClusterFile);
     };
     if group.cluster != plan.bound.cluster_id {
-        return stale("it was made for another cluster");
+        return stale(Cause::OtherCluster);
     }
     if state.history.iter().any(|past| past.plan.hash == plan.hash) {
-        return stale("it was carried out already");
+        return stale(Cause::AlreadyApplied);
     }
     check_config(state, plan).map_err(Refusal::Outdated)?;
     clean_up::check(state, plan).map_err(|why| Refusal::Outdated(Rejection::StalePlan(why)))?;
     // The name of a backup follows from the plan's time, which nothing can confirm.
     let names = backups(plan);
     if state.history.iter().any(|past| !backups(&past.plan).is_disjoint(&names)) {
-        return stale("its backup would have the name of an earlier one");
+        return stale(Cause::Text("its backup would have the name of an earlier one".to_owned()));
     }
     let expected = expected(state, group, config, profile, plan, now).map_err(|report| {
         not_derived(plan, report.faults.iter().map(|fault| fault.message.clone()).collect())

@@ -51,9 +51,6 @@ const CONTINUATIONS_MAX: u32 = 3;
 /// After so many halts the upgrade no longer goes on for an agent that comes and goes.
 const RESUMED_HALTS_MAX: usize = 4;
 
-/// Stands where the name of an operator would.
-pub const BY_POLICY: &str = "policy.on_failure";
-
 /// What the policy has done in a rollout.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Automatic {

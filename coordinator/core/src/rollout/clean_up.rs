@@ -3,6 +3,7 @@
 //! [`super::left`] knows what there is. Whoever approves such a plan accepts the outcome of the last rollout.
 
 use super::{
+    Cause,
     backup_jobs::DUMPED_FEATURE,
     left::{Inventory, LEFT_FEATURE, Location, Made},
     rollback::Method,
@@ -27,10 +28,10 @@ use crate::{
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The release that all members have since the last rollout, or why that is not known.
-pub(super) fn release_in_use(state: &State) -> Result<&Version, String> {
+pub(super) fn release_in_use(state: &State) -> Result<&Version, Cause> {
     let after_any = state.floor() >= LEFT_FEATURE;
     let last = state.history.iter().rfind(|rollout| !rollout.plan.is_clean_up());
-    let last = last.or(state.history.back().filter(|_| after_any)).ok_or("no rollout is recorded")?;
+    let last = last.or(state.history.back().filter(|_| after_any)).ok_or(Cause::NoRollout)?;
     let plan = &last.plan;
     let all_went_back = plan.adopt.is_none()
         && plan.bound.members.values().all(|member| member.version == plan.from)
@@ -38,32 +39,31 @@ pub(super) fn release_in_use(state: &State) -> Result<&Version, String> {
     match last.status() {
         Status::Completed { .. } => Ok(&plan.to),
         _ if after_any && all_went_back => Ok(&plan.from),
-        status if after_any => Err(format!(
-            "rollout {} is {}, and has left members with different releases",
-            last.id,
-            status.word()
-        )),
-        status => Err(format!("rollout {}, the last one, is {}", last.id, status.word())),
+        status if after_any => {
+            Err(Cause::MixedReleases { rollout: last.id, status: status.word().to_owned() })
+        }
+        status => Err(Cause::LastNotCompleted { rollout: last.id, status: status.word().to_owned() }),
     }
 }
 
 /// The release that a clean-up makes final, if nobody was left behind.
-fn accepted(state: &State) -> Result<&Version, Report> {
-    let refused = |found: String| {
-        Report::one(
-            Fault::new(FaultCode::CleanUpTooEarly, "old releases and backups may still be needed")
-                .found(found)
-                .allowed("no rollout is active, all members have one release, and none is excluded")
-                .help("see lockkeeper history and lockkeeper members"),
-        )
-    };
+fn accepted(state: &State) -> Result<&Version, Cause> {
     if let Some(rollout) = &state.rollout {
-        return Err(refused(format!("rollout {} is {}", rollout.id, rollout.status().word())));
+        return Err(Cause::RolloutActive { rollout: rollout.id, status: rollout.status().word().to_owned() });
     }
     if let Some(member) = state.excluded.keys().next() {
-        return Err(refused(format!("{member} is excluded, and may have the old release still")));
+        return Err(Cause::MayHaveOldRelease { member: member.clone() });
     }
-    release_in_use(state).map_err(refused)
+    release_in_use(state)
+}
+
+fn too_early(cause: Cause) -> Report {
+    Report::one(
+        Fault::new(FaultCode::CleanUpTooEarly, "old releases and backups may still be needed")
+            .found(cause.to_string())
+            .allowed("no rollout is active, all members have one release, and none is excluded")
+            .help("see lockkeeper history and lockkeeper members"),
+    )
 }
 
 /// What a failed database is called on its server.
@@ -173,7 +173,7 @@ pub fn make(
     named: &BTreeSet<String>,
 ) -> Result<(Plan, PlanReport), Report> {
     let known = Inventory::of(state);
-    let accepted = accepted(state)?;
+    let accepted = accepted(state).map_err(too_early)?;
     let gone = leftovers(state, &known, accepted, named);
     if let Some(unknown) =
         named.iter().find(|name| gone.iter().all(|(_, gone)| name_of(state, gone).as_ref() != Some(name)))
@@ -308,19 +308,18 @@ fn step(id: StepId, member: MemberName, gone: CleanUp) -> Step {
 
 /// Whether all that a plan would remove may still go, by this log; else why not. Part of what applying an entry means, so all
 /// builds of a group must agree on it: a change of [`leftovers`] needs a feature of its own.
-pub(super) fn check(state: &State, plan: &Plan) -> Result<(), String> {
+pub(super) fn check(state: &State, plan: &Plan) -> Result<(), Cause> {
     if !plan.is_clean_up() {
         return Ok(());
     }
-    let why = |report: Report| report.faults.into_iter().map(|fault| fault.found).collect::<String>();
-    let gone =
-        leftovers(state, &Inventory::of(state), accepted(state).map_err(why)?, &dropped_by(state, plan));
+
+    let gone = leftovers(state, &Inventory::of(state), accepted(state)?, &dropped_by(state, plan));
     for step in plan.every_step() {
         let named = |(member, gone): &(MemberName, CleanUp)| {
             step.who == Who::Member(member.clone()) && step.action == Action::CleanUp(gone.clone())
         };
         if !gone.iter().any(named) {
-            return Err(format!("step {} removes what this log does not name as left", step.id));
+            return Err(Cause::NotLeftBehind { step: step.id });
         }
     }
     Ok(())

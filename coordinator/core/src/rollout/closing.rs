@@ -101,13 +101,13 @@ fn cause(rollout: &Rollout, cause: &HaltCause) -> String {
         HaltCause::StepFailed { step, .. }
             if let Some(StepPhase::Failed { text, .. }) = rollout.phase(*step) =>
         {
-            format!("{described}: {}", public(&wording::failure(text)))
+            format!("{described}: {}", public(text))
         }
         HaltCause::OutageTooLong { .. }
             if let Some(step) = rollout.plan.steps.iter().find(|step| rollout.is_cancelled(step.id))
                 && let Some(StepPhase::Failed { text, .. }) = rollout.phase(step.id) =>
         {
-            let (title, found) = (wording::step_title(step.action.kind()), public(&wording::failure(text)));
+            let (title, found) = (wording::step_title(step.action.kind()), public(text));
             format!("{described}, at step {}, {title} ({}): {found}", step.id, step.target)
         }
         _ => described,

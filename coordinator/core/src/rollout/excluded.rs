@@ -41,11 +41,6 @@ impl Exclusion {
         self.stopped.is_none() && self.off.is_none()
     }
 
-    /// How a person's word that a host is off is kept.
-    pub(super) fn word_for_off(by: &str, reason: &str) -> String {
-        format!("{by} says that its host is off: {reason}")
-    }
-
     /// What becomes of a setting that was taken from a member that is left out.
     pub(super) fn accepts(&self) -> OwedState {
         OwedState::Accepted { by: self.by.clone(), reason: self.reason.clone() }

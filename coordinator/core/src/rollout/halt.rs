@@ -99,47 +99,20 @@ impl HaltCause {
         };
         word.as_str()
     }
-
-    /// The cause as people are shown it. `Display` is what `apply` stores, and must not change.
-    pub fn describe(&self) -> String {
-        match self {
-            HaltCause::StepFailed { .. }
-            | HaltCause::MemberFailed { .. }
-            | HaltCause::OutageTooLong { .. }
-            | HaltCause::BackInService { .. }
-            | HaltCause::ErrorsRose { .. } => self.to_string(),
-            HaltCause::MemberLost { member, step } => {
-                format!("{member} stopped responding during step {step}")
-            }
-            HaltCause::UpgraderLost { member, database } => {
-                format!("{member} stopped responding during the migration of database \"{database}\"")
-            }
-            HaltCause::NoAnswer { member, step } => {
-                format!("step {step} timed out, and {member} has reported no result")
-            }
-            HaltCause::OwedDiffers { key } => {
-                format!("{} was reverted, but does not have its original value", wording::change(&key.0))
-            }
-            HaltCause::Recovered { generation } => format!(
-                "the cluster was recovered from a loss of quorum (generation {generation}); earlier checks will be repeated"
-            ),
-            HaltCause::TwinGroup { step } => format!(
-                "step {step} was refused: another Lockkeeper cluster with the same identity uses this database; one of the two is a clone"
-            ),
-        }
-    }
 }
 
 impl fmt::Display for HaltCause {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             HaltCause::StepFailed { step, code } => write!(f, "step {step} failed: {code}"),
-            HaltCause::MemberLost { member, step } => write!(f, "{member} was lost while it had step {step}"),
+            HaltCause::MemberLost { member, step } => {
+                write!(f, "{member} stopped responding during step {step}")
+            }
             HaltCause::UpgraderLost { member, database } => {
-                write!(f, "{member} was lost while it held the grant of {database}")
+                write!(f, "{member} stopped responding during the migration of database \"{database}\"")
             }
             HaltCause::NoAnswer { member, step } => {
-                write!(f, "{member} is past the deadline of step {step} and says nothing")
+                write!(f, "step {step} timed out, and {member} has reported no result")
             }
             HaltCause::MemberFailed { member, text, .. } => {
                 write!(f, "{member} passed its health check and has failed since: {text}")
@@ -147,14 +120,16 @@ impl fmt::Display for HaltCause {
             HaltCause::OutageTooLong { limit } => write!(f, "the outage has lasted longer than {limit}"),
             HaltCause::ErrorsRose { text } => write!(f, "users get more errors: {text}"),
             HaltCause::BackInService { text } => write!(f, "{text}; the new release was put back in service"),
-            HaltCause::OwedDiffers { key } => write!(f, "{key} was given back but reads differently"),
+            HaltCause::OwedDiffers { key } => {
+                write!(f, "{} was reverted, but does not have its original value", wording::change(&key.0))
+            }
             HaltCause::Recovered { generation } => write!(
                 f,
-                "the group was recovered as generation {generation}; what was seen before is looked at anew"
+                "the cluster was recovered from a loss of quorum (generation {generation}); earlier checks will be repeated"
             ),
             HaltCause::TwinGroup { step } => write!(
                 f,
-                "step {step} was refused: another group under this name acts on the database; one of both is a copy of all members"
+                "step {step} was refused: another Lockkeeper cluster with the same identity uses this database; one of the two is a clone"
             ),
         }
     }

@@ -10,14 +10,16 @@ pub mod amend;
 pub mod apply;
 mod aside;
 pub mod assignment;
-mod audited;
+
 pub mod authorise;
 pub mod automatic;
 pub mod backup_jobs;
 mod blocked;
+mod cause;
 pub mod clean_up;
 pub mod closing;
 pub mod command;
+mod event;
 pub mod evidence;
 pub mod excluded;
 pub mod exempt;
@@ -62,7 +64,9 @@ pub mod word;
 
 pub use crate::cluster::ClientAddress;
 pub use assignment::Assignment;
+pub use cause::Cause;
 pub use command::{Command, Envelope, OutcomeResult, Reply};
+pub use event::EventKind;
 pub use excluded::{Excluded, Exclusion};
 pub use late_stop::late_stop;
 pub use marks::{Mark, Marks};

@@ -222,13 +222,12 @@ fn notices(state: &State, facts: &Facts, now: LogTime) -> Vec<Notice> {
         let is_missed = |why: &&Why| why.subject != whole && Word::is_missed(&why.code);
         all.extend(waits.iter().filter(is_missed).map(|why| {
             // Lost, heard of and lost again is news.
-            let blocked = format!("blocked: {}", why.code);
+
             let about = |id: StepId| why.subject.starts_with(&format!("step {id} "));
-            let said = rollout
-                .events
-                .iter()
-                .rev()
-                .find(|event| event.text.starts_with(&blocked) && event.step.is_some_and(about));
+            let said =
+                rollout.events.iter().rev().find(|event| {
+                    event.kind.blocked_code() == Some(&why.code) && event.step.is_some_and(about)
+                });
             let mark =
                 format!("{}-{}-{}", why.code, said.map_or(0, |event| event.index.0), plain(&why.subject));
             notice(rollout, NoticeKind::Halt, &mark, why)

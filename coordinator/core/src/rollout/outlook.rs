@@ -75,9 +75,7 @@ fn held(
 ) -> Option<Outlook> {
     match rollout.phase(step.id)? {
         StepPhase::Assigned { .. } => Some(Outlook::UnderWay),
-        StepPhase::Failed { code, text, .. } => {
-            Some(Outlook::Waits(failed::wait(rollout, step, code, &crate::wording::failure(text))))
-        }
+        StepPhase::Failed { code, text, .. } => Some(Outlook::Waits(failed::wait(rollout, step, code, text))),
         _ if is_shutting(rollout, step) => {
             standbys::holds(rollout, step).map(|(_, wait)| Outlook::Waits(wait))
         }

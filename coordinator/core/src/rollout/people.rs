@@ -138,25 +138,6 @@ impl PeopleCommand {
             Self::PermitRenewal { .. } => CommandKind::RenewalPermit,
         }
     }
-
-    /// Its text in the audit, which is part of the chain and so never changes.
-    pub(super) fn about(&self) -> String {
-        match self {
-            Self::Certificate { id, name, role, renews: None, .. } => {
-                format!("{name} as {role}, certificate {id}")
-            }
-            Self::Certificate { id, name, role, renews: Some((old, _)), .. } => {
-                format!("{name} as {role}, certificate {id}, renews {old}")
-            }
-            Self::Link { id, role, .. } => format!("link {id} as {role}"),
-            Self::Revoke { name, id: Some(id), .. } => format!("{id} of {name}"),
-            Self::Revoke { name, id: None, .. } => format!("all links of {name}"),
-            Self::PermitRenewal { names } if names.is_empty() => "everybody".to_owned(),
-            Self::PermitRenewal { names } => {
-                names.iter().map(ActorName::as_str).collect::<Vec<_>>().join(" ")
-            }
-        }
-    }
 }
 
 impl Trust {

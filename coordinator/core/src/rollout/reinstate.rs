@@ -5,10 +5,13 @@
 
 use super::{
     command::HaltCause,
-    loss::{Loss, loss},
+    loss::loss,
     state::{Rollout, StepPhase},
 };
-use crate::plan::{ActionKind, Direction, Step};
+use crate::{
+    plan::{ActionKind, Direction, Step},
+    stored::v1::text,
+};
 
 /// Whether the rollback has done nothing but what the steps of the upgrade take back.
 pub(super) fn is_possible(rollout: &Rollout) -> bool {
@@ -33,14 +36,7 @@ pub(super) fn is_possible(rollout: &Rollout) -> bool {
 /// Why the restore cannot follow. It enters the log.
 pub(super) fn obstacle(rollout: &Rollout) -> String {
     let failed = |step: &&Step| matches!(rollout.phase(step.id), Some(StepPhase::Failed { .. }));
-    match (rollout.plan.restore.iter().find(failed), loss(rollout)) {
-        (Some(step), _) => format!("step {} of the rollback has failed", step.id),
-        (None, Loss::Rows(0)) => "the rollback cannot continue".to_owned(),
-        (None, Loss::Rows(rows)) => format!("{rows} rows were written since the database was unlocked"),
-        (None, Loss::Uncounted) => {
-            "the database has changed since it was unlocked, or its writes cannot be counted".to_owned()
-        }
-    }
+    text::rollback_obstacle(rollout.plan.restore.iter().find(failed).map(|step| step.id), loss(rollout))
 }
 
 /// The halt that is due when the members are back, until an operator has ended it.
@@ -60,5 +56,5 @@ pub(super) fn cause(rollout: &Rollout) -> String {
             if rollout.way_of(*step) != Direction::Forward);
         is_earlier && !in_rollback
     });
-    turned.map(|halt| halt.cause.describe()).unwrap_or_default()
+    turned.map(|halt| halt.cause.to_string()).unwrap_or_default()
 }

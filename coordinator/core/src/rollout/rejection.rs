@@ -1,273 +1,140 @@
 //! Committed commands that lost, each with a code and a page. A rejection is an answer, not an error.
 //!
-//! These texts are hashed into the audit chain and must not change. People are shown `wording::rejection`.
+//! The texts can be reworded freely. What the audit stores is in `stored::v1`.
 
+use super::Cause;
 use crate::{
     ids::{Attempt, BalancerName, DatabaseName, MemberName, RolloutId, StepId, Token},
     plan::{OwedKey, SharedTarget},
+    wording::change,
 };
 use serde::{Deserialize, Serialize};
 
 /// Why a command changed nothing.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 pub enum Rejection {
-    /// The group was initialised already, or not yet.
     #[error("{0}")]
-    NotInitialised(String),
-    /// No rollout is active.
+    NotInitialised(Cause),
     #[error("no rollout is active")]
     NoRollout,
-    /// Another rollout is active.
     #[error("rollout {0} is active; one rollout at a time")]
     RolloutActive(RolloutId),
-    /// The plan rests on facts that are no longer true.
-    #[error("the plan is stale: {0}")]
-    StalePlan(String),
-    /// Approvals are missing.
+    #[error("the plan is out of date: {0}")]
+    StalePlan(Cause),
     #[error("the plan has {found} of {needed} approvals")]
-    NotApproved {
-        /// Valid approvals found.
-        found: u32,
-        /// Needed.
-        needed: u32,
-    },
-    /// Approver and operator are one person.
-    #[error("four eyes: {0} approved this plan and may not also start it")]
+    NotApproved { found: u32, needed: u32 },
+    #[error("{0} approved this plan, so another person must start it (policy.four_eyes)")]
     FourEyes(String),
-    /// An old token.
-    #[error("stale token {found}, the present one is {present}")]
-    StaleToken {
-        /// What came.
-        found: Token,
-        /// What is valid.
-        present: Token,
-    },
-    /// The attempt is not the one that is assigned.
+    #[error("this attempt was superseded: its token is {found}, the current one is {present}")]
+    StaleToken { found: Token, present: Token },
     #[error("step {step} attempt {attempt} is not assigned to {member}")]
-    NotAssigned {
-        /// Step.
-        step: StepId,
-        /// Try.
-        attempt: Attempt,
-        /// Agent.
-        member: MemberName,
-    },
-    /// The rollout's state does not allow it.
+    NotAssigned { step: StepId, attempt: Attempt, member: MemberName },
     #[error("not possible while the rollout is {status}")]
-    WrongState {
-        /// The state.
-        status: String,
-    },
-    /// Past the point of no return.
-    #[error("past the point of no return: only resume, retry or restore are left")]
+    WrongState { status: String },
+    #[error(
+        "the point of no return has passed, so the database may be modified; use lockkeeper resume, retry or rollback"
+    )]
     PastPointOfNoReturn,
-    /// No such step.
     #[error("the plan has no step {0}")]
     UnknownStep(StepId),
-    /// The step did not fail.
     #[error("step {0} has not failed")]
     NotFailed(StepId),
-    /// A step that must come first is not done.
     #[error("step {step} waits for step {waits_for}")]
-    NotReady {
-        /// Step.
-        step: StepId,
-        /// What is not done.
-        waits_for: StepId,
-    },
-    /// Another member is inside the serial run.
-    #[error("step {step} waits: {inside} is inside the serial run")]
-    SerialBusy {
-        /// Step.
-        step: StepId,
-        /// Who is inside.
-        inside: MemberName,
-    },
-    /// Not the agent that may do it.
-    #[error("{member} may not do step {step}: {reason}")]
-    WrongMember {
-        /// Step.
-        step: StepId,
-        /// Agent.
-        member: MemberName,
-        /// Why.
-        reason: String,
-    },
-    /// A grant is open already.
-    #[error("a grant is open for this database, held by {0}")]
+    NotReady { step: StepId, waits_for: StepId },
+    #[error("step {step} waits for {inside}: members go one at a time")]
+    SerialBusy { step: StepId, inside: MemberName },
+    #[error("{member} may not run step {step}: {reason}")]
+    WrongMember { step: StepId, member: MemberName, reason: Cause },
+    #[error("the migration attempt on {0} has not ended yet")]
     GrantOpen(MemberName),
-    /// No grant is open.
-    #[error("no grant is open for this database")]
+    #[error("no migration of this database is in progress")]
     NoGrant,
-    /// The executor has an unsettled assignment.
-    #[error("{target} has an unsettled assignment, so its executor cannot change")]
-    ExecutorBusy {
-        /// Which target.
-        target: SharedTarget,
-    },
-    /// The database was touched and the tool does not resume.
-    #[error("the database was judged touched and the tool cannot resume: it must be restored first")]
+    #[error("a step is still running for {target}, so no other agent can take over")]
+    ExecutorBusy { target: SharedTarget },
+    #[error(
+        "the database may be partly migrated and the migration tool cannot resume: restore the backup first"
+    )]
     RestoreNeeded,
-    /// Something is owed.
-    #[error("still owed: {0}")]
+    #[error("{} has not been reverted yet", change(&_0.0))]
     StillOwed(OwedKey),
-    /// Not owed.
-    #[error("{0} is not owed")]
+    #[error("{0} is not a temporary change that waits to be reverted")]
     NotOwed(OwedKey),
-    /// A step is not settled.
-    #[error("step {0} is not settled")]
+    #[error("step {0} has not finished")]
     Unsettled(StepId),
-    /// Another step failed as well.
-    #[error("step {0} failed: use retry")]
+    #[error("step {0} failed: use lockkeeper retry {0}")]
     FailedStep(StepId),
-    /// Unknown name.
     #[error("{0} is not a member of the group")]
     UnknownMember(MemberName),
-    /// A name, number or address in use.
     #[error("already in use: {0}")]
-    InUse(String),
-    /// Token unknown, used, expired or for somebody else.
+    InUse(Cause),
     #[error("join token refused: {0}")]
-    BadJoinToken(String),
-    /// The role does not carry the right.
+    BadJoinToken(Cause),
     #[error("{actor} ({role}) may not do this")]
-    Forbidden {
-        /// Who.
-        actor: String,
-        /// As what.
-        role: String,
-    },
-    /// Not while a rollout is active.
+    Forbidden { actor: String, role: String },
     #[error("this cannot change while rollout {0} is active")]
     DuringRollout(RolloutId),
-    /// A bound of the state.
     #[error("limit reached: {0}")]
-    Limit(String),
-    /// The plan is not what it says.
+    Limit(Cause),
     #[error("the plan is not valid: {0}")]
-    BadPlan(String),
-    /// There is nothing to take over, or not yet.
-    #[error("the upgrade of {database} cannot be taken over: {reason}")]
-    NotTakenOver {
-        /// Which database.
-        database: DatabaseName,
-        /// Why.
-        reason: String,
-    },
-    /// A member that is needed, or about to go.
+    BadPlan(Cause),
+    #[error("the migration of {database} cannot be taken over: {reason}")]
+    NotTakenOver { database: DatabaseName, reason: Cause },
     #[error("{member} cannot be changed now: {why}")]
-    MemberBusy {
-        /// Who.
-        member: MemberName,
-        /// What for.
-        why: String,
-    },
-    /// Not every node knows it.
+    MemberBusy { member: MemberName, why: Cause },
     #[error("this needs feature {needs}, {}", known(*has))]
-    FeatureMissing {
-        /// Needed.
-        needs: u32,
-        /// There.
-        has: u32,
-    },
-    /// The roll-over of the authority does not allow it.
-    #[error("roll-over of the authority: {0}")]
-    RollOver(String),
-    /// A revoked name.
+    FeatureMissing { needs: u32, has: u32 },
+    #[error("CA rotation: {0}")]
+    RollOver(Cause),
     #[error("revoked: {0}")]
-    Revoked(String),
-    /// Before the point of no return.
-    #[error("the point of no return is not passed: abort gives everything back without a restore")]
+    Revoked(Cause),
+    #[error("the migration has not begun, so no restore is needed: lockkeeper abort reverts all changes")]
     BeforePointOfNoReturn,
-    /// Writes that the new version acknowledged would be given up, and nobody accepted that.
     #[error("{}", loss_text(*.rows))]
-    LossNotAccepted {
-        /// Rows written since the new version served; none if they cannot be counted.
-        rows: Option<u64>,
-    },
-    /// The rollout, or the cluster, cannot go on without it, or not yet.
+    LossNotAccepted { rows: Option<u64> },
     #[error("{member} cannot be excluded: {reason}")]
-    CannotExclude {
-        /// Who.
-        member: MemberName,
-        /// Why.
-        reason: String,
-    },
-    /// The same of a balancer.
+    CannotExclude { member: MemberName, reason: Cause },
     #[error("{balancer} cannot be excluded: {reason}")]
-    CannotLeaveOut {
-        /// Which.
-        balancer: BalancerName,
-        /// Why.
-        reason: String,
-    },
-    /// No database has such a server.
+    CannotLeaveOut { balancer: BalancerName, reason: Cause },
     #[error("this is not a database instance that can be excluded; those are: {known}")]
-    UnknownInstance {
-        /// The names that would do.
-        known: String,
-    },
-    /// There is nothing to take back.
+    UnknownInstance { known: String },
     #[error("{0} is not excluded")]
     NotExcluded(MemberName),
-    /// A database is not opened to who does not fit it.
     #[error("step {step} waits: {member} is excluded, and its application may still run")]
-    MayRun {
-        /// Step.
-        step: StepId,
-        /// Who is left out.
-        member: MemberName,
-    },
-    /// None of the rollout's databases knows where a session comes from.
-    #[error(
-        "no database of this rollout tells where sessions come from: stop what holds them on its own host"
-    )]
+    MayRun { step: StepId, member: MemberName },
+    #[error("the databases of this rollout do not report client addresses: stop the client on its own host")]
     NoAddresses,
-    /// The rollout cannot go on by this plan.
-    #[error("the rollout cannot go on by this plan: {0}")]
-    NotAmended(String),
-    /// Two persons are asked for, and this is nobody in particular.
+    #[error("the rollout cannot continue with this plan: {0}")]
+    NotAmended(Cause),
     #[error(
-        "four eyes: {0} of a node's socket is no certain person; use --context with your own certificate"
+        "policy.four_eyes requires a named person, and {0} is only a local account; use --context with your own certificate"
     )]
     NotAPerson(String),
-    /// There is no upgrade that could be taken back.
     #[error("nothing can be rolled back: {0}")]
-    NoRollback(String),
-    /// No agent has the step.
-    #[error("step {0} is not under way")]
+    NoRollback(Cause),
+    #[error("step {0} is not running")]
     NotUnderWay(StepId),
-    /// The starter could have given the approval.
     #[error(
         "four eyes: {approver} approved with a second certificate that {starter} issued, while the earlier one ({earlier}) is still valid"
     )]
-    SecondCertificate {
-        /// In whose name it was approved.
-        approver: String,
-        /// Who wants to start the plan.
-        starter: String,
-        /// The approver's other certificate.
-        earlier: crate::ids::CredentialId,
-    },
+    SecondCertificate { approver: String, starter: String, earlier: crate::ids::CredentialId },
 }
 
 fn loss_text(rows: Option<u64>) -> String {
     match rows {
         Some(rows) => {
-            format!("a restore gives up {rows} rows that were written since the new version served")
+            format!("restoring the backup loses {rows} rows written since the new version went live")
         }
-        None => "a restore gives up what was written since the new version served, which cannot be counted"
+        None => "restoring the backup loses everything that clients have written since; the rows cannot be counted"
             .to_owned(),
     }
 }
 
-/// What everybody knows, and what to do about it; 0 stands for an agent that has not said yet.
+/// Feature 0 stands for an agent that has not announced itself yet.
 fn known(has: u32) -> String {
     if has == 0 {
-        "and an agent that joined has not said yet what it knows; it does so within seconds of its start"
-            .to_owned()
+        "and a new agent has not reported its version yet; try again a few seconds after it starts".to_owned()
     } else {
-        format!("{has} is known to everybody; update the agents that are behind")
+        format!("but some agents support only {has}; update the older agents")
     }
 }
 

@@ -4,6 +4,7 @@
 //! its backup, its number and its history, and agents do nothing that they would not do before the end.
 
 use super::{
+    Cause,
     rejection::Rejection,
     state::{Rollout, State, Status, StepPhase},
 };
@@ -100,24 +101,23 @@ pub fn candidate<'a>(state: &'a State, to: Option<&Version>) -> Result<&'a Rollo
     let found = state.rollout.as_ref().map_or_else(|| last_upgrade(state, to.is_some()), Ok);
     let found = found.map_err(Rejection::NoRollback)?;
     match to {
-        Some(to) if *to != found.plan.from => Err(Rejection::NoRollback(format!(
-            "rollout {} leads back to {}, not to {to}",
-            found.id, found.plan.from
-        ))),
+        Some(to) if *to != found.plan.from => Err(Rejection::NoRollback(Cause::OtherVersion {
+            rollout: found.id,
+            from: found.plan.from.clone(),
+            wanted: to.clone(),
+        })),
         Some(_) | None => Ok(found),
     }
 }
 
-fn last_upgrade(state: &State, further: bool) -> Result<&Rollout, String> {
+fn last_upgrade(state: &State, further: bool) -> Result<&Rollout, Cause> {
     for rollout in state.history.iter().rev() {
         let (id, plan) = (rollout.id, &rollout.plan);
         if rollout.has_tried(ActionKind::CleanUp) {
-            return Err(format!("the clean-up {id} has accepted the last upgrade"));
+            return Err(Cause::MadeFinal { rollout: id });
         }
         if plan.adopt.is_some() {
-            return Err(format!(
-                "rollout {id} adopted a database that was already migrated, and has no backup"
-            ));
+            return Err(Cause::Adopted { rollout: id });
         }
         let stands = match rollout.rollback_method() {
             Method::SwitchBack => !rollout.switched().is_empty(),
@@ -128,33 +128,25 @@ fn last_upgrade(state: &State, further: bool) -> Result<&Rollout, String> {
             return still_fits(state, rollout).map(|()| rollout.as_ref());
         }
         if rollout.way() == Direction::Forward && plan.from != plan.to {
-            return Err(format!("the plan of rollout {id} has no steps that lead back to {}", plan.from));
+            return Err(Cause::NoRollbackSteps { rollout: id, from: plan.from.clone() });
         }
         if rollout.way() != Direction::Forward && further && rollout.has_tried(ActionKind::Backup) {
-            return Err(format!(
-                "the members have {}, and no earlier upgrade can be rolled back, because rollout {id} has taken a later backup",
-                plan.from
-            ));
+            return Err(Cause::LaterBackup { rollout: id, from: plan.from.clone() });
         }
         if rollout.way() != Direction::Forward && !further {
-            return Err(format!(
-                "rollout {id} is {} already, and the members have {}",
-                rollout.status().word(),
-                plan.from
-            ));
+            let status = rollout.status().word().to_owned();
+            return Err(Cause::AlreadyRolledBack { rollout: id, status, from: plan.from.clone() });
         }
     }
-    Err("the log knows of no upgrade".to_owned())
+    Err(Cause::NoUpgrade)
 }
 
 /// Its steps must still reach every member, server and database.
-fn still_fits(state: &State, rollout: &Rollout) -> Result<(), String> {
+fn still_fits(state: &State, rollout: &Rollout) -> Result<(), Cause> {
     if let Some(member) = state.excluded.keys().find(|member| !rollout.excluded.has(member)) {
-        return Err(format!(
-            "{member} was excluded after the upgrade; include it, and exclude it again once the rollback has begun"
-        ));
+        return Err(Cause::ExcludedSince { member: member.clone() });
     }
-    let spec: &ClusterSpec = &state.config.as_ref().ok_or("no cluster file is in force")?.spec;
+    let spec: &ClusterSpec = &state.config.as_ref().ok_or(Cause::NoClusterFile)?.spec;
     RollbackNeeds::of(state, rollout).met_by(spec)
 }
 
@@ -202,11 +194,11 @@ impl RollbackNeeds {
     }
 
     /// Why the rollback is impossible under this cluster file, if it is.
-    pub fn met_by(&self, spec: &ClusterSpec) -> Result<(), String> {
+    pub fn met_by(&self, spec: &ClusterSpec) -> Result<(), Cause> {
         let now: BTreeSet<_> =
             spec.members.keys().filter(|member| !self.excluded.contains(*member)).cloned().collect();
         if let Some(member) = now.symmetric_difference(&self.members).next() {
-            return Err(format!("{member} was added, included or removed after the upgrade"));
+            return Err(Cause::MembersChanged { member: member.clone() });
         }
         // Servers come and go; the fencing table tells whether they hold the same database.
         let same_databases = spec.databases.keys().eq(self.databases.keys())
@@ -214,7 +206,7 @@ impl RollbackNeeds {
                 now.name == *name && now.instances.iter().any(|instance| instances.contains(instance))
             });
         if !same_databases || !spec.balancers.iter().map(|(name, b)| (name, &b.kind)).eq(&self.balancers) {
-            return Err("the cluster file names other databases or balancers than at the upgrade".to_owned());
+            return Err(Cause::TargetsChanged);
         }
         Ok(())
     }

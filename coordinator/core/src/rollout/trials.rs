@@ -1,6 +1,6 @@
 //! Trials that have ended are kept in the log, so that a verdict outlives its host and the next trial there.
 
-use super::{Command, Rejection, State, limits::TEXT_MAX};
+use super::{Cause, Command, Rejection, State, limits::TEXT_MAX};
 use crate::{
     ids::{DatabaseName, MemberName},
     plan::trial::{Trial, TrialHistory},
@@ -12,10 +12,10 @@ pub(super) fn with(state: &State, database: &DatabaseName, trial: &Trial) -> Res
         return Err(Rejection::UnknownMember(trial.on.clone()));
     }
     let Some(end) = &trial.end else {
-        return Err(Rejection::Limit("only a trial that has ended is kept".to_owned()));
+        return Err(Rejection::Limit(Cause::TrialRunning));
     };
     if [&end.told, &trial.by, &trial.way.profile].iter().any(|text| text.len() > TEXT_MAX) {
-        return Err(Rejection::Limit(format!("{TEXT_MAX} bytes of text")));
+        return Err(Rejection::Limit(Cause::TextBytes { max: TEXT_MAX }));
     }
     let mut trials = state.trials.clone();
     trials.add(database, trial);

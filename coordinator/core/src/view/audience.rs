@@ -80,7 +80,7 @@ fn withhold_in_rollout(rollout: &mut Rollout) {
         halt.error.iter_mut().for_each(|(_, text)| withhold(text));
     }
     rollout.incidents.failed_attempts.iter_mut().for_each(|attempt| withhold(&mut attempt.text));
-    rollout.events.iter_mut().for_each(|event| withhold(&mut event.text));
+    rollout.events.iter_mut().filter_map(|event| event.kind.quotation_mut()).for_each(withhold);
     rollout.trials.values_mut().for_each(withhold_in_trial);
 }
 

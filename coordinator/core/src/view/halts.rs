@@ -41,7 +41,7 @@ fn from_event(event: &Event) -> Option<HaltView> {
     Some(HaltView {
         since: event.time.0,
         ended: None,
-        code: event.text.strip_prefix("HALT: ")?.to_owned(),
+        code: event.kind.halt_code()?.to_owned(),
         step: None,
         cause: "details were not recorded; see the events".to_owned(),
         output: String::new(),
@@ -57,10 +57,8 @@ fn from_record(halt: &HaltRecord) -> HaltView {
         (halt.cause.code(), None)
     };
     let cause = match step.zip(halt.error.as_ref()) {
-        Some((step, (member, text))) => {
-            format!("step {step} failed on {member}: {}", crate::wording::failure(text))
-        }
-        None => halt.cause.describe(),
+        Some((step, (member, text))) => format!("step {step} failed on {member}: {text}"),
+        None => halt.cause.to_string(),
     };
     HaltView {
         since: halt.since.0,

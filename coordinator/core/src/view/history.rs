@@ -121,8 +121,10 @@ pub struct EventView {
     pub time: LogTime,
     /// Step, if one.
     pub step: Option<u32>,
-    /// What.
     pub text: String,
+    /// Whether it only tells how work is distributed.
+    #[serde(default)]
+    pub detail: bool,
 }
 
 /// All rollouts a state remembers.
@@ -165,7 +167,8 @@ pub fn events(rollout: &Rollout) -> Vec<EventView> {
         index: event.index.0,
         time: event.time,
         step: event.step.map(|step| step.0),
-        text: crate::wording::event(&event.text),
+        text: event.kind.to_string(),
+        detail: event.kind.is_detail(),
     };
     rollout.events.iter().map(event).collect()
 }

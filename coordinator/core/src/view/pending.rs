@@ -102,15 +102,13 @@ pub(crate) fn standing(state: &State, submission: &Submission) -> (PendingState,
         return (PendingState::Withdrawn, reason.trim_end_matches(": ").to_owned());
     }
     if let Err(rejection) = check_current(state, plan) {
-        return (PendingState::Outdated, crate::wording::rejection(&rejection));
+        return (PendingState::Outdated, rejection.to_string());
     }
     match check_approvals(state, &plan.hash, &plan.policy, by) {
         Ok(_) => (PendingState::Approved, String::new()),
         // Somebody else can start it.
-        Err(rejection @ Rejection::FourEyes(_)) => {
-            (PendingState::Approved, crate::wording::rejection(&rejection))
-        }
+        Err(rejection @ Rejection::FourEyes(_)) => (PendingState::Approved, rejection.to_string()),
         Err(Rejection::NotApproved { .. }) => (PendingState::Waiting, String::new()),
-        Err(rejection) => (PendingState::Waiting, crate::wording::rejection(&rejection)),
+        Err(rejection) => (PendingState::Waiting, rejection.to_string()),
     }
 }

@@ -45,12 +45,12 @@ pub(super) fn step_view(rollout: &Rollout, step: &crate::plan::Step) -> StepView
             by(member, token);
             (view.began, view.ended) = (Some(began.0), Some(ended.0));
             view.action_ms = *action_ms;
-            view.text = crate::wording::failure(evidence);
+            view.text = evidence.clone();
         }
         Some(StepPhase::Failed { member, token, at, code, text, .. }) => {
             by(member, token);
             view.ended = Some(at.0);
-            view.text = format!("{code}: {}", crate::wording::failure(text));
+            view.text = format!("{code}: {text}");
         }
         Some(StepPhase::Pending | StepPhase::NotNeeded) | None => {}
     }

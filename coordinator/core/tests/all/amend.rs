@@ -10,7 +10,7 @@ use lockkeeper_core::{
     identity::Role,
     ids::{PlanHash, StepId},
     plan::{ActionKind, Plan, Step, hash},
-    rollout::{Command, Reply, Status, StepPhase, command::Verdict, state::Event},
+    rollout::{Command, EventKind, Reply, Status, StepPhase, command::Verdict, state::Event},
 };
 
 /// The address that the members' health is asked at, wrong and right.
@@ -57,7 +57,7 @@ fn a_wrong_probe_is_mended_past_the_point_of_no_return() {
     assert_eq!(phase(&night, failed.id), &StepPhase::Pending);
     assert!(format!("{:?}", rollout.step(failed.id)).contains(PROBE.1), "the new text is what is done now");
     assert_eq!(night.ends(), "completed");
-    let started = |e: &&Event| e.text.starts_with("start-service") && e.text.contains("handed");
+    let started = |e: &&Event| matches!(e.kind, EventKind::Assigned { kind: ActionKind::StartService, .. });
     let done = night.group.state.history.back().unwrap();
     assert_eq!(done.events.iter().filter(started).count(), 3, "nobody was started again for a proof alone");
 }

@@ -62,7 +62,7 @@ pub fn phase(rollout: &Rollout, kind: ActionKind, target: &str) -> StepPhase {
 
 fn rejected(reply: &Reply) -> &str {
     match reply {
-        Reply::Rejected(Rejection::CannotExclude { reason, .. }) => reason,
+        Reply::Rejected(Rejection::CannotExclude { reason, .. }) => reason.sentence(),
         other => panic!("{other:?}"),
     }
 }
@@ -93,7 +93,7 @@ fn who_is_lost_is_left_out_and_comes_back_through_an_upgrade_of_its_own() {
     }
     let answered = OwedState::Accepted { by: "ola".into(), reason: "its disk died".into() };
     assert_eq!(done.owed[&OwedKey("front/n2".into())].state, answered);
-    assert!(done.events.iter().any(|e| e.text.contains("n2 is excluded by ola: its disk died")));
+    assert!(done.events.iter().any(|e| e.kind.to_string().contains("n2 is excluded by ola: its disk died")));
     assert_eq!(group.state.excluded[&member("n2")].version, Some(version("20.6.1")));
 
     group.up.insert(member("n2"));

@@ -10,7 +10,9 @@ use lockkeeper_core::{
     cluster::{OnUpgraderLoss, WayBack},
     identity::Role,
     plan::{ActionKind, Plan, SharedTarget},
-    rollout::{Command, OutcomeResult, Owner, Status, StepPhase, apply, limits, state::GrantState, why},
+    rollout::{
+        Command, EventKind, OutcomeResult, Owner, Status, StepPhase, apply, limits, state::GrantState, why,
+    },
 };
 
 fn by_the_plan(plan: &mut Plan) {
@@ -21,8 +23,12 @@ fn by_the_plan(plan: &mut Plan) {
 fn handed(night: &Night, kind: ActionKind) -> usize {
     let rollout = night.group.state.rollout.as_ref();
     let rollout = rollout.or(night.group.state.history.back().map(|done| &**done)).unwrap();
-    let word = format!("{kind} ");
-    rollout.events.iter().filter(|e| e.text.starts_with(&word) && e.text.contains("handed")).count()
+
+    rollout
+        .events
+        .iter()
+        .filter(|e| matches!(e.kind, EventKind::Assigned { kind: of, .. } if of == kind))
+        .count()
 }
 
 #[test]

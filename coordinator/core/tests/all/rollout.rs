@@ -11,7 +11,7 @@ use lockkeeper_core::{
     identity::Role,
     ids::StepId,
     plan::ActionKind,
-    rollout::{Command, Reply, Status, StepPhase, assignments_for, state::GrantState},
+    rollout::{Command, EventKind, Reply, Status, StepPhase, assignments_for, state::GrantState},
 };
 use proptest::prelude::*;
 use std::collections::BTreeSet;
@@ -163,7 +163,7 @@ fn a_rollout_without_faults_completes_and_owes_nothing() {
     let starts: Vec<_> = done
         .events
         .iter()
-        .filter(|e| e.text.starts_with("start-service") && e.text.contains("handed"))
+        .filter(|e| matches!(e.kind, EventKind::Assigned { kind: ActionKind::StartService, .. }))
         .filter_map(|e| e.step.and_then(|s| done.step(s)).map(|s| s.target.to_string()))
         .collect();
     assert_eq!(starts.len(), plan.bound.members.len());

@@ -8,7 +8,7 @@ use crate::common::{
 };
 use lockkeeper_core::{
     plan::ActionKind,
-    rollout::{Reply, State, apply, trust::FEATURE, why},
+    rollout::{EventKind, Reply, State, apply, trust::FEATURE, why},
     view::{self, picture},
     wording,
 };
@@ -43,19 +43,15 @@ fn rendered_plans_are_plain() {
 }
 
 #[test]
-fn events_keep_their_stored_words_and_only_assignments_are_details() {
+fn events_are_stored_as_values_and_only_assignments_are_details() {
     let mut night = Night::new(|_| {});
     night.until(ActionKind::UpgradeDatabase);
     let stored = &night.rollout().events;
-    assert!(stored.iter().any(|event| private_word(&event.text) == Some("owes")));
+    assert!(stored.iter().any(|event| matches!(event.kind, EventKind::ChangeRecorded { .. })));
     for (stored, shown) in stored.iter().zip(view::events(night.rollout())) {
-        let assigns = stored.text.contains(" handed to ") || stored.text.contains(" is executor of ");
-        assert_eq!(
-            [&stored.text, &shown.text].map(|text| wording::is_detail(text)),
-            [assigns; 2],
-            "{}",
-            shown.text
-        );
+        assert!(!matches!(stored.kind, EventKind::Text(_)), "{stored:?}");
+        let assigns = matches!(stored.kind, EventKind::Assigned { .. } | EventKind::ExecutorChosen { .. });
+        assert_eq!(shown.detail, assigns, "{}", shown.text);
     }
 }
 
@@ -83,7 +79,7 @@ let rollouts = play.group.state.history.iter().map(AsRef::as_ref).chain(&play.gr
         let mut state = State::default();
         for (index, envelope) in &play.group.log {
             if let Reply::Rejected(rejection) = apply(&mut state, *index, envelope) {
-                texts.insert(wording::rejection(&rejection));
+                texts.insert(rejection.to_string());
             }
         }
         texts.retain(|text| private_word(text).is_some());

@@ -467,7 +467,7 @@ async fn settings(query: &FactsQuery, looking: &Looking) -> Vec<Proof> {
 async fn ask(subject: &str, name: &SettingName, command: &CommandSpec, limit: Millis) -> Proof {
     let command = CommandSpec { timeout: command.timeout.min(limit), ..command.clone() };
     let seen = printed(&Values::default(), name, &command).await;
-    proof(subject, &format!("look at {name}"), seen.map(|value| format!("it is {value}")))
+    proof(subject, &format!("check {name}"), seen.map(|value| format!("it is {value}")))
 }
 
 async fn required(query: &FactsQuery) -> Vec<Proof> {

@@ -35,7 +35,7 @@ impl Steps {
         };
         let proof = |seen, warns| Proof {
             subject: APPLICATION.to_owned(),
-            act: "answer as ready".to_owned(),
+            act: "health check".to_owned(),
             seen,
             by: String::new(),
             warns,

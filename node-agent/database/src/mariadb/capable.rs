@@ -60,8 +60,8 @@ pub(super) const TABLES: &str = "
 impl Checks for MariaDb {
     async fn try_out(&self, found: &Found, restores: bool) -> Vec<(&'static str, Answer<String>)> {
         let mut acts = vec![
-            ("make and drop a login", self.make_login(found).await),
-            ("keep everybody out", self.keep_out(found).await),
+            ("create and drop a login", self.make_login(found).await),
+            ("lock out all clients", self.keep_out(found).await),
             ("find the application's account", self.heir(&found.server.session).await),
             ("end a session", self.end_others_session(found).await),
             ("see every write", see_writes(&found.server.session).await),
@@ -70,12 +70,12 @@ impl Checks for MariaDb {
         if restores {
             acts.push(("dump and restore the structure", self.structure(found).await));
         }
-        acts.push(("room for two copies", self.room(found).await));
+        acts.push(("disk space for two copies", self.room(found).await));
         // For the copy, or for the test restore of a dump.
         if let Err(refusal) =
             async { super::disks::server_room(&found.server.session, self.size(found).await?).await }.await
         {
-            acts.push(("room on the server", Err(refusal)));
+            acts.push(("disk space on the server", Err(refusal)));
         }
         // Without an answer the database is dumped.
         acts.extend(self.try_method(found).await.ok().flatten().map(|(act, seen)| (act, Ok(seen))));

@@ -58,8 +58,8 @@ impl Checks for Postgres {
         };
         let mut acts = vec![
             ("rights of the login", rights),
-            ("make and drop a login", make_login(session).await),
-            ("keep everybody out", self.could_shut(found).await),
+            ("create and drop a login", make_login(session).await),
+            ("lock out all clients", self.could_shut(found).await),
             ("end a session", self.end_session(found).await),
         ];
         let dumps = self.spec.way_back != WayBack::Copy;
@@ -85,14 +85,14 @@ impl Checks for Postgres {
                 if restores {
                     acts.extend(self.come_back(found).await);
                 }
-                acts.push(("room for two copies", self.room(found).await));
+                acts.push(("disk space for two copies", self.room(found).await));
             }
         }
         acts.extend(self.backup_advice(found).await.map(|advice| (BACKUP_ADVICE, Ok(advice))));
         if matches!(self.spec.way_back, WayBack::Program(_)) {
             acts.push(("ask the backup program", self.could_save(found).await));
         }
-        acts.push(("room on the server", self.check_server_room(found).await));
+        acts.push(("disk space on the server", self.check_server_room(found).await));
         if let Err(refusal) = async { super::invalid::none(&self.inspector(found).await?).await }.await {
             acts.push(("find every index valid", Err(refusal)));
         }
@@ -129,7 +129,7 @@ impl Postgres {
     async fn come_back(&self, found: &Found) -> Vec<(&'static str, Answer<String>)> {
         match self.structure(found).await {
             Ok(Tried::Whole(told)) => vec![("dump and restore its structure", Ok(told))],
-            Ok(Tried::Open(why)) => vec![("look at its structure", Ok(why))],
+            Ok(Tried::Open(why)) => vec![("check its structure", Ok(why))],
             Err(refusal) => vec![
                 ("dump and restore a table", self.dump_and_restore(found).await),
                 ("dump and restore its structure", Err(refusal)),

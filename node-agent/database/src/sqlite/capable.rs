@@ -13,7 +13,7 @@ impl Sqlite {
         };
         vec![
             ("make a file beside it", run(Sqlite::make_file).await),
-            ("room for two copies", run(Sqlite::room).await),
+            ("disk space for two copies", run(Sqlite::room).await),
         ]
     }
 

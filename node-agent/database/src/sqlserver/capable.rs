@@ -24,17 +24,17 @@ const AUTO_CLOSE: &str = "select convert(nvarchar(1), is_auto_close_on) from sys
 impl Checks for SqlServer {
     async fn try_out(&self, found: &Found, restores: bool) -> Vec<(&'static str, Answer<String>)> {
         let mut acts = vec![
-            ("make and drop a login", make_login(&found.server.session).await),
-            ("keep everybody out", self.could_shut(found).await),
+            ("create and drop a login", make_login(&found.server.session).await),
+            ("lock out all clients", self.could_shut(found).await),
             (
                 "end a session",
                 self.end_session(found, "select convert(nvarchar(10), @@spid)", "VIEW SERVER STATE").await,
             ),
             ("see every write", self.see_writes(&found.server.session).await),
-            ("read what the database is made of", self.describe(found).await),
+            ("read the catalog", self.describe(found).await),
         ];
         if !self.spec.access.holders.is_empty() {
-            acts.push(("let the declared holders in", self.could_hold(found).await));
+            acts.push(("enable the migration accounts", self.could_hold(found).await));
         }
         acts.push(("effect on other databases", neighbours::check(self, found).await));
         if sysadmin::is_accepted(&self.spec) {
@@ -48,7 +48,7 @@ impl Checks for SqlServer {
         if restores {
             acts.push(("back up a database", back_up(&found.server.session, snapshots).await));
         }
-        acts.push(("room for a copy", self.free(found).await));
+        acts.push(("disk space for a copy", self.free(found).await));
         acts
     }
 }

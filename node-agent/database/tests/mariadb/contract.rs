@@ -16,14 +16,14 @@ pub const RESERVED_NAMES: [&str; 3] = ["lockkeeper", "mysql", "MySQL"];
 /// After how many polls acts are cut.
 pub const CUTS: [u32; 12] = [1, 5, 12, 18, 24, 30, 36, 42, 50, 60, 75, 95];
 pub const ACTS: [&str; 8] = [
-    "make and drop a login",
-    "keep everybody out",
+    "create and drop a login",
+    "lock out all clients",
     "find the application's account",
     "end a session",
     "see every write",
     "dump and restore a table",
     "dump and restore the structure",
-    "room for two copies",
+    "disk space for two copies",
 ];
 
 /// Everything the application holds, as one text, without our code.

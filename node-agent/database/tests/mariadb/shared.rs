@@ -203,7 +203,7 @@ async fn who_is_let_in_by_privileges_on_several_databases_is_named_by_day() {
     for wide in ["grant select, insert on *.* to report@'%'", "grant select on `%`.* to report@'%'"] {
         bed.server.sql("", wide);
         let acts = executor.capabilities().await;
-        let (_, seen) = acts.iter().find(|(act, _)| *act == "keep everybody out").unwrap();
+        let (_, seen) = acts.iter().find(|(act, _)| *act == "lock out all clients").unwrap();
         let told = seen.clone().unwrap_err();
         assert!(told.code == "LK5209" && told.text.contains("report@%"), "{wide}: {told}");
         assert_eq!(refused(&executor, &Rollout::new("c-1").work("n1", Do::Shut, token(9))).await, "LK5209");
@@ -229,7 +229,7 @@ async fn who_a_view_acts_as_keeps_its_privileges_and_is_locked() {
     );
     let executor = bed.adapter("n1");
     let acts = executor.capabilities().await;
-    let (_, seen) = acts.iter().find(|(act, _)| *act == "keep everybody out").unwrap();
+    let (_, seen) = acts.iter().find(|(act, _)| *act == "lock out all clients").unwrap();
     assert!(seen.as_ref().unwrap().ends_with("have them as definer: app@%"), "{seen:?}");
     let mut rollout = Rollout::new("c-1");
     rollout.step(&executor, "n1", Do::Shut, token(14)).await;

@@ -90,7 +90,7 @@ async fn a_galera_node_that_keeps_schema_changes_to_itself_is_refused_and_still_
 #[tokio::test(flavor = "multi_thread")]
 async fn rules_for_passwords_are_told_with_the_way_out() {
     let bed = Bed::new();
-    let act = "make and drop a login";
+    let act = "create and drop a login";
     bed.server.sql("", "install soname 'simple_password_check'");
     let told = checked(&bed, act).await.unwrap_err();
     assert!(told.contains("LK5228") && told.contains("strict_password_validation"), "{told}");

@@ -94,11 +94,11 @@ async fn each_thing_that_an_administrator_cannot_do_is_named() {
         acts.into_iter().filter_map(|(act, seen)| Some((act, seen.err()?.code))).collect();
     let wanted = [
         "rights of the login",
-        "make and drop a login",
-        "keep everybody out",
+        "create and drop a login",
+        "lock out all clients",
         "dump and restore a table",
         "dump and restore its structure",
-        "room for two copies",
+        "disk space for two copies",
     ];
     assert_eq!(refused.iter().map(|(act, _)| *act).collect::<Vec<_>>(), wanted, "{refused:?}");
     assert_eq!(bed.everything(), before);
@@ -112,7 +112,7 @@ async fn a_superuser_that_nobody_declared_is_told_by_day() {
     spec.infrastructure.clear();
     let acts = bed.adapter_for("n1", spec).own_capabilities().await;
     let refused: Vec<_> = acts.into_iter().filter_map(|(act, seen)| Some((act, seen.err()?))).collect();
-    let [("keep everybody out", failure)] = refused.as_slice() else { panic!("{refused:?}") };
+    let [("lock out all clients", failure)] = refused.as_slice() else { panic!("{refused:?}") };
     assert!(failure.code == "LK5209" && failure.text.contains("superusers postgres"), "{failure}");
 }
 

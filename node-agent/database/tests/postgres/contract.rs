@@ -22,13 +22,13 @@ pub const RESERVED_NAMES: [&str; 1] = ["lockkeeper"];
 pub const CUTS: [u32; 11] = [1, 4, 9, 14, 19, 24, 29, 34, 40, 50, 70];
 pub const ACTS: [&str; 8] = [
     "rights of the login",
-    "make and drop a login",
-    "keep everybody out",
+    "create and drop a login",
+    "lock out all clients",
     "end a session",
     "work with the engine's programs",
     "dump and restore its structure",
-    "room for two copies",
-    "room on the server",
+    "disk space for two copies",
+    "disk space on the server",
 ];
 
 /// Everything the application holds, as one text, without our code.

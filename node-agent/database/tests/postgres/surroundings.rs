@@ -130,7 +130,7 @@ async fn place_and_sorting_come_back_and_slots_that_stay_are_named() {
         acts.iter().find(|(act, _)| *act == wanted).map(|(_, seen)| seen.clone().unwrap()).unwrap_or_default()
     };
     assert!(told("replication slots").contains("cdc of pgoutput"), "{acts:?}");
-    assert!(told("room on the server").contains("tablespace fast"), "{acts:?}");
+    assert!(told("disk space on the server").contains("tablespace fast"), "{acts:?}");
     let [_proven, restored] = night(&bed, |member| bed.adapter(member)).await;
     assert_eq!(bed.server.sql("postgres", made), before);
     assert!(restored.contains("replication slot cdc stayed with appdb_failed_set-7"), "{restored}");

@@ -124,7 +124,7 @@ async fn room_is_looked_for_in_both_places() {
     let spec = DatabaseSpec { backups: "/proc/backups".into(), ..bed.spec() };
     let acts = bed.adapter_for(spec).capabilities().await;
     let refused: Vec<&str> = acts.iter().filter(|(_, seen)| seen.is_err()).map(|(act, _)| *act).collect();
-    assert_eq!(refused, ["room for two copies"], "{acts:?}");
+    assert_eq!(refused, ["disk space for two copies"], "{acts:?}");
 }
 
 #[tokio::test]

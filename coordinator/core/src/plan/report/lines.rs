@@ -10,7 +10,6 @@ use crate::{
     ids::{MemberName, StepId},
     plan::{ActionKind, Phase, Plan, Step, Strategy, Target},
     time::Millis,
-    wording,
 };
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -134,7 +133,7 @@ fn line(plan: &Plan, group: &[&Step]) -> Line {
             .iter()
             .map(|s| s.undo.as_str())
             .find(|u| !u.is_empty())
-            .map(wording::label)
+            .map(str::to_owned)
             .unwrap_or_default(),
         about: lane_time(group),
         each: serial,

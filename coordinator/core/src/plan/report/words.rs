@@ -5,14 +5,13 @@ use crate::{
     ids::{MemberName, StepId},
     plan::{Action, Plan, Rehearsed, Step, Strategy, Target, action::Leftover},
     spec::{Door, WayBack},
-    wording,
 };
 use std::collections::BTreeSet;
 
 /// What a step does, for people, and what it is about.
 pub(super) fn what(plan: &Plan, step: &Step) -> String {
     let does = does(plan, step);
-    if step.about.is_empty() { does } else { format!("{does}: {}", wording::label(&step.about)) }
+    if step.about.is_empty() { does } else { format!("{does}: {}", step.about) }
 }
 
 fn does(plan: &Plan, step: &Step) -> String {
@@ -104,7 +103,7 @@ fn does(plan: &Plan, step: &Step) -> String {
         Action::Prove(prove) if prove.by_hand.is_empty() && prove.settle.0 == 0 => "health check".to_owned(),
         Action::Prove(prove) if prove.by_hand.is_empty() => format!("health check for {}", prove.settle),
         Action::Prove(prove) => {
-            format!("by hand (verified afterwards): {}", wording::label(&prove.by_hand.join("; ")))
+            format!("by hand (verified afterwards): {}", prove.by_hand.join("; "))
         }
         Action::Run(_) if step.action.reboots() => "reboot, wait for the agent".to_owned(),
         Action::Run(run) => {

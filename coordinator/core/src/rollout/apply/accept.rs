@@ -4,6 +4,7 @@ use super::At;
 use crate::{
     identity::Right,
     rollout::{
+        Cause,
         accepted::{ACCEPTED_KEPT, Accepted, Schemas},
         limits::TEXT_MAX,
         rejection::Rejection,
@@ -21,7 +22,7 @@ pub(super) fn accept(
 ) -> Result<(), Rejection> {
     let by = at.decider(Right::Operate, reason)?;
     if schemas.values().any(|schema| schema.len() > TEXT_MAX) {
-        return Err(Rejection::Limit(format!("a schema version has at most {TEXT_MAX} bytes")));
+        return Err(Rejection::Limit(Cause::SchemaBytes { max: TEXT_MAX }));
     }
     state.accepted.retain(|earlier| (&earlier.version, &earlier.schemas) != (version, schemas));
     if state.accepted.len() >= ACCEPTED_KEPT {

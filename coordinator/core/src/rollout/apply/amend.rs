@@ -11,7 +11,8 @@ use crate::{
     ids::{Attempt, DatabaseName, RolloutId},
     plan::Plan,
     rollout::{
-        amend::{amendment, made_again},
+        Cause, EventKind,
+        amend::amendment,
         limits,
         rejection::Rejection,
         state::{State, StepPhase, StepRecord},
@@ -29,7 +30,7 @@ pub(super) fn amend(state: &mut State, at: &At<'_>, plan: &Plan) -> Result<Rollo
     let rollout = active(state)?;
     let again = amendment(rollout, plan, floor)?;
     if rollout.amended.len() >= limits::AMENDMENTS_MAX {
-        return Err(Rejection::Limit(format!("{} amended plans", limits::AMENDMENTS_MAX)));
+        return Err(Rejection::Limit(Cause::Amendments { max: limits::AMENDMENTS_MAX }));
     }
     for id in failed_steps(rollout).collect::<Vec<_>>() {
         make_ready(rollout, at, id);
@@ -73,9 +74,12 @@ pub(super) fn amend(state: &mut State, at: &At<'_>, plan: &Plan) -> Result<Rollo
     rollout
         .executors
         .retain(|target, member| candidates.iter().any(|(of, who)| of == target && who.contains(member)));
-    let (new, old_hash, more) = (plan.hash.short(), old.hash.short(), made_again(&again));
-    let text = format!("goes on by plan {new} instead of {old_hash}, by {}{more}", by.name);
-    rollout.note(at.index, at.time, None, text);
+    let (by, repeated) = (by.name.clone(), Vec::from_iter(again));
+    rollout.note(
+        at,
+        None,
+        EventKind::Amended { by, old: old.hash.clone(), new: plan.hash.clone(), repeated },
+    );
     rollout.amended.push(old.hash.clone());
     rollout.approvals.extend(approvals);
     go_on(rollout);

@@ -6,7 +6,7 @@ use crate::{
     ids::{CredentialId, PlanHash},
     plan::PlanPolicy,
     rollout::{
-        limits,
+        Cause, limits,
         people::CREDENTIALS_FEATURE,
         rejection::Rejection,
         state::{Approval, State},
@@ -22,13 +22,10 @@ pub(super) fn approve(
 ) -> Result<(), Rejection> {
     let actor = at.actor(Right::Approve)?;
     if let Some(id) = credential.filter(|id| state.trust.is_revoked(id)) {
-        return Err(Rejection::Revoked(id.to_string()));
+        return Err(Rejection::Revoked(Cause::Credential { id: id.clone() }));
     }
     if !state.approvals.contains_key(plan) && state.approvals.len() >= limits::APPROVED_PLANS_MAX {
-        return Err(Rejection::Limit(format!(
-            "{} approved plans that were not applied",
-            limits::APPROVED_PLANS_MAX
-        )));
+        return Err(Rejection::Limit(Cause::ApprovedPlans { max: limits::APPROVED_PLANS_MAX }));
     }
     let approval = Approval {
         actor: actor.clone(),

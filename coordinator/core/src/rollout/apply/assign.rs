@@ -5,6 +5,7 @@ use crate::{
     ids::{Attempt, DatabaseName, MemberName, RolloutId, StepId, Token},
     plan::{ActionKind, SharedTarget, Step, Who},
     rollout::{
+        Cause, EventKind,
         marks::Mark,
         rejection::Rejection,
         rules::{Survey, standbys},
@@ -39,7 +40,7 @@ pub(super) fn assign(
     }
     check_who(rollout, &step, member)?;
     if !able.contains(&step.action.kind()) {
-        let reason = format!("its agent did not announce {}", step.action.kind());
+        let reason = Cause::NotAnnounced { kind: step.action.kind() };
         return Err(Rejection::WrongMember { step: id, member: member.clone(), reason });
     }
     let token = match &step.grant {
@@ -57,15 +58,14 @@ pub(super) fn assign(
         }
     };
     if step.irreversible {
-        rollout.pass_no_return(at.index, at.time, Some(id));
+        rollout.pass_no_return(at, Some(id));
     }
     let record =
         rollout.steps.entry(id).or_insert(StepRecord { attempt: Attempt(0), phase: StepPhase::Pending });
     record.attempt = Attempt(record.attempt.0 + 1);
     record.phase = StepPhase::Assigned { member: member.clone(), token, at: at.time, blocked: None };
-    let why = if once_more { " once more: somebody else let it in" } else { "" };
-    let text = format!("{} {} handed to {member}, token {token}{why}", step.action.kind(), step.target);
-    rollout.note(at.index, at.time, Some(id), text);
+    let (kind, target, member) = (step.action.kind(), step.target.clone(), member.clone());
+    rollout.note(at, Some(id), EventKind::Assigned { kind, target, member, token, again: once_more });
     if step.target.shared().is_some() {
         // Also where the step carries its grant's older token: every effect has a mark of its own.
         let (plan, token) = (rollout.plan.clone(), Token { generation: rollout.generation, index: at.index });
@@ -129,29 +129,27 @@ fn check_direction(rollout: &Rollout, step: &Step) -> Result<(), Rejection> {
 }
 
 fn check_who(rollout: &Rollout, step: &Step, member: &MemberName) -> Result<(), Rejection> {
-    let wrong = |reason: &str| {
-        Err(Rejection::WrongMember { step: step.id, member: member.clone(), reason: reason.to_owned() })
-    };
+    let wrong = |reason| Err(Rejection::WrongMember { step: step.id, member: member.clone(), reason });
     if rollout.excluded.has(member) {
-        return wrong("it is excluded");
+        return wrong(Cause::Excluded);
     }
     let executor = || step.target.shared().and_then(|t| rollout.executors.get(&t));
     let is_sole = step.target.shared().is_some_and(|t| rollout.plan.policy.is_sole_agent(&t, member));
     if !is_sole && rollout.grant_before(step).is_some_and(|grant| grant.member == *member) {
-        return wrong("it held the grant whose work is taken back");
+        return wrong(Cause::Migrated);
     }
     match &step.who {
         Who::Member(m) if m == member => Ok(()),
-        Who::Member(_) => wrong("it is another member's own step"),
+        Who::Member(_) => wrong(Cause::OtherMembersStep),
         Who::Executor if executor() == Some(member) => Ok(()),
-        Who::Executor => wrong("it is not the target's executor"),
-        Who::ExecutorNotHolder if executor() != Some(member) => wrong("it is not the target's executor"),
+        Who::Executor => wrong(Cause::NotExecutor),
+        Who::ExecutorNotHolder if executor() != Some(member) => wrong(Cause::NotExecutor),
         Who::ExecutorNotHolder if !is_sole && holder(rollout, step.grant.as_ref()) == Some(member) => {
-            wrong("it holds the grant")
+            wrong(Cause::Migrates)
         }
         Who::ExecutorNotHolder => Ok(()),
         Who::Holder(d) if holder(rollout, Some(d)) == Some(member) => Ok(()),
-        Who::Holder(_) => wrong("it does not hold the grant"),
+        Who::Holder(_) => wrong(Cause::DoesNotMigrate),
     }
 }
 
@@ -174,14 +172,12 @@ pub(super) fn set_executor(
         return Ok(());
     }
     let may = rollout.plan.policy.executors.iter().any(|(t, who)| t == target && who.contains(member));
-    let wrong = |reason: &str| {
-        Err(Rejection::WrongMember { step: StepId(0), member: member.clone(), reason: reason.to_owned() })
-    };
+    let wrong = |reason| Err(Rejection::WrongMember { step: StepId(0), member: member.clone(), reason });
     if !may {
-        return wrong("the plan does not name it as an executor of this target");
+        return wrong(Cause::NotNamedExecutor);
     }
     if rollout.excluded.has(member) {
-        return wrong("it is excluded");
+        return wrong(Cause::Excluded);
     }
     // An unsettled assignment may be frozen in front of its effect: until its agent's last word is committed, no
     // other agent acts on the target.
@@ -197,9 +193,9 @@ pub(super) fn set_executor(
         && holder(rollout, Some(d)) == Some(member)
         && !rollout.plan.policy.is_sole_agent(target, member)
     {
-        return wrong("it holds the grant");
+        return wrong(Cause::Migrates);
     }
     rollout.executors.insert(target.clone(), member.clone());
-    rollout.note(at.index, at.time, None, format!("{member} is executor of {target}"));
+    rollout.note(at, None, EventKind::ExecutorChosen { member: member.clone(), target: target.clone() });
     Ok(())
 }

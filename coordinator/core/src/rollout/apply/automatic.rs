@@ -5,12 +5,14 @@ use crate::{
     ids::RolloutId,
     plan::Action,
     rollout::{
-        automatic::{BY_POLICY, Stage, cancellable, is_unmodified, stage},
+        EventKind,
+        automatic::{Stage, cancellable, is_unmodified, stage},
         command::HaltCause,
         rejection::Rejection,
         rollback::Method,
         state::{Course, Decision, Restore, Rollout, State, StepPhase, Stop},
     },
+    stored::v1::text::BY_POLICY,
 };
 
 pub(super) fn auto_rollback(
@@ -25,7 +27,7 @@ pub(super) fn auto_rollback(
     match (stage(rollout), obstacle) {
         (Some(Stage::Turn), Some(obstacle)) => {
             let obstacle = clip(obstacle);
-            rollout.note(at.index, at.time, None, format!("no automatic rollback: {obstacle}"));
+            rollout.note(at, None, EventKind::RollbackDeclined { obstacle: obstacle.clone() });
             rollout.automatic.declined = Some((since, obstacle));
         }
         (Some(Stage::Turn), None) => turn(rollout, at, cause),
@@ -39,7 +41,7 @@ pub(super) fn auto_rollback(
             }
             rollout.automatic.continuations += 1;
             rollout.stop = None;
-            rollout.note(at.index, at.time, None, "automatic rollback continues");
+            rollout.note(at, None, EventKind::RollbackContinued);
         }
         _ => return Err(refusal),
     }
@@ -50,13 +52,17 @@ fn cancel(rollout: &mut Rollout, at: &At<'_>) {
     let running = cancellable(rollout).filter_map(|step| Some((step.id, rollout.record(step.id)?.attempt)));
     for (step, attempt) in running.collect::<Vec<_>>() {
         rollout.cancelled.insert(step, attempt);
-        rollout.note(at.index, at.time, Some(step), format!("cancelled by {BY_POLICY}"));
+        rollout.note(
+            at,
+            Some(step),
+            EventKind::Cancelled { by: BY_POLICY.to_owned(), reason: String::new() },
+        );
     }
 }
 
 fn turn(rollout: &mut Rollout, at: &At<'_>, cause: HaltCause) {
     let (by, reason, since) = (BY_POLICY.to_owned(), cause.code().to_owned(), at.time);
-    rollout.note(at.index, at.time, None, format!("automatic rollback begins: {reason}"));
+    rollout.note(at, None, EventKind::RollbackBegun { code: reason.clone() });
     cancel(rollout, at);
     match rollout.no_return().filter(|_| rollout.rollback_method() == Method::Restore) {
         Some(no_return) => {
@@ -81,8 +87,7 @@ fn keep_unmodified(rollout: &mut Rollout, at: &At<'_>) {
             && let Some(record) = rollout.steps.get_mut(&step.id)
         {
             record.phase = StepPhase::NotNeeded;
-            let text = format!("{} was not modified, and is not restored", restore.database);
-            rollout.note(at.index, at.time, Some(step.id), text);
+            rollout.note(at, Some(step.id), EventKind::RestoreSkipped { database: restore.database.clone() });
         }
     }
 }

@@ -5,11 +5,13 @@ use crate::{
     ids::StepId,
     plan::{Action, ActionKind, Direction, Step, StepValue},
     rollout::{
+        EventKind,
         command::HaltCause,
         health::{UNCHECKED, restart_mark},
         state::{Rollout, StepPhase},
         word::Word,
     },
+    stored::v1::text,
 };
 
 /// The code of a step that found the database changed since its backup.
@@ -20,10 +22,10 @@ pub(super) fn refute(rollout: &mut Rollout, at: &At<'_>, id: StepId, word: Word,
     let Some(record) = rollout.steps.get_mut(&id) else { return false };
     let StepPhase::Done { member, token, .. } = record.phase.clone() else { return false };
     let text = outcome::clip(text);
-    let note = format!("no longer true: {word}: {text}");
+    let note = EventKind::Refuted { code: word.into(), text: text.clone() };
     record.phase = StepPhase::Failed { member, token, at: at.time, code: word.into(), text, verdict: None };
     rollout.failures = rollout.failures.saturating_add(1);
-    rollout.note(at.index, at.time, Some(id), note);
+    rollout.note(at, Some(id), note);
     true
 }
 
@@ -46,7 +48,7 @@ pub(super) fn check_migration(rollout: &mut Rollout, at: &At<'_>, step: &Step) {
     } else {
         read != after
     };
-    let text = format!("the migration of {} succeeded, but now its schema reads {read}", upgrade.database);
+    let text = text::migration_lost(&upgrade.database, read);
     if contradicts && refute(rollout, at, step.id, Word::MigrationLost, &text) {
         outcome::halt(rollout, at, HaltCause::StepFailed { step: step.id, code: Word::MigrationLost.into() });
     }

@@ -6,17 +6,19 @@ use crate::{
     ids::{RolloutId, StepId},
     plan::{Action, Direction, Step, Target},
     rollout::{
+        EventKind,
         command::{BlockedReport, HaltCause, Verdict},
         rejection::Rejection,
         state::{Course, Decision, GrantState, Rollout, State, StepPhase},
         word::Word,
     },
+    stored::v1::text,
 };
 
 pub(super) fn pause(state: &mut State, at: &At<'_>, reason: &str) -> Result<(), Rejection> {
     let by = at.decider(Right::Operate, reason)?;
     let rollout = active(state)?;
-    rollout.note(at.index, at.time, None, format!("paused by {by}: {reason}"));
+    rollout.note(at, None, EventKind::Paused { by: by.clone(), reason: reason.to_owned() });
     rollout.course.set_pause(Some(Decision { by, reason: reason.to_owned(), since: at.time }));
     Ok(())
 }
@@ -27,7 +29,7 @@ pub(super) fn resume(state: &mut State, at: &At<'_>) -> Result<(), Rejection> {
     if let Some(failed) = failed_steps(rollout).next() {
         return Err(Rejection::FailedStep(failed));
     }
-    rollout.note(at.index, at.time, None, format!("resumed by {by}"));
+    rollout.note(at, None, EventKind::Resumed { by });
     go_on(rollout);
     Ok(())
 }
@@ -40,7 +42,7 @@ pub(super) fn abort(state: &mut State, at: &At<'_>, reason: &str) -> Result<(), 
         Course::Undo(_) => return Err(Rejection::WrongState { status: "aborting".into() }),
         Course::Forward { .. } | Course::Restore { .. } => return Err(Rejection::PastPointOfNoReturn),
     }
-    rollout.note(at.index, at.time, None, format!("aborted by {by}: {reason}"));
+    rollout.note(at, None, EventKind::Aborted { by: by.clone(), reason: reason.to_owned() });
     turn_back(rollout, Decision { by, reason: reason.to_owned(), since: at.time });
     Ok(())
 }
@@ -82,7 +84,7 @@ pub(super) fn retry(state: &mut State, at: &At<'_>, id: StepId) -> Result<(), Re
     let rollout = active(state)?;
     may_retry(rollout, id)?;
     make_ready(rollout, at, id);
-    rollout.note(at.index, at.time, Some(id), format!("retry by {by}"));
+    rollout.note(at, Some(id), EventKind::Retried { by });
     go_on_as_decided(rollout);
     Ok(())
 }
@@ -95,7 +97,7 @@ pub(super) fn cancel(state: &mut State, at: &At<'_>, id: StepId, reason: &str) -
         return Err(Rejection::NotUnderWay(id));
     }
     rollout.cancelled.insert(id, record.attempt);
-    rollout.note(at.index, at.time, Some(id), format!("cancelled by {by}: {reason}").trim_end_matches(": "));
+    rollout.note(at, Some(id), EventKind::Cancelled { by, reason: reason.to_owned() });
     Ok(())
 }
 
@@ -175,9 +177,10 @@ pub(super) fn halt(
 /// In a halt, whoever closes a grant is missed. Nobody else may do that before it is back or left out, so it is said of the step;
 /// the halt keeps its cause, by which people or the plan decide once the grant is closed.
 fn missed(rollout: &mut Rollout, at: &At<'_>, cause: &HaltCause) {
-    let (HaltCause::MemberLost { member, step: id } | HaltCause::NoAnswer { member, step: id }) = cause
-    else {
-        return;
+    let (member, id, text) = match cause {
+        HaltCause::MemberLost { member, step } => (member, step, text::member_lost(member, *step)),
+        HaltCause::NoAnswer { member, step } => (member, step, text::no_answer(member, *step)),
+        _ => return,
     };
     let closes = rollout.step(*id).is_some_and(|step| is_shutting(rollout, step));
     if closes
@@ -186,11 +189,11 @@ fn missed(rollout: &mut Rollout, at: &At<'_>, cause: &HaltCause) {
         && let StepPhase::Assigned { member: had, blocked, .. } = &mut record.phase
         && *had == *member
     {
-        let (code, text) = (cause.code().to_owned(), cause.to_string());
-        let line = format!("blocked: {code}: {text}");
+        let code = cause.code().to_owned();
+        let event = EventKind::Blocked { code: code.clone(), text: text.clone() };
         // What can be done changes with what else happens, so `why` says it.
         *blocked = Some(BlockedReport { code, text, remedy: String::new() });
-        rollout.note(at.index, at.time, Some(*id), line);
+        rollout.note(at, Some(*id), event);
     }
 }
 

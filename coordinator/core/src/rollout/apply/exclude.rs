@@ -11,13 +11,14 @@ use crate::{
     ids::{BalancerName, DatabaseName, MemberName, StepId},
     plan::{Action, ActionKind, Direction, OwedKey, SharedTarget, Step, StepValue, Target},
     rollout::{
-        automatic::BY_POLICY,
+        Cause, EventKind,
         command::HaltCause,
         excluded::{Exclusion, about, is_spared},
         limits,
         rejection::Rejection,
         state::{Grant, GrantState, Rollout, State, StepPhase},
     },
+    stored::v1::text,
     version::Version,
 };
 
@@ -29,7 +30,7 @@ pub(super) fn exclude(
     powered_off: bool,
 ) -> Result<(), Rejection> {
     let mut exclusion = decision(at, reason)?;
-    exclusion.off = powered_off.then(|| Exclusion::word_for_off(&exclusion.by, reason));
+    exclusion.off = powered_off.then(|| text::powered_off(&exclusion.by, reason));
     let alone = !at.actor(Right::Operate)?.role.may(Right::Administer);
     let spec = state.config.as_ref().map(|config| &config.spec);
     let spec = spec
@@ -41,7 +42,10 @@ pub(super) fn exclude(
             out_of_the_way(state, at, member, &off);
             return Ok(());
         }
-        return Err(no(member, format!("it is excluded already, by {}: {}", before.by, before.reason)));
+        return Err(no(
+            member,
+            Cause::AlreadyExcluded { by: before.by.clone(), reason: before.reason.clone() },
+        ));
     }
     match &mut state.rollout {
         Some(rollout) => {
@@ -75,7 +79,7 @@ pub(super) fn stopped(state: &mut State, at: &At<'_>, member: &MemberName) -> Re
     let exclusion = state.excluded.get_mut(member).ok_or_else(|| Rejection::NotExcluded(member.clone()))?;
     if exclusion.stopped.is_none() {
         exclusion.stopped = Some(at.time);
-        out_of_the_way(state, at, member, "its agent has stopped its application");
+        out_of_the_way(state, at, member, text::STOPPED_BY_AGENT);
     }
     Ok(())
 }
@@ -84,7 +88,8 @@ pub(super) fn stopped(state: &mut State, at: &At<'_>, member: &MemberName) -> Re
 fn out_of_the_way(state: &mut State, at: &At<'_>, member: &MemberName, why: &str) {
     if let Some(rollout) = &mut state.rollout {
         rollout.excluded.may_run.remove(member);
-        rollout.note(at.index, at.time, None, format!("{member}, excluded, does not run: {why}"));
+        let (member, evidence) = (member.clone(), why.to_owned());
+        rollout.note(at, None, EventKind::ExcludedMemberStopped { member, evidence });
     }
 }
 
@@ -101,11 +106,11 @@ pub(super) fn permit(
     }
     let permitted = &mut rollout.excluded.addresses;
     if !permitted.contains_key(address) && permitted.len() >= limits::ADDRESSES_MAX {
-        return Err(Rejection::Limit(format!("{} addresses", limits::ADDRESSES_MAX)));
+        return Err(Rejection::Limit(Cause::Addresses { max: limits::ADDRESSES_MAX }));
     }
-    let text = format!("{} permits that sessions from {address} are ended: {reason}", permission.by);
+    let (by, reason) = (permission.by.clone(), reason.to_owned());
     permitted.insert(address.clone(), permission);
-    rollout.note(at.index, at.time, None, text);
+    rollout.note(at, None, EventKind::AddressPermitted { address: address.clone(), by, reason });
     Ok(())
 }
 
@@ -114,21 +119,18 @@ pub(super) fn decision(at: &At<'_>, reason: &str) -> Result<Exclusion, Rejection
     Ok(Exclusion { by, reason: reason.to_owned(), at: at.time, version: None, stopped: None, off: None })
 }
 
-fn no(member: &MemberName, reason: impl Into<String>) -> Rejection {
-    Rejection::CannotExclude { member: member.clone(), reason: reason.into() }
+fn no(member: &MemberName, reason: Cause) -> Rejection {
+    Rejection::CannotExclude { member: member.clone(), reason }
 }
 
 /// Somebody must be left, and an operator alone goes no further than the floor.
 fn check_left(member: &MemberName, left: usize, floor: Option<u32>) -> Result<(), Rejection> {
     if left == 0 {
-        return Err(no(member, "it is the last member that is left"));
+        return Err(no(member, Cause::LastMember));
     }
     match floor {
         Some(floor) if left < usize::try_from(floor).unwrap_or(usize::MAX) => {
-            let text = format!(
-                "{left} would be left, an operator alone may go down to {floor}; an admin may go further"
-            );
-            Err(no(member, text))
+            Err(no(member, Cause::BelowFloor { left, floor }))
         }
         Some(_) | None => Ok(()),
     }
@@ -152,13 +154,13 @@ fn check(rollout: &Rollout, member: &MemberName, alone: bool, is_lost: bool) -> 
     let plan = &rollout.plan;
     let stays = |m: &&MemberName| *m != member && !rollout.excluded.has(m);
     if !plan.bound.members.contains_key(member) || rollout.excluded.has(member) {
-        return Err(no(member, "this rollout does not wait for it"));
+        return Err(no(member, Cause::NotInRollout));
     }
     let floor = plan.policy.exclude_floor.unwrap_or(1);
     check_left(member, plan.bound.members.keys().filter(stays).count(), alone.then_some(floor))?;
     let holds = rollout.grants.iter().find(|(_, g)| g.member == *member && g.state != GrantState::Closed);
     if let Some((database, _)) = holds {
-        return Err(no(member, format!("it holds the grant of {database}, and is proven out of it first")));
+        return Err(no(member, Cause::MustBeLockedOut { database: database.clone() }));
     }
     for step in plan.every_step() {
         let Some(StepPhase::Assigned { member: who, .. }) = rollout.phase(step.id) else {
@@ -166,13 +168,8 @@ fn check(rollout: &Rollout, member: &MemberName, alone: bool, is_lost: bool) -> 
         };
         let spared = is_spared(step) && about(step) == Some(member);
         if (who == member && !is_lost) || (who != member && spared) {
-            let text = format!(
-                "step {} ({} {}) is under way, its outcome comes first",
-                step.id,
-                step.action.kind(),
-                step.target
-            );
-            return Err(no(member, text));
+            let (kind, target) = (step.action.kind(), step.target.clone());
+            return Err(no(member, Cause::MemberStepRunning { step: step.id, kind, target }));
         }
     }
     for (target, candidates) in &plan.policy.executors {
@@ -188,27 +185,21 @@ fn check(rollout: &Rollout, member: &MemberName, alone: bool, is_lost: bool) -> 
             SharedTarget::Database(_) | SharedTarget::Balancer(_) => others.next().is_some(),
         };
         if !possible {
-            return Err(no(member, format!("nobody else can do what is left to do at {target}")));
+            return Err(no(member, Cause::NoOtherExecutor { target: target.clone() }));
         }
     }
-    if let Some(database) = sets_of(rollout, member).first() {
-        let set = format!("the backup set of {database} lies on it");
+    if let Some(database) = sets_of(rollout, member).into_iter().next().cloned() {
         match rollout.way() {
-            Direction::Restore => return Err(no(member, format!("{set}, and the way back needs it"))),
+            Direction::Restore => return Err(no(member, Cause::StoresNeededBackup { database })),
             // Before the point of no return another set is taken, and no way back before it needs one.
             Direction::Forward if rollout.no_return().is_some() && alone => {
-                return Err(no(
-                    member,
-                    format!("{set}, and without it nothing leads back; an admin may decide that"),
-                ));
+                return Err(no(member, Cause::StoresOnlyBackup { database }));
             }
             Direction::Forward | Direction::Undo => {}
         }
     }
     match serves(rollout, member).into_iter().find(|(_, drain)| drain.is_none()) {
-        Some((balancer, _)) => {
-            Err(no(member, format!("{balancer} sends users to it, and no step that is left takes it out")))
-        }
+        Some((balancer, _)) => Err(no(member, Cause::StillServes { balancer: balancer.clone() })),
         None => Ok(()),
     }
 }
@@ -313,7 +304,7 @@ fn stopped_before(rollout: &Rollout, member: &MemberName, counts_first_start: bo
             _ => {}
         }
     }
-    stop.map(|step| format!("step {step} stopped its application"))
+    stop.map(text::stopped_by_step)
 }
 
 /// The same, where a first start counts only if it has kept its login. Without one it cannot reach the database.
@@ -327,8 +318,8 @@ pub(in crate::rollout) fn stopped_by_rollout(rollout: &Rollout, member: &MemberN
 /// Excludes a member in the name of the policy.
 pub(super) fn unasked(rollout: &mut Rollout, at: &At<'_>, member: &MemberName) -> Exclusion {
     let exclusion = Exclusion {
-        by: BY_POLICY.to_owned(),
-        reason: "its agent does not answer".to_owned(),
+        by: text::BY_POLICY.to_owned(),
+        reason: text::AGENT_SILENT.to_owned(),
         at: at.time,
         version: version_of(rollout, member).cloned(),
         stopped: None,
@@ -380,14 +371,8 @@ fn leave_out(rollout: &mut Rollout, at: &At<'_>, member: &MemberName, exclusion:
             owed.state = exclusion.accepts();
         }
     }
-    let answers = if owed.is_empty() {
-        String::new()
-    } else {
-        let keys: Vec<&str> = owed.iter().map(|key| key.0.as_str()).collect();
-        format!("; {} answers for {}", exclusion.by, keys.join(" "))
-    };
-    let text = format!("{member} is excluded by {}: {}{answers}", exclusion.by, exclusion.reason);
-    rollout.note(at.index, at.time, None, text);
+    let (by, reason) = (exclusion.by.clone(), exclusion.reason.clone());
+    rollout.note(at, None, EventKind::MemberExcluded { member: member.clone(), by, reason, changes: owed });
     rollout.excluded.members.insert(member.clone(), exclusion.clone());
     if exclusion.may_run() {
         rollout.excluded.may_run.insert(member.clone());

@@ -6,11 +6,12 @@ use crate::{
     observe::{Fence, Replication},
     plan::{ActionKind, Direction, Step, StepValue, Target},
     rollout::{
-        Course, Rollout, StepPhase, Stop, Word,
+        Course, EventKind, Rollout, StepPhase, Stop, Word,
         command::{HaltCause, Verdict},
         replication::{Fact, FactKind, History},
         state::{GrantState, OwedState},
     },
+    stored::v1::text,
 };
 
 pub(super) fn primary_changed(
@@ -27,7 +28,7 @@ pub(super) fn primary_changed(
         .filter(|(kind, fact)| !has(&seen.fence, **kind, fact))
         .map(|(kind, _)| *kind)
         .collect();
-    rollout.note(at.index, at.time, None, announcement(database, seen, &history, &lost));
+    rollout.note(at, None, announcement(database, seen, &history, &lost));
 
     let (plan, target) = (rollout.plan.clone(), Target::Database(database.clone()));
     let on_database = |step: &&Step| step.target == target && step.action.on_database().is_some();
@@ -93,16 +94,19 @@ fn has(fence: &Fence, kind: FactKind, fact: &Fact) -> bool {
     witness >= Some(fact.token)
 }
 
-fn announcement(database: &DatabaseName, seen: &Replication, history: &History, lost: &[FactKind]) -> String {
-    let mut text = format!("{database} failed over to {} (timeline {})", seen.primary, seen.timeline);
-    for (title, is_lost) in [("verified there", false), ("not confirmed there", true)] {
-        let kinds = history.facts.keys().filter(|kind| lost.contains(kind) == is_lost);
-        let words: Vec<&str> = kinds.map(|kind| kind.word()).collect();
-        if !words.is_empty() {
-            text.push_str(&format!("; {title}: {}", words.join(", ")));
-        }
+fn announcement(
+    database: &DatabaseName,
+    seen: &Replication,
+    history: &History,
+    lost: &[FactKind],
+) -> EventKind {
+    EventKind::FailedOver {
+        database: database.clone(),
+        primary: seen.primary.clone(),
+        timeline: seen.timeline,
+        kept: history.facts.keys().filter(|kind| !lost.contains(kind)).copied().collect(),
+        lost: lost.to_vec(),
     }
-    text
 }
 
 /// Agents give these steps up as if a person had cancelled them.
@@ -165,14 +169,15 @@ fn end_attempt(
     grant.verdict = is_closed.then_some(Verdict::Touched);
     grant.restore_first = false;
     let code = String::from(Word::DatabaseFailover);
-    let mut text =
-        format!("{database} failed over to {}, which may have only a part of the migration", seen.primary);
-    match &record.phase {
-        StepPhase::Failed { code: earlier, text: why, .. } if *earlier != code => {
-            text.push_str(&format!("; before that was known: {earlier}: {why}"));
+    let earlier = match &record.phase {
+        StepPhase::Failed { code: earlier, text, .. } if *earlier != code => {
+            Some((earlier.as_str(), text.as_str()))
         }
-        StepPhase::Assigned { .. } => drop(rollout.cancelled.insert(id, record.attempt)),
-        _ => {}
+        _ => None,
+    };
+    let text = text::failed_over(database, &seen.primary, earlier);
+    if matches!(record.phase, StepPhase::Assigned { .. }) {
+        rollout.cancelled.insert(id, record.attempt);
     }
     record.phase = StepPhase::Failed {
         member: grant.member.clone(),

@@ -4,7 +4,7 @@ use super::{At, active_is};
 use crate::{
     ids::RolloutId,
     rollout::{
-        left, limits,
+        EventKind, left, limits,
         rejection::Rejection,
         rules::standbys,
         state::{GrantState, Rollout, State, StepPhase, Stop},
@@ -16,7 +16,7 @@ pub(super) fn finish(state: &mut State, at: &At<'_>, id: RolloutId) -> Result<Ro
     let rollout = active_is(state, id)?;
     may_finish(rollout)?;
     rollout.stop = Some(Stop::Ended { at: at.time });
-    rollout.note(at.index, at.time, None, rollout.status().word());
+    rollout.note(at, None, EventKind::Ended { status: rollout.status().word().to_owned() });
     if let Some(done) = state.rollout.take() {
         left::note_ended(state, &done);
         if state.history.len() >= limits::ROLLOUTS_KEPT {

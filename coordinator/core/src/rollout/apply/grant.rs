@@ -8,12 +8,14 @@ use crate::{
         action::{DatabaseAction, SchemaJudge, UpgradeDatabase},
     },
     rollout::{
+        Cause, EventKind,
         command::Verdict,
         rejection::Rejection,
         rules::Survey,
         state::{Grant, GrantState, Rollout, State, StepPhase},
         word::Word,
     },
+    stored::v1::text,
 };
 use std::collections::BTreeMap;
 
@@ -43,21 +45,19 @@ pub(super) fn elect(
         }
     }
     Survey::of(rollout).check(&first)?;
-    let wrong = |reason: &str| {
-        Err(Rejection::WrongMember { step: upgrade.id, member: member.clone(), reason: reason.to_owned() })
-    };
+    let wrong = |reason| Err(Rejection::WrongMember { step: upgrade.id, member: member.clone(), reason });
     if !rollout.plan.policy.upgraders.get(database).is_some_and(|who| who.contains(member)) {
-        return wrong("the plan does not name it as an upgrader");
+        return wrong(Cause::NotNamedMigrator);
     }
     if rollout.excluded.has(member) {
-        return wrong("it is excluded");
+        return wrong(Cause::Excluded);
     }
     let target = SharedTarget::Database(database.clone());
     if rollout.executors.get(&target) == Some(member) && !rollout.plan.policy.is_sole_agent(&target, member) {
-        return wrong("it is the executor of this database's door");
+        return wrong(Cause::ManagesLockout);
     }
     if let Some(named) = rollout.successors.get(database).filter(|named| *named != member) {
-        return wrong(&format!("the take-over named {named}"));
+        return wrong(Cause::OtherSuccessor { member: named.clone() });
     }
     let token = Token { generation: rollout.generation, index: at.index };
     let grant = Grant {
@@ -74,12 +74,7 @@ pub(super) fn elect(
     rollout.successors.remove(database);
     // What an earlier grant left is no judgement of what this one leaves.
     rollout.outputs.remove(&StepValue::Judge.of(database));
-    rollout.note(
-        at.index,
-        at.time,
-        None,
-        format!("{member} is elected to upgrade {database}, token {token}"),
-    );
+    rollout.note(at, None, EventKind::Elected { member: member.clone(), database: database.clone(), token });
     Ok(())
 }
 
@@ -141,18 +136,12 @@ pub(super) fn closed(rollout: &mut Rollout, at: &At<'_>, database: &DatabaseName
             StepPhase::Assigned { member, token, at: began, .. }
                 if verdict == Verdict::Finished && !at.observes =>
             {
-                let evidence = format!(
-                    "{member} was lost; the database was judged finished ({})",
-                    judged.as_deref().unwrap_or("")
-                );
+                let evidence = text::lost_but_finished(&member, judged.as_deref().unwrap_or(""));
                 record.phase =
                     StepPhase::Done { member, token, began, ended: at.time, evidence, action_ms: None };
             }
             StepPhase::Assigned { member, token, .. } => {
-                let text = format!(
-                    "{member} was lost and is proven out; the database reads {}",
-                    judged.as_deref().unwrap_or("nothing")
-                );
+                let text = text::lost_and_locked_out(at.typed, &member, judged.as_deref());
                 record.phase = StepPhase::Failed {
                     member,
                     token,
@@ -191,6 +180,7 @@ pub(super) fn closed(rollout: &mut Rollout, at: &At<'_>, database: &DatabaseName
 /// What a database reads after its set was put back between two grants: it must be untouched again. Answers what is wrong.
 pub(super) fn renewed(
     rollout: &mut Rollout,
+    at: &At<'_>,
     step: &Step,
     outputs: &BTreeMap<String, String>,
 ) -> Result<(), String> {
@@ -212,13 +202,7 @@ pub(super) fn renewed(
         return Ok(());
     }
     let before = schema.map(|schema| schema.before).unwrap_or_default();
-    Err(format!(
-        "{database} reads {} after its restore, and read {before:?} before the upgrade",
-        match read {
-            Some(value) => format!("{value:?}"),
-            None => "nothing".to_owned(),
-        }
-    ))
+    Err(text::restored_differently(at.typed, database, read, &before))
 }
 
 /// Whether the tool was never started and nothing else can tell: without a value before, the judge does not know

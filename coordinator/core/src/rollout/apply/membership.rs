@@ -6,6 +6,7 @@ use crate::{
     ids::{ClusterId, ClusterName, Digest, Generation, MemberName},
     plan::ActionKind,
     rollout::{
+        Cause,
         command::Enrol,
         limits,
         rejection::Rejection,
@@ -23,7 +24,7 @@ pub(super) fn init(
 ) -> Result<(), Rejection> {
     match &state.group {
         Some(group) if group.cluster == *cluster && group.generation == generation => Ok(()),
-        Some(_) => Err(Rejection::NotInitialised("the group was initialised already".into())),
+        Some(_) => Err(Rejection::NotInitialised(Cause::AlreadyInitialised)),
         None => {
             state.group = Some(Group { cluster: cluster.clone(), name: name.clone(), generation });
             Ok(())
@@ -33,7 +34,7 @@ pub(super) fn init(
 
 pub(super) fn enrol(state: &mut State, at: &At<'_>, enrol: &Enrol) -> Result<(), Rejection> {
     if state.group.is_none() {
-        return Err(Rejection::NotInitialised("the group is not initialised".into()));
+        return Err(Rejection::NotInitialised(Cause::NotInitialised));
     }
     let known = state.nodes.get(&enrol.member);
     if known.is_some_and(|n| n.id == enrol.node_id && n.incarnation == enrol.incarnation) {
@@ -41,31 +42,37 @@ pub(super) fn enrol(state: &mut State, at: &At<'_>, enrol: &Enrol) -> Result<(),
     }
     match &enrol.token {
         None if state.nodes.is_empty() => {}
-        None => return Err(Rejection::BadJoinToken("a token is needed".into())),
+        None => return Err(Rejection::BadJoinToken(Cause::TokenMissing)),
         Some(hash) => {
-            let refuse = |why: &str| Err(Rejection::BadJoinToken(why.into()));
+            let refuse = |why| Err(Rejection::BadJoinToken(why));
             match state.join_tokens.get(hash) {
-                None => return refuse("unknown"),
-                Some(token) if token.used.is_some() => return refuse("already used"),
-                Some(token) if token.expires < at.time => return refuse("expired"),
-                Some(token) if token.member != enrol.member => return refuse("made for another member"),
+                None => return refuse(Cause::TokenUnknown),
+                Some(token) if token.used.is_some() => return refuse(Cause::TokenUsed),
+                Some(token) if token.expires < at.time => return refuse(Cause::TokenExpired),
+                Some(token) if token.member != enrol.member => return refuse(Cause::TokenOfOtherMember),
                 Some(_) => {}
             }
         }
     }
     if enrol.node_id < state.next_node() {
-        return Err(Rejection::InUse(format!("node id {} is not above all earlier ones", enrol.node_id)));
+        return Err(Rejection::InUse(Cause::NodeIdUsed { id: enrol.node_id }));
     }
     if let Some((name, _)) =
         state.nodes.iter().find(|(m, n)| **m != enrol.member && n.address == enrol.address)
     {
-        return Err(Rejection::InUse(format!("address {} by {name}", enrol.address)));
+        return Err(Rejection::InUse(Cause::AddressUsed {
+            address: enrol.address.clone(),
+            member: name.clone(),
+        }));
     }
     if state.trust.leaving.contains(&enrol.member) {
-        return Err(Rejection::InUse(format!("{} is still being removed", enrol.member)));
+        return Err(Rejection::InUse(Cause::StillLeaving { member: enrol.member.clone() }));
     }
     if enrol.incarnation < state.next_incarnation(&enrol.member) {
-        return Err(Rejection::InUse(format!("incarnation {} of {}", enrol.incarnation, enrol.member)));
+        return Err(Rejection::InUse(Cause::IncarnationUsed {
+            incarnation: enrol.incarnation,
+            member: enrol.member.clone(),
+        }));
     }
     if let Some(old) = known {
         state.revoked.insert((enrol.member.clone(), old.incarnation));
@@ -101,7 +108,7 @@ pub(super) fn guard_opened(
         return Err(Rejection::UnknownMember(member.clone()));
     }
     if opening.by.len() > limits::TEXT_MAX || opening.reason.len() > limits::TEXT_MAX {
-        return Err(Rejection::Limit(format!("{} bytes of text", limits::TEXT_MAX)));
+        return Err(Rejection::Limit(Cause::TextBytes { max: limits::TEXT_MAX }));
     }
     state.guard_openings.insert(member.clone(), opening.clone());
     Ok(())
@@ -120,7 +127,7 @@ pub(super) fn token_create(
         state.join_tokens.retain(|_, t| t.used.is_none() && t.expires >= at.time);
     }
     if state.join_tokens.len() >= limits::JOIN_TOKENS_MAX {
-        return Err(Rejection::Limit(format!("{} open join tokens", limits::JOIN_TOKENS_MAX)));
+        return Err(Rejection::Limit(Cause::JoinTokens { max: limits::JOIN_TOKENS_MAX }));
     }
     state.join_tokens.insert(hash.clone(), JoinToken { member: member.clone(), expires, used: None });
     Ok(())

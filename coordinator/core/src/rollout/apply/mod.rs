@@ -32,18 +32,19 @@ mod takeover;
 mod trust;
 
 use super::{
-    audited,
+    Cause, EventKind,
     command::{Command, Envelope, Reply},
     limits,
     people::CREDENTIALS_FEATURE,
     rejection::Rejection,
-    state::{Rollout, State},
+    state::{Course, Event, Rollout, State},
     trials,
 };
 use crate::{
     audit::AuditEntry,
     identity::{Actor, Right, Role},
-    ids::{LogIndex, RequestId, RolloutId},
+    ids::{LogIndex, RequestId, RolloutId, StepId},
+    stored::v1::{self, TYPED_FEATURE},
     time::LogTime,
 };
 use legal::StatusKind;
@@ -70,6 +71,8 @@ pub(super) struct At<'a> {
     observes: bool,
     /// The same for `automatic::UNATTENDED_FEATURE`.
     unattended: bool,
+    /// The same for [`TYPED_FEATURE`].
+    typed: bool,
 }
 
 /// Applies the command at `index`. The same prefix of commands gives the same state on every build.
@@ -95,19 +98,21 @@ pub fn apply_audited(state: &mut State, index: LogIndex, envelope: &Envelope) ->
         trace: &envelope.trace,
         observes: state.floor() >= super::health::OBSERVED_FEATURE,
         unattended: state.floor() >= super::automatic::UNATTENDED_FEATURE,
+        typed: state.floor() >= TYPED_FEATURE,
     };
     let reply = match change(state, &at, &envelope.command) {
         Ok(rollout) => Reply::Applied { index, rollout },
         Err(rejection) => Reply::Rejected(rejection),
     };
     incidents::track_halt(state, &at, envelope.command.kind());
-    let entry = audited::entry(&state.audit, index, state.time, envelope, &reply);
+    let entry = v1::audit_entry(&state.audit, index, state.time, envelope, &reply, at.typed);
     state.audit = entry.head();
     if envelope.actor.is_some() {
         if state.requests.len() >= limits::REQUESTS_KEPT {
             state.requests.pop_front();
         }
-        state.requests.push_back((envelope.id.clone(), reply.clone()));
+        let kept = if at.typed { reply.clone() } else { v1::untyped(&reply, Cause::sentence) };
+        state.requests.push_back((envelope.id.clone(), kept));
     }
     (reply, Some(entry))
 }
@@ -123,6 +128,7 @@ pub fn dry_run(state: &State, actor: &Actor, command: &Command) -> Result<State,
         trace: "",
         observes: state.floor() >= super::health::OBSERVED_FEATURE,
         unattended: state.floor() >= super::automatic::UNATTENDED_FEATURE,
+        typed: state.floor() >= TYPED_FEATURE,
     };
     change(&mut next, &at, command).map(|_| next)
 }
@@ -224,6 +230,25 @@ fn active_is(state: &mut State, id: RolloutId) -> Result<&mut Rollout, Rejection
     state.rollout.as_mut().filter(|r| r.id == id).ok_or(Rejection::NoRollout)
 }
 
+impl Rollout {
+    /// Adds an event to the history, dropping the oldest past the bound.
+    fn note(&mut self, at: &At<'_>, step: Option<StepId>, kind: EventKind) {
+        if self.events.len() >= limits::EVENTS_KEPT {
+            self.events.remove(0);
+        }
+        let kind = if at.typed { kind } else { EventKind::Text(kind.sentence()) };
+        self.events.push(Event { index: at.index, time: at.time, step, kind });
+    }
+
+    /// Remembers that the point of no return is passed now, unless it was before.
+    fn pass_no_return(&mut self, at: &At<'_>, step: Option<StepId>) {
+        if let Course::Forward { no_return: no_return @ None, .. } = &mut self.course {
+            *no_return = Some(at.time);
+            self.note(at, step, EventKind::NoReturnPassed);
+        }
+    }
+}
+
 impl At<'_> {
     /// The person behind the command, if the role carries `right`.
     fn actor(&self, right: Right) -> Result<&Actor, Rejection> {
@@ -240,7 +265,7 @@ impl At<'_> {
     fn decider(&self, right: Right, reason: &str) -> Result<String, Rejection> {
         let by = self.actor(right)?.name.clone();
         if reason.len() > limits::TEXT_MAX {
-            return Err(Rejection::Limit(format!("a reason has at most {} bytes", limits::TEXT_MAX)));
+            return Err(Rejection::Limit(Cause::ReasonBytes { max: limits::TEXT_MAX }));
         }
         Ok(by)
     }

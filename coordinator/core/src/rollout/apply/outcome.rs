@@ -4,6 +4,7 @@ use super::{At, active, grant, owed};
 use crate::{
     plan::{ActionKind, Direction, Step, StepValue},
     rollout::{
+        Cause, EventKind,
         command::{AttemptRef, BlockedReport, HaltCause, OutcomeResult},
         limits,
         marks::TWIN_GROUP,
@@ -11,6 +12,7 @@ use crate::{
         state::{GrantState, OwedState, Rollout, State, StepPhase, Stop},
         word::Word,
     },
+    stored::v1::text,
 };
 
 pub(super) fn blocked(
@@ -26,12 +28,12 @@ pub(super) fn blocked(
     {
         *blocked = report.map(|report| BlockedReport { text: clip(&report.text), ..report.clone() });
     }
-    let text = match report {
-        Some(report) if report.goes_on() => format!("not proven yet: {}", report.text),
-        Some(report) => format!("blocked: {}: {}", report.code, report.text),
-        None => "no longer blocked".to_owned(),
+    let event = match report {
+        Some(report) if report.goes_on() => EventKind::NotHealthyYet { text: report.text.clone() },
+        Some(report) => EventKind::Blocked { code: report.code.clone(), text: report.text.clone() },
+        None => EventKind::Unblocked,
     };
-    rollout.note(at.index, at.time, Some(attempt.step), text);
+    rollout.note(at, Some(attempt.step), event);
     Ok(())
 }
 
@@ -49,18 +51,13 @@ pub(super) fn outcome(
     let step = rollout.step(attempt.step).ok_or(Rejection::UnknownStep(attempt.step))?.clone();
     if rollout.is_interrupted(step.id) {
         set(rollout, &step, StepPhase::Pending);
-        rollout.note(at.index, at.time, Some(step.id), "interrupted by a database failover");
+        rollout.note(at, Some(step.id), EventKind::Interrupted);
         return Ok(());
     }
     match result {
         OutcomeResult::Dropped => {
             set(rollout, &step, StepPhase::Pending);
-            rollout.note(
-                at.index,
-                at.time,
-                Some(step.id),
-                format!("{} gave it back unstarted", attempt.member),
-            );
+            rollout.note(at, Some(step.id), EventKind::Dropped { member: attempt.member.clone() });
         }
         OutcomeResult::Failed { code, text, verdict } => {
             super::incidents::record_failure(rollout, at, attempt, code, text);
@@ -76,7 +73,7 @@ pub(super) fn outcome(
         }
         OutcomeResult::Done { evidence, outputs, read_back, action_ms } => {
             if outputs.len() > limits::OUTPUTS_MAX || outputs.values().any(|v| v.len() > limits::TEXT_MAX) {
-                return Err(Rejection::Limit("outputs of a step".into()));
+                return Err(Rejection::Limit(Cause::Outputs));
             }
             if let Some(key) = gives_back_wrongly(rollout, &step, read_back.as_deref()) {
                 let phase = StepPhase::Failed {
@@ -84,14 +81,14 @@ pub(super) fn outcome(
                     token: attempt.token,
                     at: at.time,
                     code: Word::OwedDiffers.into(),
-                    text: format!("{key} reads back as {:?}", read_back.as_deref().unwrap_or("")),
+                    text: text::read_back(&key, read_back.as_deref().unwrap_or("")),
                     verdict: None,
                 };
                 set(rollout, &step, phase);
                 halt(rollout, at, HaltCause::OwedDiffers { key });
                 return Ok(());
             }
-            if let Err(text) = grant::renewed(rollout, &step, outputs) {
+            if let Err(text) = grant::renewed(rollout, at, &step, outputs) {
                 let code: String = Word::StillTouched.into();
                 let phase = StepPhase::Failed {
                     member: attempt.member.clone(),
@@ -129,13 +126,9 @@ pub(super) fn outcome(
             if at.observes {
                 super::replication::record(rollout, at, &step, attempt.token);
             }
-            rollout.note(
-                at.index,
-                at.time,
-                Some(step.id),
-                format!("{} {} done", step.action.kind(), step.target),
-            );
-            if step.action.kind() == ActionKind::CloseGrant
+            let (kind, target) = (step.action.kind(), step.target.clone());
+            rollout.note(at, Some(step.id), EventKind::Done { kind, target });
+            if kind == ActionKind::CloseGrant
                 && let Some(database) = &step.grant
             {
                 grant::closed(rollout, at, database);
@@ -169,12 +162,8 @@ fn set(rollout: &mut Rollout, step: &Step, phase: StepPhase) {
 fn failed(rollout: &mut Rollout, at: &At<'_>, step: &Step, code: &str, phase: StepPhase) {
     rollout.failures = rollout.failures.saturating_add(1);
     set(rollout, step, phase);
-    rollout.note(
-        at.index,
-        at.time,
-        Some(step.id),
-        format!("{} {} failed: {code}", step.action.kind(), step.target),
-    );
+    let (kind, target) = (step.action.kind(), step.target.clone());
+    rollout.note(at, Some(step.id), EventKind::Failed { kind, target, code: code.to_owned() });
     if let Some(grant) = step.grant.as_ref().and_then(|d| rollout.grants.get_mut(d))
         && grant.state == GrantState::Open
     {
@@ -185,7 +174,7 @@ fn failed(rollout: &mut Rollout, at: &At<'_>, step: &Step, code: &str, phase: St
         // Said in the place of an earlier cause: until a person has settled which group is the real one, nothing else
         // helps, and trying again by itself cannot.
         let cause = HaltCause::TwinGroup { step: step.id };
-        rollout.note(at.index, at.time, None, format!("HALT: {}", cause.code()));
+        rollout.note(at, None, EventKind::Halted { code: cause.code().to_owned() });
         rollout.stop = Some(Stop::Halted { cause, since: at.time });
         return;
     }
@@ -208,7 +197,7 @@ fn failed(rollout: &mut Rollout, at: &At<'_>, step: &Step, code: &str, phase: St
 /// Drains and doors stay as they are; only the first cause is kept.
 pub(super) fn halt(rollout: &mut Rollout, at: &At<'_>, cause: HaltCause) {
     if rollout.halted().is_none() {
-        rollout.note(at.index, at.time, None, format!("HALT: {}", cause.code()));
+        rollout.note(at, None, EventKind::Halted { code: cause.code().to_owned() });
         rollout.stop = Some(Stop::Halted { cause, since: at.time });
     }
 }

@@ -5,6 +5,7 @@ use crate::{
     identity::Right,
     plan::OwedKey,
     rollout::{
+        Cause, EventKind,
         command::AttemptRef,
         excluded::Exclusion,
         limits,
@@ -20,7 +21,7 @@ pub(super) fn intent(
     captured: &str,
 ) -> Result<(), Rejection> {
     if captured.len() > limits::TEXT_MAX {
-        return Err(Rejection::Limit(format!("captured values have at most {} bytes", limits::TEXT_MAX)));
+        return Err(Rejection::Limit(Cause::CapturedBytes { max: limits::TEXT_MAX }));
     }
     let rollout = active(state)?;
     assigned(rollout, attempt)?;
@@ -40,7 +41,7 @@ pub(super) fn intent(
         let state = left_out.unwrap_or(OwedState::Intent);
         let owed = Owed { captured: captured.to_owned(), step: attempt.step, since: at.time, state };
         rollout.owed.insert(key.clone(), owed);
-        rollout.note(at.index, at.time, Some(attempt.step), format!("owes {key}"));
+        rollout.note(at, Some(attempt.step), EventKind::ChangeRecorded { key });
     }
     Ok(())
 }
@@ -54,7 +55,7 @@ pub(super) fn accept(state: &mut State, at: &At<'_>, key: &OwedKey, reason: &str
         .filter(|o| o.state.is_open())
         .ok_or_else(|| Rejection::NotOwed(key.clone()))?;
     owed.state = OwedState::Accepted { by: by.clone(), reason: reason.to_owned() };
-    rollout.note(at.index, at.time, None, format!("{by} answers for {key}: {reason}"));
+    rollout.note(at, None, EventKind::ChangeAccepted { by, key: key.clone(), reason: reason.to_owned() });
     Ok(())
 }
 

@@ -5,7 +5,7 @@ use crate::{
     identity::Right,
     ids::{ActorName, CredentialId},
     rollout::{
-        limits,
+        Cause, limits,
         people::{Credential, CredentialKind, EVERYBODY, PeopleCommand, RenewalPermit},
         rejection::Rejection,
         state::State,
@@ -68,7 +68,7 @@ pub(super) fn change(state: &mut State, at: &At<'_>, command: &PeopleCommand) ->
             let own =
                 |one: &&Credential| one.kind == kind && one.name == caller.name && one.expires > at.time;
             if state.trust.credentials.values().filter(own).count() >= limits::LINKS_MAX {
-                return Err(Rejection::Limit(format!("{} unexpired links of one person", limits::LINKS_MAX)));
+                return Err(Rejection::Limit(Cause::Links { max: limits::LINKS_MAX }));
             }
             insert(
                 &mut state.trust,
@@ -81,7 +81,12 @@ pub(super) fn change(state: &mut State, at: &At<'_>, command: &PeopleCommand) ->
             if let Some(id) = id {
                 match state.trust.credentials.get(id) {
                     Some(listed) if listed.name == *name => {}
-                    Some(listed) => return Err(Rejection::InUse(format!("{id} belongs to {}", listed.name))),
+                    Some(listed) => {
+                        return Err(Rejection::InUse(Cause::CredentialOf {
+                            id: id.clone(),
+                            name: listed.name.clone(),
+                        }));
+                    }
                     None => {
                         at.actor(Right::Administer)?;
                         check_space(&state.trust, id, at.time)?;
@@ -110,10 +115,10 @@ fn is_kept(trust: &Trust, credential: &Credential, now: LogTime) -> bool {
 
 fn check_space(trust: &Trust, id: &CredentialId, now: LogTime) -> Result<(), Rejection> {
     if trust.credentials.contains_key(id) {
-        return Err(Rejection::InUse(id.to_string()));
+        return Err(Rejection::InUse(Cause::Credential { id: id.clone() }));
     }
     if trust.credentials.values().filter(|one| is_kept(trust, one, now)).count() >= limits::CREDENTIALS_MAX {
-        return Err(Rejection::Limit(format!("{} certificates and links", limits::CREDENTIALS_MAX)));
+        return Err(Rejection::Limit(Cause::Credentials { max: limits::CREDENTIALS_MAX }));
     }
     Ok(())
 }
@@ -150,7 +155,7 @@ fn permit_renewal(trust: &mut Trust, at: &At<'_>, names: &[ActorName]) -> Result
     if let Some(name) =
         names.iter().find(|name| trust.operators.get(*name).is_some_and(|o| o.revoked.is_some()))
     {
-        return Err(Rejection::Revoked(format!("operator {name}")));
+        return Err(Rejection::Revoked(Cause::Operator { name: name.clone() }));
     }
     let mut renewals = trust.renewals.clone();
     renewals.extend(names.iter().map(|name| (name.to_string(), permit.clone())));
@@ -158,7 +163,7 @@ fn permit_renewal(trust: &mut Trust, at: &At<'_>, names: &[ActorName]) -> Result
         renewals = [(EVERYBODY.to_owned(), permit)].into();
     }
     if renewals.len() > limits::OPERATORS_MAX {
-        return Err(Rejection::Limit(format!("{} operators", limits::OPERATORS_MAX)));
+        return Err(Rejection::Limit(Cause::Operators { max: limits::OPERATORS_MAX }));
     }
     trust.renewals = renewals;
     Ok(())

@@ -4,9 +4,10 @@ use super::{At, amend, approvals::check_approvals};
 use crate::{
     cluster::{ClusterSpec, Voters},
     identity::Right,
-    ids::{Digest, MemberName, RolloutId},
+    ids::{Digest, RolloutId},
     plan::{Plan, Step},
     rollout::{
+        Cause, EventKind,
         automatic::{Automatic, RECOVERY_FEATURE},
         clean_up,
         excluded::Excluded,
@@ -60,10 +61,7 @@ pub(super) fn start(
     let actor = at.actor(Right::Operate)?;
     let waived = Vec::from_iter(skipped.iter().map(String::as_str)).join(", ");
     if waived.len() > crate::rollout::limits::TEXT_MAX {
-        return Err(Rejection::Limit(format!(
-            "{} bytes of skipped findings",
-            crate::rollout::limits::TEXT_MAX
-        )));
+        return Err(Rejection::Limit(Cause::SkippedBytes { max: crate::rollout::limits::TEXT_MAX }));
     }
     if let Some(running) = &state.rollout {
         // The same plan applied twice attaches.
@@ -76,12 +74,9 @@ pub(super) fn start(
         return amend::amend(state, at, plan);
     }
     if plan.parent.is_some() {
-        return Err(Rejection::NotAmended("the rollout whose plan it amends is over".into()));
+        return Err(Rejection::NotAmended(Cause::AmendedRolloutEnded));
     }
-    let group = state
-        .group
-        .as_ref()
-        .ok_or_else(|| Rejection::NotInitialised("the group is not initialised".into()))?;
+    let group = state.group.as_ref().ok_or(Rejection::NotInitialised(Cause::NotInitialised))?;
     check_plan(plan)?;
     check_bound(state, plan)?;
     clean_up::check(state, plan).map_err(Rejection::StalePlan)?;
@@ -121,9 +116,10 @@ pub(super) fn start(
         databases: BTreeMap::new(),
         trials: if at.observes { state.trials.of_plan(plan, at.time) } else { BTreeMap::new() },
     };
-    rollout.note(at.index, at.time, None, format!("started by {}: {} -> {}", actor.name, plan.from, plan.to));
+    let (from, to) = (plan.from.clone(), plan.to.clone());
+    rollout.note(at, None, EventKind::Started { by: actor.name.clone(), from, to });
     if !waived.is_empty() {
-        rollout.note(at.index, at.time, None, format!("{} skipped preflight findings: {waived}", actor.name));
+        rollout.note(at, None, EventKind::FindingsSkipped { by: actor.name.clone(), findings: waived });
     }
     state.approvals.remove(&plan.hash);
     state.submission = None;
@@ -134,13 +130,13 @@ pub(super) fn start(
 /// What every later rule relies on: the hash is right, ids are dense, and edges point to earlier steps.
 pub(super) fn check_plan(plan: &Plan) -> Result<(), Rejection> {
     if crate::plan::hash(plan) != plan.hash {
-        return Err(Rejection::BadPlan("its content does not have its hash".into()));
+        return Err(Rejection::BadPlan(Cause::WrongHash));
     }
     let (forward, back) = (plan.steps.len(), plan.steps.len() + plan.undo.len());
     for (at, step) in plan.every_step().enumerate() {
         let here = usize::try_from(step.id.0).ok();
         if here != Some(at + 1) {
-            return Err(Rejection::BadPlan(format!("step {} stands at place {}", step.id, at + 1)));
+            return Err(Rejection::BadPlan(Cause::StepMisplaced { step: step.id, place: at + 1 }));
         }
         // A step waits for earlier ones of its own way only.
         let first = if at < forward {
@@ -155,31 +151,32 @@ pub(super) fn check_plan(plan: &Plan) -> Result<(), Rejection> {
             n >= first && n <= at
         };
         if let Some(bad) = step.after.iter().chain(&step.after_all).find(|after| !good(after)) {
-            return Err(Rejection::BadPlan(format!("step {} cannot come after step {bad}", step.id)));
+            return Err(Rejection::BadPlan(Cause::StepOutOfOrder { step: step.id, after: *bad }));
         }
     }
     Ok(())
 }
 
 pub(super) fn check_bound(state: &State, plan: &Plan) -> Result<(), Rejection> {
-    let stale = |text: String| Err(Rejection::StalePlan(text));
+    let stale = |cause| Err(Rejection::StalePlan(cause));
     let bound = &plan.bound;
     if state.group.as_ref().map(|g| &g.cluster) != Some(&bound.cluster_id) {
-        return stale("it was made for another cluster".into());
+        return stale(Cause::OtherCluster);
     }
     if state.history.iter().any(|r| r.plan.hash == plan.hash || r.amended.contains(&plan.hash)) {
-        return stale("it was carried out already".into());
+        return stale(Cause::AlreadyApplied);
     }
     check_config(state, plan)?;
     if !bound.excluded.iter().eq(state.excluded.keys()) {
-        let (then, now) = (names(bound.excluded.iter()), names(state.excluded.keys()));
-        return stale(format!("it leaves out {then}, and excluded is {now}"));
+        let (then, now) =
+            (bound.excluded.iter().cloned().collect(), state.excluded.keys().cloned().collect());
+        return stale(Cause::ExclusionsChanged { then, now });
     }
     for (member, facts) in &bound.members {
         match state.nodes.get(member) {
-            None => return stale(format!("{member} is not enrolled")),
+            None => return stale(Cause::NotEnrolled { member: member.clone() }),
             Some(node) if node.incarnation != facts.incarnation => {
-                return stale(format!("{member} was enrolled anew (incarnation {})", node.incarnation));
+                return stale(Cause::Rejoined { member: member.clone(), incarnation: node.incarnation });
             }
             Some(_) => {}
         }
@@ -189,19 +186,11 @@ pub(super) fn check_bound(state: &State, plan: &Plan) -> Result<(), Rejection> {
 
 /// It rests on the cluster file in force.
 pub(in crate::rollout) fn check_config(state: &State, plan: &Plan) -> Result<(), Rejection> {
-    let stale = |text: String| Err(Rejection::StalePlan(text));
+    let stale = |cause| Err(Rejection::StalePlan(cause));
     let bound = &plan.bound;
-    let Some(config) = &state.config else { return stale("no cluster file is in force".into()) };
+    let Some(config) = &state.config else { return stale(Cause::NoClusterFile) };
     if config.version != bound.cluster_version || config.digest.0 != bound.cluster_digest {
-        return stale(format!(
-            "cluster file version {} is in force, it rests on {}",
-            config.version, bound.cluster_version
-        ));
+        return stale(Cause::ClusterFileChanged { now: config.version, then: bound.cluster_version });
     }
     Ok(())
-}
-
-fn names<'a>(members: impl Iterator<Item = &'a MemberName>) -> String {
-    let names: Vec<&str> = members.map(MemberName::as_str).collect();
-    if names.is_empty() { "nobody".to_owned() } else { names.join(" ") }
 }

@@ -5,7 +5,7 @@ use crate::{
     ids::{RolloutId, StepId},
     plan::{ActionKind, Step, StepValue},
     rollout::{
-        absent,
+        EventKind, absent,
         aside::{self, brings_in, takes_out},
         automatic::{Recourse, Stage, stage, waits_for_agent},
         excluded::about,
@@ -36,7 +36,7 @@ pub(super) fn take(
             return Ok(());
         }
         Recourse::Resume if is_chosen || waits_for_agent(rollout).is_some() => {
-            rollout.note(at.index, at.time, None, "the upgrade continues automatically");
+            rollout.note(at, None, EventKind::UpgradeContinued);
         }
         Recourse::SetAside if is_chosen => set_aside(rollout, at),
         Recourse::Reinstate if is_chosen => reinstate(rollout, at),
@@ -62,18 +62,13 @@ fn set_aside(rollout: &mut Rollout, at: &At<'_>) {
         if let Some(record) = rollout.record(failed) {
             rollout.automatic.set_aside.insert(member.clone(), (failed, record.attempt));
         }
-        rollout.note(
-            at.index,
-            at.time,
-            Some(failed),
-            format!("{member} is set aside, and the others continue"),
-        );
+        rollout.note(at, Some(failed), EventKind::SetAside { member });
     }
 }
 
 fn reinstate(rollout: &mut Rollout, at: &At<'_>) {
     let obstacle = reinstate::obstacle(rollout);
-    rollout.note(at.index, at.time, None, format!("the new release is put back in service: {obstacle}"));
+    rollout.note(at, None, EventKind::Reinstated { obstacle: obstacle.clone() });
     rollout.course = Course::Forward { no_return: rollout.no_return(), pause: None };
     (rollout.automatic.cause, rollout.automatic.reinstated) = (None, Some((at.time, obstacle)));
     let ends_stay = rollout.plan.steps.iter().any(|step| step.ends_stay && !rollout.is_settled(step.id));

@@ -10,12 +10,13 @@ use crate::{
     ids::{Generation, MemberName},
     plan::{Direction, Step, Who},
     rollout::{
+        Cause, EventKind,
         command::HaltCause,
-        excluded::Exclusion,
         rejection::Rejection,
         rules::serial,
         state::{GrantState, Rollout, State, StepPhase, Stop},
     },
+    stored::v1::text,
 };
 use std::collections::BTreeSet;
 
@@ -27,12 +28,9 @@ pub(super) fn recover(
     reason: &str,
 ) -> Result<(), Rejection> {
     let by = at.decider(Right::Administer, reason)?;
-    let group = state
-        .group
-        .as_mut()
-        .ok_or_else(|| Rejection::NotInitialised("the group is not initialised".into()))?;
+    let group = state.group.as_mut().ok_or(Rejection::NotInitialised(Cause::NotInitialised))?;
     if generation <= group.generation {
-        return Err(Rejection::InUse(format!("generation {generation} is not above {}", group.generation)));
+        return Err(Rejection::InUse(Cause::GenerationUsed { new: generation, current: group.generation }));
     }
     if let Some(unknown) = lost.iter().find(|name| !state.nodes.contains_key(*name)) {
         return Err(Rejection::UnknownMember(unknown.clone()));
@@ -46,11 +44,11 @@ pub(super) fn recover(
         }
         // Whoever recovers says that the lost are powered off.
         if let Some(exclusion) = state.excluded.get_mut(name) {
-            exclusion.off = Some(Exclusion::word_for_off(&by, reason));
+            exclusion.off = Some(text::powered_off(&by, reason));
         }
     }
     let Some(rollout) = &mut state.rollout else { return Ok(()) };
-    rollout.note(at.index, at.time, None, format!("recovered by {by} as generation {generation}: {reason}"));
+    rollout.note(at, None, EventKind::Recovered { by, generation, reason: reason.to_owned() });
     if at.unattended {
         serial::keep_turns(rollout);
     }
@@ -89,7 +87,7 @@ pub(super) fn identity_ends(rollout: &mut Rollout, at: &At<'_>, member: &MemberN
                 token: *token,
                 at: at.time,
                 code: "upgrader-lost".into(),
-                text: format!("{member} was lost with its identity while it had this step"),
+                text: text::identity_lost(at.typed, member),
                 verdict: None,
             }
         } else {

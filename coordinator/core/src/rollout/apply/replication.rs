@@ -6,7 +6,7 @@ use crate::{
     observe::Replication,
     plan::{ActionKind, Step, StepValue},
     rollout::{
-        Rejection, Rollout, State,
+        Cause, EventKind, Rejection, Rollout, State,
         replication::{Fact, FactKind, History, STANDBYS_MAX},
     },
 };
@@ -48,7 +48,7 @@ pub(super) fn observed(
     seen: &Replication,
 ) -> Result<(), Rejection> {
     if seen.standbys.len() > STANDBYS_MAX {
-        return Err(Rejection::Limit(format!("a database has at most {STANDBYS_MAX} standbys")));
+        return Err(Rejection::Limit(Cause::Standbys { max: STANDBYS_MAX }));
     }
     let rollout = active_is(state, rollout)?;
     let is_current =
@@ -60,8 +60,8 @@ pub(super) fn observed(
     if changed {
         failover::primary_changed(rollout, at, database, seen);
     } else if let Some(kind) = missing.filter(|_| history.lost_access_change().is_none()) {
-        let text = format!("the {} of {database} is put back on {}", kind.word(), seen.primary);
-        rollout.note(at.index, at.time, None, text);
+        let (database, primary) = (database.clone(), seen.primary.clone());
+        rollout.note(at, None, EventKind::Reapplied { fact: kind, database, primary });
     }
     exclude_other_names(rollout, at);
     Ok(())
@@ -73,9 +73,8 @@ fn exclude_other_names(rollout: &mut Rollout, at: &At<'_>) {
     for (name, spec) in plan.targets.databases.iter().filter(|_| at.unattended) {
         let Some(history) = rollout.databases.get_mut(name) else { continue };
         let listed = if history.instances.is_empty() { &spec.instances } else { &history.instances }.clone();
-        for other in history.exclude_other_names(&listed) {
-            let text = format!("{other} is taken for another name of an excluded instance of {name}");
-            rollout.note(at.index, at.time, None, text);
+        for alias in history.exclude_other_names(&listed) {
+            rollout.note(at, None, EventKind::AliasExcluded { alias, database: name.clone() });
         }
     }
 }
@@ -106,8 +105,8 @@ pub(super) fn exclude(state: &mut State, at: &At<'_>, instance: &str, reason: &s
         let known = if known.is_empty() { "none".to_owned() } else { Vec::from_iter(known).join(", ") };
         return Err(Rejection::UnknownInstance { known });
     }
-    let text = format!("the database instance {instance} is excluded by {}: {reason}", exclusion.by);
-    rollout.note(at.index, at.time, None, text);
+    let (instance, reason) = (instance.to_owned(), reason.to_owned());
+    rollout.note(at, None, EventKind::InstanceExcluded { instance, by: exclusion.by, reason });
     exclude_other_names(rollout, at);
     Ok(())
 }

@@ -6,7 +6,7 @@ use crate::{
     ids::{Attempt, StepId},
     plan::{Action, Direction, Step, Target},
     rollout::{
-        loss,
+        Cause, EventKind,
         rejection::Rejection,
         state::{Course, GrantState, OwedState, Restore, Rollout, State, StepPhase},
     },
@@ -24,7 +24,7 @@ pub(super) fn restore(
     let rollout = active(state)?;
     let no_return = rollout.no_return().ok_or(Rejection::BeforePointOfNoReturn)?;
     if rollout.plan.restore.is_empty() {
-        return Err(Rejection::BadPlan("it holds no way back after the point of no return".into()));
+        return Err(Rejection::BadPlan(Cause::NoRestoreSteps));
     }
     // The holder is proven out before anything is decided: what it left is only known then.
     if let Some(grant) = rollout.grants.values().find(|g| g.state != GrantState::Closed) {
@@ -36,12 +36,11 @@ pub(super) fn restore(
     if begins && let Some(step) = rollout.plan.restore.iter().find(under_way) {
         return Err(Rejection::Unsettled(step.id));
     }
-    let accepted = match accept_loss {
-        None => String::new(),
-        Some(loss::UNCOUNTED) => ", whatever was written since is given up".to_owned(),
-        Some(rows) => format!(", {rows} rows written since are given up"),
-    };
-    rollout.note(at.index, at.time, None, format!("restore by {by}: {reason}{accepted}"));
+    rollout.note(
+        at,
+        None,
+        EventKind::RestoreOrdered { by: by.clone(), reason: reason.to_owned(), accept_loss },
+    );
     match &mut rollout.course {
         Course::Restore { decision, .. } => decision.accept_loss = accept_loss.or(decision.accept_loss),
         course @ (Course::Forward { .. } | Course::Undo(_)) => {

@@ -6,12 +6,14 @@ use crate::{
     ids::RolloutId,
     plan::{ActionKind, Direction},
     rollout::{
+        Cause, EventKind,
         excluded::about,
         loss::UNCOUNTED,
         rejection::Rejection,
         rollback::{Method, RollbackRecord, approval_subject, candidate},
         state::{GrantState, Rollout, State, StepPhase, Stop},
     },
+    stored::v1::text,
 };
 
 pub(super) fn rollback(
@@ -31,7 +33,7 @@ pub(super) fn rollback(
     match rollout.rollback_method() {
         Method::Restore if rollout.grants.values().any(|grant| grant.state != GrantState::Closed) => {
             close_attempts(rollout);
-            control::pause(&mut next, at, "for a rollback, which can begin when the migration has ended")?;
+            control::pause(&mut next, at, text::PAUSED_FOR_ROLLBACK)?;
         }
         Method::Restore => {
             rollout.rollback.get_or_insert_default().loss_accepted |= accept_loss;
@@ -53,13 +55,13 @@ fn reopen(state: &mut State, at: &At<'_>, id: RolloutId) -> Result<(), Rejection
     let from = state.history.iter().find(|past| past.id == id).map(|past| &past.plan.from);
     let mut rollout = candidate(state, from)?.clone();
     let Some(Stop::Ended { at: ended }) = rollout.stop.take().filter(|_| rollout.id == id) else {
-        return Err(Rejection::NoRollback(format!("rollout {} has come after it", rollout.id)));
+        return Err(Rejection::NoRollback(Cause::Superseded { rollout: rollout.id }));
     };
     let (by, (subject, policy)) = (at.actor(Right::Operate)?, approval_subject(state, &rollout));
     rollout.approvals.extend(check_approvals(state, &subject, &policy, by)?);
     rollout.rollback = Some(RollbackRecord { ended_before: Some(ended), loss_accepted: false });
     rollout.generation = state.group.as_ref().map_or(rollout.generation, |group| group.generation);
-    rollout.note(at.index, at.time, None, format!("opened again by {} for a rollback", by.name));
+    rollout.note(at, None, EventKind::Reopened { by: by.name.clone() });
     super::replication::reopen(state, &mut rollout);
     state.approvals.remove(&subject);
     state.history.retain(|past| past.id != id);

@@ -9,6 +9,7 @@ use crate::{
     ids::PlanHash,
     plan::Plan,
     rollout::{
+        Cause,
         rejection::Rejection,
         state::{Decision, State, Submission},
     },
@@ -37,8 +38,7 @@ pub(super) fn withdraw(
 ) -> Result<(), Rejection> {
     let right = if at.actor(Right::Approve).is_ok() { Right::Approve } else { Right::Operate };
     let by = at.decider(right, reason)?;
-    let submission =
-        waiting(state, plan).ok_or_else(|| Rejection::StalePlan("it is not waiting for approval".into()))?;
+    let submission = waiting(state, plan).ok_or(Rejection::StalePlan(Cause::NotSubmitted))?;
     submission.withdrawn = Some(Decision { by, reason: reason.to_owned(), since: at.time });
     state.approvals.remove(plan);
     Ok(())

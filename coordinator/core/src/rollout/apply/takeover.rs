@@ -14,11 +14,13 @@ use crate::{
     ids::{DatabaseName, MemberName, RolloutId},
     plan::{Action, Direction, SharedTarget, Step},
     rollout::{
+        Cause, EventKind,
         command::{HaltCause, Verdict},
         limits,
         rejection::Rejection,
         state::{Grant, GrantState, Rollout, State, StepPhase},
     },
+    stored::v1::text,
 };
 
 /// What a take-over would do now.
@@ -58,18 +60,13 @@ pub(super) fn takeover(
                 Some(member) => drop(rollout.successors.insert(database.clone(), member.clone())),
                 None => drop(rollout.successors.remove(database)),
             }
-            let named = to.map(|member| format!(" for {member}")).unwrap_or_default();
-            let first = if way == Takeover::Restored { ", its proven set is restored first" } else { "" };
-            rollout.note(
-                at.index,
-                at.time,
-                None,
-                format!("{database} is taken over by {by}{named}{first}: {reason}"),
-            );
+            let (database, to, reason) = (database.clone(), to.cloned(), reason.to_owned());
+            rollout.note(at, None, EventKind::TakenOver { database, by, to, restore_first, reason });
         }
         Takeover::Record => {
             record_done(rollout, at, database, &by);
-            rollout.note(at.index, at.time, None, format!("{database} is finished, says {by}: {reason}"));
+            let (database, reason) = (database.clone(), reason.to_owned());
+            rollout.note(at, None, EventKind::ConfirmedComplete { database, by, reason });
         }
     }
     go_on_as_decided(rollout);
@@ -88,11 +85,12 @@ pub(super) fn regrant(
     if let Some(grant) = rollout.grants.get_mut(database) {
         grant.regrants = grant.regrants.saturating_add(1);
     }
-    let why = match way {
-        Takeover::Restored => "is touched: its proven set is restored, then another grant",
-        Takeover::Further | Takeover::Record => "can be upgraded: another grant",
+    let database = database.clone();
+    let event = match way {
+        Takeover::Restored => EventKind::RestoringToMigrateAgain { database },
+        Takeover::Further | Takeover::Record => EventKind::MigratingAgain { database },
     };
-    rollout.note(at.index, at.time, None, format!("{database} {why}, as the plan says"));
+    rollout.note(at, None, event);
     go_on_if_mended(rollout);
     Ok(())
 }
@@ -126,18 +124,15 @@ fn not_done<'a>(
     database: &DatabaseName,
 ) -> Result<(&'a Grant, &'a Step, Option<Option<Verdict>>), Rejection> {
     if rollout.way() != Direction::Forward {
-        return Err(no(database, "the rollout goes back"));
+        return Err(no(database, Cause::RollingBack));
     }
     let grant = is_out(rollout, database)?;
-    let upgrade =
-        upgrade_step(rollout, database).ok_or_else(|| no(database, "the plan does not upgrade it"))?;
+    let upgrade = upgrade_step(rollout, database).ok_or_else(|| no(database, Cause::NotMigratedByPlan))?;
     match rollout.phase(upgrade.id) {
         Some(StepPhase::Failed { verdict, .. }) => Ok((grant, upgrade, Some(*verdict))),
         Some(StepPhase::Pending) => Ok((grant, upgrade, None)),
-        Some(StepPhase::Done { .. } | StepPhase::NotNeeded) => {
-            Err(no(database, "its upgrade is done; `lockkeeper resume` goes on"))
-        }
-        Some(StepPhase::Assigned { .. }) | None => Err(no(database, "its upgrade is under way")),
+        Some(StepPhase::Done { .. } | StepPhase::NotNeeded) => Err(no(database, Cause::MigrationDone)),
+        Some(StepPhase::Assigned { .. }) | None => Err(no(database, Cause::MigrationRunning)),
     }
 }
 
@@ -149,25 +144,22 @@ pub(in crate::rollout) fn may_restore_first(
 ) -> Result<(), Rejection> {
     let (_, upgrade, _) = not_done(rollout, database)?;
     if rollout.plan.set_back(database).next().is_none() {
-        return Err(no(database, "the plan holds no restore of it"));
+        return Err(no(database, Cause::NoRestoreStep));
     }
     if let Some(other) = rollout.plan.targets.migrated_with(database).next() {
-        return Err(no(database, &format!("only a rollback restores {other} with it")));
+        return Err(no(database, Cause::RestoredTogether { other: other.clone() }));
     }
     if !matches!(&upgrade.action, Action::UpgradeDatabase(action) if !action.schema.before.is_empty()) {
-        return Err(no(database, "nothing could tell that it is untouched again"));
+        return Err(no(database, Cause::NoSchemaVersion));
     }
     if rollout.is_exposed(database) {
-        return Err(no(
-            database,
-            "a failover lifted its lockout, so clients may have written since the backup",
-        ));
+        return Err(no(database, Cause::LockoutLifted));
     }
     if rollout.has_other_writes(database) {
-        return Err(no(database, "another login may have written to it since the backup"));
+        return Err(no(database, Cause::OtherWrites));
     }
     if rollout.may_have_written() {
-        return Err(no(database, "members were started since its set was taken"));
+        return Err(no(database, Cause::StartedSinceBackup));
     }
     Ok(())
 }
@@ -179,24 +171,23 @@ pub(in crate::rollout) fn may_regrant(
 ) -> Result<Takeover, Rejection> {
     let policy = rollout.plan.policy.on_upgrader_loss;
     if policy == OnUpgraderLoss::Halt {
-        return Err(no(database, "the plan leaves it to a person"));
+        return Err(no(database, Cause::OperatorDecides));
     }
     let lost = matches!(
         rollout.halted(), Some(HaltCause::UpgraderLost { database: of, .. }) if of == database
     );
     if !lost {
-        return Err(no(database, "the rollout was not halted by the loss of its upgrader"));
+        return Err(no(database, Cause::OtherHalt));
     }
     let grant = is_out(rollout, database)?;
     if !grant.lost {
-        return Err(no(database, "its upgrader was not lost"));
+        return Err(no(database, Cause::MigratorNotLost));
     }
     if grant.restore_first {
-        return Err(no(database, "its set is being put back"));
+        return Err(no(database, Cause::Restoring));
     }
     if grant.regrants >= limits::REGRANTS_MAX {
-        let text = format!("{} upgraders were lost one after another", grant.regrants.saturating_add(1));
-        return Err(no(database, &text));
+        return Err(no(database, Cause::MigratorsLost { count: grant.regrants.saturating_add(1) }));
     }
     let restores = policy == OnUpgraderLoss::RestoreAndRegrant;
     let untouched = grant.verdict == Some(Verdict::Untouched);
@@ -206,18 +197,18 @@ pub(in crate::rollout) fn may_regrant(
         Ok(Takeover::Record) | Err(Rejection::RestoreNeeded) if restores => {
             may_restore_first(rollout, database).map(|()| Takeover::Restored)
         }
-        Ok(_) => Err(no(database, "it was not judged untouched")),
+        Ok(_) => Err(no(database, Cause::MayBeModified)),
         Err(other) => Err(other),
     }
 }
 
 /// The latest grant, if its holder is proven out.
 pub(super) fn is_out<'a>(rollout: &'a Rollout, database: &DatabaseName) -> Result<&'a Grant, Rejection> {
-    let grant = rollout.grants.get(database).ok_or_else(|| no(database, "it has had no upgrader"))?;
+    let grant = rollout.grants.get(database).ok_or_else(|| no(database, Cause::MigrationNotStarted))?;
     match grant.state {
         GrantState::Closed => Ok(grant),
-        GrantState::Open => Err(no(database, &format!("{} holds its grant", grant.member))),
-        GrantState::Closing => Err(no(database, &format!("{} is not proven out yet", grant.member))),
+        GrantState::Open => Err(no(database, Cause::StillMigrating { member: grant.member.clone() })),
+        GrantState::Closing => Err(no(database, Cause::NotLockedOut { member: grant.member.clone() })),
     }
 }
 
@@ -229,12 +220,12 @@ fn check_successor(
     to: Option<&MemberName>,
 ) -> Result<(), Rejection> {
     let Some(member) = to else { return Ok(()) };
-    let wrong = |reason: &str| Err(no(database, &format!("{member} {reason}")));
+    let wrong = |cause| Err(no(database, cause));
     if !rollout.plan.policy.upgraders.get(database).is_some_and(|who| who.contains(member)) {
-        return wrong("is not among the plan's upgraders");
+        return wrong(Cause::SuccessorNotNamed { member: member.clone() });
     }
     if rollout.excluded.has(member) {
-        return wrong("is excluded");
+        return wrong(Cause::SuccessorExcluded { member: member.clone() });
     }
     let target = SharedTarget::Database(database.clone());
     let others = |(of, who): &(SharedTarget, Vec<MemberName>)| {
@@ -243,7 +234,7 @@ fn check_successor(
     if !rollout.plan.policy.executors.iter().any(others)
         && !rollout.plan.policy.is_sole_agent(&target, member)
     {
-        return wrong("is the only one that can work its door");
+        return wrong(Cause::SuccessorManagesLockout { member: member.clone() });
     }
     Ok(())
 }
@@ -260,7 +251,7 @@ fn further(rollout: &mut Rollout, at: &At<'_>, database: &DatabaseName, way: Tak
     }
     if way == Takeover::Restored {
         // The way back before it opens the door to what is there, and that is being replaced.
-        rollout.pass_no_return(at.index, at.time, None);
+        rollout.pass_no_return(at, None);
     }
     let ids: Vec<_> =
         rollout.plan.steps.iter().filter(|s| s.grant.as_ref() == Some(database)).map(|s| s.id).collect();
@@ -280,12 +271,12 @@ fn record_done(rollout: &mut Rollout, at: &At<'_>, database: &DatabaseName, by: 
     if let Some(record) = rollout.steps.get_mut(&upgrade)
         && let StepPhase::Failed { member, token, at: failed, code, .. } = record.phase.clone()
     {
-        let evidence = format!("{code} of {member}, but the database was judged finished; recorded by {by}");
+        let evidence = text::accepted_as_complete(at.typed, &member, &code, by);
         record.phase =
             StepPhase::Done { member, token, began: failed, ended: at.time, evidence, action_ms: None };
     }
 }
 
-fn no(database: &DatabaseName, reason: &str) -> Rejection {
-    Rejection::NotTakenOver { database: database.clone(), reason: reason.to_owned() }
+fn no(database: &DatabaseName, reason: Cause) -> Rejection {
+    Rejection::NotTakenOver { database: database.clone(), reason }
 }

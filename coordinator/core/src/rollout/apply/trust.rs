@@ -7,7 +7,7 @@ use crate::{
     ids::{ActorName, Digest, Incarnation, MemberName},
     plan::{Direction, Who},
     rollout::{
-        limits,
+        Cause, limits,
         rejection::Rejection,
         state::{GrantState, Rollout, State, StepPhase},
         trust::{
@@ -48,7 +48,7 @@ pub(super) fn record_operator(
 ) -> Result<(), Rejection> {
     match state.trust.operators.get(name) {
         Some(record) if record.revoked.is_some() => {
-            return Err(Rejection::Revoked(format!("operator {name}; choose another name")));
+            return Err(Rejection::Revoked(Cause::OperatorName { name: name.clone() }));
         }
         Some(_) => {}
         None => room_for_operator(state, at)?,
@@ -85,7 +85,7 @@ fn room_for_operator(state: &mut State, at: &At<'_>) -> Result<(), Rejection> {
             .retain(|name, o| o.revoked.is_some() || o.expires >= at.time || holders.contains(name.as_str()));
     }
     if state.trust.operators.len() >= limits::OPERATORS_MAX {
-        return Err(Rejection::Limit(format!("{} operators", limits::OPERATORS_MAX)));
+        return Err(Rejection::Limit(Cause::Operators { max: limits::OPERATORS_MAX }));
     }
     Ok(())
 }
@@ -95,15 +95,15 @@ fn member_remove(state: &mut State, at: &At<'_>, member: &MemberName) -> Result<
     if !state.nodes.contains_key(member) {
         return Err(Rejection::UnknownMember(member.clone()));
     }
-    let busy = |why: String| Err(Rejection::MemberBusy { member: member.clone(), why });
+    let busy = |why| Err(Rejection::MemberBusy { member: member.clone(), why });
     let stays = |m: &&MemberName| *m != member && !state.trust.leaving.contains(*m);
     if !state.nodes.keys().any(|m| stays(&m)) {
-        return busy("it is the last one".into());
+        return busy(Cause::LastNode);
     }
     // Without anybody else who should vote the group would be left without a leader for ever.
     let voters = state.wanted_voters();
     if voters.contains(member) && !voters.iter().any(|m| m != member && state.nodes.contains_key(m)) {
-        return busy("it is the only voter; add-voter another one first".into());
+        return busy(Cause::OnlyVoter);
     }
     if let Some(why) = state.rollout.as_ref().and_then(|r| needed(r, member)) {
         return busy(why);
@@ -114,11 +114,11 @@ fn member_remove(state: &mut State, at: &At<'_>, member: &MemberName) -> Result<
 }
 
 /// What the rollout still needs a member for.
-fn needed(rollout: &Rollout, member: &MemberName) -> Option<String> {
+fn needed(rollout: &Rollout, member: &MemberName) -> Option<Cause> {
     let id = rollout.id;
     let held = rollout.grants.iter().find(|(_, g)| g.member == *member && g.state != GrantState::Closed);
     if let Some((database, _)) = held {
-        return Some(format!("it holds the grant of {database} in rollout {id}"));
+        return Some(Cause::MigratesIn { database: database.clone(), rollout: id });
     }
     for (step, record) in &rollout.steps {
         match &record.phase {
@@ -128,7 +128,7 @@ fn needed(rollout: &Rollout, member: &MemberName) -> Option<String> {
                     .step(*step)
                     .is_some_and(|s| matches!(s.who, Who::Executor | Who::ExecutorNotHolder));
                 if !others_can || !exclude::is_lost(rollout, member) {
-                    return Some(format!("step {step} of rollout {id} is assigned to it"));
+                    return Some(Cause::RunsStep { step: *step, rollout: id });
                 }
             }
             StepPhase::Pending | StepPhase::Failed { .. } => {
@@ -138,7 +138,7 @@ fn needed(rollout: &Rollout, member: &MemberName) -> Option<String> {
                 let counts =
                     if forward { rollout.way() != Direction::Undo } else { rollout.no_return().is_none() };
                 if counts && planned.who == Who::Member(member.clone()) {
-                    return Some(format!("step {step} of rollout {id} is its own"));
+                    return Some(Cause::MustRunStep { step: *step, rollout: id });
                 }
             }
             StepPhase::Assigned { .. } | StepPhase::Done { .. } | StepPhase::NotNeeded => {}
@@ -166,7 +166,7 @@ fn add_voter(state: &mut State, at: &At<'_>, member: &MemberName) -> Result<(), 
     at.actor(Right::Administer)?;
     let node = state.nodes.get(member).ok_or_else(|| Rejection::UnknownMember(member.clone()))?;
     if state.trust.leaving.contains(member) {
-        return Err(Rejection::MemberBusy { member: member.clone(), why: "it is being removed".into() });
+        return Err(Rejection::MemberBusy { member: member.clone(), why: Cause::Leaving });
     }
     if node.feature < state.floor() {
         return Err(Rejection::FeatureMissing { needs: state.floor(), has: node.feature });
@@ -176,7 +176,7 @@ fn add_voter(state: &mut State, at: &At<'_>, member: &MemberName) -> Result<(), 
         return Ok(());
     }
     if voters.iter().filter(|m| state.nodes.contains_key(m)).count() >= VOTERS_MAX {
-        return Err(Rejection::Limit(format!("{VOTERS_MAX} voters")));
+        return Err(Rejection::Limit(Cause::Voters { max: VOTERS_MAX }));
     }
     state.trust.votes.insert(member.clone());
     Ok(())
@@ -193,7 +193,7 @@ fn certificate(
         Some(_) | None => return Err(Rejection::UnknownMember(member.clone())),
     }
     if report.trusted.len() > limits::AUTHORITIES_MAX || report.holds.len() > limits::AUTHORITIES_MAX {
-        return Err(Rejection::Limit(format!("{} authorities", limits::AUTHORITIES_MAX)));
+        return Err(Rejection::Limit(Cause::Authorities { max: limits::AUTHORITIES_MAX }));
     }
     state.trust.certificates.insert(member.clone(), report.clone());
     Ok(())
@@ -201,21 +201,21 @@ fn certificate(
 
 fn ca_rotate(state: &mut State, at: &At<'_>, old: &[Authority], new: &Authority) -> Result<(), Rejection> {
     let actor = at.actor(Right::Administer)?;
-    let issuing = new.issuing.clone().ok_or_else(|| Rejection::RollOver("no issuing certificate".into()))?;
+    let issuing = new.issuing.clone().ok_or(Rejection::RollOver(Cause::NoIssuingCertificate))?;
     if let Some(roll) = &state.trust.roll_over {
         // The same one again attaches.
         return if roll.root == new.root && roll.issuing == issuing {
             Ok(())
         } else {
-            Err(Rejection::RollOver(format!("one is under way, begun by {}", roll.by)))
+            Err(Rejection::RollOver(Cause::RotationRunning { by: roll.by.clone() }))
         };
     }
     let known = if state.trust.authorities.is_empty() { old } else { state.trust.authorities.as_slice() };
     if known.is_empty() || known.len() >= limits::AUTHORITIES_MAX {
-        return Err(Rejection::RollOver(format!("{} authorities are trusted now", known.len())));
+        return Err(Rejection::RollOver(Cause::AuthoritiesTrusted { count: known.len() }));
     }
     if known.iter().any(|a| a.root == new.root) {
-        return Err(Rejection::RollOver("this root is trusted already; make a new one".into()));
+        return Err(Rejection::RollOver(Cause::RootTrusted));
     }
     let mut authorities = known.to_vec();
     authorities.push(Authority { since: at.time, ..new.clone() });
@@ -228,17 +228,17 @@ fn ca_rotate(state: &mut State, at: &At<'_>, old: &[Authority], new: &Authority)
 fn ca_advance(state: &mut State, at: &At<'_>, stage: RollOverStage) -> Result<(), Rejection> {
     let waits = state.roll_over_waits_for();
     let Some(roll) = &mut state.trust.roll_over else {
-        return Err(Rejection::RollOver("none is under way".into()));
+        return Err(Rejection::RollOver(Cause::NoRotation));
     };
     let next = match roll.stage {
         RollOverStage::Trust => RollOverStage::Reissue,
         RollOverStage::Reissue | RollOverStage::Overlap => RollOverStage::Overlap,
     };
     if stage != next || roll.stage == next {
-        return Err(Rejection::RollOver(format!("it stands at {}", roll.stage.as_str())));
+        return Err(Rejection::RollOver(Cause::RotationAt { stage: roll.stage }));
     }
     if let Some(first) = waits.first() {
-        return Err(Rejection::RollOver(format!("{first} is not through {} yet", roll.stage.as_str())));
+        return Err(Rejection::RollOver(Cause::StageIncomplete { member: first.clone(), stage: roll.stage }));
     }
     (roll.stage, roll.since) = (stage, at.time);
     Ok(())
@@ -246,19 +246,20 @@ fn ca_advance(state: &mut State, at: &At<'_>, stage: RollOverStage) -> Result<()
 
 fn ca_finish(state: &mut State, at: &At<'_>) -> Result<(), Rejection> {
     let Some(roll) = &state.trust.roll_over else {
-        return Err(Rejection::RollOver("none is under way".into()));
+        return Err(Rejection::RollOver(Cause::NoRotation));
     };
     // A person may end the overlap at any time; nobody else before the last operator's certificate has ended.
     if at.actor.is_some() {
         at.actor(Right::Administer)?;
     } else if at.time.0 < roll.since.0.saturating_add(OVERLAP_MS) {
-        return Err(Rejection::RollOver("certificates under the old root may still be in use".into()));
+        return Err(Rejection::RollOver(Cause::OldRootInUse));
     }
     let waits = state.roll_over_waits_for();
     if roll.stage != RollOverStage::Overlap || !waits.is_empty() {
-        let names = waits.iter().map(MemberName::as_str).collect::<Vec<_>>().join(", ");
-        let stage = roll.stage.as_str();
-        return Err(Rejection::RollOver(format!("it stands at {stage}; not through: {names}")));
+        return Err(Rejection::RollOver(Cause::RotationWaitsFor {
+            stage: roll.stage,
+            members: Vec::from_iter(waits),
+        }));
     }
     let new = roll.root.clone();
     state.trust.authorities.retain(|a| a.root == new);

@@ -222,7 +222,7 @@ impl Rollout {
     pub fn failovers(&self) -> BTreeMap<String, String> {
         let announced = |(name, history): (&DatabaseName, &History)| {
             let index = history.failover?.index;
-            Some((name.to_string(), self.events.iter().find(|event| event.index == index)?.text.clone()))
+            Some((name.to_string(), self.events.iter().find(|event| event.index == index)?.kind.to_string()))
         };
         self.databases.iter().filter_map(announced).collect()
     }

@@ -89,11 +89,7 @@ impl<'a> Refusal<'a> {
 
     /// What people read.
     pub fn wait(self, facts: &Facts) -> Wait {
-        // Nearly every step waits for an earlier one at every decision of the leader, and that text needs no rewording.
-        let in_order = matches!(self.rejection, Rejection::NotReady { .. });
-        let text =
-            if in_order { self.rejection.to_string() } else { crate::wording::rejection(&self.rejection) };
-        (self.wait)(facts, text)
+        (self.wait)(facts, self.rejection.to_string())
     }
 }
 

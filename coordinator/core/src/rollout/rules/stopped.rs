@@ -119,7 +119,7 @@ pub(crate) fn describe(rollout: &Rollout, cause: &HaltCause) -> String {
         let title = wording::step_title(step.action.kind());
         return format!("step {id} failed on {member}: {title} ({}), {code}", step.target);
     }
-    cause.describe()
+    cause.to_string()
 }
 
 /// Whether its agent was heard. That it counts as alive is too little: a new leader lets everybody count so for a while.

@@ -1,12 +1,7 @@
 //! Where a rollout goes, and what keeps it from going there. How it stands follows from these two, see [`Rollout::status`].
 
 use super::{Decision, Restore, Rollout, Status};
-use crate::{
-    ids::{LogIndex, StepId},
-    plan::Direction,
-    rollout::command::HaltCause,
-    time::LogTime,
-};
+use crate::{ids::StepId, plan::Direction, rollout::command::HaltCause, time::LogTime};
 
 /// Where a rollout goes. An operator who turned back never goes forward again; for the policy see `rollout::reinstate`.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -87,19 +82,6 @@ impl Rollout {
             Course::Forward { no_return, .. } => *no_return,
             Course::Undo(_) => None,
             Course::Restore { no_return, .. } => Some(*no_return),
-        }
-    }
-
-    /// Remembers that the point of no return is passed now, unless it was before.
-    pub(in crate::rollout) fn pass_no_return(
-        &mut self,
-        index: LogIndex,
-        time: LogTime,
-        step: Option<StepId>,
-    ) {
-        if let Course::Forward { no_return: no_return @ None, .. } = &mut self.course {
-            *no_return = Some(time);
-            self.note(index, time, step, "point of no return passed");
         }
     }
 

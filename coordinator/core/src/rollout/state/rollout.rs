@@ -6,7 +6,7 @@ use crate::{
     ids::{Attempt, DatabaseName, Generation, LogIndex, MemberName, PlanHash, RolloutId, StepId},
     plan::{OwedKey, Plan, SharedTarget, trial::Trials},
     rollout::{
-        automatic::Automatic, excluded::Excluded, limits, replication::History, rollback::RollbackRecord,
+        EventKind, automatic::Automatic, excluded::Excluded, replication::History, rollback::RollbackRecord,
     },
     time::LogTime,
 };
@@ -81,8 +81,8 @@ pub struct Event {
     pub time: LogTime,
     /// Which step, if one.
     pub step: Option<StepId>,
-    /// What happened, for people.
-    pub text: String,
+    #[serde(rename = "text")]
+    pub kind: EventKind,
 }
 
 impl Rollout {
@@ -119,19 +119,5 @@ impl Rollout {
     /// What is still owed, oldest key first.
     pub fn owed_open(&self) -> impl Iterator<Item = (&OwedKey, &Owed)> {
         self.owed.iter().filter(|(_, o)| o.state.is_open())
-    }
-
-    /// Adds a line to the history, dropping the oldest past the bound.
-    pub(in crate::rollout) fn note(
-        &mut self,
-        index: LogIndex,
-        time: LogTime,
-        step: Option<StepId>,
-        text: impl Into<String>,
-    ) {
-        if self.events.len() >= limits::EVENTS_KEPT {
-            self.events.remove(0);
-        }
-        self.events.push(Event { index, time, step, text: text.into() });
     }
 }

@@ -1,9 +1,18 @@
 //! Format 1: a version byte, then postcard of the frozen structs here (snapshots: JSON of state and audit).
 
+mod audit;
+mod cause;
 mod command;
+mod event;
 mod people;
+mod rejection;
 mod rollout;
+mod sentences;
+pub(crate) mod text;
 mod trust;
+
+pub(crate) use {audit::audit_entry, cause::names, rejection::untyped, sentences::joined};
+pub use {cause::Cause, event::EventKind, rejection::shown_rejection};
 
 use super::StoredError;
 use crate::{
@@ -12,6 +21,9 @@ use crate::{
 };
 use command::EnvelopeV1;
 use std::borrow::Cow;
+
+/// From this feature level on, events and rejections are stored as values instead of sentences.
+pub const TYPED_FEATURE: u32 = 11;
 
 /// The version byte.
 const VERSION: u8 = 1;
@@ -48,7 +60,7 @@ pub fn decode_envelope(bytes: &[u8]) -> Result<Envelope, StoredError> {
 
 /// An answer's bytes. Answers are not stored in the log, only sent; JSON keeps them readable in a trace.
 pub fn encode_reply(reply: &Reply) -> Vec<u8> {
-    json(reply)
+    json(&untyped(reply, Cause::to_string))
 }
 
 /// An answer from its bytes.

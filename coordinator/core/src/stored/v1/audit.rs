@@ -1,30 +1,35 @@
 //! What the audit keeps of a command, in words for people. Never a captured value, evidence, an output or the text of a file:
 //! the audit is read by more people than the systems it tells of.
+//!
+//! Every release recomputes the chain from the log, and the marks in the users' databases derive from it. With other words here, a
+//! cluster would take itself for a clone after an update.
 
-use super::{
-    Command, Envelope, OutcomeResult, Rejection, Reply, TrustCommand,
-    automatic::Recourse,
-    command::{AttemptRef, CommandKind, HaltCause},
-    people::PeopleCommand,
-};
+use super::{joined, rejection};
 use crate::{
     audit::{AuditEntry, AuditHead},
     ids::{Digest, LogIndex},
     plan::OwedKey,
+    rollout::{
+        Command, Envelope, OutcomeResult, Reply, TrustCommand,
+        automatic::Recourse,
+        command::{AttemptRef, CommandKind, HaltCause},
+        people::PeopleCommand,
+    },
     time::LogTime,
 };
 
 /// The entry of the command at `index` behind `head`.
-pub(super) fn entry(
+pub(crate) fn audit_entry(
     head: &AuditHead,
     index: LogIndex,
     time: LogTime,
     envelope: &Envelope,
     reply: &Reply,
+    typed: bool,
 ) -> AuditEntry {
     let (answer, text) = match reply {
         Reply::Applied { .. } => ("applied".to_owned(), String::new()),
-        Reply::Rejected(rejection) => (rejection.code().to_owned(), refusal(rejection)),
+        Reply::Rejected(rejection) => (rejection.code().to_owned(), rejection::stored(rejection, typed)),
     };
     let told = AuditEntry {
         number: 0,
@@ -32,7 +37,7 @@ pub(super) fn entry(
         time,
         request: envelope.id.0.clone(),
         who: envelope.actor.clone(),
-        what: kind(envelope.command.kind()),
+        what: kind(envelope.command.kind()).to_owned(),
         about: about(&envelope.command),
         why: why(&envelope.command),
         answer,
@@ -44,27 +49,65 @@ pub(super) fn entry(
     AuditEntry::behind(head, told)
 }
 
-/// A refusal in the words that it had when the first log held it. Every build makes the chain anew from the log, and the marks that
-/// databases keep of the group rest on it: with other words a group takes itself for another one after an update.
-fn refusal(rejection: &Rejection) -> String {
-    if let Rejection::FeatureMissing { needs, has } = rejection {
-        return format!(
-            "this needs feature {needs}, {has} is known to everybody; update the agents that are behind"
-        );
+const fn kind(kind: CommandKind) -> &'static str {
+    match kind {
+        CommandKind::Init => "init",
+        CommandKind::Enrol => "enrol",
+        CommandKind::TokenCreate => "token-create",
+        CommandKind::Announce => "announce",
+        CommandKind::SetCluster => "set-cluster",
+        CommandKind::Approve => "approve",
+        CommandKind::Apply => "apply",
+        CommandKind::SetExecutor => "set-executor",
+        CommandKind::Elect => "elect",
+        CommandKind::Assign => "assign",
+        CommandKind::OwedIntent => "owed-intent",
+        CommandKind::ReportBlocked => "report-blocked",
+        CommandKind::Outcome => "outcome",
+        CommandKind::Pause => "pause",
+        CommandKind::Resume => "resume",
+        CommandKind::Abort => "abort",
+        CommandKind::Retry => "retry",
+        CommandKind::AcceptOwed => "accept-owed",
+        CommandKind::Halt => "halt",
+        CommandKind::Finish => "finish",
+        CommandKind::Takeover => "takeover",
+        CommandKind::Regrant => "regrant",
+        CommandKind::OperatorIssue => "operator-issue",
+        CommandKind::OperatorRevoke => "operator-revoke",
+        CommandKind::MemberRemove => "member-remove",
+        CommandKind::MemberGone => "member-gone",
+        CommandKind::AddVoter => "add-voter",
+        CommandKind::Certificate => "certificate",
+        CommandKind::CaRotate => "ca-rotate",
+        CommandKind::CaAdvance => "ca-advance",
+        CommandKind::CaFinish => "ca-finish",
+        CommandKind::RaiseFloor => "raise-floor",
+        CommandKind::Recover => "recover",
+        CommandKind::Restore => "restore",
+        CommandKind::GuardOpened => "guard-opened",
+        CommandKind::Notified => "notified",
+        CommandKind::Exclude => "exclude",
+        CommandKind::Include => "include",
+        CommandKind::PermitAddress => "permit-address",
+        CommandKind::LateStop => "late-stop",
+        CommandKind::ExcludeBalancer => "exclude-balancer",
+        CommandKind::TrialEnded => "trial-ended",
+        CommandKind::LinkIssue => "link-issue",
+        CommandKind::CredentialRevoke => "credential-revoke",
+        CommandKind::RenewalPermit => "renewal-permit",
+        CommandKind::Rollback => "rollback",
+        CommandKind::Cancel => "cancel",
+        CommandKind::Submit => "submit",
+        CommandKind::Withdraw => "withdraw",
+        CommandKind::ExcludeInstance => "exclude-instance",
+        CommandKind::DatabaseObserved => "database-observed",
+        CommandKind::AutoRollback => "auto-rollback",
+        CommandKind::AcceptSchema => "accept-schema",
+        CommandKind::Removed => "removed",
+        CommandKind::AutoContinue => "auto-continue",
+        CommandKind::Dumped => "dumped",
     }
-    rejection.to_string()
-}
-
-/// `SetCluster` -> `set-cluster`.
-fn kind(kind: CommandKind) -> String {
-    let mut word = String::new();
-    for c in format!("{kind:?}").chars() {
-        if c.is_ascii_uppercase() && !word.is_empty() {
-            word.push('-');
-        }
-        word.push(c.to_ascii_lowercase());
-    }
-    word
 }
 
 fn attempt(a: &AttemptRef) -> String {
@@ -101,7 +144,8 @@ fn about(command: &Command) -> String {
         Command::Removed { member, leftover } => format!("{leftover} by {member}"),
         Command::Dumped { member, backup } => format!("{backup} by {member}"),
         Command::AcceptSchema { version, schemas, .. } => {
-            crate::rollout::accepted::describe(version.as_str(), schemas)
+            let each = schemas.iter().map(|(database, schema)| format!("{database} at schema {schema}"));
+            format!("release {version} with {}", joined(each, ", "))
         }
         Command::AutoContinue { rollout, recourse } => match recourse {
             Recourse::Resume => format!("rollout {rollout}"),
@@ -191,10 +235,26 @@ fn trusted(command: &TrustCommand) -> String {
             format!("{member}, incarnation {incarnation}")
         }
         TrustCommand::CaRotate { new, .. } => format!("root {}", new.root),
-        TrustCommand::CaAdvance { stage } => format!("stage {stage:?}").to_lowercase(),
+        TrustCommand::CaAdvance { stage } => format!("stage {}", stage.as_str()),
         TrustCommand::CaFinish => String::new(),
         TrustCommand::RaiseFloor { feature } => format!("feature {feature}"),
-        TrustCommand::People(command) => command.about(),
+        TrustCommand::People(command) => people(command),
+    }
+}
+
+fn people(command: &PeopleCommand) -> String {
+    match command {
+        PeopleCommand::Certificate { id, name, role, renews: None, .. } => {
+            format!("{name} as {role}, certificate {id}")
+        }
+        PeopleCommand::Certificate { id, name, role, renews: Some((old, _)), .. } => {
+            format!("{name} as {role}, certificate {id}, renews {old}")
+        }
+        PeopleCommand::Link { id, role, .. } => format!("link {id} as {role}"),
+        PeopleCommand::Revoke { name, id: Some(id), .. } => format!("{id} of {name}"),
+        PeopleCommand::Revoke { name, id: None, .. } => format!("all links of {name}"),
+        PeopleCommand::PermitRenewal { names } if names.is_empty() => "everybody".to_owned(),
+        PeopleCommand::PermitRenewal { names } => joined(names, " "),
     }
 }
 
@@ -268,108 +328,5 @@ fn why(command: &Command) -> String {
         | Command::TrialEnded { .. }
         | Command::DatabaseObserved { .. }
         | Command::Trust(_) => String::new(),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::{
-        ids::{Attempt, DatabaseName, MemberName, RolloutId, StepId, Token},
-        step::SharedTarget,
-    };
-
-    /// As release 0.1.0 wrote them. Change what people read elsewhere, and never what stands here.
-    #[test]
-    fn refusals_keep_their_words() {
-        use Rejection as R;
-        let member = || MemberName::new("n1").unwrap();
-        let database = || DatabaseName::new("main").unwrap();
-        let (step, rollout, why) = (StepId(7), RolloutId(5), || "so".to_owned());
-        let texts = [
-            (R::NotInitialised(why()), "so"),
-            (R::NoRollout, "no rollout is active"),
-            (R::RolloutActive(rollout), "rollout 5 is active; one rollout at a time"),
-            (R::StalePlan(why()), "the plan is stale: so"),
-            (R::NotApproved { found: 1, needed: 2 }, "the plan has 1 of 2 approvals"),
-            (R::FourEyes(why()), "four eyes: so approved this plan and may not also start it"),
-            (
-                R::StaleToken { found: Token::default(), present: Token::default() },
-                "stale token (0, 0), the present one is (0, 0)",
-            ),
-            (
-                R::NotAssigned { step, attempt: Attempt(2), member: member() },
-                "step 7 attempt 2 is not assigned to n1",
-            ),
-            (R::WrongState { status: why() }, "not possible while the rollout is so"),
-            (R::PastPointOfNoReturn, "past the point of no return: only resume, retry or restore are left"),
-            (R::UnknownStep(step), "the plan has no step 7"),
-            (R::NotFailed(step), "step 7 has not failed"),
-            (R::NotReady { step, waits_for: StepId(3) }, "step 7 waits for step 3"),
-            (R::SerialBusy { step, inside: member() }, "step 7 waits: n1 is inside the serial run"),
-            (R::WrongMember { step, member: member(), reason: why() }, "n1 may not do step 7: so"),
-            (R::GrantOpen(member()), "a grant is open for this database, held by n1"),
-            (R::NoGrant, "no grant is open for this database"),
-            (
-                R::ExecutorBusy { target: SharedTarget::Database(database()) },
-                "main has an unsettled assignment, so its executor cannot change",
-            ),
-            (
-                R::RestoreNeeded,
-                "the database was judged touched and the tool cannot resume: it must be restored first",
-            ),
-            (R::StillOwed(OwedKey("main/door".into())), "still owed: main/door"),
-            (R::NotOwed(OwedKey("main/door".into())), "main/door is not owed"),
-            (R::Unsettled(step), "step 7 is not settled"),
-            (R::FailedStep(step), "step 7 failed: use retry"),
-            (R::UnknownMember(member()), "n1 is not a member of the group"),
-            (R::InUse(why()), "already in use: so"),
-            (R::BadJoinToken(why()), "join token refused: so"),
-            (R::Forbidden { actor: "ada".into(), role: "viewer".into() }, "ada (viewer) may not do this"),
-            (R::DuringRollout(rollout), "this cannot change while rollout 5 is active"),
-            (R::Limit(why()), "limit reached: so"),
-            (R::BadPlan(why()), "the plan is not valid: so"),
-            (
-                R::NotTakenOver { database: database(), reason: why() },
-                "the upgrade of main cannot be taken over: so",
-            ),
-            (R::MemberBusy { member: member(), why: why() }, "n1 cannot be changed now: so"),
-            (
-                R::FeatureMissing { needs: 2, has: 0 },
-                "this needs feature 2, 0 is known to everybody; update the agents that are behind",
-            ),
-            (R::RollOver(why()), "roll-over of the authority: so"),
-            (R::Revoked(why()), "revoked: so"),
-            (
-                R::BeforePointOfNoReturn,
-                "the point of no return is not passed: abort gives everything back without a restore",
-            ),
-            (
-                R::LossNotAccepted { rows: Some(4) },
-                "a restore gives up 4 rows that were written since the new version served",
-            ),
-            (
-                R::LossNotAccepted { rows: None },
-                "a restore gives up what was written since the new version served, which cannot be counted",
-            ),
-            (R::CannotExclude { member: member(), reason: why() }, "n1 cannot be excluded: so"),
-            (R::NotExcluded(member()), "n1 is not excluded"),
-            (
-                R::MayRun { step, member: member() },
-                "step 7 waits: n1 is excluded, and its application may still run",
-            ),
-            (
-                R::NoAddresses,
-                "no database of this rollout tells where sessions come from: stop what holds them on its own host",
-            ),
-            (R::NotAmended(why()), "the rollout cannot go on by this plan: so"),
-            (
-                R::NotAPerson(why()),
-                "four eyes: so of a node's socket is no certain person; use --context with your own certificate",
-            ),
-        ];
-        for (rejection, text) in texts {
-            assert_eq!(refusal(&rejection), text);
-        }
     }
 }

@@ -1,0 +1,78 @@
+//! Titles for people, given the names that plans store. `apply` and the planner must never store what this module returns.
+
+use crate::step::ActionKind;
+
+/// The title of a stage. Its name stays, because scripts, timings files and amended plans identify it by that.
+pub fn stage_title(name: &str) -> &str {
+    match name {
+        "admit" => "enable in balancer",
+        "admit again" => "enable in balancer again",
+        "admit the new ones" => "enable upgraded members",
+        "prove the new ones" => "check upgraded members",
+        "shut the door" => "lock out clients",
+        "reopen" => "unlock",
+        "reopen the door" => "unlock database",
+        "judge" => "check schema",
+        "judge again" => "check schema again",
+        "ask" | "look" => "check",
+        "make room" => "stop the old site",
+        "maintenance answer" => "maintenance page",
+        "restart the upgrader" => "restart the migrating node",
+        "shut the first start out" => "revoke temporary login",
+        "take everybody out" => "drain all members",
+        "stop everybody" => "stop all members",
+        "change what is shared" => "change shared settings",
+        "put back" => "roll back",
+        "restore the set" => "restore backup",
+        own => own,
+    }
+}
+
+/// A command as a message names it. A script is cut after its first line, because summaries keep only a message's first line.
+pub fn command(argv: &[impl AsRef<str>]) -> String {
+    let whole = Vec::from_iter(argv.iter().map(AsRef::as_ref)).join(" ");
+    let whole = whole.trim_end();
+    whole.split_once('\n').map_or_else(|| whole.to_owned(), |(first, _)| format!("{} ...", first.trim_end()))
+}
+
+/// A temporary change, given its key. Other keys than that of a lockout explain themselves.
+pub fn change(key: &str) -> String {
+    key.strip_suffix("/door").map_or_else(|| key.to_owned(), |database| format!("the lockout of {database}"))
+}
+
+/// What a kind of step does, in two or three words.
+pub const fn step_title(kind: ActionKind) -> &'static str {
+    match kind {
+        ActionKind::StageRelease => "prepare release",
+        ActionKind::SwitchRelease => "switch release",
+        ActionKind::Drain => "drain",
+        ActionKind::Admit => "enable in balancer",
+        ActionKind::StopService => "stop application",
+        ActionKind::StartService => "start application",
+        ActionKind::ProveNoWriters => "check for clients",
+        ActionKind::Backup => "back up database",
+        ActionKind::ProveBackup => "verify backup",
+        ActionKind::ShutDoor => "lock out clients",
+        ActionKind::MintCredential => "create temporary login",
+        ActionKind::AdmitHolder => "enable temporary login",
+        ActionKind::UpgradeDatabase => "migrate database",
+        ActionKind::CloseGrant => "revoke temporary login",
+        ActionKind::OpenDoor => "unlock database",
+        ActionKind::Prove => "health check",
+        ActionKind::Run => "run command",
+        ActionKind::RestoreDatabase => "restore database",
+        ActionKind::JudgeSchema => "check schema version",
+        ActionKind::MaintenanceOn => "maintenance mode on",
+        ActionKind::MaintenanceOff => "maintenance mode off",
+        ActionKind::CopyFiles => "copy files",
+        ActionKind::ChangeSetting => "change setting",
+        ActionKind::RestoreSetting => "revert setting",
+        ActionKind::KeepSetting => "keep setting",
+        ActionKind::CleanUp => "clean up",
+    }
+}
+
+/// The title of a kind as views name it (`shut-door`). A kind of a newer release is returned as it is.
+pub fn title_of(kind: &str) -> &str {
+    ActionKind::ALL.into_iter().find(|known| known.as_str() == kind).map_or(kind, |known| step_title(known))
+}
