@@ -13,7 +13,7 @@ use lockkeeper_core::{
     ids::MemberName,
     view::{MemberView, StatusView},
 };
-use lockkeeper_database::backup::durable::write_private;
+use lockkeeper_database::shared::durable::write_private;
 use lockkeeper_proto::client::operator::ViewKind;
 use std::{
     path::PathBuf,

@@ -8,7 +8,7 @@ use crate::{
 };
 use async_trait::async_trait;
 use lockkeeper_core::{cluster::SecretRef, time::Millis};
-use lockkeeper_database::{Means, ProgramEnd, ProgramRun, Programs, Secrets, postgres::RecentSessions};
+use lockkeeper_database::{Means, ProgramEnd, ProgramRun, Programs, Secrets, shared::recent::RecentSessions};
 use secrecy::SecretString;
 use std::{fs::File, path::PathBuf, sync::Arc};
 

@@ -73,7 +73,7 @@ pub(crate) async fn container_address(host: &str) -> String {
     let found = if crate::spawn::is_in_sandbox() {
         None
     } else {
-        lockkeeper_database::containers::resolve(host).await.ok()
+        lockkeeper_database::shared::containers::resolve(host).await.ok()
     };
     found.unwrap_or_else(|| host.to_owned())
 }

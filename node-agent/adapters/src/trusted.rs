@@ -295,7 +295,7 @@ pub(crate) fn rename(from: &Path, to: &Path) -> io::Result<()> {
 
 /// Removes a file, a link, or a directory with all in it, if it exists.
 pub(crate) fn remove(path: &Path) -> io::Result<()> {
-    match entry(path).and_then(|entry| lockkeeper_database::backup::durable::remove_if_there(&entry)) {
+    match entry(path).and_then(|entry| lockkeeper_database::shared::durable::remove_if_there(&entry)) {
         Err(error) if matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::NotADirectory) => {
             Ok(())
         }

@@ -320,8 +320,8 @@ fn products_are_data() {
     // database, whatever the cluster's profile: who migrates there may be a stranger.
     let excepted = [
         "coordinator/core/src/observe/foreign.rs",
-        "node-agent/database/src/foreign/alfresco.rs",
-        "node-agent/database/src/foreign/mod.rs",
+        "node-agent/database/src/shared/foreign/alfresco.rs",
+        "node-agent/database/src/shared/foreign/mod.rs",
     ];
     let mut named = BTreeSet::new();
     for folder in ["proto", "coordinator", "node-agent"] {

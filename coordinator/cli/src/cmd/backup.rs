@@ -263,7 +263,7 @@ fn server_of(
         .get(name)
         .ok_or_else(|| unknown(format!("no agent has a cluster file with the database {name}")))?;
     let means = lockkeeper_adapters::database_means(std::env::temp_dir(), PathBuf::new());
-    lockkeeper_database::adapter(name, spec, &means).map_err(|failure| unknown(failure.to_string()))
+    lockkeeper_database::dispatch::adapter(name, spec, &means).map_err(|failure| unknown(failure.to_string()))
 }
 
 fn line(set: &Shown) -> String {

@@ -19,7 +19,7 @@ use lockkeeper_core::{
     },
     setup::{THIS_HOST, service_name},
 };
-use lockkeeper_database::{door::scram, mariadb::mysql_verifier};
+use lockkeeper_database::{engines::mariadb::mysql_verifier, lockout::scram};
 use secrecy::{ExposeSecret as _, SecretString};
 use std::{fs, path::PathBuf};
 

@@ -17,7 +17,10 @@ use lockkeeper_core::{
     cluster::{DatabaseSpec, Engine, read_databases},
     ids::DatabaseName,
 };
-use lockkeeper_database::self_test::{self, Extras, Observer, Section};
+use lockkeeper_database::{
+    dispatch,
+    self_test::{Extras, Observer, Section},
+};
 use lockkeeper_platform::signal::{SignalKind, signal};
 use report::Report;
 use std::{
@@ -131,7 +134,7 @@ pub async fn run(scene: &Scene, args: Args) -> Result<Exit, CliError> {
         let mut sections = Vec::new();
         for (name, spec) in &databases {
             if !terminal.is_interrupted() {
-                sections.push(self_test::database(name, spec, &means, extras, &terminal).await);
+                sections.push(dispatch::self_test(name, spec, &means, extras, &terminal).await);
             }
         }
         #[cfg(windows)]

@@ -94,7 +94,8 @@ async fn answer(request: Request) -> Result<Value, Refusal> {
         }
         Request::Server { server, clean } => {
             let means = database_means(look::data_directory(), Default::default());
-            let found = Box::pin(lockkeeper_database::removal::traces(&server, &means, clean)).await;
+            let found =
+                Box::pin(lockkeeper_database::dispatch::removal::traces(&server, &means, clean)).await;
             json(found.map_err(|refusal| refusal.to_string()))
         }
         Request::Undo(asked) => json(Box::pin(undo::make(asked)).await),

@@ -54,7 +54,7 @@ impl Site {
 
     async fn traces(&self, clean: bool) -> Option<ServerTraces> {
         let means = database_means(self.scratch.path().to_owned(), Default::default());
-        lockkeeper_database::removal::traces(&self.server, &means, clean)
+        lockkeeper_database::dispatch::removal::traces(&self.server, &means, clean)
             .await
             .inspect_err(|why| println!("{why}"))
             .ok()

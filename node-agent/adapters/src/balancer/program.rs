@@ -12,7 +12,7 @@ use crate::{
 use async_trait::async_trait;
 use lockkeeper_agent::host::Failure;
 use lockkeeper_core::{cluster::BalancerSpec, time::Millis, wording};
-use lockkeeper_database::by_hand::shell::word;
+use lockkeeper_database::shared::shell::word;
 use std::time::Duration;
 
 /// For one call: time to log in at another machine and to start a slow tool there. A setting and its read-back together

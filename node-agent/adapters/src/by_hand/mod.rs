@@ -20,7 +20,7 @@ use lockkeeper_core::{
         action::{Probe, RunCommand},
     },
 };
-use lockkeeper_database::by_hand::{self as database, shell};
+use lockkeeper_database::{dispatch::by_hand as database, shared::shell};
 
 /// The lines that stop what any attempt at this step has left running: its processes carry the unit's name in their environment.
 pub fn stop_unit(rollout: RolloutId, step: StepId) -> Vec<String> {

@@ -94,7 +94,7 @@ fn container(found: &Value) -> Container {
         mounts,
         published: published.collect(),
         aliases: networks.flat_map(|network| items(&network["Aliases"]).map(text)).chain(names).collect(),
-        addresses: lockkeeper_database::containers::addresses(found),
+        addresses: lockkeeper_database::shared::containers::addresses(found),
         ..Container::default()
     }
 }

@@ -30,8 +30,10 @@ pub async fn databases(
         async move {
             let look = match adapter {
                 Ok(adapter) => {
-                    let query =
-                        lockkeeper_database::fingerprint::or_default(database.spec.engine, &database.schema);
+                    let query = lockkeeper_database::shared::fingerprint::or_default(
+                        database.spec.engine,
+                        &database.schema,
+                    );
                     adapter.before_start(query).await
                 }
                 Err(failure) => Err(failure),

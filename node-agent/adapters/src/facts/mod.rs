@@ -140,7 +140,7 @@ impl Inspector {
         let of_containers = if query.addresses.is_empty() {
             Vec::new()
         } else {
-            lockkeeper_database::containers::own_addresses().await
+            lockkeeper_database::shared::containers::own_addresses().await
         };
         let is_container =
             |ip: IpAddr| !ip.is_loopback() && of_containers.contains(&ip.to_canonical().to_string());

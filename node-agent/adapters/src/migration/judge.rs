@@ -8,7 +8,7 @@ use crate::{
 };
 use lockkeeper_agent::host::{Done, Failure, Postcheck, Work};
 use lockkeeper_core::plan::action::JudgeSchema;
-use lockkeeper_database::door::judge::Judgement;
+use lockkeeper_database::lockout::judge::Judgement;
 
 impl Steps {
     /// Proven by the expected value alone. Another value is no matter of time, so it is refuted at once; a database

@@ -9,7 +9,7 @@ use lockkeeper_core::{
     plan::action::UpgradeDatabase,
     rollout::kept_rows::{self, RowCounts},
 };
-use lockkeeper_database::row_counts;
+use lockkeeper_database::dispatch::row_counts;
 
 /// The counts before the migration, in its attempt's directory.
 const FILE: &str = "rows.json";

@@ -22,7 +22,7 @@ use lockkeeper_core::{
         action::{Action, CommandSpec, CredentialDelivery, UpgradeDatabase},
     },
 };
-use lockkeeper_database::door::judge::{Judgement, same};
+use lockkeeper_database::lockout::judge::{Judgement, same};
 use lockkeeper_platform::fs::{self as platform, OpenOptionsExt as _};
 use secrecy::{ExposeSecret, SecretString};
 use std::{

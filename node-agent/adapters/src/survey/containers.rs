@@ -74,7 +74,7 @@ fn complete(one: &mut Container, processes: &[Running], configs: &[String]) {
 pub(super) async fn observe(survey: &mut Survey, processes: &[Running], configs: &[String]) {
     let runs = |is_it: &dyn Fn(&Running) -> bool| processes.iter().any(is_it);
     let has_daemon = runs(&|one| one.name() == "dockerd" && one.uid == 0)
-        || std::path::Path::new(lockkeeper_database::containers::SOCKET).exists();
+        || std::path::Path::new(lockkeeper_database::shared::containers::SOCKET).exists();
     let in_swarm = has_daemon
         && docker(["ps", "--quiet", "--filter=label=com.docker.swarm.service.id"])
             .printed()

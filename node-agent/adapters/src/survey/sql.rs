@@ -189,8 +189,9 @@ async fn as_application(questions: &Questions, login: &ApplicationLogin) -> Resu
     let (words, variables) = match questions.family {
         Family::Postgres => {
             let first = host.split(',').next().unwrap_or_default();
-            ssl_mode =
-                lockkeeper_database::postgres::ssl_mode(first, questions.port, user, name).await.to_owned();
+            ssl_mode = lockkeeper_database::engines::postgres::ssl_mode(first, questions.port, user, name)
+                .await
+                .to_owned();
             let variables = vec![
                 ("PGSSLMODE", &ssl_mode),
                 ("PGHOST", host),

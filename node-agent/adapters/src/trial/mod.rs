@@ -34,7 +34,7 @@ use lockkeeper_core::{
     time::{LogTime, Millis},
 };
 use lockkeeper_database::{
-    Copied, Copier, DatabaseCode, Refusal, TrialCopy, backup::durable::make_private_dir,
+    Copied, Copier, DatabaseCode, Refusal, TrialCopy, shared::durable::make_private_dir,
 };
 use run::{Outcome, Run};
 use std::{
@@ -203,7 +203,7 @@ impl Tries {
     async fn remove_place(&self) -> Result<(), Failure> {
         let place = self.place.clone();
         blocking(move || {
-            lockkeeper_database::backup::durable::remove_dir_if_there(&place)
+            lockkeeper_database::shared::durable::remove_dir_if_there(&place)
                 .map_err(|error| HostCode::Files.failure(format!("removing {}: {error}", place.display())))
         })
         .await
@@ -370,7 +370,7 @@ impl Tries {
             .map(|spec| spec.engine)
             .filter(|engine| engine.capabilities().trial)?;
         let adapter = self.engines.of(&order.targets, database).ok()?;
-        adapter.query_value(lockkeeper_database::fingerprint::or_default(engine, "")).await.ok()
+        adapter.query_value(lockkeeper_database::shared::fingerprint::or_default(engine, "")).await.ok()
     }
 
     /// Copies a database. None if no tool can work on the copy.

@@ -27,8 +27,8 @@ use lockkeeper_core::{
 };
 use lockkeeper_database::{
     Arrivals, TrialCopy,
-    backup::durable::make_private_dir,
-    door::judge::{Judgement, judge, same},
+    lockout::judge::{Judgement, judge, same},
+    shared::durable::make_private_dir,
 };
 use lockkeeper_platform::fs::OpenOptionsExt as _;
 use std::{
@@ -298,8 +298,8 @@ impl Run<'_> {
         result.judge_all(&tool, &step.command)?;
         let query = step.schema.query.as_str();
         let spec = self.order.targets.databases.get(self.database);
-        let query =
-            spec.map_or(query, |spec| lockkeeper_database::fingerprint::or_default(spec.engine, query));
+        let query = spec
+            .map_or(query, |spec| lockkeeper_database::shared::fingerprint::or_default(spec.engine, query));
         let value = self.copy.value(query).await?;
         for (table, failed) in FAILURE_MARKS {
             // Most databases have no such table.

@@ -16,7 +16,7 @@ use lockkeeper_core::{
     step::action::{OnAgentLoss, SwitchRelease},
     time::Millis,
 };
-use lockkeeper_database::backup::durable::remove_dir_if_there;
+use lockkeeper_database::shared::durable::remove_dir_if_there;
 use std::path::Path;
 
 /// The switches that the plan has for this member.

@@ -1,14 +1,21 @@
 //! Which act serves which step, and what else is asked of a database.
 
-use super::{Acting, Admits, Copies, Dialect, LoginAdapter, Opens, Reach, Reached, Shuts, Swaps, Watches};
+use super::{
+    Acting, Admits, Copies, Dialect, LoginAdapter, Opens, Reach, Reached, Shuts, Swaps, Watches, repair,
+};
 use crate::{
-    Answer, BeforeStart, Copier, DatabaseAdapter, DatabaseCode, Refusal, ServerSettings, Step,
+    Answer, BeforeStart, Copier, DatabaseAdapter, DatabaseCode, Refusal, ServerSettings,
+    acts::{
+        lock_wait::{self, Blocker},
+        minting,
+    },
+    adapter::step::Step,
     backup::set::BackupSet,
-    fingerprint,
-    instance::{Instance, Login},
-    lock_wait::{self, Blocker},
-    minting,
-    purpose::Purpose,
+    shared::{
+        fingerprint,
+        instance::{Instance, Login},
+        purpose::Purpose,
+    },
 };
 use async_trait::async_trait;
 use lockkeeper_agent::host::{Blocked, DatabaseFacts, Failure, Postcheck, Precheck, Work};
@@ -151,7 +158,7 @@ where
             tried.push(("recognise the database", Err(refusal)));
         }
         if let Err(refusal) =
-            crate::door::sessions::none_left_prepared(found.session(), &self.spec.name).await
+            crate::lockout::sessions::none_left_prepared(found.session(), &self.spec.name).await
         {
             tried.push(("find no prepared transaction", Err(refusal)));
         }
@@ -236,16 +243,14 @@ where
     }
 
     async fn servers(&self) -> Answer<ServerFacts> {
-        if self.spec.engine == lockkeeper_core::cluster::Engine::Sqlserver {
-            return Ok(ServerFacts::default());
-        }
+        let Some(commands) = E::REPAIR else { return Ok(ServerFacts::default()) };
         let found = self.find_current().await?;
         let mut on_primary = self.spec.clone();
         on_primary.instances = vec![found.instance().to_string()];
         let rows = found.ledger().await?;
         Ok(ServerFacts {
             replication: self.observe_replication(&found, None).await?,
-            lockouts: crate::by_hand::repair::lockouts(&self.name, &on_primary, &rows)?,
+            lockouts: repair::lockouts(commands, &self.name, &on_primary, &rows)?,
         })
     }
 
@@ -278,7 +283,7 @@ where
         }
         self.forget(set).await?;
         let set = set.clone();
-        crate::blocking(move || set.remove_dump()).await
+        crate::shared::blocking(move || set.remove_dump()).await
     }
 
     async fn find_failed(&self, failed: crate::FailedDatabase<'_>) -> Answer<Vec<String>> {

@@ -3,13 +3,13 @@
 use super::{Acting, Closes, Dialect, Found, LoginAdapter, Reach, Reached, same_timeline};
 use crate::{
     Answer, DatabaseCode,
-    door::{
+    adapter::step::other_holder,
+    lockout::{
         ledger::{ActStatus, GrantRow, GrantState, LedgerRows},
         principals::no_leak,
         sessions::{self, Sessions},
     },
-    evidence, other_holder,
-    purpose::Purpose,
+    shared::{evidence, purpose::Purpose},
 };
 use async_trait::async_trait;
 use lockkeeper_agent::host::{Done, Postcheck, Precheck, Work};

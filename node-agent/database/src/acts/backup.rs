@@ -8,8 +8,7 @@ use crate::{
         manifest::{FORMAT, Manifest, Proof, Reprinted, WriteMark},
         set::{BackupSet, Draft, set_aside},
     },
-    blocking, evidence,
-    purpose::Purpose,
+    shared::{blocking, evidence, purpose::Purpose},
 };
 use async_trait::async_trait;
 use lockkeeper_agent::host::{Done, Postcheck, Precheck, Work};

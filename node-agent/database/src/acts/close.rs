@@ -3,12 +3,11 @@
 use super::{Acting, Dialect, Found, LoginAdapter, Reach, Reached, Writes, same_timeline};
 use crate::{
     Answer, Refusal,
-    door::{
+    lockout::{
         ledger::{ActStatus, GrantState, LedgerRows},
         sessions::{self, Sessions, Whom},
     },
-    evidence,
-    purpose::Purpose,
+    shared::{evidence, purpose::Purpose},
 };
 use async_trait::async_trait;
 use lockkeeper_agent::host::{Done, Postcheck, Precheck, Work};

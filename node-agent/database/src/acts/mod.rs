@@ -5,15 +5,19 @@ mod adapter;
 mod admit;
 mod backup;
 mod close;
+pub(crate) mod lock_wait;
 mod loss;
+mod minting;
 mod open;
 mod quiet;
 mod record;
+pub(crate) mod repair;
 mod replication;
 mod server_copy;
 mod shut;
 mod stay;
 mod swap;
+mod trial_dump;
 mod watch;
 mod writes;
 
@@ -22,22 +26,27 @@ pub use admit::{Admits, Holder};
 pub use backup::{Copies, Made, Proven, no_copy};
 pub use close::Closes;
 pub use open::{Opens, Owed};
+pub use repair::Repair;
 pub use shut::Shuts;
 pub use swap::{Restoring, Swaps};
 pub use watch::{Watch, Watches};
 pub use writes::{Change, SCAN_LIMIT, SCAN_MAX, Writes};
 
-use super::{
-    Answer, DatabaseCode, Means, Refusal, administrator, backups,
-    instance::{Instance, Login},
-    purpose::Purpose,
-};
-use crate::door::{
-    ledger::{DoorRow, GrantRow, LedgerRows},
-    login::login_name,
-    mint::{GrantSecrets, Verifier},
-    principals::{Connector, Sorted},
-    sessions::{Judge, Sessions},
+use crate::{
+    Answer, DatabaseCode, Means, Refusal,
+    backup::backups,
+    lockout::{
+        ledger::{DoorRow, GrantRow, LedgerRows},
+        login::login_name,
+        mint::{GrantSecrets, Verifier},
+        principals::{Connector, Sorted},
+        sessions::{Judge, Sessions},
+    },
+    shared::{
+        instance::{Instance, Login},
+        means::administrator,
+        purpose::Purpose,
+    },
 };
 use async_trait::async_trait;
 use lockkeeper_agent::host::Work;
@@ -87,6 +96,8 @@ pub trait Dialect: Send + Sync + 'static {
     const VERSION: &'static str;
     /// What a holder's secret is checked by.
     const VERIFIER: Verifier;
+    /// The commands that `doctor` prints for a lockout; none where it does not look for one.
+    const REPAIR: Option<Repair> = None;
 
     /// [`Dialect::VERIFIER`], where it depends on the database.
     fn verifier_for(_spec: &DatabaseSpec) -> Verifier {

@@ -3,11 +3,11 @@
 use super::{Acting, Dialect, Found, LoginAdapter, Reach, Reached, Writes};
 use crate::{
     Answer, DatabaseCode,
-    door::{
+    lockout::{
         captured::is_shut,
         ledger::{ActStatus, DoorRow, DoorState, LedgerRows},
     },
-    evidence,
+    shared::evidence,
 };
 use async_trait::async_trait;
 use lockkeeper_agent::host::{Done, Postcheck, Precheck, Work};

@@ -4,8 +4,8 @@
 use super::{Dialect, Found, LoginAdapter, Reach, Reached, Writes};
 use crate::{
     Answer, DatabaseCode,
-    door::sessions::{self, DatabaseSession, Reading, SAMPLE_GAP, SAMPLES, Whom, told},
-    evidence,
+    lockout::sessions::{self, DatabaseSession, Reading, SAMPLE_GAP, SAMPLES, Whom, told},
+    shared::evidence,
 };
 use lockkeeper_agent::host::{Done, Postcheck, Precheck, Work};
 use lockkeeper_core::plan::lockout::LOCKOUT_FOLLOWS;

@@ -5,7 +5,7 @@
 //! no write falls between them. The record is kept in the fencing table's audit, where any agent can continue it after a crash.
 
 use super::{Acting, Change, Dialect, Found, LoginAdapter, Reach, Reached, Watch, Watches, Writes};
-use crate::{Answer, DatabaseCode, door::captured::is_shut, evidence};
+use crate::{Answer, DatabaseCode, lockout::captured::is_shut, shared::evidence};
 use lockkeeper_agent::host::{Done, Work};
 use lockkeeper_core::{
     ids::Token,

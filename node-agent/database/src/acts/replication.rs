@@ -2,8 +2,9 @@
 
 use super::{Found, LoginAdapter, Reach, Reached};
 use crate::{
-    Answer, DatabaseCode, Step,
-    door::ledger::{DoorState, GrantState, LedgerRows},
+    Answer, DatabaseCode,
+    adapter::step::Step,
+    lockout::ledger::{DoorState, GrantState, LedgerRows},
 };
 use lockkeeper_agent::host::{Done, Work};
 use lockkeeper_core::{

@@ -7,9 +7,8 @@ use crate::{
         manifest::Proof,
         set::{BackupSet, Draft},
     },
-    blocking,
-    door::ledger::parse_token,
-    purpose::Purpose,
+    lockout::ledger::parse_token,
+    shared::{blocking, purpose::Purpose},
 };
 use lockkeeper_core::{
     ids::{ClusterId, Token},

@@ -3,13 +3,13 @@
 use super::{Acting, Dialect, Found, LoginAdapter, Reach, Reached, Writes};
 use crate::{
     Answer,
-    door::{
+    lockout::{
         captured::is_shut,
         ledger::{ActStatus, DoorRow, DoorState, LedgerRows},
         principals::{Sorted, no_leak, no_superusers},
         sessions::{self, Sessions, Whom, after_shut},
     },
-    evidence,
+    shared::evidence,
 };
 use async_trait::async_trait;
 use lockkeeper_agent::host::{Done, Postcheck, Precheck, Work};

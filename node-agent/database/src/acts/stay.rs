@@ -4,12 +4,11 @@
 use super::{Acting, Closes, Dialect, Found, LoginAdapter, Reach, Reached, same_timeline};
 use crate::{
     Answer, DatabaseCode,
-    door::{
+    lockout::{
         ledger::{GrantState, LedgerRows},
         sessions::{self, Sessions},
     },
-    evidence,
-    purpose::Purpose,
+    shared::{evidence, purpose::Purpose},
 };
 use lockkeeper_agent::host::{Done, Postcheck, Precheck, Work};
 use lockkeeper_core::plan::StepValue;

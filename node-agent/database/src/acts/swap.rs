@@ -4,14 +4,13 @@
 use super::{Acting, Copies, Dialect, Found, LoginAdapter, Reach, Reached, Writes, all};
 use crate::{
     Answer, DatabaseAdapter, DatabaseCode, FailedDatabase,
+    adapter::left::judged,
     backup::{manifest::Proof, set::BackupSet},
-    blocking,
-    door::{
+    lockout::{
         ledger::{ActStatus, DoorRow, DoorState},
         principals::no_leak,
     },
-    evidence, judged,
-    purpose::Purpose,
+    shared::{blocking, evidence, purpose::Purpose},
 };
 use async_trait::async_trait;
 use lockkeeper_agent::host::{Done, Postcheck, Precheck, Work};

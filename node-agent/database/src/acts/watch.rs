@@ -4,7 +4,7 @@
 use super::{Dialect, Found, LoginAdapter, Reach, Reached, Writes};
 use crate::{
     Answer,
-    door::sessions::{self, DatabaseSession, SessionClass},
+    lockout::sessions::{self, DatabaseSession, SessionClass},
 };
 use async_trait::async_trait;
 use lockkeeper_agent::host::Work;

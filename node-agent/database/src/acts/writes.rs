@@ -3,10 +3,9 @@
 use super::{Dialect, Found, LoginAdapter, Reach, Watches};
 use crate::{
     Answer, DatabaseCode,
+    adapter::left::{Written, left, proven_content, schema_query},
     backup::{manifest::Proof, set::BackupSet},
-    blocking,
-    left::{Written, left, proven_content},
-    schema_query,
+    shared::blocking,
 };
 use async_trait::async_trait;
 use lockkeeper_agent::host::{Done, Failure, Work};
@@ -199,7 +198,7 @@ where
     /// Adds what the attempt of a grant left.
     pub(super) async fn left(&self, work: &Work, found: &Found<Self>, done: Done) -> Done {
         let Some(query) = schema_query(&self.name, work) else { return done };
-        let query = crate::fingerprint::or_default(self.spec.engine, query);
+        let query = crate::shared::fingerprint::or_default(self.spec.engine, query);
         let read = self.value(found, query).await.map_err(Failure::from);
         let held = work.inputs.get(&StepValue::HeldMark.of(&self.name)).map(String::as_str);
         left(&self.name, work, done, read, self.written(work, found, held)).await

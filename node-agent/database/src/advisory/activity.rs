@@ -7,8 +7,8 @@ use super::{
 };
 use crate::{
     Answer,
-    door::sessions::{DatabaseSession, SAMPLES, Sessions},
-    lock_wait::Blocker,
+    acts::lock_wait::Blocker,
+    lockout::sessions::{DatabaseSession, SAMPLES, Sessions},
 };
 use async_trait::async_trait;
 use std::collections::BTreeSet;

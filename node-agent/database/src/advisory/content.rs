@@ -6,8 +6,7 @@ use super::{
 };
 use crate::{
     Answer, DatabaseCode,
-    acts::LoginAdapter,
-    acts::Proven,
+    acts::{LoginAdapter, Proven},
     backup::{
         compare::{self, Description, Rows},
         manifest::Reprinted,

@@ -10,7 +10,7 @@ use super::{
 use crate::{
     Answer, DatabaseCode,
     acts::{Acting, Admits, Closes, Holder, LoginAdapter, Opens, Owed, Reach, Shuts},
-    door::{
+    lockout::{
         captured::{CapturedLogins, is_shut, taken, wanted},
         ledger::{DoorRow, DoorState, GrantRow, GrantState, LedgerRows},
         principals::{Sorted, no_leak, no_superusers, ours, sort},

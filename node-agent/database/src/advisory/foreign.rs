@@ -9,9 +9,11 @@ use super::{
 use crate::{
     Answer, Copier, DatabaseCode, ServerSettings,
     acts::{LoginAdapter, Reach, Shows},
-    door::sessions::{SessionClass, named},
-    foreign::{self, Around, NAMES, Row, Table},
-    instance::{Instance, Login},
+    lockout::sessions::{SessionClass, named},
+    shared::{
+        foreign::{self, Around, NAMES, Row, Table},
+        instance::{Instance, Login},
+    },
 };
 use async_trait::async_trait;
 use lockkeeper_core::observe::ForeignLocks;
@@ -63,7 +65,11 @@ impl<E: Engine> Shows for LoginAdapter<E> {
         E::settings(self)
     }
 
-    async fn blockers(&self, found: &super::Found<E>, login: &str) -> Answer<Vec<crate::lock_wait::Blocker>> {
+    async fn blockers(
+        &self,
+        found: &super::Found<E>,
+        login: &str,
+    ) -> Answer<Vec<crate::acts::lock_wait::Blocker>> {
         E::blockers(&found.server.session, &self.spec.name, login).await
     }
 

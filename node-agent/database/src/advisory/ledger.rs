@@ -9,10 +9,10 @@ use super::session::{Protocol, Purpose, Session};
 use crate::{
     Answer,
     acts::Acting,
-    door::ledger::{
+    lockout::ledger::{
         DoorRow, DoorState, GrantRow, GrantState, LedgerRows, parse_count, parse_nonce, parse_token,
     },
-    instance::{Instance, Login},
+    shared::instance::{Instance, Login},
 };
 use async_trait::async_trait;
 use lockkeeper_agent::host::Work;

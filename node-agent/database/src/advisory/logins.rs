@@ -4,7 +4,7 @@ use super::{
     ledger::{Act, Ledger},
     session::Session,
 };
-use crate::{Answer, door::principals::Connector};
+use crate::{Answer, lockout::principals::Connector};
 use async_trait::async_trait;
 use lockkeeper_core::{cluster::DatabaseSpec, ids::ClusterId};
 use std::collections::BTreeSet;

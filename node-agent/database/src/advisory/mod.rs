@@ -21,15 +21,15 @@ pub use foreign::Tables;
 pub use watch::{Counting, LoginActivity};
 pub use writes::TABLE_IDS;
 
-use super::{
+use crate::{
     Answer, Copier, DatabaseCode, Refusal, ServerSettings,
     acts::{Dialect, LoginAdapter, Reach, Reached},
-    instance::{Instance, Login},
-};
-use crate::door::{
-    ledger::LedgerRows,
-    principals::Sorted,
-    sessions::{DatabaseSession, Sessions},
+    lockout::{
+        ledger::LedgerRows,
+        principals::Sorted,
+        sessions::{DatabaseSession, Sessions},
+    },
+    shared::instance::{Instance, Login},
 };
 use async_trait::async_trait;
 use ledger::{Act, Server};
@@ -241,7 +241,7 @@ impl<E: Engine> Reach for LoginAdapter<E> {
 
     async fn value(&self, found: &Found<E>, sql: &str) -> Answer<String> {
         let session = self.inside(found, &self.spec.name, Purpose::Value).await?;
-        if sql != crate::fingerprint::or_default(self.spec.engine, "") {
+        if sql != crate::shared::fingerprint::or_default(self.spec.engine, "") {
             E::confine(&session, &self.spec.name, sql).await?;
         }
         session.value(sql).await

@@ -7,8 +7,8 @@ use super::{
 };
 use crate::{
     Answer, DatabaseCode,
-    door::sessions::{DatabaseSession, SAMPLE_GAP},
-    instance::Instance,
+    lockout::sessions::{DatabaseSession, SAMPLE_GAP},
+    shared::instance::Instance,
 };
 use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout};

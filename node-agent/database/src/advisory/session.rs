@@ -1,9 +1,9 @@
 //! Connections to a server: every one has a purpose, a limit on connecting and a limit on every statement.
 
-pub use crate::purpose::Purpose;
+pub use crate::shared::purpose::Purpose;
 use crate::{
     Answer, DatabaseCode, Refusal,
-    instance::{Instance, Login},
+    shared::instance::{Instance, Login},
 };
 use async_trait::async_trait;
 use futures::future::BoxFuture;
@@ -155,11 +155,26 @@ impl<E: Protocol> Session<E> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{mariadb::Maria, purpose::STATEMENT_LIMIT};
+    use crate::shared::purpose::STATEMENT_LIMIT;
+
+    struct Unconnected;
+
+    #[async_trait]
+    impl Protocol for Unconnected {
+        type Connection = std::convert::Infallible;
+
+        async fn open(_: &Instance, _: Option<&str>, _: &Login, _: Purpose) -> Answer<Option<Session<Self>>> {
+            Ok(None)
+        }
+
+        async fn ask(connection: &mut Self::Connection, _sql: &str) -> Result<Vec<Row>, Failed> {
+            match *connection {}
+        }
+    }
 
     #[tokio::test]
     async fn a_session_does_not_show_its_password() {
-        let session = Session::<Maria> {
+        let session = Session::<Unconnected> {
             connection: Mutex::new(None),
             version: String::new(),
             node: None,

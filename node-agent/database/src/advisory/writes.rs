@@ -4,8 +4,8 @@ use super::{Engine, Found, Scope, content::SAMPLED, nodes, session::Purpose};
 use crate::{
     Answer,
     acts::{Change, LoginAdapter, SCAN_LIMIT, SCAN_MAX, Writes},
+    adapter::left::{SINCE_BACKUP, UNPROVEN, Written},
     backup::manifest::Proof,
-    left::{SINCE_BACKUP, UNPROVEN, Written},
 };
 use async_trait::async_trait;
 use lockkeeper_agent::host::Work;

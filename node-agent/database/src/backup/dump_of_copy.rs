@@ -2,11 +2,10 @@
 //! once the log has its digest.
 
 use super::{
-    durable,
     manifest::{DUMP_OF, Manifest, Proof},
     set::{BackupSet, Draft, place},
 };
-use crate::Answer;
+use crate::{Answer, shared::durable};
 use std::path::PathBuf;
 
 /// In the draft of a dump: why the last attempt failed.

@@ -1,6 +1,6 @@
 //! What a backup set says of itself, and the proof that it could be restored.
 
-use crate::refusal::{Answer, DatabaseCode};
+use crate::shared::refusal::{Answer, DatabaseCode};
 use lockkeeper_agent::host::Work;
 use lockkeeper_core::ids::{ClusterId, DatabaseName, Digest, RolloutId, Token};
 use serde::{Deserialize, Serialize};

@@ -1,10 +1,10 @@
 //! One backup set on disk: made beside, sealed by its manifest, found only when whole.
 
-use super::{
+use super::manifest::{FORMAT, FileEntry, Manifest, Proof};
+use crate::shared::{
     durable,
-    manifest::{FORMAT, FileEntry, Manifest, Proof},
+    refusal::{Answer, DatabaseCode, Refusal},
 };
-use crate::refusal::{Answer, DatabaseCode, Refusal};
 use lockkeeper_core::ids::{Digest, RolloutId, Token};
 use serde::{
     Serialize,
@@ -66,7 +66,7 @@ impl Draft {
         let files = hash_files(directory)?;
         for name in files.keys() {
             let path = directory.join(name);
-            sync(&path).map_err(|e| place("sync", &path, &e))?;
+            durable::sync_tree(&path).map_err(|e| place("sync", &path, &e))?;
         }
         Ok(files)
     }
@@ -283,15 +283,6 @@ fn hash_directory(directory: &Path) -> Answer<FileEntry> {
 
 fn sorted(directory: &Path) -> io::Result<BTreeSet<PathBuf>> {
     fs::read_dir(directory)?.map(|entry| Ok(entry?.path())).collect()
-}
-
-/// Makes a file last, or a directory with its files.
-fn sync(path: &Path) -> io::Result<()> {
-    if !path.is_dir() {
-        return durable::sync_file(path);
-    }
-    sorted(path)?.iter().try_for_each(|file| durable::sync_file(file))?;
-    lockkeeper_platform::fs::sync_directory(path)
 }
 
 fn write<T: Serialize>(path: &Path, value: &T) -> Answer<()> {

@@ -1,6 +1,6 @@
 //! Room on the disks that backups and their copies go to.
 
-use crate::refusal::{Answer, DatabaseCode};
+use crate::shared::refusal::{Answer, DatabaseCode};
 use lockkeeper_core::plan::trial::size;
 use lockkeeper_platform::fs;
 use std::{

@@ -1,6 +1,7 @@
 //! The self-test's work on a server of MariaDB, MySQL or SQL Server. Scratch logins are created as temporary ones are.
 
 use super::{
+    Extras, Names, Recorder,
     names::PREFIX,
     server::{Client, FencingUse, Leftover, Reachable, Scratch, Server, leftovers, new_login},
 };
@@ -12,9 +13,11 @@ use crate::{
         ledger::LEDGER,
         session::{Protocol, Session},
     },
-    door::sessions::Sessions as _,
-    instance::{Instance, Login},
-    purpose::Purpose,
+    lockout::sessions::Sessions as _,
+    shared::{
+        instance::{Instance, Login},
+        purpose::Purpose,
+    },
 };
 use async_trait::async_trait;
 use lockkeeper_core::cluster::DatabaseSpec;
@@ -67,6 +70,15 @@ pub(crate) trait Statements: Engine {
     async fn remove_job(_session: &Session<Self>, _name: &str) -> Answer<()> {
         Ok(())
     }
+
+    /// See [`Reachable::try_extras`].
+    async fn try_extras(
+        _adapter: &LoginAdapter<Self>,
+        _extras: Extras,
+        _names: &Names,
+        _recorder: &mut Recorder<'_>,
+    ) {
+    }
 }
 
 struct Tested<'a, E: Protocol> {
@@ -95,6 +107,10 @@ impl<E: Statements> Reachable for LoginAdapter<E> {
             version,
             turn: found.session,
         }))
+    }
+
+    async fn try_extras(&self, extras: Extras, names: &Names, recorder: &mut Recorder<'_>) {
+        E::try_extras(self, extras, names, recorder).await;
     }
 }
 

@@ -1,12 +1,12 @@
 //! The checks on a database server, in the order of an upgrade that is rolled back.
 
 use super::{
-    Directory, Names, Outcome, Recorder, check, left_behind,
+    Directory, Extras, Names, Outcome, Recorder, check, left_behind,
     server::{Client, Reachable, Scratch, Server, remove_all},
     steps::{INSTALL, MIGRATE, Steps, WRITE},
     unexpected,
 };
-use crate::{DatabaseAdapter, DatabaseCode, instance::Login, sqlserver::Switches};
+use crate::{DatabaseAdapter, DatabaseCode, shared::instance::Login};
 use lockkeeper_agent::host::Failure;
 use secrecy::ExposeSecret as _;
 
@@ -27,17 +27,16 @@ const OF_AN_UPGRADE: [&str; 7] = [
 pub(super) async fn run(
     reachable: &dyn Reachable,
     adapter: &dyn DatabaseAdapter,
-    switches: Option<&Switches<'_>>,
+    extras: Extras,
     names: &Names,
     directory: Directory,
     recorder: &mut Recorder<'_>,
 ) {
-    let extras = switches.map(|switches| switches.extras.checks()).unwrap_or_default();
     let Some(server) = connect(reachable, recorder).await else {
         let rest = [check::PRIVILEGES, check::LEFTOVERS, check::SCRATCH]
             .into_iter()
             .chain(OF_AN_UPGRADE)
-            .chain(extras);
+            .chain(extras.checks());
         rest.for_each(|name| recorder.skip(name, Outcome::NotTried, "there is no connection"));
         return;
     };
@@ -64,9 +63,7 @@ pub(super) async fn run(
         return;
     }
     upgrade(server, Steps::new(adapter, names), &Scratch::new(names), recorder).await;
-    if let Some(switches) = switches {
-        Box::pin(switches.run(recorder)).await;
-    }
+    reachable.try_extras(extras, names, recorder).await;
     let clean_up = async {
         let unknown = |refusal: crate::Refusal| {
             left_behind(format!("what is named after {} may remain: {}", names.database(), refusal.text))

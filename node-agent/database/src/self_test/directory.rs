@@ -1,7 +1,7 @@
 //! A run's private directory. The lock on a file beside it ends with the process, which tells a killed run's from one in use.
 
 use super::{Names, left_behind};
-use crate::{DatabaseCode, backup::durable};
+use crate::{DatabaseCode, shared::durable};
 use lockkeeper_agent::host::Failure;
 use lockkeeper_platform::{
     fs::{DirBuilderExt as _, MetadataExt as _, OpenOptionsExt as _, keep_private},

@@ -7,6 +7,7 @@
 pub(crate) mod advisory;
 mod checks;
 mod directory;
+pub(crate) mod managed;
 mod mask;
 pub(crate) mod names;
 mod report;
@@ -18,19 +19,14 @@ pub use mask::Mask;
 pub use names::Names;
 pub use report::{Check, Observer, Outcome, Recorder, Section, left_behind, unexpected};
 
-use crate::{
-    Means,
-    acts::LoginAdapter,
-    mariadb::MariaDb,
-    postgres::Postgres,
-    sqlserver::{SqlServer, Switches},
-};
+use crate::{DatabaseAdapter, Means, acts::LoginAdapter};
 use lockkeeper_core::{
     cluster::{Access, DatabaseSpec, Engine, WayBack},
     ids::DatabaseName,
 };
 use secrecy::ExposeSecret as _;
-use std::path::Path;
+use server::Reachable;
+use std::{ops::ControlFlow, path::Path};
 
 /// The names of the checks, which `--json` promises.
 pub mod check {
@@ -87,60 +83,56 @@ impl Extras {
     }
 }
 
-/// Tests the server of the database that the cluster file calls `name`. That database itself is never opened, and need not exist.
-///
-/// `means.data` is a directory in which the run creates, and removes, one of its own.
-pub async fn database(
-    name: &DatabaseName,
-    spec: &DatabaseSpec,
-    means: &Means,
-    extras: Extras,
-    observer: &dyn Observer,
-) -> Section {
-    let mut mask = Mask::of_database(spec);
-    if let Some(admin) = &spec.admin
-        && let Ok(password) = means.secrets.resolve(&admin.password).await
-    {
-        mask.hide(password.expose_secret(), "<password>");
-    }
-    let mut recorder = Recorder::new(name.as_str(), spec.engine.capabilities().key, mask, observer);
-    let names = Names::random();
-    let directory = match Directory::claim(&means.data, &names) {
-        Ok(directory) => directory,
-        Err(failure) => {
-            recorder.check(check::SCRATCH, &[], async { Err(failure) }).await;
-            return recorder.finish();
-        }
-    };
-    let means = Means { data: directory.path().to_owned(), recent: None, ..means.clone() };
-    let scratch = scratch_spec(spec, &names, directory.path());
-    match spec.engine {
-        Engine::Postgres => {
-            let adapter = confined(Postgres::new(names.key(), scratch, means), &names);
-            Box::pin(checks::run(&adapter, &adapter, None, &names, directory, &mut recorder)).await;
-        }
-        Engine::Mariadb | Engine::Mysql => {
-            let adapter = confined(MariaDb::new(names.key(), scratch, means), &names);
-            Box::pin(checks::run(&adapter, &adapter, None, &names, directory, &mut recorder)).await;
-        }
-        Engine::Sqlserver => {
-            let adapter = confined(SqlServer::new(names.key(), scratch, means), &names);
-            let switches = Switches { adapter: &adapter, names: &names, extras };
-            Box::pin(checks::run(&adapter, &adapter, Some(&switches), &names, directory, &mut recorder))
-                .await;
-        }
-        #[cfg(unix)]
-        Engine::Sqlite => {
-            Box::pin(crate::sqlite::self_test::run(scratch, &means, &names, directory, &mut recorder)).await;
-        }
-        #[cfg(windows)]
-        Engine::Sqlite => recorder.skip(check::SCRATCH, Outcome::NotTried, "SQLite needs a Linux host"),
-    }
-    recorder.finish()
+/// A run that has its names and its directory.
+pub(crate) struct Run<'o> {
+    pub scratch: DatabaseSpec,
+    pub means: Means,
+    pub names: Names,
+    pub directory: Directory,
+    pub recorder: Recorder<'o>,
 }
 
-fn confined<E>(adapter: LoginAdapter<E>, names: &Names) -> LoginAdapter<E> {
-    LoginAdapter { confined_to: Some(names.database()), ..adapter }
+impl<'o> Run<'o> {
+    /// Breaks with the report if the directory cannot be created.
+    pub(crate) async fn begin(
+        name: &DatabaseName,
+        spec: &DatabaseSpec,
+        means: &Means,
+        observer: &'o dyn Observer,
+    ) -> ControlFlow<Section, Self> {
+        let mut mask = Mask::of_database(spec);
+        if let Some(admin) = &spec.admin
+            && let Ok(password) = means.secrets.resolve(&admin.password).await
+        {
+            mask.hide(password.expose_secret(), "<password>");
+        }
+        let mut recorder = Recorder::new(name.as_str(), spec.engine.capabilities().key, mask, observer);
+        let names = Names::random();
+        let directory = match Directory::claim(&means.data, &names) {
+            Ok(directory) => directory,
+            Err(failure) => {
+                recorder.check(check::SCRATCH, &[], async { Err(failure) }).await;
+                return ControlFlow::Break(recorder.finish());
+            }
+        };
+        let means = Means { data: directory.path().to_owned(), recent: None, ..means.clone() };
+        let scratch = scratch_spec(spec, &names, directory.path());
+        ControlFlow::Continue(Self { scratch, means, names, directory, recorder })
+    }
+
+    /// Runs the checks on a server of the engine `E`.
+    pub(crate) async fn on_server<E: Default>(self, extras: Extras) -> Section
+    where
+        LoginAdapter<E>: DatabaseAdapter + Reachable,
+    {
+        let Self { scratch, means, names, directory, mut recorder } = self;
+        let adapter = LoginAdapter {
+            confined_to: Some(names.database()),
+            ..LoginAdapter::new(names.key(), scratch, means)
+        };
+        Box::pin(checks::run(&adapter, &adapter, extras, &names, directory, &mut recorder)).await;
+        recorder.finish()
+    }
 }
 
 /// The site's connection and backup method, with the scratch database in place of all that names the site's own objects.

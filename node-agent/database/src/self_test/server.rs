@@ -1,10 +1,10 @@
 //! What a self-test needs of an engine beside its adapter: to create scratch objects, to log in as a client, and to remove it all.
 
-use super::{Names, left_behind};
+use super::{Extras, Names, Recorder, left_behind};
 use crate::{
     Answer, DatabaseCode,
-    door::sessions::{SAMPLE_GAP, Sessions},
-    instance::Login,
+    lockout::sessions::{SAMPLE_GAP, Sessions},
+    shared::instance::Login,
     trial::random,
 };
 use async_trait::async_trait;
@@ -16,6 +16,9 @@ use std::fmt;
 pub(crate) trait Reachable: Sync {
     /// Logs in as the administrator, on the instance that takes writes.
     async fn server<'a>(&'a self) -> Answer<Box<dyn Server + 'a>>;
+
+    /// The checks that only this engine has. They follow the upgrade.
+    async fn try_extras(&self, _extras: Extras, _names: &Names, _recorder: &mut Recorder<'_>) {}
 }
 
 /// That instance. Each call has a session of its own, so the clean-up does not depend on how an earlier one ended.

@@ -2,7 +2,7 @@
 
 use crate::engine::*;
 use lockkeeper_agent::host::{Postcheck, Precheck, Work};
-use lockkeeper_database::{BeforeStart, DatabaseAdapter, door::judge::Judgement};
+use lockkeeper_database::{BeforeStart, DatabaseAdapter, lockout::{judge::{Judgement}}};
 
 /// The upgrade the vendor's tool would do, with nothing but the values the holder is given.
 pub async fn upgrade(holder: &dyn DatabaseAdapter, work: &Work) {

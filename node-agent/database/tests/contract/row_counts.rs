@@ -2,7 +2,7 @@
 
 use crate::engine::*;
 use lockkeeper_core::rollout::kept_rows::RowCounts;
-use lockkeeper_database::row_counts::count;
+use lockkeeper_database::{dispatch::{row_counts::{count}}};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn larger_tables_are_counted_up_to_a_limit_and_again_when_they_are_empty() {

@@ -2,7 +2,7 @@
 
 pub use crate::steps::*;
 use lockkeeper_core::cluster::{AdminLogin, DatabaseSpec, Door, Engine, Infrastructure, SecretRef, WayBack};
-use lockkeeper_database::{Means, mariadb::MariaDb};
+use lockkeeper_database::{Means, engines::mariadb::MariaDb};
 pub use lockkeeper_kit::mariadb::{Server, engine, is_mysql, mysql_programs, pick, spelled};
 use std::{
     path::{Path, PathBuf},

@@ -3,7 +3,7 @@
 use super::bed::{Bed, Session, engine, wait_for};
 use std::{collections::BTreeMap, fs, os::unix::fs::PermissionsExt as _, process::Command};
 
-pub type Adapter = lockkeeper_database::mariadb::MariaDb;
+pub type Adapter = lockkeeper_database::engines::mariadb::MariaDb;
 
 /// What the lockout takes.
 pub const TAKEN: &str = r#"{"logins":["app@%","reporting@%"]}"#;

@@ -8,7 +8,7 @@ use crate::contract::{
 use crate::engine::*;
 use lockkeeper_agent::host::{Postcheck, Precheck};
 use lockkeeper_core::plan::action::DatabaseAction;
-use lockkeeper_database::{DatabaseAdapter, by_hand};
+use lockkeeper_database::{DatabaseAdapter, dispatch::by_hand};
 use serde_json::Value;
 use std::{
     path::PathBuf,

@@ -2,7 +2,7 @@
 
 use super::{bed::*, restore::paste};
 use crate::contract::restore::plan;
-use lockkeeper_database::{DatabaseAdapter, by_hand};
+use lockkeeper_database::{DatabaseAdapter, dispatch::by_hand};
 use std::process::Stdio;
 
 impl Bed {

@@ -15,7 +15,7 @@ use lockkeeper_core::{
     },
     rollout::files::GOES_BACK,
 };
-use lockkeeper_database::{DatabaseAdapter as _, backup::set::BackupSet, mariadb::MariaDb};
+use lockkeeper_database::{DatabaseAdapter as _, backup::set::BackupSet, engines::mariadb::MariaDb};
 use std::{
     path::{Path, PathBuf},
     process::Stdio,

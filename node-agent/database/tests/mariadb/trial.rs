@@ -3,7 +3,7 @@
 use super::bed::*;
 use crate::certificates::certificates;
 use lockkeeper_core::{cluster::DatabaseTls, plan::trial::TrialPart};
-use lockkeeper_database::{Arrivals, Copied, DatabaseAdapter, TrialCopy, mariadb::MariaDb};
+use lockkeeper_database::{Arrivals, Copied, DatabaseAdapter, TrialCopy, engines::mariadb::MariaDb};
 use secrecy::ExposeSecret as _;
 use std::{fs, os::unix::fs::PermissionsExt as _};
 

@@ -7,7 +7,7 @@ use super::{
 use lockkeeper_core::{
     cluster::WayBack, observe::BACKUP_ADVICE, plan::trial::BackupChoice, rollout::files::GOES_BACK,
 };
-use lockkeeper_database::{DatabaseAdapter as _, backup::set::BackupSet, postgres::Postgres};
+use lockkeeper_database::{DatabaseAdapter as _, backup::set::BackupSet, engines::postgres::Postgres};
 use std::path::{Path, PathBuf};
 
 const COPY: &str = "lk_copy_main_1_12";

@@ -2,7 +2,7 @@
 
 pub use crate::steps::*;
 use lockkeeper_core::cluster::{AdminLogin, DatabaseSpec, Door, Engine, Infrastructure, SecretRef};
-use lockkeeper_database::{Means, Programs, postgres::Postgres};
+use lockkeeper_database::{Means, Programs, engines::postgres::Postgres};
 pub use lockkeeper_kit::postgres::{Server, bin, give_away, major};
 use std::{path::Path, sync::Arc, time::Duration};
 use tempfile::TempDir;

@@ -8,7 +8,7 @@ use std::{collections::BTreeMap, process::Command};
 
 pub use super::relay::tool as through_relay;
 
-pub type Adapter = lockkeeper_database::postgres::Postgres;
+pub type Adapter = lockkeeper_database::engines::postgres::Postgres;
 
 /// What is taken of a database with the default privileges.
 pub const TAKEN: &str = r#"{"connect":["appowner","public"],"template":false}"#;

@@ -2,7 +2,9 @@
 
 use super::bed::*;
 use lockkeeper_core::{cluster::WayBack, ids::RolloutId};
-use lockkeeper_database::{DatabaseAdapter, FailedDatabase, backup::set::BackupSet, postgres::Postgres};
+use lockkeeper_database::{
+    DatabaseAdapter, FailedDatabase, backup::set::BackupSet, engines::postgres::Postgres,
+};
 use std::{path::PathBuf, process::Stdio};
 
 /// Everything the application holds, as one text, without our code.

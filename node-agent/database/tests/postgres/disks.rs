@@ -2,7 +2,7 @@
 
 use super::bed::*;
 use lockkeeper_core::cluster::WayBack;
-use lockkeeper_database::{DatabaseAdapter as _, postgres::Postgres};
+use lockkeeper_database::{DatabaseAdapter as _, engines::postgres::Postgres};
 use std::{path::PathBuf, process::Command, time::Duration};
 
 /// 100 MB, which the server does not compress.

@@ -3,7 +3,7 @@
 use super::bed::*;
 use lockkeeper_agent::host::{Postcheck, Precheck};
 use lockkeeper_core::ids::Attempt;
-use lockkeeper_database::{DatabaseAdapter, postgres::Postgres};
+use lockkeeper_database::{DatabaseAdapter, engines::postgres::Postgres};
 
 /// Whether the application may enter its database.
 const CAN_CONNECT: &str = "select has_database_privilege('app', 'appdb', 'connect')";

@@ -5,7 +5,7 @@ use lockkeeper_core::{
     cluster::{DatabaseTls, Engine},
     provider::{Provider, login_sql, names_query, recognise},
 };
-use lockkeeper_database::{Arrivals, Copied, DatabaseAdapter, Means, postgres::Postgres};
+use lockkeeper_database::{Arrivals, Copied, DatabaseAdapter, Means, engines::postgres::Postgres};
 use lockkeeper_kit::managed::{ManagedPostgres, Service};
 use secrecy::ExposeSecret as _;
 use std::{sync::Arc, time::Duration};

@@ -3,8 +3,7 @@
 use super::{bed::*, copied::CONTENT};
 use lockkeeper_core::cluster::WayBack;
 use lockkeeper_database::{
-    DatabaseAdapter, Means,
-    postgres::{Postgres, RecentSessions},
+    DatabaseAdapter, Means, engines::postgres::Postgres, shared::recent::RecentSessions,
 };
 use std::time::Duration;
 

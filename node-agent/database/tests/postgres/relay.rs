@@ -282,8 +282,9 @@ async fn an_application_that_comes_by_the_socket_needs_no_password_under_peer_au
 async fn logins_that_are_admitted_only_without_tls_connect_without_it() {
     let (_, certificate, key) = crate::certificates::certificates();
     let bed = Bed::encrypted(&certificate, &key);
-    let ssl_mode =
-        async || lockkeeper_database::postgres::ssl_mode("127.0.0.1", bed.server.port, "app", "appdb").await;
+    let ssl_mode = async || {
+        lockkeeper_database::engines::postgres::ssl_mode("127.0.0.1", bed.server.port, "app", "appdb").await
+    };
     assert_eq!(ssl_mode().await, "require");
     bed.server.admits("hostnossl all all 127.0.0.1/32 scram-sha-256");
     assert_eq!(ssl_mode().await, "prefer");

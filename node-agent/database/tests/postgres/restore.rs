@@ -7,7 +7,7 @@ use crate::contract::{
 };
 use crate::engine::*;
 use lockkeeper_agent::host::Precheck;
-use lockkeeper_database::{DatabaseAdapter, by_hand};
+use lockkeeper_database::{DatabaseAdapter, dispatch::by_hand};
 use secrecy::ExposeSecret;
 use serde_json::Value;
 use std::{

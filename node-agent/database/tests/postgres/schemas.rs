@@ -6,7 +6,7 @@
 
 use super::bed::*;
 use crate::judge::{Judge, all_come_back, applications, schemas};
-use lockkeeper_database::{DatabaseAdapter, postgres::Postgres};
+use lockkeeper_database::{DatabaseAdapter, engines::postgres::Postgres};
 use std::path::{Path, PathBuf};
 
 impl Bed {

@@ -9,7 +9,7 @@ use lockkeeper_core::{
         other_writes::{OtherWrites, WATCH, WATCH_UNTIL_UNLOCK},
     },
 };
-use lockkeeper_database::{DatabaseAdapter, by_hand};
+use lockkeeper_database::{DatabaseAdapter, dispatch::by_hand};
 
 const TABLES: &str = "
     create extension hstore; create extension dblink; create schema more; create type mood as enum ('calm');

@@ -3,7 +3,7 @@
 use super::bed::*;
 use crate::certificates::certificates;
 use lockkeeper_core::cluster::{AdminLogin, DatabaseTls, SecretRef, TrialServer, WayBack};
-use lockkeeper_database::{Copied, DatabaseAdapter as _, TrialCopy, postgres::Postgres};
+use lockkeeper_database::{Copied, DatabaseAdapter as _, TrialCopy, engines::postgres::Postgres};
 use secrecy::ExposeSecret as _;
 use std::path::PathBuf;
 

@@ -7,7 +7,7 @@ use async_trait::async_trait;
 use lockkeeper_agent::host::Failure;
 use lockkeeper_core::{cluster::WayBack, plan::trial::BackupChoice};
 use lockkeeper_database::{
-    Copied, DatabaseAdapter, Means, ProgramEnd, ProgramRun, Programs, postgres::Postgres,
+    Copied, DatabaseAdapter, Means, ProgramEnd, ProgramRun, Programs, engines::postgres::Postgres,
 };
 use std::{
     path::{Path, PathBuf},

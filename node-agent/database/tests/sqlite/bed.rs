@@ -10,7 +10,7 @@ use lockkeeper_core::{
     },
 };
 use lockkeeper_database::{
-    DatabaseAdapter, Means, ProgramEnd, ProgramRun, Programs, Secrets, sqlite::Sqlite,
+    DatabaseAdapter, Means, ProgramEnd, ProgramRun, Programs, Secrets, engines::sqlite::Sqlite,
 };
 use rusqlite::Connection;
 use secrecy::SecretString;

@@ -2,7 +2,7 @@
 
 use super::bed::*;
 use lockkeeper_agent::host::{Postcheck, Precheck};
-use lockkeeper_database::{BeforeStart, DatabaseAdapter, door::judge::Judgement};
+use lockkeeper_database::{BeforeStart, DatabaseAdapter, lockout::judge::Judgement};
 use secrecy::ExposeSecret;
 
 #[tokio::test]

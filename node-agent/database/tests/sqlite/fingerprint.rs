@@ -2,7 +2,7 @@
 
 use super::bed::Bed;
 use lockkeeper_core::cluster::Engine;
-use lockkeeper_database::{DatabaseAdapter as _, fingerprint::or_default};
+use lockkeeper_database::{DatabaseAdapter as _, shared::fingerprint::or_default};
 use std::process::Command;
 
 #[tokio::test(flavor = "multi_thread")]

@@ -6,7 +6,7 @@ use super::{
 };
 use crate::{certificates::certificates, steps::*};
 use lockkeeper_core::cluster::{AdminLogin, DatabaseSpec, DatabaseTls, Door, Engine, SecretRef};
-use lockkeeper_database::{DatabaseAdapter as _, Means, sqlserver::SqlServer};
+use lockkeeper_database::{DatabaseAdapter as _, Means, engines::sqlserver::SqlServer};
 use rustls::ServerConfig;
 use rustls_pki_types::{CertificateDer, PrivateKeyDer, pem::PemObject};
 use std::{

@@ -3,8 +3,8 @@
 use crate::steps::{Direct, Suffixed, main_database};
 use lockkeeper_core::cluster::DatabaseSpec;
 use lockkeeper_database::{
-    Means,
-    self_test::{self, Extras, Observer, Outcome, Section},
+    Means, dispatch,
+    self_test::{Extras, Observer, Outcome, Section},
 };
 use std::{
     path::PathBuf,
@@ -68,7 +68,7 @@ pub async fn with_extras(
     let section = tokio::select! {
         biased;
         () = watcher.killed.notified() => return None,
-        section = Box::pin(self_test::database(&name, spec, &means, extras, &watcher)) => section,
+        section = Box::pin(dispatch::self_test(&name, spec, &means, extras, &watcher)) => section,
     };
     assert_eq!(std::fs::read_dir(work.path()).unwrap().count(), 0, "files are left");
     Some(section)

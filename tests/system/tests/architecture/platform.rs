@@ -24,7 +24,7 @@ const LINUX_ONLY: [&str; 6] = [
     "node-agent/adapters/src/sandbox/inside/trust.rs",
     "node-agent/adapters/src/exec/launch/",
     "node-agent/adapters/src/spawn/startable.rs",
-    "node-agent/database/src/sqlite/",
+    "node-agent/database/src/engines/sqlite/",
 ];
 
 fn violations(source: &str) -> Vec<String> {

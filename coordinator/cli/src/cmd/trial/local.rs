@@ -20,7 +20,7 @@ use lockkeeper_core::{
     time::Millis,
     version::Version,
 };
-use lockkeeper_database::backup::durable::{make_private_dir, remove_dir_if_there};
+use lockkeeper_database::shared::durable::{make_private_dir, remove_dir_if_there};
 use lockkeeper_platform::{
     fs::{MetadataExt as _, PermissionsExt as _},
     process,

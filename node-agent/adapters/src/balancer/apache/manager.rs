@@ -7,7 +7,7 @@ use crate::{
 };
 use lockkeeper_agent::host::Failure;
 use lockkeeper_core::cluster::AdminLogin;
-use lockkeeper_database::by_hand::shell::word;
+use lockkeeper_database::shared::shell::word;
 use reqwest::{Client, StatusCode, Url, header, redirect};
 use secrecy::{ExposeSecret as _, SecretString};
 use std::{sync::OnceLock, time::Duration};

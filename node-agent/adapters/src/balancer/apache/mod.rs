@@ -14,7 +14,7 @@ use lockkeeper_core::{
     cluster::{AdminLogin, BalancerKind, BalancerSpec},
     plan::action::BalancerServer,
 };
-use lockkeeper_database::by_hand::shell::word;
+use lockkeeper_database::shared::shell::word;
 use manager::Manager;
 use page::{Pool, Worker};
 use std::time::Duration;

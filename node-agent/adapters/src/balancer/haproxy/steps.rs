@@ -10,7 +10,7 @@ use lockkeeper_core::{
     cluster::{BalancerKind, BalancerSpec},
     plan::action::BalancerServer,
 };
-use lockkeeper_database::by_hand::shell::word;
+use lockkeeper_database::shared::shell::word;
 use std::time::Duration;
 
 #[async_trait]

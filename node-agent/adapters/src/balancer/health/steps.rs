@@ -12,7 +12,7 @@ use crate::{
 use async_trait::async_trait;
 use lockkeeper_agent::host::{Blocked, CAPACITY_FLOOR, Failure, Postcheck, Precheck, Work};
 use lockkeeper_core::{cluster::BalancerSpec, plan::action::BalancerServer};
-use lockkeeper_database::by_hand::shell::word;
+use lockkeeper_database::shared::shell::word;
 use std::time::Duration;
 
 #[async_trait]

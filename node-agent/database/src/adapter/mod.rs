@@ -1,0 +1,167 @@
+//! The interface between the agent and an engine, and what all its implementations share.
+
+pub(crate) mod left;
+pub(crate) mod settings;
+pub(crate) mod step;
+
+use crate::{
+    Answer, Copier, FailedDatabase,
+    backup::set::BackupSet,
+    lockout::judge::{Judgement, judge},
+};
+use async_trait::async_trait;
+use lockkeeper_agent::host::{Blocked, DatabaseFacts, Failure, Postcheck, Precheck, Work};
+use lockkeeper_core::{
+    ids::ClusterId, observe::ForeignLocks, plan::action::SchemaJudge, rollout::backup_jobs::BackupTask,
+};
+use secrecy::SecretString;
+use settings::ServerSettings;
+use std::collections::BTreeMap;
+
+/// One database, seen from one agent. All calls may be repeated; every call ends within its own limits.
+#[async_trait]
+pub trait DatabaseAdapter: Send + Sync {
+    /// Looks, changes nothing. Serves the database actions except `UpgradeDatabase`.
+    async fn precheck(&self, work: &Work) -> Precheck;
+
+    /// Acts, under the token of `work`.
+    async fn perform(&self, work: &Work) -> Result<(), Failure>;
+
+    /// Looks whether the effect is there.
+    async fn postcheck(&self, work: &Work) -> Postcheck;
+
+    /// What the holder of the grant `work.token` fills into the upgrade tool's templates, by placeholder without
+    /// braces: `credential.user`, `credential.password`, `credential.host`, `credential.port`, `credential.database`
+    /// (PostgreSQL, MariaDB), `database.NAME.path` (SQLite).
+    async fn holder_values(&self, work: &Work) -> Result<BTreeMap<String, SecretString>, Failure>;
+
+    /// The one value a query answers, as text, in a read-only session; fails unless it is one row with one column.
+    /// An empty query reads the [fingerprint](crate::shared::fingerprint).
+    async fn query_value(&self, sql: &str) -> Result<String, Failure>;
+
+    /// What the engine says of the database, with the schema's version by `schema`.
+    async fn facts(&self, schema: &str) -> Result<DatabaseFacts, Failure>;
+
+    /// Tries by harmless real acts what a rollout needs, each with its name and what was seen. Leaves nothing behind.
+    async fn capabilities(&self) -> Vec<(&'static str, Result<String, Failure>)>;
+
+    /// The same without what another agent tries at this time: what one restore tells of a server needs no second one.
+    async fn own_capabilities(&self) -> Vec<(&'static str, Result<String, Failure>)> {
+        self.capabilities().await
+    }
+
+    /// Tries from this host what the holder of a grant does first: to enter with a login that was made a moment ago. Leaves
+    /// nothing behind. None where the server does not tell logins by where they come from.
+    async fn enter_as_upgrader(&self) -> Option<Result<String, Failure>> {
+        None
+    }
+
+    /// Who copies the live database for a trial of its upgrade; none where that cannot be done.
+    fn copier(&self) -> Option<&dyn Copier> {
+        None
+    }
+
+    /// Who switches settings of its server; none where the engine has none.
+    fn settings(&self) -> Option<&dyn ServerSettings> {
+        None
+    }
+
+    /// Other tools' locks in the database and who could hold them. Reads only; nothing is ever released.
+    async fn foreign_locks(&self) -> Result<ForeignLocks, Failure>;
+
+    /// What the boot guard asks: whether anybody upgrades, by the ledger, and the schema's version by `schema` (empty:
+    /// not asked). Changes nothing; instances that do not answer do not matter as long as the one that takes writes does.
+    async fn before_start(&self, schema: &str) -> Result<BeforeStart, Failure>;
+
+    /// What has been written since the rollout with these `outputs` unlocked the database. Users may be working.
+    async fn written_rows(
+        &self,
+        _outputs: &BTreeMap<String, String>,
+    ) -> Answer<lockkeeper_core::observe::WrittenRows> {
+        Ok(lockkeeper_core::observe::WrittenRows::default())
+    }
+
+    /// Tells it what the log knows of its servers. From then on it acts only on that timeline, and leaves waiting for standbys to the log.
+    fn set_history(&mut self, _history: lockkeeper_core::rollout::replication::History) {}
+
+    /// Primary and standbys now, with what the fencing table holds of `group`; none where the engine does not tell.
+    async fn replication(
+        &self,
+        _group: Option<&ClusterId>,
+    ) -> Answer<Option<lockkeeper_core::observe::Replication>> {
+        Ok(None)
+    }
+
+    /// Refuses where the last effect in the ledger is none of this group's log. Changes nothing.
+    async fn look_group(&self, work: &Work) -> Answer<()>;
+
+    /// As [`DatabaseAdapter::look_group`], and marks this effect as the last one, in one act.
+    async fn mark_group(&self, work: &Work) -> Answer<()>;
+
+    /// Primary, standbys and the lockouts in force, for `check` and `doctor`. Changes nothing.
+    async fn servers(&self) -> Answer<lockkeeper_core::observe::ServerFacts> {
+        Ok(lockkeeper_core::observe::ServerFacts::default())
+    }
+
+    /// Refuses if the primary lacks what a backup set keeps on the server, or this host the program that restores it.
+    async fn check_set(&self, _set: &BackupSet) -> Answer<()> {
+        Ok(())
+    }
+
+    /// Whether the server still has the copy that a backup set names.
+    async fn has_copy(&self, _set: &BackupSet) -> Answer<bool> {
+        Ok(false)
+    }
+
+    /// Refuses unless that copy is there and unchanged.
+    async fn verify_copy(&self, _set: &BackupSet) -> Answer<()> {
+        Ok(())
+    }
+
+    /// Does a job between rollouts. Dropping the future interrupts it.
+    async fn run_backup_task(&self, _group: &ClusterId, _task: &BackupTask) -> Answer<()> {
+        Ok(())
+    }
+
+    /// Removes what a backup set keeps outside of its directory; nothing, if that is gone.
+    async fn forget_set(&self, _work: &Work, _set: &BackupSet) -> Answer<()> {
+        Ok(())
+    }
+
+    /// The names under which the server still keeps this failed database.
+    async fn find_failed(&self, _failed: FailedDatabase<'_>) -> Answer<Vec<String>> {
+        Ok(Vec::new())
+    }
+
+    /// Drops what [`DatabaseAdapter::find_failed`] names.
+    async fn drop_failed(&self, _failed: FailedDatabase<'_>) -> Answer<()> {
+        Ok(())
+    }
+
+    /// Looks once, while the grant of `work` is open, at who is in the database: a session that is neither the holder's nor
+    /// declared is ended, and the refusal names it. Nothing to see where each grant has a place of its own that nobody
+    /// else is told.
+    async fn watch(&self, _work: &Work) -> Answer<()> {
+        Ok(())
+    }
+
+    /// Whose lock the migration of `work` waits for now; none where the engine does not tell.
+    async fn lock_wait(&self, _work: &Work) -> Answer<Option<Blocked>> {
+        Ok(None)
+    }
+
+    /// Reads the schema's version and judges it. `ended_well`: the upgrade tool's exit was a success.
+    async fn judge(&self, probe: &SchemaJudge, ended_well: bool) -> Result<(Judgement, String), Failure> {
+        let value = self.query_value(&probe.query).await?;
+        Ok((judge(probe, &value, ended_well), value))
+    }
+}
+
+/// What the boot guard asks of a database.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct BeforeStart {
+    /// Grants that are not closed and doors that are not open, of any group, for people.
+    pub busy: Vec<String>,
+    /// The schema's version; none if it was not asked.
+    pub schema: Option<String>,
+}

@@ -1,0 +1,166 @@
+//! Backup sets of PostgreSQL: a dump, unless the cluster file chooses another kind.
+
+use super::{
+    Found, Postgres,
+    clone::copy_of,
+    dump::What,
+    equal::Compared,
+    ledger::Server,
+    restore::{DUMP, UNLOCK, drop_database},
+    restore_point::RestorePoint,
+    session::Purpose,
+    taken::Taken,
+};
+use crate::{
+    Answer, DatabaseCode,
+    acts::{Copies, Made, Proven, Reach as _, Reached as _, no_copy},
+    backup::{
+        dump_of_copy::Make,
+        manifest::{Proof, Reprinted},
+        set::BackupSet,
+        space,
+    },
+    lockout::{ledger::DoorState, login::LOGIN_MAX},
+};
+use async_trait::async_trait;
+use lockkeeper_agent::host::Work;
+use lockkeeper_core::{cluster::WayBack, ids::ClusterId};
+use std::{path::Path, time::Duration};
+
+/// Before PostgreSQL 15 counters are read from a file that may be half a second old. The last writes of the application would
+/// seem to come during the backup.
+const COUNTERS_LAG: Duration = Duration::from_millis(600);
+
+impl Postgres {
+    /// Refuses when a dump may find no room on this host.
+    pub(super) async fn dump_room(&self, found: &Found) -> Answer<()> {
+        let target = self.inspector(found).await?;
+        let size = target.value("select pg_database_size(current_database())::text", &[]).await?;
+        space::enough(&self.backups()?, size.parse().unwrap_or(0))
+    }
+}
+
+#[async_trait]
+impl Copies for Postgres {
+    async fn room(&self, found: &Found) -> Answer<()> {
+        match self.spec.way_back {
+            WayBack::Dump | WayBack::Auto | WayBack::Snapshot | WayBack::Tablespaces { .. } => {
+                self.dump_room(found).await
+            }
+            WayBack::Copy => self.server_room(found).await.map(drop),
+            WayBack::Program(_) => Ok(()),
+        }
+    }
+
+    async fn counted(&self, found: &Found) {
+        if found.primary.session.version < 15 {
+            tokio::time::sleep(COUNTERS_LAG).await;
+        }
+    }
+
+    async fn take(&self, found: &Found, directory: &Path, work: &Work) -> Answer<Made> {
+        let (mut make, properties) = match self.spec.way_back {
+            WayBack::Copy => self.copy_files(found, work).await?,
+            WayBack::Program(_) => self.take_point(found).await?,
+            WayBack::Dump | WayBack::Auto | WayBack::Snapshot | WayBack::Tablespaces { .. } => {
+                let target = self.inspector(found).await?;
+                self.dump(&found.login, &directory.join(DUMP), &target, What::Everything).await?;
+                self.noted(found, &target).await?
+            }
+        };
+        // The backup holds the lockout. A rollback lifts that by the fencing table; whoever has only the backup needs this.
+        if let Some(door) =
+            found.ledger().await?.door(&work.cluster).filter(|door| door.state != DoorState::Open)
+        {
+            make.insert(UNLOCK.to_owned(), Taken::parse(&door.captured)?.unlocking());
+        }
+        Ok((make, properties))
+    }
+
+    async fn prove(
+        &self,
+        found: &Found,
+        set: &BackupSet,
+        scratch: &str,
+        group: &ClusterId,
+    ) -> Answer<Proven> {
+        if let Some(copy) = copy_of(set) {
+            return self.prove_files(found, copy).await;
+        }
+        if let Some(point) = RestorePoint::of(set) {
+            return self.prove_point(found, &point).await;
+        }
+        if scratch.len() > LOGIN_MAX {
+            return Err(
+                DatabaseCode::LoginName.refuse(format!("{scratch} is too long for a database's name"))
+            );
+        }
+        let (instance, login) = (&found.primary.instance, &found.login);
+        let target = self.target(instance, login, Purpose::ReadAll).await?;
+        let server = Server::open(instance, login, Purpose::Restore).await?.session;
+        self.sweep_scratch(&server, group).await?;
+        // A full disk would stop the server for everybody on it.
+        self.server_room(found).await?;
+        let (dump, mark) = (set.directory.join(DUMP), self.scratch_mark(group));
+        let source = set.source(&dump);
+        let left_out = self.restore_within_room(found, &server, source, scratch, &mark).await?;
+        let copy = (scratch, source, left_out.as_slice(), mark.as_str());
+        let compared = self.compare(found, &server, &target, None, copy).await;
+        drop_database(&server, scratch).await?;
+        let Compared { told, held, live, otherwise } = compared?;
+        Ok(Proven {
+            told: format!("restored as {scratch} and dropped again, equal in {told}"),
+            content: held.content,
+            reprinted: Reprinted { copy: held.inside, live, otherwise, sampled: Vec::new() },
+        })
+    }
+
+    async fn has_client(&self, set: &BackupSet) -> Answer<()> {
+        if copy_of(set).is_some() || RestorePoint::of(set).is_some() {
+            return Ok(());
+        }
+        self.restorer(self.find_current().await?.primary.session.version).await.map(drop)
+    }
+
+    async fn is_on_primary(&self, set: &BackupSet) -> Answer<()> {
+        let Some(copy) = copy_of(set) else { return Ok(()) };
+        let found = self.find_answering(Purpose::Ledger).await?.0;
+        let is_live = super::copy_renamed::present_name(&found.primary.session, set).await?.as_ref()
+            == Some(&self.spec.name);
+        if is_live || super::lost_copy::is_lost(&found, set, copy).await? {
+            return Ok(());
+        }
+        self.check_copy(&found, copy, set).await
+    }
+
+    async fn server_copies(&self, found: &Found, group: &ClusterId) -> Answer<Vec<String>> {
+        self.own_databases(&found.primary.session, "copy", &self.copy_mark(group)).await
+    }
+
+    async fn drop_copy(&self, found: &Found, name: &str) -> Answer<()> {
+        drop_database(
+            &Server::open(&found.primary.instance, &found.login, Purpose::Restore).await?.session,
+            name,
+        )
+        .await
+    }
+
+    async fn dump_copy(
+        &self,
+        found: &Found,
+        (set, proof): (&BackupSet, &Proof),
+        directory: &Path,
+        scratch: &str,
+    ) -> Answer<(Make, Proven)> {
+        let copy = copy_of(set).ok_or_else(|| no_copy(set))?;
+        self.dump_files(found, copy, (set, proof), (directory, scratch)).await
+    }
+
+    async fn forget(&self, set: &BackupSet) -> Answer<()> {
+        match (RestorePoint::of(set), &self.spec.way_back) {
+            (Some(point), WayBack::Program(_)) => self.forget_point(&point).await,
+            // Of a program that the cluster file names no longer nothing can be asked.
+            _ => Ok(()),
+        }
+    }
+}
