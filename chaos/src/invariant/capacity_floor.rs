@@ -9,7 +9,7 @@ use crate::{
     cluster::CAPACITY_FLOOR,
     world::{Admin, Fact},
 };
-use lockkeeper_core::{ids::MemberName, plan::Strategy};
+use lockkeeper_core::ids::MemberName;
 use std::collections::BTreeMap;
 
 /// Off for so long, a member is known to be lost: above every `lost_after`, and an election meanwhile. Ms.
@@ -48,7 +48,7 @@ impl Invariant for CapacityFloor {
             let servers = case.world.balancer.servers.iter();
             self.admin = servers.map(|(member, server)| (member.clone(), server.admin)).collect();
         }
-        let rolling = case.approved.is_some_and(|(plan, _)| plan.strategy == Strategy::Rolling);
+        let rolling = case.approved.is_some_and(|(plan, _)| plan.strategy.cycles_members());
         for line in case.lines {
             let Some(member) = &line.site else { continue };
             match &line.fact {

@@ -456,7 +456,7 @@ pub fn rollout_view(rollout: &Rollout) -> RolloutView {
         outage_ended: completed
             .map(|at| at.0)
             .or(admitted.filter_map(|s| s.ended).min())
-            .filter(|_| rollout.plan.strategy == crate::plan::Strategy::Offline),
+            .filter(|_| rollout.plan.strategy.stops_all_members()),
         grant: rollout.grants.iter().map(|(d, g)| (d.to_string(), grant(g))).collect(),
         owed: rollout.owed.iter().map(|(k, o)| owed(&k.0, o)).collect(),
         why: Vec::new(),

@@ -129,7 +129,7 @@ impl Api {
             Ok(to) => to,
             Err(error) => return Ok(refused(format!("--to: {error}"))),
         };
-        if request.adopt && strategy != Strategy::Offline {
+        if request.adopt && !strategy.migrates() {
             return Ok(refused(format!("--adopt: only with strategy offline, not {}", strategy.as_str())));
         }
         let timings = match request.timings.as_str() {

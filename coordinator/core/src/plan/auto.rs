@@ -1,6 +1,6 @@
 //! `longest_outage = "auto"` and `hold = "auto"`: the numbers that a plan derives from its forecast.
 
-use super::{Action, ActionKind, Phase, Plan, Step, Strategy, outage};
+use super::{Action, ActionKind, Phase, Plan, Step, outage};
 use crate::{
     spec::{ClusterSpec, Hold},
     time::Millis,
@@ -29,7 +29,7 @@ pub(crate) fn allowance(forecast: Millis) -> Millis {
 /// Whether the plan's forecast decides a limit or a budget.
 pub(crate) fn derives_limits(plan: &Plan, cluster: &ClusterSpec) -> bool {
     let holds = plan.targets.balancers.values().any(|spec| spec.hold.is_some_and(|hold| hold.auto));
-    plan.strategy == Strategy::Offline && (cluster.policy.auto_outage || holds)
+    plan.strategy.stops_all_members() && (cluster.policy.auto_outage || holds)
 }
 
 /// Sets what `cluster` leaves to the plan. If the outage was not timed it gets no limit, because that could end a long migration

@@ -10,7 +10,6 @@ mod sequence;
 mod stay;
 
 use super::{
-    Strategy,
     action::{Action, ActionKind},
     adopt::{self, For},
     ahead,
@@ -383,7 +382,7 @@ impl<'a> Expansion<'a> {
 
     /// Whether these steps put a member back that a rolling plan took out.
     fn rolls_back(&self, frame: &Frame<'_>) -> bool {
-        self.input.strategy == Strategy::Rolling && frame.way == Direction::Undo
+        self.input.strategy.cycles_members() && frame.way == Direction::Undo
     }
 
     fn limits(&mut self, template: &StepTemplate, kind: ActionKind) -> (Deadline, Millis) {

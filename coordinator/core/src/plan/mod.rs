@@ -139,7 +139,7 @@ impl Plan {
 
     /// Whether a member takes part in a rolling plan without being in a balancer.
     pub fn rolls_undrained(&self, member: &MemberName) -> bool {
-        self.strategy == Strategy::Rolling
+        self.strategy.cycles_members()
             && !self.targets.balancers.values().any(|spec| spec.servers.contains_key(member))
     }
 
@@ -191,7 +191,7 @@ impl Plan {
     }
 
     fn pause_text(&self) -> String {
-        if self.strategy == Strategy::Rolling {
+        if !self.strategy.stops_all_members() {
             return "Expected pause: none.".to_owned();
         }
         let outage = report::outage(self);
@@ -264,6 +264,38 @@ impl Strategy {
         match self {
             Strategy::Offline => "offline",
             Strategy::Rolling => "rolling",
+        }
+    }
+
+    /// Whether all members are out of service at once, so that users have an outage.
+    pub const fn stops_all_members(self) -> bool {
+        match self {
+            Strategy::Offline => true,
+            Strategy::Rolling => false,
+        }
+    }
+
+    /// Whether each member is drained, changed and back in service before the next begins.
+    pub const fn cycles_members(self) -> bool {
+        match self {
+            Strategy::Offline => false,
+            Strategy::Rolling => true,
+        }
+    }
+
+    /// Whether the databases are backed up and migrated.
+    pub const fn migrates(self) -> bool {
+        match self {
+            Strategy::Offline => true,
+            Strategy::Rolling => false,
+        }
+    }
+
+    /// Whether the application is locked out of its databases.
+    pub const fn locks_out(self) -> bool {
+        match self {
+            Strategy::Offline => true,
+            Strategy::Rolling => false,
         }
     }
 }

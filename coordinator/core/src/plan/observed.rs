@@ -130,7 +130,7 @@ impl PlanInput<'_> {
     /// Whether a balancer holds requests during this plan's outage.
     pub(super) fn holds(&self) -> bool {
         !self.adopt
-            && self.strategy == Strategy::Offline
+            && self.strategy.stops_all_members()
             && self.cluster.balancers.values().any(|spec| spec.hold.is_some())
     }
 }

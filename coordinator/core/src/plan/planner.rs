@@ -101,7 +101,7 @@ pub fn plan(input: &PlanInput<'_>) -> Result<(Plan, PlanReport), Report> {
     auto::derive(&mut plan, input.cluster, timed);
     let is_timed_by_trial = !tried.is_empty();
     let wants_limit = input.cluster.policy.auto_outage && !plan.policy.on_failure.is_halt();
-    if wants_limit && plan.strategy == Strategy::Offline && timed.is_none() {
+    if wants_limit && plan.strategy.stops_all_members() && timed.is_none() {
         tried.push("none has passed, so longest_outage = \"auto\" sets no limit".to_owned());
     }
     plan.hash = hash(&plan);
@@ -136,7 +136,7 @@ fn ways(input: &PlanInput<'_>, from: &Version, may: &safety::WhoMay) -> Result<W
     let mut expansion = Expansion::new(input, from, &may.upgraders);
     expansion.every_way();
     let (ways, mut faults) = expansion.finish();
-    if input.strategy == Strategy::Offline && !input.adopt && !input.cluster.databases.is_empty() {
+    if input.strategy.migrates() && !input.adopt && !input.cluster.databases.is_empty() {
         faults.extend(input.profile.doubts());
     }
     let count = ways.steps.len() + ways.undo.len() + ways.restore.len();
@@ -242,10 +242,10 @@ fn policy(input: &PlanInput<'_>, may: &safety::WhoMay) -> PlanPolicy {
         && input.observed.members.values().any(|m| m.version.as_ref().is_some_and(|v| v != input.to));
     PlanPolicy {
         on_failure: if is_upgrade { policy.on_failure } else { crate::spec::OnFailure::Halt },
-        longest_outage: policy.longest_outage.filter(|_| is_upgrade && input.strategy == Strategy::Offline),
+        longest_outage: policy.longest_outage.filter(|_| is_upgrade && input.strategy.stops_all_members()),
         exempt_tables: Default::default(),
         prefer_rolling: policy.prefer_rolling && is_upgrade,
-        settle_in_service: policy.settle_in_service && is_upgrade && input.strategy == Strategy::Offline,
+        settle_in_service: policy.settle_in_service && is_upgrade && input.strategy.stops_all_members(),
         keep_upgrades: policy.keep_upgrades,
         on_upgrader_loss: policy.on_upgrader_loss,
         lost_after: policy.lost_after,
@@ -256,14 +256,12 @@ fn policy(input: &PlanInput<'_>, may: &safety::WhoMay) -> PlanPolicy {
             OnUpgraderLoss::Halt | OnUpgraderLoss::RegrantIfUntouched => policy.approvals,
         },
         four_eyes: policy.four_eyes,
-        capacity_floor: (input.strategy == Strategy::Rolling).then_some(policy.capacity_floor),
+        capacity_floor: input.strategy.cycles_members().then_some(policy.capacity_floor),
         window: input.cluster.window.clone(),
         // One by one there is always one more that is out.
-        exclude_floor: Some(
-            policy.capacity_floor.saturating_add(u32::from(input.strategy == Strategy::Rolling)),
-        )
-        .filter(|floor| *floor > 1),
-        end_old_processes: policy.end_old_processes.filter(|_| input.strategy == Strategy::Offline),
+        exclude_floor: Some(policy.capacity_floor.saturating_add(u32::from(input.strategy.cycles_members())))
+            .filter(|floor| *floor > 1),
+        end_old_processes: policy.end_old_processes.filter(|_| input.strategy.stops_all_members()),
         upgraders: may.upgraders.clone(),
         executors: may.executors.clone(),
     }

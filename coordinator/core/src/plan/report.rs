@@ -334,7 +334,7 @@ fn loss(plan: &Plan, voters: Option<&[MemberName]>) -> Vec<String> {
         let outage = plan.policy.longest_outage.map(|limit| format!(", or the outage exceeds {limit}"));
         all.push(format!("a step fails{}: {}", outage.unwrap_or_default(), plan.on_failure_text()));
     }
-    if plan.strategy == Strategy::Offline && !plan.targets.databases.is_empty() && plan.adopt.is_none() {
+    if plan.strategy.migrates() && !plan.targets.databases.is_empty() && plan.adopt.is_none() {
         let copied = plan.targets.databases.iter().filter(|(_, spec)| spec.way_back.is_on_server());
         all.extend(copied.map(|(name, _)| {
             format!(

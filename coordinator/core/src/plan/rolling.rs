@@ -4,7 +4,7 @@
 //! The profile's own steps on members are used, in its order; its steps on databases are left out. So a plan is refused
 //! unless the profile says that both versions have one schema.
 
-use super::{Strategy, action::ActionKind, observed::PlanInput};
+use super::{action::ActionKind, observed::PlanInput};
 use crate::{
     fault::{Fault, FaultCode, Report},
     plan::step::Phase,
@@ -41,7 +41,7 @@ pub(super) fn back(input: &PlanInput<'_>, from: &Version) -> Vec<Stage> {
 
 /// The stages of the profile whose kinds of action agents must be able to do.
 pub(super) fn stages(input: &PlanInput<'_>, from: &Version) -> Option<(Vec<Stage>, Vec<Stage>)> {
-    (input.strategy == Strategy::Rolling).then(|| (forward(input, from), back(input, from)))
+    input.strategy.cycles_members().then(|| (forward(input, from), back(input, from)))
 }
 
 /// Settings stay as they are: they are changed for the sake of a database that is upgraded.

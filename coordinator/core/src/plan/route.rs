@@ -1,6 +1,6 @@
 //! From which version, in which hops: what the members have, and what the vendor's ladder allows.
 
-use super::{Hop, Strategy, observed::PlanInput, planner::hops_text, rolling};
+use super::{Hop, observed::PlanInput, planner::hops_text, rolling};
 use crate::{
     fault::{Fault, FaultCode, Report},
     ids::MemberName,
@@ -15,7 +15,7 @@ pub(super) fn route(input: &PlanInput<'_>) -> Result<(Vec<Hop>, Version), Report
     is_no_link(input)?;
     let from = source(input)?;
     let to = input.to;
-    if input.strategy == Strategy::Rolling {
+    if input.strategy.cycles_members() {
         rolling::fits(input)?;
         if from == *to {
             return Ok((Vec::new(), from));
@@ -71,7 +71,7 @@ pub(super) fn route(input: &PlanInput<'_>) -> Result<(Vec<Hop>, Version), Report
         ));
     }
     is_recent_enough(input, &from)?;
-    if input.strategy == Strategy::Rolling {
+    if !input.strategy.migrates() {
         rolling::same_schema(input, &from)?;
         rolling::copies_nothing(input)?;
     }

@@ -104,7 +104,7 @@ const fn is_balancer(kind: ActionKind) -> bool {
 fn members(input: &PlanInput<'_>, (forward, back): Ways<'_>, faults: &mut Vec<Fault>) {
     let on_member = |kind: ActionKind, on: On| on == On::Each && !is_balancer(kind);
     let mut own = kinds(forward, back, on_member);
-    if input.strategy == Strategy::Offline && !input.adopt {
+    if input.strategy.migrates() && !input.adopt {
         own.extend(kinds(&input.profile.restore, &[], on_member));
     }
     for member in input.cluster.members.keys() {
@@ -150,7 +150,7 @@ fn executors(
         let target = SharedTarget::Balancer(name.clone());
         let named = &input.cluster.executors(&spec.executors);
         let mut balancer = balancer.clone();
-        if spec.outage_server().is_some() && !input.adopt && input.strategy == Strategy::Offline {
+        if spec.outage_server().is_some() && !input.adopt && input.strategy.stops_all_members() {
             balancer.extend([ActionKind::MaintenanceOn, ActionKind::MaintenanceOff]);
         }
         all.push((target.clone(), candidates(input, &target, named, &balancer, faults)));
@@ -183,7 +183,7 @@ fn candidates(
     let is_local = matches!(target, SharedTarget::Balancer(name)
         if input.cluster.balancers.get(name).is_some_and(|spec| spec.kind.has_one_executor()));
     // LK2084 says more.
-    let is_sole = input.strategy == Strategy::Offline
+    let is_sole = input.strategy.locks_out()
         && !input.adopt
         && input.cluster.databases.keys().any(|database| sole_agent(input, database).as_slice() == named);
     if ready == 0 {

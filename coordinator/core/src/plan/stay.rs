@@ -2,7 +2,7 @@
 //!
 //! It rests on the cluster file and the profile alone, so an amended plan has the same steps.
 
-use super::{Strategy, action::ActionKind, observed::PlanInput};
+use super::{action::ActionKind, observed::PlanInput};
 use crate::{
     fault::{Fault, FaultCode},
     profile::{
@@ -71,7 +71,7 @@ pub(super) fn warning(input: &PlanInput<'_>) -> Option<Fault> {
         With::Upgrade { until: Some(until), .. } => scope.flag(&until.stays).unwrap_or(false),
         _ => false,
     };
-    let wished = input.strategy == Strategy::Offline && !input.adopt && steps(input).any(wishes);
+    let wished = input.strategy.migrates() && !input.adopt && steps(input).any(wishes);
     let why = wished.then(|| obstacle(input)).flatten()?;
     let fault =
         Fault::new(FaultCode::CannotStay, format!("the migrating process cannot stay in service: {why}"));

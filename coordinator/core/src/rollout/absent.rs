@@ -16,7 +16,7 @@ use super::{
 };
 use crate::{
     ids::MemberName,
-    plan::{ActionKind, Direction, Step, Strategy, Who},
+    plan::{ActionKind, Direction, Step, Who},
     spec::OnFailure,
     time::LogTime,
 };
@@ -146,7 +146,7 @@ pub(super) fn course(rollout: &Rollout, member: &MemberName) -> Option<Direction
     // Until then all members serve, and can wait for the agent.
     let has_begun = |step: &Step| super::aside::takes_out(step) && rollout.is_tried(step.id);
     let may = rollout.automatic.recovers
-        && rollout.plan.strategy == Strategy::Offline
+        && rollout.plan.strategy.stops_all_members()
         && (is_policy || was_taken_over(rollout, member))
         && rollout
             .halted()

@@ -10,7 +10,7 @@ use super::{
 };
 use crate::{
     ids::{MemberName, StepId},
-    plan::{ActionKind, Direction, Step, Strategy},
+    plan::{ActionKind, Direction, Step},
 };
 use std::collections::BTreeMap;
 
@@ -57,7 +57,7 @@ impl Rollout {
         let is_sound = |member: &MemberName| !self.excluded.has(member) && !failed.contains(&member);
         let has_passed =
             |check: &Step| !check.ends_stay && self.is_done(check.id) && self.start_before(check).is_some();
-        self.plan.strategy == Strategy::Offline
+        self.plan.strategy.stops_all_members()
             && self.plan.steps.iter().any(|step| has_passed(step) && about(step).is_some_and(is_sound))
     }
 

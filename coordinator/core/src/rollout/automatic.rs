@@ -32,7 +32,7 @@ use super::{
 };
 use crate::{
     ids::{Attempt, DatabaseName, MemberName, StepId},
-    plan::{Action, ActionKind, Direction, Phase, Step, StepValue, Strategy},
+    plan::{Action, ActionKind, Direction, Phase, Step, StepValue},
     spec::OnFailure,
     time::{LogTime, Millis},
 };
@@ -361,7 +361,7 @@ fn exceeded(rollout: &Rollout, facts: &Facts) -> Option<Millis> {
         let was_too_long = matches!(halt.cause, HaltCause::OutageTooLong { .. });
         halt.end.as_ref().is_some_and(|end| end.by.is_some() || was_too_long)
     });
-    let applies = rollout.plan.strategy == Strategy::Offline
+    let applies = rollout.plan.strategy.stops_all_members()
         && rollout.way() == Direction::Forward
         && rollout.goes_on()
         && !attended

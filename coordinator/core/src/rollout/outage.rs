@@ -10,7 +10,7 @@ use super::{
     word::Word,
 };
 use crate::{
-    plan::{self, ActionKind, Direction, OwedKey, Step, Strategy, auto::allowance},
+    plan::{self, ActionKind, Direction, OwedKey, Step, auto::allowance},
     time::{LogTime, Millis, span},
 };
 
@@ -23,7 +23,7 @@ fn users_out(rollout: &Rollout) -> Option<(LogTime, bool)> {
     let entry = if plan.targets.balancers.is_empty() { ActionKind::StartService } else { ActionKind::Admit };
     let lets_in = |step: &Step| step.action.kind() == entry && rollout.is_done(step.id) && !stays_out(step);
     let served = plan.steps.iter().chain(&plan.undo).any(lets_in);
-    if plan.strategy != Strategy::Offline || plan.adopt.is_some() || rollout.way_steps().iter().any(lets_in) {
+    if !plan.strategy.stops_all_members() || plan.adopt.is_some() || rollout.way_steps().iter().any(lets_in) {
         return None;
     }
     if !served {

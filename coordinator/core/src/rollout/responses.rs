@@ -328,7 +328,7 @@ fn fails_alone(rollout: &Rollout, counts: &Counts, member: &MemberName) -> Optio
     };
     let may = rollout.automatic.recovers
         && plan.policy.on_failure == OnFailure::Rollback
-        && plan.strategy == crate::plan::Strategy::Offline
+        && plan.strategy.stops_all_members()
         && counted(rollout).iter().any(answers_well);
     rollout.serving().get(member).filter(|check| may && !check.ends_stay).map(|check| check.id)
 }

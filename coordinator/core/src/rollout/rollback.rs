@@ -82,7 +82,7 @@ impl Rollout {
     /// Whether the other members are still brought up when this step of a rollback fails. Users are out, and need only one.
     /// After a failed start command the member may still be starting, so no other one may.
     pub(super) fn goes_on_past(&self, step: &Step) -> bool {
-        self.plan.strategy == Strategy::Offline
+        self.plan.strategy.stops_all_members()
             && step.serial.is_some()
             && !step.ends_stay
             && self.way_of(step.id) != Direction::Forward

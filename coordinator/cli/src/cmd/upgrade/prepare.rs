@@ -75,7 +75,7 @@ impl Upgrade<'_> {
         self.heading("Preflight checks");
         interruptible(NOT_STARTED, self.check(plan)).await?;
         self.heading("Trial on a copy of the database");
-        if plan.strategy == Strategy::Rolling && self.is_unattended(plan) && !self.args.no_trial {
+        if !plan.strategy.migrates() && self.is_unattended(plan) && !self.args.no_trial {
             return self.test_rolling().await;
         }
         self.try_if_needed(plan).await
@@ -128,7 +128,7 @@ impl Upgrade<'_> {
 
     async fn check(&self, plan: &Plan) -> Result<(), Stop> {
         // `check --to` checks the offline plan. A rolling one needs less, so there `apply` decides what blocks it.
-        let offline = plan.strategy == Strategy::Offline;
+        let offline = plan.strategy.migrates();
         let began = Instant::now();
         let (text, findings) = loop {
             let checked = check::ask(&self.session, offline.then(|| plan.to.to_string())).await?;

@@ -5,7 +5,6 @@ use super::{Expansion, Frame, Made};
 use crate::{
     ids::StepId,
     plan::{
-        Strategy,
         action::{Action, ActionKind, MaintenanceServer},
         step::{Direction, OwedKey, Step, Target, Who},
     },
@@ -57,7 +56,7 @@ impl Expansion<'_> {
 
     /// A rolling plan takes out one member at a time, and an adoption finds the users out already.
     fn answers(&self) -> Vec<MaintenanceServer> {
-        if self.input.adopt || self.input.strategy != Strategy::Offline {
+        if self.input.adopt || !self.input.strategy.stops_all_members() {
             return Vec::new();
         }
         let worked = self.input.cluster.balancers.iter().filter(|(_, spec)| !spec.servers.is_empty());

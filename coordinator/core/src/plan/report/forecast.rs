@@ -3,7 +3,7 @@
 use super::Forecast;
 use crate::{
     ids::{MemberName, StepId},
-    plan::{Action, ActionKind, Phase, Plan, Step, Strategy, Target},
+    plan::{Action, ActionKind, Phase, Plan, Step, Target},
     time::Millis,
 };
 use std::collections::{BTreeMap, BTreeSet};
@@ -23,7 +23,7 @@ pub(crate) fn until_served(plan: &Plan) -> Millis {
 }
 
 fn forecast_after(plan: &Plan, served_until: Option<StepId>, spared: u64) -> Forecast {
-    if plan.strategy == Strategy::Rolling {
+    if !plan.strategy.stops_all_members() {
         return Forecast { outage: Millis(0), total: longest(plan.steps.iter()) };
     }
     let (steps, ending_stay) = split(plan);
@@ -83,7 +83,7 @@ pub(super) fn others_together(plan: &Plan) -> bool {
 
 /// Whether nobody is admitted before all members are proven.
 pub(super) fn users_wait(plan: &Plan) -> bool {
-    plan.strategy == Strategy::Offline
+    plan.strategy.stops_all_members()
         && plan.steps.iter().any(|s| s.action.kind() == ActionKind::Admit && s.after_all.is_some())
 }
 

@@ -8,14 +8,14 @@ use super::{
 };
 use crate::{
     ids::{MemberName, StepId},
-    plan::{ActionKind, Phase, Plan, Step, Strategy, Target},
+    plan::{ActionKind, Phase, Plan, Step, Target},
     time::Millis,
 };
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The way forward.
 pub(super) fn forward(plan: &Plan) -> Vec<Line> {
-    if plan.strategy == Strategy::Rolling {
+    if plan.strategy.cycles_members() {
         return side_by_side(plan, &plan.steps);
     }
     let (steps, ending_stay) = split(plan);
@@ -91,7 +91,7 @@ fn side_by_side<'a>(plan: &'a Plan, steps: impl IntoIterator<Item = &'a Step>) -
                 && ((other.action.kind() == step.action.kind() && reads_alike(other, step))
                     || step.grant.is_some()
                     // Of a rolling plan people want to read what each member passes.
-                    || (plan.strategy == Strategy::Offline && step.serial.is_some() && other.serial.is_some()))
+                    || (!plan.strategy.cycles_members() && step.serial.is_some() && other.serial.is_some()))
         };
         // Only the last stage's groups can be meant, so the search is short.
         match groups.iter_mut().rev().take(8).find(|group| group.first().is_some_and(|first| together(first)))

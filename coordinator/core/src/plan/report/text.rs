@@ -71,7 +71,7 @@ pub(super) fn text(report: &PlanReport, glyphs: Glyphs) -> String {
         }
         columns.line(line).into_iter().for_each(&mut say);
     }
-    if report.strategy == Strategy::Offline
+    if report.strategy.stops_all_members()
         && !report.lines.iter().any(|l| l.before == Some(Ruler::OutageEnds))
     {
         say(rule(Ruler::OutageEnds, report, glyphs));

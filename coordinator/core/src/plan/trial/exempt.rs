@@ -3,7 +3,7 @@
 use super::{TrialHistory, counting};
 use crate::{
     ids::DatabaseName,
-    plan::{Plan, Strategy},
+    plan::Plan,
     spec::{OnFailure, trial::TrialSettings},
 };
 use std::collections::{BTreeMap, BTreeSet};
@@ -29,7 +29,7 @@ pub(in crate::plan) fn exempt_tables(
     settings: &TrialSettings,
 ) -> BTreeMap<DatabaseName, Vec<String>> {
     let applies = plan.policy.on_failure == OnFailure::Rollback
-        && plan.strategy == Strategy::Offline
+        && plan.strategy.locks_out()
         && !plan.targets.balancers.is_empty();
     let passed = counting(plan, trials, plan.observed).into_iter().filter(|(_, trial)| trial.passed());
     let mut tables: BTreeMap<_, _> = match &settings.exempt_tables {
