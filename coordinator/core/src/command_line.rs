@@ -39,7 +39,7 @@ pub fn is_interpreter(program: &str) -> bool {
 }
 
 /// Whether a shell takes this word for `NAME=VALUE`.
-pub(crate) fn is_assignment(word: &str) -> bool {
+pub fn is_assignment(word: &str) -> bool {
     word.split_once('=').is_some_and(|(name, _)| {
         !name.is_empty() && name.chars().all(|c| c.is_ascii_alphanumeric() || c == '_')
     })

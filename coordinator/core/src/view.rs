@@ -23,8 +23,7 @@ pub use crate::rollout::state::names::{
 };
 pub use audience::Audience;
 pub use audit::{AuditView, audit};
-pub use halts::HaltView;
-pub(crate) use halts::halts;
+pub use halts::{HaltView, halts};
 pub use history::{
     ApprovalView, EventView, HistoryRollout, HistoryView, LeftOutView, RestoreView, events, history,
 };

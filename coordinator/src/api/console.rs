@@ -14,11 +14,6 @@ use lockkeeper_core::{
     identity::{Actor, Right, Role},
     ids::{CredentialId, RolloutId},
     observe::OutputQuery,
-    page::{
-        actions::{self, Open, Visitor},
-        dialog::{self, Ask, Dialog},
-        printable,
-    },
     plan::{Glyphs, PlanReport},
     rollout::{
         Command, Reply, TrustCommand,
@@ -29,6 +24,11 @@ use lockkeeper_core::{
     stored,
     time::LogTime,
     view::{Audience, logs::LogsView},
+};
+use lockkeeper_pages::{
+    actions::{self, Open, Visitor},
+    dialog::{self, Ask, Dialog},
+    printable,
 };
 use lockkeeper_proto::{
     pb::{

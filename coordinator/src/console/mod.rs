@@ -2,7 +2,7 @@
 //! and asks what the command line asks, with the same rights.
 //!
 //! It answers on the agents' port, where a browser is told from everybody else by the protocols it offers. What is shown is made
-//! by `lockkeeper_core::page`; here are sockets, passes, and who may see what.
+//! by `lockkeeper_pages`; here are sockets, passes, and who may see what.
 
 mod answers;
 mod guests;

@@ -4,11 +4,8 @@ use crate::{
     api::{Api, readers::shown_to},
     limits,
 };
-use lockkeeper_core::{
-    identity::Actor,
-    page::{Page, actions::Visitor, former, personal_sections, sections},
-    view::Audience,
-};
+use lockkeeper_core::{identity::Actor, view::Audience};
+use lockkeeper_pages::{Page, actions::Visitor, former, personal_sections, sections};
 use lockkeeper_proto::port::{Group as _, View};
 use serde::Serialize;
 use std::{

@@ -14,12 +14,8 @@ use axum::{
     response::{IntoResponse as _, Redirect, Response},
     routing::{get, post},
 };
-use lockkeeper_core::{
-    identity::Right,
-    observe::OutputQuery,
-    page::{LOOKS, dialog::Ask},
-    time::Millis,
-};
+use lockkeeper_core::{identity::Right, observe::OutputQuery, time::Millis};
+use lockkeeper_pages::{LOOKS, dialog::Ask};
 use lockkeeper_proto::{port::Group as _, transport::PeerInfo};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use serde_json::json;

@@ -1,4 +1,4 @@
-//! The shape of the repository, checked: edges between crates, purity of the core, rooms of libraries, sizes of
+//! The shape of the repository, checked: edges between crates, purity of crates, rooms of libraries, sizes of
 //! files, pages of error codes, and that every test is built.
 
 #![allow(clippy::disallowed_methods, reason = "a test of the repository reads it")]
@@ -13,6 +13,8 @@ mod layers;
 mod packages;
 #[path = "architecture/platform.rs"]
 mod platform;
+#[path = "architecture/purity.rs"]
+mod purity;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -81,13 +83,26 @@ fn only_the_designed_edges_exist() {
         ("lockkeeper-library", vec![]),
         ("lockkeeper-kit", vec![]),
         ("lockkeeper-core", vec![]),
+        ("lockkeeper-setup", vec!["lockkeeper-core"]),
+        ("lockkeeper-discover", vec!["lockkeeper-core", "lockkeeper-setup"]),
+        ("lockkeeper-pages", vec!["lockkeeper-core"]),
         ("lockkeeper-proto", vec!["lockkeeper-core"]),
-        ("lockkeeper-coordinator", vec!["lockkeeper-platform", "lockkeeper-core", "lockkeeper-proto"]),
+        (
+            "lockkeeper-coordinator",
+            vec!["lockkeeper-platform", "lockkeeper-core", "lockkeeper-pages", "lockkeeper-proto"],
+        ),
         ("lockkeeper-agent", vec!["lockkeeper-platform", "lockkeeper-core", "lockkeeper-proto"]),
         ("lockkeeper-database", vec!["lockkeeper-platform", "lockkeeper-core", "lockkeeper-agent"]),
         (
             "lockkeeper-adapters",
-            vec!["lockkeeper-platform", "lockkeeper-core", "lockkeeper-agent", "lockkeeper-database"],
+            vec![
+                "lockkeeper-platform",
+                "lockkeeper-core",
+                "lockkeeper-setup",
+                "lockkeeper-discover",
+                "lockkeeper-agent",
+                "lockkeeper-database",
+            ],
         ),
         ("lockkeeper-features", vec!["lockkeeper-chaos", "lockkeeper-demo", "lockkeeper-tests"]),
         (
@@ -106,6 +121,9 @@ fn only_the_designed_edges_exist() {
             vec![
                 "lockkeeper-platform",
                 "lockkeeper-core",
+                "lockkeeper-setup",
+                "lockkeeper-discover",
+                "lockkeeper-pages",
                 "lockkeeper-proto",
                 "lockkeeper-coordinator",
                 "lockkeeper-agent",
@@ -139,45 +157,6 @@ fn only_the_designed_edges_exist() {
             found[name].iter().map(String::as_str).filter(|d| present.contains(d)).collect();
         let forbidden: Vec<_> = ours.iter().filter(|d| !allowed.contains(d)).collect();
         assert!(forbidden.is_empty(), "{name} may not depend on {forbidden:?}");
-    }
-}
-
-#[test]
-fn pure_crates_compile_without_a_runtime() {
-    let found = dependencies(&metadata());
-    for bad in ["tokio", "tonic", "prost", "rustls", "openraft", "tracing", "rand", "rustix", "uuid", "jiff"]
-    {
-        assert!(!found["lockkeeper-core"].contains(bad), "lockkeeper-core depends on {bad}");
-    }
-}
-
-#[test]
-fn the_core_is_pure() {
-    let banned = [
-        "async fn",
-        "tokio",
-        "SystemTime",
-        "Instant",
-        "HashMap",
-        "HashSet",
-        "std::fs",
-        "std::net",
-        "std::env",
-        "std::process",
-        "std::thread",
-        "std::io",
-        "println!",
-        "tracing::",
-        "rand::",
-        "unsafe ",
-    ];
-    for (path, text) in sources("coordinator/core/src") {
-        if is_test_file(&path) {
-            continue;
-        }
-        for word in banned {
-            assert!(!code(&text).contains(word), "{} has {word:?}", path.display());
-        }
     }
 }
 
@@ -408,10 +387,15 @@ fn no_test_is_left_out_of_the_build() {
     let targets =
         metadata["packages"].as_array().unwrap().iter().flat_map(|p| p["targets"].as_array().unwrap());
     for target in targets.filter(|target| target["test"] == false && target["kind"][0] != "example") {
-        let source = fs::read_to_string(target["src_path"].as_str().unwrap()).unwrap();
-        let has_more_files = source.lines().any(|line| line.starts_with("mod ") && line.ends_with(';'));
-        let may_hold_tests = source.contains("test]") || source.contains("::test(") || has_more_files;
-        assert!(target["kind"][0] != "lib" && !may_hold_tests, "{} is not tested", target["src_path"]);
+        let path = Path::new(target["src_path"].as_str().unwrap());
+        let has_test = |source: &str| source.contains("test]") || source.contains("::test(");
+        let may_hold_tests = if target["kind"][0] == "lib" {
+            sources(path.parent().unwrap().to_str().unwrap()).iter().any(|(_, source)| has_test(source))
+        } else {
+            let source = fs::read_to_string(path).unwrap();
+            has_test(&source) || source.lines().any(|line| line.starts_with("mod ") && line.ends_with(';'))
+        };
+        assert!(!may_hold_tests, "{} is not tested", path.display());
     }
 }
 

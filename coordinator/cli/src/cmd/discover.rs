@@ -12,14 +12,12 @@ use crate::{
     out,
     render::visible,
 };
-use lockkeeper_core::{
-    discover::{
-        Basis, DATABASE_KEYS, Given, NATIVE_HASH, PASSWORD_FILE, PLAIN_PASSWORD, Proposal, SCRAM_HASH,
-        SHA2_HASH, SQL_FILE,
-    },
-    setup::{THIS_HOST, service_name},
-};
 use lockkeeper_database::{engines::mariadb::mysql_verifier, lockout::scram};
+use lockkeeper_discover::{
+    Basis, DATABASE_KEYS, Given, NATIVE_HASH, PASSWORD_FILE, PLAIN_PASSWORD, Proposal, SCRAM_HASH, SHA2_HASH,
+    SQL_FILE,
+};
+use lockkeeper_setup::{THIS_HOST, service_name};
 use secrecy::{ExposeSecret as _, SecretString};
 use std::{fs, path::PathBuf};
 

@@ -13,7 +13,7 @@ use crate::{
     },
 };
 use clap::Subcommand;
-use lockkeeper_core::setup::service_name;
+use lockkeeper_setup::service_name;
 use std::path::PathBuf;
 
 /// Manage the boot guard, which blocks unsafe application starts.

@@ -12,10 +12,8 @@ use crate::{
         moment::Moment,
     },
 };
-use lockkeeper_core::{
-    page::report,
-    view::{HistoryView, StatusView},
-};
+use lockkeeper_core::view::{HistoryView, StatusView};
+use lockkeeper_pages::report;
 use lockkeeper_proto::client::operator::ViewKind;
 use std::path::{Path, PathBuf};
 

@@ -4,7 +4,7 @@ use super::nginx::{on_files, outcome};
 use crate::{error::CliError, exit::Exit};
 use lockkeeper_adapters::balancer::{Haproxy, Nginx};
 use lockkeeper_agent::host::Failure;
-use lockkeeper_core::setup::Holder;
+use lockkeeper_setup::Holder;
 use std::path::PathBuf;
 
 /// Prepare this host's HAProxy or nginx for `hold = "auto"`, as setup does.

@@ -31,7 +31,7 @@ pub struct Args {
     #[arg(long, value_name = "DURATION", default_value = "2min", value_parser = Millis::parse)]
     wait: Millis,
     /// The agent's own unit.
-    #[arg(long, value_name = "UNIT", default_value = "lockkeeper.service", value_parser = lockkeeper_core::setup::service_name)]
+    #[arg(long, value_name = "UNIT", default_value = "lockkeeper.service", value_parser = lockkeeper_setup::service_name)]
     unit: String,
     /// Only wait for this agent's turn: Windows Installer stops it, replaces the program and starts it.
     #[cfg(windows)]

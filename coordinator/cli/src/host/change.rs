@@ -12,12 +12,10 @@ use crate::{
 };
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use lockkeeper_adapters::{balancer::Nginx, spawn::Tool, survey::sql::Administrator};
-use lockkeeper_core::{
-    compose::GUARD_UNIT,
-    discover::{Family, PackageKind},
-    setup::{Upstream, removal::Entry},
-};
+use lockkeeper_core::compose::GUARD_UNIT;
+use lockkeeper_discover::PackageKind;
 use lockkeeper_platform::fs as platform;
+use lockkeeper_setup::{Family, Upstream, removal::Entry};
 use std::{fs, path::Path};
 
 const SERVICE: &str = include_str!("../../../../deploy/sample/lockkeeper.service");

@@ -5,7 +5,8 @@ use super::{
     record::{self, PROGRAM},
 };
 use lockkeeper_adapters::{compose::services::data_root, spawn::Tool};
-use lockkeeper_core::{compose::GUARD_UNIT, setup::Application};
+use lockkeeper_core::compose::GUARD_UNIT;
+use lockkeeper_setup::Application;
 
 const SAMPLE: &str = include_str!("../../../../deploy/sample/lockkeeper-containers.service");
 const SAMPLE_ROOT: &str = "/var/lib/docker";

@@ -2,11 +2,10 @@
 
 use super::record::{Record, about};
 use lockkeeper_adapters::survey::sql::Administrator;
-use lockkeeper_core::{
-    discover::{CREATE_TEMPORARY_GROUP, Family, TEMPORARY_GROUP},
-    setup::{DatabaseSeen, removal::Entry},
-};
+use lockkeeper_core::spec::TEMPORARY_GROUP;
+use lockkeeper_discover::CREATE_TEMPORARY_GROUP;
 use lockkeeper_platform::fs as platform;
+use lockkeeper_setup::{DatabaseSeen, Family, removal::Entry};
 use std::{fs, io::Write as _};
 
 const RELOAD: &str = "select pg_reload_conf()";

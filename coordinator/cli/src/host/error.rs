@@ -1,7 +1,7 @@
 //! What went wrong on a host, for people.
 
 use crate::error::CliError;
-use lockkeeper_core::setup::Host;
+use lockkeeper_setup::Host;
 
 /// Something that went wrong on one host.
 #[derive(Debug)]

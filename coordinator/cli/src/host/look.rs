@@ -11,10 +11,8 @@ use crate::{
 };
 use lockkeeper_adapters::{balancer::Nginx, spawn::Tool, survey::sql::Administrator};
 use lockkeeper_agent::settings::{DATA, SOCKET};
-use lockkeeper_core::{
-    discover::PackageKind,
-    setup::{Application, Database, Host, HostSeen, Upstream, data_directory as named_directory},
-};
+use lockkeeper_discover::PackageKind;
+use lockkeeper_setup::{Application, Database, Host, HostSeen, Upstream, data_directory as named_directory};
 use std::{
     fs,
     path::{Path, PathBuf},

@@ -32,12 +32,11 @@ pub use error::{HostError, together};
 pub use serve::serve;
 pub use ssh::Remotes;
 
-use lockkeeper_core::{
-    discover::{self, Family, PackageKind, Questions},
-    setup::{
-        Database, Holder, Host, HostSeen, Upstream,
-        removal::{Entry, Places, Server, Traces},
-    },
+use lockkeeper_core::leftovers::{Places, Server};
+use lockkeeper_discover::{PackageKind, Questions};
+use lockkeeper_setup::{
+    Database, Family, Holder, Host, HostSeen, Upstream,
+    removal::{Entry, Traces},
 };
 use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
@@ -86,7 +85,7 @@ pub enum Observation {
     /// Those of the database server with this port, and the name that leads to its container if it has one.
     Sessions(Family, u16, String),
     Database(Box<Questions>),
-    Responses(Vec<discover::Request>),
+    Responses(Vec<lockkeeper_discover::Request>),
 }
 
 #[derive(Clone, Copy, Serialize, Deserialize)]

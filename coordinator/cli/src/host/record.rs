@@ -1,8 +1,8 @@
 //! Lockkeeper's files on a host, and the record of which of them `setup` has made.
 
 use crate::files::{Existing, write_text};
-use lockkeeper_core::setup::removal::Entry;
 use lockkeeper_platform::fs::DirBuilderExt as _;
+use lockkeeper_setup::removal::Entry;
 use std::{
     fs, io,
     path::{Path, PathBuf},

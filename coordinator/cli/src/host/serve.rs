@@ -3,7 +3,7 @@
 use super::{Observation, Refusal, Request, agent, change, look, traces, undo};
 use crate::{error::CliError, exit::Exit, out, version::VERSION};
 use lockkeeper_adapters::{database_means, survey, survey::sql::Administrator};
-use lockkeeper_core::discover::{Arrival, Survey};
+use lockkeeper_discover::{Arrival, Survey};
 use lockkeeper_platform::{
     fs::OpenOptionsExt as _,
     signal::{SignalKind, signal},

@@ -3,10 +3,8 @@
 use super::{HostError, Refusal, Request};
 use crate::{error::CliError, version::VERSION};
 use base64::{Engine as _, engine::general_purpose::STANDARD};
-use lockkeeper_core::{
-    discover::PackageKind,
-    setup::{Host, THIS_HOST},
-};
+use lockkeeper_discover::PackageKind;
+use lockkeeper_setup::{Host, THIS_HOST};
 use serde::de::DeserializeOwned;
 use std::{
     cell::{OnceCell, RefCell},

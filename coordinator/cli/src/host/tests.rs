@@ -7,11 +7,11 @@ use super::{
 use lockkeeper_adapters::{database_means, survey::sql::Administrator};
 use lockkeeper_core::{
     cluster::read_cluster,
-    discover::Family,
+    leftovers::{Server, ServerTraces},
     profile::ProfileCatalog,
-    setup::removal::{Entry, Server, ServerTraces},
 };
 use lockkeeper_kit::{mariadb, postgres};
+use lockkeeper_setup::{Family, removal::Entry};
 use std::{fs, path::Path};
 
 struct Site {

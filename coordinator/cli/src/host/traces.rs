@@ -11,11 +11,8 @@ use lockkeeper_adapters::{
     balancer::Nginx,
     spawn::{End, Tool},
 };
-use lockkeeper_core::{
-    compose::GUARD_UNIT,
-    setup::removal::{AgentSeen, Entry, Places, Traces, Why},
-    view::StatusView,
-};
+use lockkeeper_core::{compose::GUARD_UNIT, leftovers::Places, view::StatusView};
+use lockkeeper_setup::removal::{AgentSeen, Entry, Traces, Why};
 use std::{
     collections::{BTreeMap, BTreeSet},
     path::Path,

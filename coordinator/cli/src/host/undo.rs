@@ -16,7 +16,7 @@ use crate::{
 use lockkeeper_adapters::{
     balancer::Nginx, files::matching, release::discard_store, survey::sql::Administrator,
 };
-use lockkeeper_core::{discover::Family, setup::removal::Entry};
+use lockkeeper_setup::{Family, removal::Entry};
 use std::path::Path;
 
 /// With all that is in them, except what is mounted there.

@@ -8,9 +8,9 @@ use lockkeeper_adapters::{
 use lockkeeper_coordinator::leader::notices::Messenger;
 use lockkeeper_core::{
     cluster::{NoticeRoute, Receiver},
-    page::Message,
     rollout::notices::{Notice, Sent},
 };
+use lockkeeper_pages::Message;
 use std::collections::BTreeMap;
 
 /// See the module.

@@ -5,5 +5,4 @@
 mod read;
 
 pub use crate::spec::*;
-pub(crate) use read::read_secret;
-pub use read::{read_cluster, read_databases};
+pub use read::{read_cluster, read_databases, read_secret};

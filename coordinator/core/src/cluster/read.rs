@@ -29,7 +29,7 @@ use std::{
     collections::{BTreeMap, BTreeSet},
     ops::Range,
 };
-pub(crate) use values::secret as read_secret;
+pub use values::secret as read_secret;
 
 /// Reads a cluster file from its text. With it come the warnings; a file with errors gives all of them and the
 /// warnings too.

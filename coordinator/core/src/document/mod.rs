@@ -167,7 +167,7 @@ impl<'t> Document<'t> {
     }
 
     /// Whether no more faults of this severity are kept, so that nobody needs to look for them.
-    pub(super) fn is_full(&self, severity: Severity) -> bool {
+    pub fn is_full(&self, severity: Severity) -> bool {
         let faults = self.faults.borrow();
         faults.len() >= FAULTS_MAX && faults.iter().filter(|f| f.severity == severity).count() >= FAULTS_MAX
     }

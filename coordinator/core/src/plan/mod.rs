@@ -54,9 +54,10 @@ pub use hash::{hash, render};
 pub use observed::{Observed, ObservedDatabase, ObservedMember, PlanInput, Proven, Servers};
 pub use planner::plan;
 pub use probes::ready_of;
+pub use report::outage;
 pub(crate) use report::utc;
 pub use report::{ClientWait, Glyphs, PlanReport};
-pub(crate) use report::{longest, outage, until_served};
+pub(crate) use report::{longest, until_served};
 pub use timings::{Measured, Rehearsed, Slot, TargetRole, Timings, read_timings};
 
 use crate::{

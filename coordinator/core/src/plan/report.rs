@@ -20,7 +20,8 @@ use crate::{
 };
 use serde::Serialize;
 
-pub(crate) use forecast::{longest, outage, until_served};
+pub use forecast::outage;
+pub(crate) use forecast::{longest, until_served};
 pub use hold::{ClientWait, HoldForecast};
 pub use text::Glyphs;
 pub(crate) use text::utc;

@@ -49,7 +49,7 @@ impl Rollout {
     }
 
     /// Whether a balancer makes requests wait while no member serves.
-    pub(crate) fn is_holding(&self) -> bool {
+    pub fn is_holding(&self) -> bool {
         self.plan.targets.balancers.keys().any(|balancer| self.hold_at(balancer).is_some())
             && !super::automatic::needs_operator(self)
     }

@@ -3,6 +3,9 @@
 use super::Door;
 use serde::{Deserialize, Serialize};
 
+/// A PostgreSQL role without privileges. If it exists, temporary logins are its members, so that `pg_hba.conf` can admit them alone.
+pub const TEMPORARY_GROUP: &str = "lockkeeper_temporary";
+
 /// Known engines.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]

@@ -30,7 +30,7 @@ pub struct HaltView {
 }
 
 /// Oldest first.
-pub(crate) fn halts(rollout: &Rollout) -> Vec<HaltView> {
+pub fn halts(rollout: &Rollout) -> Vec<HaltView> {
     let records = &rollout.incidents.halts;
     let earlier =
         rollout.events.iter().filter(|event| records.first().is_none_or(|first| event.time < first.since));

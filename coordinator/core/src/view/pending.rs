@@ -83,7 +83,7 @@ pub fn pending(state: &State, now: LogTime) -> Option<PendingView> {
 }
 
 /// The approvals of `subject` by people who may still approve.
-pub(crate) fn approvals(state: &State, subject: &PlanHash) -> Vec<ApprovalView> {
+pub fn approvals(state: &State, subject: &PlanHash) -> Vec<ApprovalView> {
     let valid = state.approvals.get(subject).into_iter().flatten().filter(|approval| {
         state
             .trust
@@ -94,7 +94,7 @@ pub(crate) fn approvals(state: &State, subject: &PlanHash) -> Vec<ApprovalView> 
 }
 
 /// See [`PendingView::state`] and [`PendingView::reason`].
-pub(crate) fn standing(state: &State, submission: &Submission) -> (PendingState, String) {
+pub fn standing(state: &State, submission: &Submission) -> (PendingState, String) {
     let Submission { plan, by, withdrawn, .. } = submission;
     if let Some(decision) = withdrawn {
         let verb = if decision.by == by.name { "withdrawn" } else { "rejected" };

@@ -19,7 +19,7 @@ use crate::{
 use std::collections::BTreeMap;
 
 /// After this much silence an agent's last report no longer shows that its member serves.
-pub(crate) const SILENT_MS: u64 = 5_000;
+pub const SILENT_MS: u64 = 5_000;
 
 /// What is known of one member besides the rollout's steps.
 #[derive(Debug, Clone, Copy)]

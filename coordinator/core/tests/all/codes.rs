@@ -35,14 +35,19 @@ fn pages_say_what_it_means_and_what_to_do() {
     }
 }
 
-/// A code that nothing in the crate makes would be a promise nobody keeps.
+/// A code that no pure crate makes would be a promise nobody keeps.
 #[test]
 fn every_code_is_made_somewhere() {
     let mut sources = String::new();
-    let mut folders = vec![Path::new(env!("CARGO_MANIFEST_DIR")).join("src")];
+    let mut folders = ["src", "../setup/src", "../discover/src"]
+        .map(|path| Path::new(env!("CARGO_MANIFEST_DIR")).join(path))
+        .to_vec();
     while let Some(folder) = folders.pop() {
         for entry in fs::read_dir(folder).unwrap() {
             let path = entry.unwrap().path();
+            if path.ends_with("tests") {
+                continue;
+            }
             if path.is_dir() {
                 folders.push(path);
             } else if !path.ends_with("fault/code.rs") {

@@ -8,7 +8,6 @@ use crate::common::{
 use lockkeeper_core::{
     audit::Trail,
     identity::{Actor, Role},
-    page::{Page, actions::Visitor, former, personal_sections, report, sections},
     plan::ActionKind,
     rollout::{Command, apply_audited, rollback::ROLLBACK_FEATURE},
     view::{
@@ -17,6 +16,7 @@ use lockkeeper_core::{
         rollout_view, status,
     },
 };
+use lockkeeper_pages::{Page, actions::Visitor, former, personal_sections, report, sections};
 use std::collections::BTreeMap;
 
 /// What somebody may type as a reason.

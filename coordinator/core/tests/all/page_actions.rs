@@ -13,7 +13,6 @@ use lockkeeper_core::{
     audit::Trail,
     identity::{Actor, Role},
     ids::PlanHash,
-    page::report,
     plan::{ActionKind, Plan, render, trial::TrialVerdict},
     rollout::{Command, command::Verdict, trust::FEATURE},
     stored,
@@ -23,6 +22,7 @@ use lockkeeper_core::{
         pending::{PendingState, pending},
     },
 };
+use lockkeeper_pages::report;
 
 /// The labels of the buttons that this person sees, sorted.
 fn buttons(group: &mut Group, actor: &Actor) -> Vec<String> {

@@ -5,8 +5,8 @@ use lockkeeper_core::{
     cluster::read_cluster,
     fault::{FaultCode, Report},
     profile::{ProfileCatalog, read_profile},
-    setup::read_hosts,
 };
+use lockkeeper_setup::read_hosts;
 
 const PROFILE: &str = include_str!("../../../../deploy/sample/profile.toml");
 const HOSTS: &str = include_str!("../../../../deploy/sample/hosts.toml");
@@ -92,7 +92,7 @@ fn a_second_typo_beside_a_mistyped_kind_is_still_reported() {
 fn a_file_name_with_a_look_alike_character_is_a_syntax_error_and_is_not_opened() {
     for value in ["\u{201c}cluster.toml\u{201d}", "\u{a0}\"cluster.toml\""] {
         let text = HOSTS.replace("\"cluster.toml\"", value);
-        assert_eq!(lockkeeper_core::setup::named_files(&text), [None, None]);
+        assert_eq!(lockkeeper_setup::named_files(&text), [None, None]);
         assert!(hosts(&text).text().contains("(U+"), "{value}");
     }
 }

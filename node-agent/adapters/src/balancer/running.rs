@@ -2,7 +2,7 @@
 
 use super::{apache, haproxy, nginx};
 use crate::spawn::census::Running;
-use lockkeeper_core::discover::{Proxy, ProxyKind};
+use lockkeeper_discover::{Proxy, ProxyKind};
 use std::{fs, path::PathBuf};
 
 /// The configuration of each, or why it is unknown.

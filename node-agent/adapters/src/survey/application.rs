@@ -12,7 +12,7 @@ use crate::{
         service::Service,
     },
 };
-use lockkeeper_core::discover::{Installation, Subject, Survey, Unit};
+use lockkeeper_discover::{Installation, Subject, Survey, Unit};
 use nix::unistd::{Uid, User};
 use std::{collections::BTreeSet, fs, time::Duration};
 

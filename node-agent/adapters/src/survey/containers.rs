@@ -7,11 +7,9 @@ use crate::{
     exec::launch::Identity,
     spawn::census::Running,
 };
-use lockkeeper_core::{
-    compose::Container,
-    discover::{Subject, Survey, Unknown},
-    path::lies_in,
-};
+use lockkeeper_core::{compose::Container, path::lies_in};
+use lockkeeper_discover::{Subject, Survey, Unknown};
+use lockkeeper_setup::Family;
 use std::fs;
 
 /// Those of Kubernetes' agents.
@@ -35,7 +33,7 @@ fn complete(one: &mut Container, processes: &[Running], configs: &[String]) {
                 && held.contains(&format!("socket:[{}]", socket.inode))
         });
     one.listens = listening.map(|socket| socket.local.port()).collect();
-    if one.family().is_some() {
+    if Family::of_container(one).is_some() {
         return;
     }
     // Its files are read as it would read them, so that its links lead to no secret of the host.

@@ -2,7 +2,7 @@
 
 use super::reader::Reader;
 use crate::{exec::launch::Identity, files::matching, systemd::environment::Environment};
-use lockkeeper_core::discover::{Installation, Unit, Unknown};
+use lockkeeper_discover::{Installation, Unit, Unknown};
 use std::{
     collections::{BTreeMap, BTreeSet},
     fs,

@@ -20,10 +20,10 @@ use crate::{
 };
 use lockkeeper_core::{
     compose::{Container, Project},
-    discover::{Subject, Survey, names_to_compare, overlooked, unexplained},
     observe::{Overlooked, SiteQuery},
     time::Millis,
 };
+use lockkeeper_discover::{Subject, Survey, names_to_compare, overlooked, unexplained};
 use std::{fs, path::Path};
 
 /// For all that `check` observes.

@@ -6,7 +6,7 @@ use crate::{
     spawn::{Tool, census::Running},
 };
 use futures::future::join_all;
-use lockkeeper_core::discover::{HeldSocket, Request, SocketRole, Subject, Survey};
+use lockkeeper_discover::{HeldSocket, Request, SocketRole, Subject, Survey};
 use std::{
     collections::{BTreeMap, BTreeSet},
     fs, io,

@@ -1,7 +1,7 @@
 //! Reads the application's files. Its account is not trusted, so its links lead only to what it can read itself. Blocks.
 
 use crate::{exec::launch::Identity, files::squashed::as_account, trusted};
-use lockkeeper_core::discover::{Subject, Unknown};
+use lockkeeper_discover::{Subject, Unknown};
 use lockkeeper_platform::fs::{MetadataExt as _, OpenOptionsExt as _};
 use std::{
     fs,

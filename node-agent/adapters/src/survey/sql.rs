@@ -11,9 +11,8 @@ use crate::{
     systemd::inventory,
 };
 use lockkeeper_core::compose::service_at;
-use lockkeeper_core::discover::{
-    ApplicationLogin, DatabaseAnswers, Family, Questions, Session, Subject, Survey,
-};
+use lockkeeper_discover::{ApplicationLogin, DatabaseAnswers, Questions, Session, Subject, Survey};
+use lockkeeper_setup::Family;
 
 const READ_ONLY: &str = "-c default_transaction_read_only=on";
 

@@ -5,7 +5,7 @@ use super::{
     is_guard,
 };
 use lockkeeper_agent::host::Failure;
-use lockkeeper_core::discover::Unit;
+use lockkeeper_discover::Unit;
 use std::collections::BTreeSet;
 
 const SHOWN: &str = "--property=Id,LoadState,ActiveState,UnitFileState,FragmentPath,ExecStart,EnvironmentFiles,\

@@ -59,7 +59,7 @@ async fn files_that_haproxy_refuses_are_not_written_and_unloaded_ones_are_loaded
         (broken, files, pid)
     );
 
-    std::fs::write(&file, lockkeeper_core::haproxy::edit::add(&[before], "app", "").unwrap().concat())
+    std::fs::write(&file, lockkeeper_setup::haproxy::edit::add(&[before], "app", "").unwrap().concat())
         .unwrap();
     haproxy.enable_hold(false).await.unwrap();
     haproxy.read("hold").await.unwrap();

@@ -10,7 +10,7 @@ use crate::{
 };
 use lockkeeper_core::{
     cluster::Engine,
-    setup::removal::{Server, ServerTraces},
+    leftovers::{Server, ServerTraces},
 };
 
 /// Asks the instance that takes writes. With `clean`, it then runs the statements that it returns.

@@ -1,7 +1,7 @@
 //! Product files: the built-in ones of `coordinator/cli/products`, and the user's.
 
 use crate::{error::CliError, files::read_text};
-use lockkeeper_core::discover::Product;
+use lockkeeper_discover::Product;
 use std::{collections::BTreeMap, fs, path::Path};
 
 /// The name and text of each.

@@ -1,7 +1,7 @@
 //! Asks a person about each value that is guessed or missing.
 
 use crate::{error::CliError, out, render::visible};
-use lockkeeper_core::discover::{Basis, Proposal, Value};
+use lockkeeper_discover::{Basis, Proposal, Value};
 
 fn question(value: &Value) -> String {
     let (key, source) = (&value.key, visible::line(&value.source));
@@ -56,7 +56,7 @@ pub(super) fn ask(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use lockkeeper_core::discover::{Given, HeldSocket, Site, SocketRole, Survey, Unit};
+    use lockkeeper_discover::{Given, HeldSocket, Site, SocketRole, Survey, Unit};
 
     #[test]
     fn enter_confirms_a_guess_and_leaves_a_gap_open() {

@@ -5,11 +5,9 @@ use crate::{
     host::{HostError, Observation, Remotes, Request, together},
 };
 use futures::future::join_all;
-use lockkeeper_core::{
-    compose::Container,
-    discover::{Given, Proposal, Site, Survey, application_unit},
-    setup::THIS_HOST,
-};
+use lockkeeper_core::compose::Container;
+use lockkeeper_discover::{Given, Proposal, Site, Survey, application_unit};
+use lockkeeper_setup::THIS_HOST;
 
 /// What messages call a host.
 pub(super) fn shown(ssh: &str) -> &str {

@@ -3,10 +3,8 @@
 use super::local::Local;
 use crate::host::{Change, HostError, Request, Waiting};
 use base64::{Engine as _, engine::general_purpose::STANDARD};
-use lockkeeper_core::{
-    ids::MemberName,
-    setup::{Act, Deed, Host, Seen},
-};
+use lockkeeper_core::ids::MemberName;
+use lockkeeper_setup::{Act, Deed, Host, Seen};
 use std::collections::BTreeMap;
 
 /// Name and text of the files that wait on a host. It decides about its own files only.

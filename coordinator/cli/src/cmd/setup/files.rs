@@ -5,8 +5,8 @@ use lockkeeper_core::{
     cluster::{ClusterSpec, read_cluster},
     fault::Report,
     profile::ProfileCatalog,
-    setup::{Hosts, named_files, read_hosts, unconfirmed_guesses, unfilled_values},
 };
+use lockkeeper_setup::{Hosts, named_files, read_hosts, unconfirmed_guesses, unfilled_values};
 use std::path::{Path, PathBuf};
 
 /// All three, checked.

@@ -10,11 +10,8 @@ use crate::{
 };
 use lockkeeper_adapters::secret;
 use lockkeeper_coordinator::pki::OperatorContext;
-use lockkeeper_core::{
-    cluster::SecretRef,
-    ids::ActorName,
-    setup::{Host, Wanted},
-};
+use lockkeeper_core::{cluster::SecretRef, ids::ActorName};
+use lockkeeper_setup::{Host, Wanted};
 use secrecy::ExposeSecret as _;
 use std::{
     collections::BTreeMap,

@@ -5,9 +5,9 @@ use lockkeeper_core::{
     identity::Role,
     preflight::doctor::DoctorView,
     rollout::people::CREDENTIALS_FEATURE,
-    setup::{Database, Group, Host, Person},
     view::{StatusView, TrustView},
 };
+use lockkeeper_setup::{Database, Group, Host, Person};
 use serde::{Deserialize, de::DeserializeOwned};
 
 /// Looks at a host, and at the database server if that runs there.

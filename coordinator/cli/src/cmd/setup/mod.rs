@@ -1,4 +1,4 @@
-//! `lockkeeper setup`: looks at the hosts, asks `core::setup` what is to be done next, does it over ssh, and looks again.
+//! `lockkeeper setup`: looks at the hosts, asks `lockkeeper_setup` what is to be done next, does it over ssh, and looks again.
 
 mod consent;
 mod deeds;
@@ -18,7 +18,7 @@ use crate::{
 use files::Files;
 use futures::future::join_all;
 use local::Local;
-use lockkeeper_core::setup::{Act, Deed, Seen, next, unfit};
+use lockkeeper_setup::{Act, Deed, Seen, next, unfit};
 use std::path::PathBuf;
 use told::Told;
 

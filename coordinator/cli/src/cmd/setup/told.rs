@@ -2,11 +2,11 @@
 
 use super::local::Local;
 use crate::{error::CliError, exit::Exit, out, render::visible};
-use lockkeeper_core::setup::{Act, Deed, Seen, Wanted, notes, without_hashes};
 use lockkeeper_core::{
     preflight::doctor::DoctorView,
     preflight::{Finding, FindingVerdict, text as findings},
 };
+use lockkeeper_setup::{Act, Deed, Seen, Wanted, notes, without_hashes};
 use serde::Serialize;
 use std::collections::BTreeMap;
 

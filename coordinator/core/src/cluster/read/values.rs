@@ -47,7 +47,7 @@ pub(super) fn unknown(kind: &str, found: &str, known: &[&str]) -> Fault {
 const SECRET_FORMS: [&str; 4] = ["file:", "env:", "systemd-credential:", "cmd:"];
 
 /// A reference to a secret. A value is refused and never shown.
-pub(crate) fn secret(item: &Item<'_>) -> Option<SecretRef> {
+pub fn secret(item: &Item<'_>) -> Option<SecretRef> {
     let Some(text) = item.value().as_str().map(trimmed) else {
         item.hide();
         return item.wrong_type("a reference to a secret, such as \"file:/etc/lockkeeper/secrets/pg\"");

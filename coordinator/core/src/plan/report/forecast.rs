@@ -88,7 +88,7 @@ pub(super) fn users_wait(plan: &Plan) -> bool {
 }
 
 /// For how long no member serves.
-pub(crate) fn outage(plan: &Plan) -> Millis {
+pub fn outage(plan: &Plan) -> Millis {
     forecast(plan).outage
 }
 

@@ -6,10 +6,8 @@ use crate::{
     balancer::{Admin, files},
 };
 use lockkeeper_agent::host::Failure;
-use lockkeeper_core::{
-    haproxy::{Backend, Obstacle, RETRY_ON_LINE, edit},
-    spec::Hold,
-};
+use lockkeeper_core::spec::Hold;
+use lockkeeper_setup::haproxy::{Backend, Obstacle, RETRY_ON_LINE, edit};
 use std::path::PathBuf;
 
 impl Haproxy {

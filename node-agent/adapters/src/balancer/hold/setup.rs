@@ -5,10 +5,8 @@ use crate::{
     balancer::{Haproxy, haproxy::answer::Stat},
 };
 use lockkeeper_agent::host::Failure;
-use lockkeeper_core::{
-    haproxy::{Backend, RETRY_AFTER_LINE, SERVER_LINE, names_retry_after, oldest_first},
-    spec::{BalancerSpec, Hold},
-};
+use lockkeeper_core::spec::{BalancerSpec, Hold};
+use lockkeeper_setup::haproxy::{Backend, RETRY_AFTER_LINE, SERVER_LINE, names_retry_after, oldest_first};
 
 /// Fails with the lines that are missing. Otherwise returns what was verified, and warnings.
 pub async fn check(

@@ -3,7 +3,7 @@
 use super::{Nginx, files, instance::Instance};
 use crate::{HostCode, balancer::Admin};
 use lockkeeper_agent::host::Failure;
-use lockkeeper_core::nginx::edit;
+use lockkeeper_setup::nginx::edit;
 use std::{
     path::PathBuf,
     sync::{Mutex, PoisonError},
@@ -78,7 +78,7 @@ impl Nginx {
         }
         let (file, record) = (self.file(instance), self.loaded_file(instance));
         // Until the reload is verified, the workers may have either state of these servers.
-        let changed = lockkeeper_core::nginx::servers(&loaded)
+        let changed = lockkeeper_setup::nginx::servers(&loaded)
             .into_iter()
             .filter(|line| servers.iter().any(|s| line.is(s)));
         files::replace(

@@ -10,10 +10,10 @@ use crate::{
 };
 use lockkeeper_core::{
     ids::Token,
-    nginx::{Server, edit, servers, with_port},
     rollout::hold::HoldFigures,
     spec::{Hold, pace::Pace},
 };
+use lockkeeper_setup::nginx::{Server, edit, servers, with_port};
 use serde::{Deserialize, Serialize};
 use std::{
     io,

@@ -122,7 +122,7 @@ impl Nginx {
         Ok(short
             .map(|(name, seconds)| {
                 let remedy = if hold.auto && configuration.passes_http_to(&self.upstream) {
-                    format!("lockkeeper setup adds `{}`", lockkeeper_core::nginx::hold_line(&name))
+                    format!("lockkeeper setup adds `{}`", lockkeeper_setup::nginx::hold_line(&name))
                 } else {
                     format!("write `{name} {}s;`", 2 * budget)
                 };

@@ -7,10 +7,8 @@ use crate::{
     spawn::{End, proc},
 };
 use lockkeeper_agent::host::Failure;
-use lockkeeper_core::{
-    nginx::{Configuration, parse},
-    time::Millis,
-};
+use lockkeeper_core::time::Millis;
+use lockkeeper_setup::nginx::{Configuration, parse};
 use std::{
     collections::BTreeSet,
     fs, io,

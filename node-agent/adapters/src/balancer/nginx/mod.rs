@@ -21,11 +21,8 @@ use crate::{
 };
 use instance::{Instance, Worker, uncounted};
 use lockkeeper_agent::host::Failure;
-use lockkeeper_core::{
-    nginx::{servers, with_port},
-    step::endpoint,
-    time::Millis,
-};
+use lockkeeper_core::{step::endpoint, time::Millis};
+use lockkeeper_setup::nginx::{servers, with_port};
 use std::{collections::BTreeSet, fs, io, net::SocketAddr, path::PathBuf};
 use tokio::sync::OnceCell;
 

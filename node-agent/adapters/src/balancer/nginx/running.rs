@@ -4,7 +4,7 @@ use crate::{
     spawn::{Tool, census::Running},
     trusted,
 };
-use lockkeeper_core::discover::{Proxy, ProxyKind};
+use lockkeeper_discover::{Proxy, ProxyKind};
 use std::collections::BTreeSet;
 
 /// How a master process is addressed, as `command` in a cluster file.

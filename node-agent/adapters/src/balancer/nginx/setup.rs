@@ -4,7 +4,7 @@
 use super::{Nginx, files, instance::Instance};
 use crate::HostCode;
 use lockkeeper_agent::host::Failure;
-use lockkeeper_core::nginx::{
+use lockkeeper_setup::nginx::{
     Configuration, File, Replacement, Upstream, edit, passes_to, servers, with_port,
 };
 use std::{
@@ -157,7 +157,8 @@ impl Nginx {
         let record: Vec<Replacement> =
             serde_json::from_slice(&fs::read(self.created_file(instance)).ok()?).ok()?;
         let [server] = &servers(&included.text)[..] else { return None };
-        let passes = record.iter().flat_map(|replacement| lockkeeper_core::nginx::parse(&replacement.before));
+        let passes =
+            record.iter().flat_map(|replacement| lockkeeper_setup::nginx::parse(&replacement.before));
         let mut targets = passes.map(|pass| passes_to(&pass).is_some_and(|target| server.is(target)));
         configuration.restored(&self.upstream, &record).filter(|_| !server.down && targets.all(|same| same))
     }

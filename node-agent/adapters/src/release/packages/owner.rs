@@ -2,7 +2,7 @@
 
 use super::dbconfig::{self, Variables};
 use crate::spawn::Tool;
-use lockkeeper_core::discover::{Dbconfig, PackageKind, Packages};
+use lockkeeper_discover::{Dbconfig, PackageKind, Packages};
 use std::path::Path;
 
 /// The packages behind a file.

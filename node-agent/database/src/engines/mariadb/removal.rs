@@ -10,7 +10,7 @@ use crate::{
         removal::{SCRATCH, refuse_if_locked},
     },
 };
-use lockkeeper_core::setup::removal::ServerTraces;
+use lockkeeper_core::leftovers::ServerTraces;
 use std::collections::BTreeSet;
 
 /// The fencing table's tables with rows about one database, in the order in which these are deleted.

@@ -15,7 +15,7 @@ use crate::{
 };
 use async_trait::async_trait;
 use lockkeeper_agent::host::Work;
-use lockkeeper_core::{discover::TEMPORARY_GROUP, ids::ClusterId};
+use lockkeeper_core::{ids::ClusterId, spec::TEMPORARY_GROUP};
 use std::collections::BTreeSet;
 
 /// A role by its name: whether it may log in, and the comment that says whose it is.

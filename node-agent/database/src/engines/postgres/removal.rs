@@ -9,7 +9,7 @@ use crate::{
     Answer, DatabaseCode,
     shared::removal::{SCRATCH, refuse_if_locked},
 };
-use lockkeeper_core::setup::removal::ServerTraces;
+use lockkeeper_core::leftovers::ServerTraces;
 use std::collections::BTreeSet;
 
 const KEPT: &str = "select datname::text from pg_database where datname ~ '^lk_(copy|restore)_|_failed_'";

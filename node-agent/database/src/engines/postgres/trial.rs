@@ -17,8 +17,8 @@ use crate::{
     trial::random,
 };
 use lockkeeper_core::{
-    discover::TEMPORARY_GROUP,
     ids::{Generation, LogIndex, Token},
+    spec::TEMPORARY_GROUP,
 };
 use secrecy::SecretString;
 use std::{

@@ -9,10 +9,11 @@ use futures::future::join_all;
 use lockkeeper_core::{
     cluster::Engine,
     ids::MemberName,
-    setup::{
-        Host,
-        removal::{Entry, Server, ServerSeen, ServerTraces, Site},
-    },
+    leftovers::{Server, ServerTraces},
+};
+use lockkeeper_setup::{
+    Host,
+    removal::{Entry, ServerSeen, Site},
 };
 use std::collections::BTreeMap;
 

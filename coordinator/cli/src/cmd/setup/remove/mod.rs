@@ -1,4 +1,4 @@
-//! `lockkeeper setup --remove`: looks at the hosts, asks `core::setup::removal` for the next round, does it over ssh, and looks again.
+//! `lockkeeper setup --remove`: looks at the hosts, asks `lockkeeper_setup::removal` for the next round, does it over ssh, and looks again.
 
 mod look;
 mod report;
@@ -16,11 +16,12 @@ use lockkeeper_coordinator::pki::OperatorContext;
 use lockkeeper_core::{
     cluster::{ClusterSpec, read_cluster},
     fault::Report as Faults,
+    leftovers::{Places, Server, ServerTraces},
     profile::ProfileCatalog,
-    setup::{
-        Host, Hosts,
-        removal::{Entry, Left, Places, Round, Server, ServerTraces, Undo, Why, obstacles},
-    },
+};
+use lockkeeper_setup::{
+    Host, Hosts,
+    removal::{Entry, Left, Round, Undo, Why, obstacles},
 };
 use look::Found;
 use report::Report;

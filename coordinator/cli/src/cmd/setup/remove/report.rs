@@ -1,10 +1,8 @@
 //! What a removal tells people and scripts.
 
 use crate::{error::CliError, out, render::visible};
-use lockkeeper_core::{
-    ids::MemberName,
-    setup::removal::{Left, Undo, Why},
-};
+use lockkeeper_core::ids::MemberName;
+use lockkeeper_setup::removal::{Left, Undo, Why};
 use serde::Serialize;
 use std::collections::BTreeSet;
 

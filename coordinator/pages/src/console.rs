@@ -1,0 +1,291 @@
+//! The console's page, section by section: whoever watches is sent only those that changed.
+
+use super::{
+    Clock,
+    actions::Visitor,
+    cards, halts, lanes,
+    node::{Element, el, says},
+    parts::{events, folded, moment, owed, part, state_word},
+    plan,
+};
+use lockkeeper_core::{
+    ids::RolloutId,
+    plan::outage,
+    rollout::{Rollout, State, state::FailedAttempt},
+    time::{LogTime, running, span},
+    view::{
+        self, EventView, HaltView, MemberView, RolloutState, RolloutView, StatusView,
+        picture::{self, MemberPicture},
+        service::{self, SILENT_MS, Service, Users},
+    },
+};
+use std::sync::Arc;
+
+/// Events shown, newest first: enough to see how it came to this.
+const EVENTS: usize = 30;
+/// Former rollouts shown, newest first.
+const FORMER: usize = 20;
+/// Members named beside what users get.
+const MEMBERS_NAMED: usize = 3;
+
+/// What the page is made of.
+#[derive(Debug, Clone, PartialEq)]
+pub struct Page {
+    /// As `lockkeeper status` shows it.
+    pub status: StatusView,
+    /// What happened in the rollout shown, oldest first.
+    pub events: Vec<EventView>,
+    /// How long its plan said that users would be without service, milliseconds.
+    pub forecast_outage: u64,
+    /// Whether requests wait while no member serves.
+    pub holding: bool,
+    /// Its halts.
+    pub halts: Vec<HaltView>,
+    /// Its failed attempts.
+    pub failed_attempts: Vec<FailedAttempt>,
+}
+
+impl Page {
+    /// Of the active rollout, else of the last one, whose status this is.
+    pub fn of(state: &State, status: StatusView) -> Self {
+        let shown = state.rollout.as_ref().or_else(|| state.history.back().map(AsRef::as_ref));
+        Self {
+            status,
+            holding: state.rollout.as_ref().is_some_and(Rollout::is_holding),
+            halts: shown.map(view::halts).unwrap_or_default(),
+            failed_attempts: shown
+                .map(|rollout| rollout.incidents.failed_attempts.clone())
+                .unwrap_or_default(),
+            events: shown.map(view::events).unwrap_or_default(),
+            forecast_outage: shown.map_or(0, |rollout| outage(&rollout.plan).0),
+        }
+    }
+}
+
+/// The sections that are the same for everybody, each with the id of its place in the page.
+pub fn sections(state: &State, page: &Page, clock: Clock<'_>) -> [(&'static str, Element); 6] {
+    let now = page.status.stamp.as_of;
+    let rollout = page.status.rollout.as_ref();
+    let timeline =
+        rollout.and_then(|rollout| lanes::picture(rollout, &page.halts, &page.failed_attempts, now, clock));
+    let newest = page.events.iter().rev().filter(|event| !event.detail).take(EVENTS);
+    [
+        ("now", now_part(page, state.submission.is_some(), clock)),
+        ("pending", plan::submitted(state, LogTime(now), clock)),
+        ("night", unless_empty("Timeline", timeline.unwrap_or(el("div")))),
+        ("members", members(&page.status, now)),
+        ("owed", owed_part(rollout, clock)),
+        ("events", unless_empty("Events", events(newest, clock))),
+    ]
+}
+
+/// The sections with buttons, which depend on who looks.
+pub fn personal_sections(
+    page: &Page,
+    visitor: &Visitor<'_>,
+    clock: Clock<'_>,
+) -> [(&'static str, Element); 3] {
+    let shown = page.status.rollout.as_ref();
+    let waits = visitor
+        .state
+        .rollout
+        .as_ref()
+        .zip(shown)
+        .map(|(active, view)| cards::merged(active, &view.why))
+        .unwrap_or_default();
+    let on_cards: Vec<_> = waits.iter().flat_map(|why| &why.actions).map(|advice| &advice.choice).collect();
+    let cards = waits.iter().filter_map(|why| Some(cards::card(why, shown?, visitor, clock)));
+    let earlier = page.halts.iter().filter(|halt| halt.ended.is_some()).map(|halt| {
+        let failed = page.failed_attempts.iter().find(|attempt| halts::caused(attempt, halt));
+        let log = failed
+            .zip(shown)
+            .and_then(|(failed, view)| visitor.log_button(RolloutId(view.id), failed.step, failed.attempt));
+        halts::halt(halt, page.status.stamp.as_of, clock).all(log)
+    });
+    [
+        ("asks", el("div").class("buttons").all(visitor.toolbar(&on_cards))),
+        ("why", el("ul").class("waits").all(cards)),
+        ("halts", unless_empty("Earlier halts", el("ul").class("rows").all(earlier))),
+    ]
+}
+
+fn unless_empty(title: &str, content: Element) -> Element {
+    if content.is_empty() { el("div") } else { part(title).put(content) }
+}
+
+/// Which cluster, which rollout, how long users have been out.
+fn now_part(page: &Page, has_plan: bool, clock: Clock<'_>) -> Element {
+    let status = &page.status;
+    let name = if status.cluster.is_empty() { "(not initialised)" } else { &status.cluster };
+    let changes = status.changes.iter().map(|change| {
+        let seen = format!("{} · seen {} ago", change.code, span(change.age.0));
+        el("p")
+            .put(says("b", format!("{}: ", change.subject)))
+            .text(format!("{} ", change.text))
+            .put(says("small", seen))
+    });
+    let top = el("section").put(says("h1", name)).all(changes);
+    let Some(rollout) = &status.rollout else {
+        let hint =
+            says("p", "No rollout yet. To begin one: ").put(says("code", "lockkeeper upgrade --to VERSION"));
+        return top.all((!has_plan).then_some(hint));
+    };
+    let state = says("strong", title(rollout, &picture::headline(rollout)))
+        .class("state")
+        .with("data-state", rollout.state.as_str());
+    let who = match rollout.ended {
+        Some(ended) => el("span").text("ended ").put(moment(ended, clock)),
+        None => el("span")
+            .text("started ")
+            .put(moment(rollout.started, clock))
+            .text(format!(" by {}", rollout.by)),
+    };
+    let line = el("p")
+        .class("headline")
+        .put(state)
+        .put(says("span", versions(rollout)))
+        .put(says("span", format!("rollout {}", rollout.id)))
+        .put(who);
+    // The figures of a past rollout would be mistaken for those of the plan below them.
+    let is_shown = !has_plan || rollout.ended.is_none();
+    let closing =
+        rollout.closing.as_deref().filter(|_| is_shown).map(|text| says("p", text).class("closing"));
+    top.put(line).all(closing).all(is_shown.then(|| clocks(page, rollout, clock)))
+}
+
+/// A rolling upgrade that was taken back is `aborted` in the log.
+fn title<'a>(rollout: &RolloutView, headline: &'a str) -> &'a str {
+    state_word(match headline {
+        "aborting" if picture::is_rollback(rollout) => "restoring",
+        "aborted" if picture::is_rollback(rollout) => "restored",
+        other => other,
+    })
+}
+
+fn versions(rollout: &RolloutView) -> String {
+    let RolloutView { from, to, .. } = rollout;
+    if picture::is_rollback(rollout) { format!("{to} → {from}") } else { format!("{from} → {to}") }
+}
+
+/// What users get now, and which members do not serve them.
+fn users(page: &Page, rollout: &RolloutView) -> (Element, String) {
+    let word = match service::users(&page.status, rollout) {
+        Users::Served => "served",
+        Users::Failing => "failing",
+        Users::Unknown => "unknown",
+        Users::NotServed if page.holding => "held",
+        Users::NotServed => "not served",
+    };
+    let others =
+        service::members(&page.status, rollout).into_iter().filter(|(_, state)| *state != Service::Serving);
+    let others: Vec<String> = others.map(|(name, state)| format!("{name} is {}", state.text())).collect();
+    let more = others.len().saturating_sub(MEMBERS_NAMED);
+    let named = others.into_iter().take(MEMBERS_NAMED).chain((more > 0).then(|| format!("and {more} more")));
+    (says("b", word).with("data-users", word), Vec::from_iter(named).join("; "))
+}
+
+/// The outage beside its forecast, progress, and whether there is a way back.
+fn clocks(page: &Page, rollout: &RolloutView, clock: Clock<'_>) -> Element {
+    let now = page.status.stamp.as_of;
+    let fact = |name: &str, value: Element, more: String| {
+        el("div").put(says("dt", name)).put(el("dd").put(value).put(says("small", more)))
+    };
+    let outage = match picture::outage_ms(rollout, now) {
+        None => says("b", "none"),
+        Some(ms) if picture::outage_ended(rollout).or(rollout.ended).is_some() => says("b", running(ms)),
+        // Counted on by the browser.
+        Some(ms) => says("b", running(ms)).with("data-since", (now - ms).to_string()),
+    };
+    let forecast = match page.forecast_outage {
+        0 => "none planned".to_owned(),
+        ms => format!("forecast {}", span(ms)),
+    };
+    let left = if rollout.state == RolloutState::Running && rollout.forecast > 0 {
+        format!("about {} left", span(rollout.forecast))
+    } else {
+        String::new()
+    };
+    let back = match rollout.point_of_no_return {
+        Some(at) => el("b").text("passed ").put(moment(at, clock)),
+        None => says("b", "not passed"),
+    };
+    let after = match rollout.point_of_no_return {
+        _ if picture::is_over(rollout) => "",
+        Some(_) => "a rollback restores the backup",
+        None => "a rollback needs no restore",
+    };
+    let users =
+        rollout.ended.is_none().then(|| users(page, rollout)).map(|(word, who)| fact("Users", word, who));
+    let facts = el("dl").class("facts").all(users).put(fact("Outage", outage, forecast));
+    rollout
+        .hold
+        .iter()
+        .fold(facts, |facts, hold| facts.put(fact("Requests", says("b", hold.to_string()), String::new())))
+        .put(fact("Steps", says("b", format!("{} of {}", rollout.done, rollout.total)), left))
+        .put(fact("Point of no return", back, after.to_owned()))
+}
+
+fn members(status: &StatusView, now: u64) -> Element {
+    let over = status.rollout.as_ref().is_none_or(picture::is_over);
+    let all = status.members.iter().zip(picture::members(status, now)).map(|(view, mut picture)| {
+        // After a rollout only what agents observe is shown, not what its steps once did.
+        if over {
+            (picture.upgrader, picture.balancer) = (false, "");
+            picture.service = picture.checked.map_or("", |_| picture.service);
+        }
+        member(view, picture)
+    });
+    part("Members").put(el("ul").class("rows members").all(all))
+}
+
+fn member(view: &MemberView, picture: MemberPicture) -> Element {
+    let service = picture.service_text();
+    let balancer = match picture.balancer {
+        "in" => "in the balancer",
+        "out" => "out of the balancer",
+        other => other,
+    };
+    let left = view.excluded.as_ref().map(|left| format!("excluded by {}: {}", left.by, left.reason));
+    let notes = [
+        picture.upgrader.then(|| "migrating node".to_owned()),
+        view.isolated.then(|| "isolated".to_owned()),
+        view.last_seen
+            .filter(|silent| *silent > SILENT_MS)
+            .map(|ms| format!("agent not heard for {}", span(ms))),
+        left,
+    ];
+    let notes = notes.into_iter().flatten().map(|note| says("b", note));
+    el("li")
+        .put(says("b", picture.name))
+        .put(says("span", picture.version))
+        .put(says("span", balancer))
+        .put(says("span", service))
+        .put(el("span").class("said").all(notes).text(picture.doing))
+}
+
+fn owed_part(rollout: Option<&RolloutView>, clock: Clock<'_>) -> Element {
+    let Some(rollout) = rollout.filter(|rollout| !rollout.owed.is_empty()) else { return el("div") };
+    let (changed, open) = picture::owed(rollout);
+    part("Temporary changes")
+        .put(folded(format!("{open} of {changed} still to be reverted")).put(owed(&rollout.owed, clock)))
+}
+
+/// The last section: rollouts that are over, newest first. It changes only when one ends.
+pub fn former(state: &State, clock: Clock<'_>) -> Element {
+    let one = |over: &Arc<Rollout>| {
+        let (rollout, forecast) = (view::rollout_view(over), outage(&over.plan).0);
+        let outage = match picture::outage_ms(&rollout, rollout.started) {
+            Some(ms) => format!("outage {}, forecast {}", span(ms), span(forecast)),
+            None => "no outage".to_owned(),
+        };
+        el("li")
+            .put(moment(rollout.started, clock))
+            .put(says("span", versions(&rollout)))
+            .put(says("b", title(&rollout, rollout.state.as_str())))
+            .put(says("span", outage))
+            .put(says("span", format!("by {}", rollout.by)).class("said"))
+            .put(says("code", format!("lockkeeper history --report {}", rollout.id)))
+    };
+    let list = el("ul").class("rows").all(state.history.iter().rev().take(FORMER).map(one));
+    unless_empty("History", list)
+}

@@ -1,0 +1,269 @@
+//! Undoing setup while the site serves: what goes, in which order, and what stays.
+//!
+//! The plan follows from what the hosts have now. Whoever asks does its first round, looks again and asks again, so a run
+//! that broke off continues where it stopped.
+
+mod obstacles;
+mod record;
+
+pub use obstacles::{AgentSeen, obstacles};
+pub use record::Entry;
+
+use super::{Hosts, agent_file::MARK};
+use lockkeeper_core::ids::MemberName;
+use serde::{Deserialize, Serialize};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    fmt,
+};
+
+/// What Lockkeeper has on one host.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Traces {
+    /// Its record.
+    pub record: BTreeSet<Entry>,
+    /// What is there now, whoever put it there. Logins, access rules and the lines of holds are known only from the record.
+    pub present: BTreeSet<Entry>,
+    /// The text of `agent.toml`.
+    pub settings: Option<String>,
+    /// Whether the agent runs, or starts at a boot.
+    pub agent_enabled: bool,
+    /// Whether the agent's own files are in its data directory.
+    pub data: bool,
+    /// Directories with staged or replaced releases, or with notes about releases.
+    pub releases: Vec<String>,
+    /// Paths that are never removed, each with the reason.
+    pub kept: Vec<(Why, String)>,
+    /// What its agent says.
+    pub agent: AgentSeen,
+}
+
+/// What Lockkeeper has on one database server.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct ServerSeen {
+    /// See [`lockkeeper_core::leftovers::Server::name`].
+    pub name: String,
+    /// The host that reached it.
+    pub asked_on: Option<MemberName>,
+    /// Why none did.
+    pub error: Option<String>,
+    /// The statements that remove the fencing table, temporary logins and scratch databases.
+    pub statements: Vec<String>,
+    /// What stays, for people.
+    pub kept: Vec<String>,
+    /// Whether the fencing table also serves another cluster.
+    pub shared: bool,
+    /// Databases of this cluster whose lockout has not ended.
+    pub locked: Vec<String>,
+}
+
+/// Everything that was seen.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Site {
+    /// Of each host.
+    pub hosts: BTreeMap<MemberName, Traces>,
+    /// Of each database server; empty unless [`Self::needs_database`].
+    pub servers: Vec<ServerSeen>,
+}
+
+/// Why something stays.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Why {
+    /// It is a backup.
+    Backup,
+    /// It may be the only copy of the site's files.
+    SiteFiles,
+    /// It is on a database server.
+    Database,
+    /// Setup did not create it, as far as is known.
+    NotFromSetup,
+    /// It is on the machine that ran setup.
+    Local,
+}
+
+/// Something that stays.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+pub struct Left {
+    /// The reason.
+    pub kind: Why,
+    /// Its host; empty if it is on none of the cluster's.
+    pub host: String,
+    /// A path or a description.
+    pub what: String,
+}
+
+/// One thing to do on a host.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Undo {
+    /// Add to the record what a later run could no longer find out.
+    Note(Vec<Entry>),
+    /// Remove this.
+    Remove(Entry),
+    /// Stop the agent, now and for later boots.
+    StopAgent,
+    /// Run these statements on the server of this name.
+    CleanServer(String, Vec<String>),
+    /// Remove the releases or notes in this directory.
+    Releases(String),
+    /// Remove the agent's own files.
+    Data,
+    /// Remove the record, and Lockkeeper's directories if they are empty.
+    Record,
+}
+
+impl fmt::Display for Undo {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Undo::Note(_) => f.write_str("record the progress of the removal"),
+            Undo::Remove(Entry::Upstream(name)) => {
+                write!(f, "undo the changes to nginx for the upstream {name}")
+            }
+            Undo::Remove(entry) => write!(f, "remove {}", entry.describe()),
+            Undo::StopAgent => f.write_str("stop and disable the agent"),
+            Undo::CleanServer(name, statements) => write!(f, "run on {name}: {}", statements.join(" ")),
+            Undo::Releases(path) => write!(f, "remove what upgrades left in {path}"),
+            Undo::Data => f.write_str("remove the agent's identity, keys, history and audit log"),
+            Undo::Record => f.write_str("remove /etc/lockkeeper/setup-changes"),
+        }
+    }
+}
+
+/// What is done at once: each host's part in its order. The next round begins when all hosts are through.
+pub type Round = Vec<(MemberName, Undo)>;
+
+impl Traces {
+    fn settings_are_setups(&self) -> bool {
+        self.settings.as_ref().is_some_and(|text| text.starts_with(MARK))
+    }
+
+    fn has_any(&self) -> bool {
+        !self.record.is_empty()
+            || self.agent_enabled
+            || self.data
+            || self.settings_are_setups()
+            || self.present.iter().any(|entry| matches!(entry, Entry::Guard(_)))
+    }
+
+    /// Whether setup created this. Releases up to 0.3.0 kept no record, but marked their `agent.toml`.
+    fn is_setups(&self, entry: &Entry, hosts: &Hosts) -> bool {
+        let unrecorded = self.has_any() && !self.record.contains(&Entry::Complete);
+        let by_old_setup = unrecorded && self.settings_are_setups();
+        let has_package = self.present.iter().any(|entry| matches!(entry, Entry::Package(_)));
+        match entry {
+            // Whoever deleted the mark wants to keep the file.
+            Entry::Settings => self.settings_are_setups(),
+            _ if self.record.contains(entry) => true,
+            Entry::Upstream(_) => unrecorded,
+            Entry::Secret(name) => by_old_setup && hosts.secrets.contains_key(name),
+            Entry::Unit | Entry::Program | Entry::Group => by_old_setup && !has_package,
+            // Without an agent a guard could only refuse starts.
+            Entry::Guard(_) => true,
+            _ => false,
+        }
+    }
+
+    fn removable<'t>(&'t self, hosts: &'t Hosts) -> impl Iterator<Item = &'t Entry> {
+        self.present.iter().filter(move |entry| self.is_setups(entry, hosts))
+    }
+}
+
+impl Site {
+    fn recorded(&self, entry: &Entry) -> bool {
+        self.hosts.values().any(|traces| traces.record.contains(entry))
+    }
+
+    /// Whether the database servers have to be asked: agents may have been there, and their login has not been removed.
+    pub fn needs_database(&self) -> bool {
+        self.hosts.values().any(|traces| traces.data) && !self.recorded(&Entry::DatabaseDone)
+    }
+
+    /// What has been or will be recorded of the database servers.
+    fn database_notes(&self, keep_database: bool) -> BTreeSet<Entry> {
+        let records = self.hosts.values().flat_map(|traces| &traces.record);
+        let earlier = records.filter(|entry| matches!(entry, Entry::Kept(_) | Entry::LoginStays)).cloned();
+        let kept = self.servers.iter().flat_map(|server| {
+            server.kept.iter().map(|what| Entry::Kept(format!("{}: {what}", server.name)))
+        });
+        let stays = keep_database || self.servers.iter().any(|server| server.shared);
+        earlier.chain(kept).chain(stays.then_some(Entry::LoginStays)).collect()
+    }
+
+    /// Everything that is still to do.
+    pub fn rounds(&self, hosts: &Hosts, keep_database: bool) -> Vec<Round> {
+        let each = |undos: &dyn Fn(&Traces) -> Vec<Undo>| -> Round {
+            let all = hosts.hosts.iter().filter_map(|host| Some((&host.name, self.hosts.get(&host.name)?)));
+            let all = all.filter(|(_, traces)| traces.has_any());
+            all.flat_map(|(name, traces)| undos(traces).into_iter().map(|undo| (name.clone(), undo)))
+                .collect()
+        };
+        let remove = |traces: &Traces, which: fn(&Entry) -> bool| -> Vec<Undo> {
+            traces.removable(hosts).filter(|entry| which(entry)).cloned().map(Undo::Remove).collect()
+        };
+        // The mark comes last, so that a record which has it has all.
+        let note = |traces: &Traces, mut entries: Vec<Entry>, mark: Entry| {
+            let is_new = !traces.record.contains(&mark);
+            entries.push(mark);
+            Vec::from_iter(is_new.then_some(Undo::Note(entries)))
+        };
+        let notes = self.database_notes(keep_database);
+        let clean = self.servers.iter().filter(|server| !server.statements.is_empty()).filter_map(|server| {
+            Some((
+                server.asked_on.clone()?,
+                Undo::CleanServer(server.name.clone(), server.statements.clone()),
+            ))
+        });
+        let rounds = [
+            each(&|traces| note(traces, traces.removable(hosts).cloned().collect(), Entry::RemovalBegun)),
+            // Before any agent stops: a guard without a quorum may refuse a restart of the application.
+            each(&|traces| remove(traces, |entry| matches!(entry, Entry::Guard(_)))),
+            each(&|traces| {
+                let stop = traces.agent_enabled.then_some(Undo::StopAgent);
+                let holds = traces.record.iter().filter(|entry| matches!(entry, Entry::Hold(_)));
+                let upstreams = remove(traces, |entry| matches!(entry, Entry::Upstream(_)));
+                stop.into_iter().chain(holds.cloned().map(Undo::Remove)).chain(upstreams).collect()
+            }),
+            clean.collect(),
+            each(&|traces| note(traces, notes.iter().cloned().collect(), Entry::DatabaseDone)),
+            each(&|traces| {
+                let access = traces
+                    .record
+                    .iter()
+                    .filter(|entry| entry.is_access() && !notes.contains(&Entry::LoginStays));
+                // The login first: it may turn out that it has to stay, and then it needs its rules.
+                access.rev().cloned().map(Undo::Remove).collect()
+            }),
+            each(&|traces| {
+                let releases = traces.releases.iter().cloned().map(Undo::Releases);
+                let own = releases.chain(traces.data.then_some(Undo::Data));
+                own.chain(remove(traces, Entry::is_installation)).chain([Undo::Record]).collect()
+            }),
+        ];
+        rounds.into_iter().filter(|round| !round.is_empty()).collect()
+    }
+
+    /// What stays on the hosts and the database servers.
+    pub fn left(&self, hosts: &Hosts, keep_database: bool) -> BTreeSet<Left> {
+        let notes = self.database_notes(keep_database);
+        let in_database = |host: &str, entry: &Entry| Left {
+            kind: Why::Database,
+            host: host.to_owned(),
+            what: entry.describe(),
+        };
+        let mut all: BTreeSet<Left> = notes
+            .iter()
+            .filter(|entry| matches!(entry, Entry::Kept(_)))
+            .map(|entry| in_database("", entry))
+            .collect();
+        for (name, traces) in &self.hosts {
+            let here = |kind, what| Left { kind, host: name.to_string(), what };
+            all.extend(traces.kept.iter().map(|(kind, path)| here(*kind, path.clone())));
+            let foreign = traces.present.iter().filter(|entry| !traces.is_setups(entry, hosts));
+            all.extend(foreign.map(|entry| here(Why::NotFromSetup, entry.describe())));
+            let access =
+                traces.record.iter().filter(|entry| entry.is_access() && notes.contains(&Entry::LoginStays));
+            all.extend(access.map(|entry| in_database(name.as_str(), entry)));
+        }
+        all
+    }
+}
