@@ -118,15 +118,17 @@ mod tests {
     }
 
     #[test]
-    fn a_text_in_another_encoding_is_named_and_a_mark_is_skipped() {
+    fn a_mark_tells_the_encoding_and_any_other_is_named() {
         let home = tempfile::tempdir().unwrap();
         let path = home.path().join("cluster.toml");
         fs::write(&path, "\u{feff}a = 1\n").unwrap();
         assert_eq!(read_text(&path).unwrap(), "a = 1\n");
         assert_eq!(read_exact_text(&path).unwrap(), "\u{feff}a = 1\n");
-        for (saved, said) in
-            [(b"\xff\xfea\0".as_slice(), "UTF-16"), (b"a = 1\nb = '\xf6'", "line 2, column 6")]
-        {
+        for saved in [b"\xff\xfea\0\n\0", b"\xfe\xff\0a\0\n"] {
+            fs::write(&path, saved).unwrap();
+            assert_eq!(read_text(&path).unwrap(), "a\n");
+        }
+        for (saved, said) in [(b"a\0b\0".as_slice(), "UTF-16"), (b"a = 1\nb = '\xf6'", "line 2, column 6")] {
             fs::write(&path, saved).unwrap();
             let error = read_text(&path).unwrap_err();
             assert_eq!(error.code(), "LK7030");

@@ -1,64 +1,85 @@
-//! Files that people saved: in which encoding, and what they hold in place of certificates.
+//! Files that people saved: their text, and what they hold in place of certificates.
 //!
-//! Every reader of such a file comes by here, so that all take the same and say the same. Knows bytes alone.
+//! Every reader of such a file comes by here, so that all take the same and say the same. A file is in UTF-8, unless its
+//! byte-order mark says UTF-16.
+
+use encoding_rs::{Encoding, UTF_8, UTF_16BE, UTF_16LE};
+use std::borrow::Cow;
 
 /// What some editors write before a text. It says nothing.
 pub const BYTE_ORDER_MARK: char = '\u{feff}';
 
-/// How many bytes show whether every other one is zero, as in UTF-16 without a mark.
-const SAMPLE: usize = 64;
-
 /// Why bytes are no text.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum NotText {
-    /// Windows' "Unicode".
-    #[error("it is UTF-16: save it as UTF-8")]
-    Utf16,
+    /// It would pass as UTF-8, and nobody would see it in a password.
+    #[error("it has zero bytes, as UTF-16 without a byte-order mark has: save it as UTF-8")]
+    Zero,
     /// Another encoding, or no text at all.
-    #[error("line {line}, column {column} is not valid UTF-8: save the file as UTF-8")]
+    #[error("line {line}, column {column} is not valid {encoding}: save the file as UTF-8")]
     Byte {
         /// From 1.
         line: usize,
         /// In characters, from 1.
         column: usize,
+        /// The one in which the file was read.
+        encoding: &'static str,
     },
 }
 
+fn encoding(file: &[u8]) -> &'static Encoding {
+    Encoding::for_bom(file).map_or(UTF_8, |(encoding, _)| encoding)
+}
+
 /// The text of a file, without a byte-order mark. Line ends of old Macs, which no format here knows, become our own.
-pub fn text(bytes: Vec<u8>) -> Result<String, NotText> {
-    let mut text = exact_text(bytes)?;
-    if text.contains('\r') && !text.contains('\n') {
-        text = text.replace('\r', "\n");
-    }
-    if text.starts_with(BYTE_ORDER_MARK) {
-        text.drain(..BYTE_ORDER_MARK.len_utf8());
-    }
-    Ok(text)
+pub fn text(file: impl AsRef<[u8]>) -> Result<String, NotText> {
+    let text = exact_text(file)?;
+    let text = text.strip_prefix(BYTE_ORDER_MARK).unwrap_or(&text);
+    Ok(if text.contains('\n') { text.to_owned() } else { text.replace('\r', "\n") })
 }
 
-/// The text of a file that counts to the byte: a byte-order mark stays.
-pub fn exact_text(bytes: Vec<u8>) -> Result<String, NotText> {
-    if is_utf16(&bytes) {
-        return Err(NotText::Utf16);
+/// The text of a file that counts to the character: a byte-order mark stays.
+pub fn exact_text(file: impl AsRef<[u8]>) -> Result<String, NotText> {
+    let encoding = encoding(file.as_ref());
+    let (text, has_errors) = encoding.decode_without_bom_handling(file.as_ref());
+    if text.contains('\0') {
+        return Err(NotText::Zero);
     }
-    String::from_utf8(bytes).map_err(|error| {
-        let good = error.as_bytes().get(..error.utf8_error().valid_up_to()).unwrap_or_default();
-        let line_start = good.iter().rposition(|byte| *byte == b'\n').map_or(0, |at| at + 1);
-        let before = String::from_utf8_lossy(good.get(line_start..).unwrap_or_default());
-        NotText::Byte {
-            line: good.iter().filter(|byte| **byte == b'\n').count() + 1,
-            column: before.trim_start_matches(BYTE_ORDER_MARK).chars().count() + 1,
-        }
-    })
+    if has_errors {
+        let good = text.split(char::REPLACEMENT_CHARACTER).next().unwrap_or_default();
+        let before = good.rsplit('\n').next().unwrap_or_default().trim_start_matches(BYTE_ORDER_MARK);
+        let (line, column) = (good.matches('\n').count() + 1, before.chars().count() + 1);
+        return Err(NotText::Byte { line, column, encoding: encoding.name() });
+    }
+    Ok(text.into_owned())
 }
 
-fn is_utf16(bytes: &[u8]) -> bool {
-    let sample = bytes.get(..bytes.len().min(SAMPLE) & !1).unwrap_or_default();
-    let zeros = |first: usize| sample.iter().skip(first).step_by(2).all(|byte| *byte == 0);
-    // One of the two: of nothing but zeros it is something else.
-    bytes.starts_with(&[0xff, 0xfe])
-        || bytes.starts_with(&[0xfe, 0xff])
-        || (sample.len() >= 4 && zeros(0) != zeros(1))
+/// The text of another program's file, whose comments may be in any encoding. A part that counts must not be [`is_damaged`].
+pub fn lossy(file: &[u8]) -> Cow<'_, str> {
+    UTF_8.decode(file).0
+}
+
+/// Whether a part of a [`lossy`] text stands for bytes that could not be read.
+pub fn is_damaged(part: &str) -> bool {
+    part.contains([char::REPLACEMENT_CHARACTER, '\0'])
+}
+
+/// A file as bytes in which ASCII can be edited: UTF-16 becomes UTF-8, and all else stays, valid or not. [`saved_like`] is the reverse.
+pub fn editable(file: &[u8]) -> Result<Vec<u8>, NotText> {
+    if encoding(file) == UTF_8 && !file.contains(&0) {
+        return Ok(file.to_vec());
+    }
+    exact_text(file).map(String::into_bytes)
+}
+
+/// What was made of [`editable`] or [`exact_text`], in the encoding of `file`.
+pub fn saved_like(file: &[u8], edited: Vec<u8>) -> Vec<u8> {
+    let bytes = match encoding(file) {
+        little if little == UTF_16LE => u16::to_le_bytes,
+        big if big == UTF_16BE => u16::to_be_bytes,
+        _ => return edited,
+    };
+    String::from_utf8_lossy(&edited).encode_utf16().flat_map(bytes).collect()
 }
 
 /// A value without what nobody sees at its ends: blanks, line ends, and marks that come along when text is copied.
@@ -76,12 +97,10 @@ pub fn no_certificates(file: &str, bytes: &[u8]) -> String {
         _ => bytes.len(),
     };
     let inner = bytes.get(header..).unwrap_or_default();
-    let shown = String::from_utf8_lossy(bytes);
+    let shown = lossy(bytes);
     let has = |label: &str| shown.contains(&format!("-----BEGIN {label}"));
     let base64 = |c: char| c.is_ascii_alphanumeric() || matches!(c, '+' | '/' | '=') || c.is_whitespace();
-    if is_utf16(bytes) {
-        NotText::Utf16.to_string()
-    } else if trimmed(&shown).is_empty() {
+    if trimmed(&shown).is_empty() {
         "it is empty".to_owned()
     } else if bytes.starts_with(&[0xfe, 0xed, 0xfe, 0xed]) {
         format!("it is a Java keystore: keytool -exportcert -rfc -alias NAME -keystore {file} -file NEW.pem")
@@ -108,6 +127,8 @@ pub fn no_certificates(file: &str, bytes: &[u8]) -> String {
             "the lines -----BEGIN CERTIFICATE----- and -----END CERTIFICATE----- are missing: \
              openssl base64 -d -in {file} | openssl x509 -inform der -out NEW.pem"
         )
+    } else if let Err(why) = text(bytes) {
+        format!("it holds no certificate in PEM; {why}")
     } else {
         "it holds no certificate in PEM, which begins with -----BEGIN CERTIFICATE-----".to_owned()
     }
@@ -121,26 +142,50 @@ mod tests {
         text.encode_utf16().flat_map(bytes).collect()
     }
 
+    /// As editors and PowerShell save it.
+    fn variants(text: &str) -> [Vec<u8>; 4] {
+        let marked = format!("\u{feff}{text}");
+        [text.into(), utf16(&marked, u16::to_le_bytes), utf16(&marked, u16::to_be_bytes), marked.into()]
+    }
+
     #[test]
-    fn a_byte_order_mark_is_skipped_and_another_encoding_is_named() {
-        assert_eq!(text(b"\xef\xbb\xbfa = 1".to_vec()).as_deref(), Ok("a = 1"));
-        assert_eq!(text(b"a\rb\r".to_vec()).as_deref(), Ok("a\nb\n"));
-        assert_eq!(text(b"a\r\nb".to_vec()).as_deref(), Ok("a\r\nb"));
-        assert_eq!(exact_text(b"\xef\xbb\xbfa".to_vec()).as_deref(), Ok("\u{feff}a"));
-        for saved in [
-            utf16("\u{feff}a = 1", u16::to_le_bytes),
-            utf16("\u{feff}a = 1", u16::to_be_bytes),
-            utf16("name = \"n1\"", u16::to_le_bytes),
-            utf16("name = \"n1\"", u16::to_be_bytes),
-        ] {
-            assert_eq!(text(saved), Err(NotText::Utf16));
+    fn a_text_is_the_same_in_every_encoding_with_a_mark() {
+        for clean in ["", "a", "a = \"größe 🔒\"\r\nb = '\u{fffd}'"] {
+            for saved in variants(clean) {
+                assert_eq!(text(&saved).as_deref(), Ok(clean));
+                assert_eq!(lossy(&saved), clean);
+            }
         }
+        assert_eq!(text(b"a\rb\r").as_deref(), Ok("a\nb\n"));
+        for saved in &variants("a")[1..] {
+            assert_eq!(exact_text(saved).as_deref(), Ok("\u{feff}a"));
+        }
+    }
+
+    #[test]
+    fn what_cannot_be_read_is_refused_with_its_place() {
+        let at = |line, column, encoding| Err(NotText::Byte { line, column, encoding });
         // In Latin-1.
-        let place = text(b"\xef\xbb\xbfa = 1\r\nb = \"\xc3\xa4 \xf6\"".to_vec());
-        assert_eq!(place, Err(NotText::Byte { line: 2, column: 8 }));
-        assert_eq!(text(b"\xff".to_vec()), Err(NotText::Byte { line: 1, column: 1 }));
-        for short in ["", "a", "ab", "\0\0\0\0", "a\0b"] {
-            assert_eq!(text(short.as_bytes().to_vec()).as_deref(), Ok(short));
+        assert_eq!(text(b"\xef\xbb\xbfa = 1\r\nb = \"\xc3\xa4 \xf6\""), at(2, 8, "UTF-8"));
+        assert_eq!(text(b"\xff"), at(1, 1, "UTF-8"));
+        // Cut off, and half of a pair.
+        assert_eq!(text(b"\xff\xfea\0b"), at(1, 2, "UTF-16LE"));
+        assert_eq!(text(b"\xfe\xff\0\n\xd8\x3d\0a"), at(2, 1, "UTF-16BE"));
+        let utf32 = b"\xff\xfe\0\0a\0\0\0".to_vec();
+        for saved in [utf16("a = 1", u16::to_le_bytes), utf16("ä = 1", u16::to_be_bytes), utf32] {
+            assert_eq!(text(&saved), Err(NotText::Zero));
+            assert_eq!(editable(&saved), Err(NotText::Zero));
+            assert!(is_damaged(&lossy(&saved)));
+        }
+    }
+
+    #[test]
+    fn an_edited_file_keeps_its_encoding_and_its_other_bytes() {
+        let latin1 = (b"gr\xf6\xdfe\r\n".to_vec(), b"gr\xf6\xdfe\r\na=1".to_vec());
+        let pairs = variants("größe 🔒\r\n").into_iter().zip(variants("größe 🔒\r\na=1"));
+        for (before, after) in pairs.chain([latin1]) {
+            let edited = [editable(&before).unwrap().as_slice(), b"a=1"].concat();
+            assert_eq!(saved_like(&before, edited), after);
         }
     }
 
@@ -166,7 +211,8 @@ mod tests {
             (b"MIIB+w==\n", "are missing"),
             (b"\n", "empty"),
             (b"hello", "no certificate"),
-            (b"\xff\xfe-\0", "UTF-16"),
+            (b"-\0-\0", "UTF-16"),
+            (b"\xff\xfeM\0I\0I\0", "are missing"),
         ] {
             assert!(no_certificates("F", bytes).contains(part), "{part}: {}", no_certificates("F", bytes));
         }

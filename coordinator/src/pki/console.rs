@@ -1,7 +1,7 @@
 //! The files behind the certificate that browsers see.
 
 use super::{IssuingCa, PkiError, PrivateKey, Validity, pem, store};
-use lockkeeper_core::time::LogTime;
+use lockkeeper_core::{decode, time::LogTime};
 use lockkeeper_proto::transport::lifetime;
 use rustls_pki_types::{CertificateDer, PrivateKeyDer, pem::PemObject as _};
 use std::{collections::BTreeSet, path::Path};
@@ -16,17 +16,20 @@ pub(crate) struct ConsoleCertificate {
 impl ConsoleCertificate {
     /// Reads the site's own files.
     pub fn read(certificate: &Path, key: &Path) -> Result<Self, String> {
-        let chain = CertificateDer::pem_file_iter(certificate)
-            .and_then(|all| all.map(|der| Ok(der?.to_vec())).collect::<Result<Vec<_>, _>>())
+        let text = |path: &Path| {
+            let text = std::fs::read(path).map(|file| decode::lossy(&file).into_owned());
+            text.map_err(|error| format!("cannot read {}: {error}", path.display()))
+        };
+        let chain = CertificateDer::pem_slice_iter(text(certificate)?.as_bytes())
+            .map(|der| der.map(|der| der.to_vec()))
+            .collect::<Result<Vec<_>, _>>()
             .map_err(|error| format!("cannot read {}: {error}", certificate.display()))?;
         if chain.is_empty() {
             return Err(format!("{} holds no PEM certificate", certificate.display()));
         }
-        let key = PrivateKeyDer::from_pem_file(key).map_err(|error| match error {
-            rustls_pki_types::pem::Error::Io(error) => format!("cannot read {}: {error}", key.display()),
-            // The parser's message may quote the file.
-            _ => format!("{} holds no unencrypted PEM key", key.display()),
-        })?;
+        // The parser's message may quote the file.
+        let key = PrivateKeyDer::from_pem_slice(text(key)?.as_bytes())
+            .map_err(|_| format!("{} holds no unencrypted PEM key", key.display()))?;
         Ok(Self { chain, key: key.secret_der().to_vec() })
     }
 

@@ -29,7 +29,7 @@ pub(super) fn key(der: &[u8]) -> String {
 pub(super) fn read(bytes: &[u8]) -> Result<Contents, String> {
     let mut contents = Contents::default();
     let unread = || decode::no_certificates("FILE", bytes);
-    let text = decode::text(bytes.to_vec()).map_err(|_| unread())?;
+    let text = decode::text(bytes).map_err(|_| unread())?;
     for section in <(SectionKind, Vec<u8>)>::pem_slice_iter(text.as_bytes()) {
         let (kind, der) = section.map_err(|_| {
             let key = text.contains("PRIVATE KEY-----");

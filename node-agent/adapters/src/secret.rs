@@ -107,6 +107,9 @@ async fn command(line: &str) -> Result<String, Failure> {
     let program = job.argv.first().cloned().unwrap_or_default();
     let result = direct::run(&job).await?;
     match result.end {
+        End::Exited(0) if decode::is_damaged(&result.stdout) => {
+            Err(HostCode::SecretUnresolved.failure(format!("what cmd:{program} printed is not UTF-8 text")))
+        }
         End::Exited(0) => Ok(result.stdout),
         other => {
             Err(HostCode::SecretUnresolved
@@ -152,9 +155,17 @@ mod tests {
             assert_eq!(get(format!("file:{}", file.path().display())).await.unwrap(), "s3cret", "{saved:?}");
         }
         let file = file_with(0o600, "");
-        std::fs::write(file.path(), b"\xff\xfes\x003\0").unwrap();
-        let refused = get(format!("file:{}", file.path().display())).await.unwrap_err();
-        assert!(refused.code == "LK5401" && refused.text.contains("UTF-16"), "{refused}");
+        let reference = format!("file:{}", file.path().display());
+        for saved in [b"\xff\xfes\0\xf6\0\r\0\n\0", b"\xfe\xff\0s\0\xf6\0\r\0\n"] {
+            std::fs::write(file.path(), saved).unwrap();
+            assert_eq!(get(reference.clone()).await.unwrap(), "sö");
+        }
+        for (saved, cause) in [(b"s\0e\0".as_slice(), "UTF-16"), (b"s\xf6", "column 2")] {
+            std::fs::write(file.path(), saved).unwrap();
+            let refused = get(reference.clone()).await.unwrap_err();
+            assert!(refused.code == "LK5401" && refused.text.contains(cause), "{refused}");
+        }
+        assert_eq!(get(r"cmd:printf s\366".into()).await.unwrap_err().code, "LK5401");
     }
 
     #[tokio::test]

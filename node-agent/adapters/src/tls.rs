@@ -42,7 +42,7 @@ impl Trust {
             .and_then(|file| file.take(FILE_MAX).read_to_end(&mut bytes))
             .map_err(|error| error.to_string())?;
         let parse = || {
-            let text = decode::text(bytes.clone()).ok()?;
+            let text = decode::text(&bytes).ok()?;
             let all: Vec<_> =
                 CertificateDer::pem_slice_iter(text.as_bytes()).collect::<Result<_, _>>().ok()?;
             Self::new(all.clone(), all)

@@ -1,17 +1,12 @@
 //! What a properties file says, as Java reads it: `=`, `:` or a blank separates, the last of two equal keys wins.
 
-use lockkeeper_core::decode;
+use lockkeeper_core::decode::{self, BYTE_ORDER_MARK, NotText};
 use std::collections::BTreeMap;
 
-/// Java's own tools write Latin-1, editors UTF-8, some with a byte-order mark.
-pub(crate) fn decoded(bytes: Vec<u8>) -> String {
-    decode::text(bytes.clone()).unwrap_or_else(|_| bytes.into_iter().map(char::from).collect())
-}
-
 /// The file with these values. A setting on one line is changed where it stands, and any other is added at the end.
-pub(crate) fn with_values(file: &[u8], values: &BTreeMap<String, String>) -> Vec<u8> {
-    let says = |text: &[u8], key: &str| read(&decoded(text.to_vec())).remove(key);
-    let mut text = file.to_vec();
+pub(crate) fn with_values(file: &[u8], values: &BTreeMap<String, String>) -> Result<Vec<u8>, NotText> {
+    let says = |text: &[u8], key: &str| read(&decode::lossy(text)).remove(key);
+    let mut text = decode::editable(file)?;
     for (key, value) in values {
         if says(&text, key).as_ref() == Some(value) {
             continue;
@@ -23,14 +18,16 @@ pub(crate) fn with_values(file: &[u8], values: &BTreeMap<String, String>) -> Vec
             lines.iter_mut().rfind(|line| says(line, key).is_some()).filter(|line| is_alone(line))
         {
             let end = line.iter().position(|byte| b"\r\n".contains(byte)).unwrap_or(line.len());
-            line.splice(..end, setting.bytes());
+            let mark = BYTE_ORDER_MARK.to_string();
+            let start = if line.starts_with(mark.as_bytes()) { mark.len() } else { 0 };
+            line.splice(start..end, setting.bytes());
         }
         let changed = lines.concat();
         // The empty line ends one that is continued.
         let added = || [text.as_slice(), b"\n\n", setting.as_bytes(), b"\n"].concat();
         text = if says(&changed, key).as_ref() == Some(value) { changed } else { added() };
     }
-    text
+    Ok(decode::saved_like(file, text))
 }
 
 /// In ASCII, which means the same in every encoding.
@@ -136,10 +133,24 @@ mod tests {
             b"# \\\ndir.root=/v2",
             b"dir.root=/\\u0076\\\n   2",
         ] {
-            assert_eq!(read(&decoded(saved.to_vec())), BTreeMap::from([("dir.root".into(), "/v2".into())]));
+            assert_eq!(read(&decode::lossy(saved)), BTreeMap::from([("dir.root".into(), "/v2".into())]));
         }
         let read = read("a\\=b=jdbc\\:postgresql\\://h/x\\\\\nc=/v2 \n");
         assert_eq!(read.get("a=b").map(String::as_str), Some("jdbc:postgresql://h/x\\"));
         assert_eq!(read.get("c").map(String::as_str), Some("/v2 "), "another directory than /v2");
+    }
+
+    #[test]
+    fn a_changed_file_keeps_its_encoding() {
+        let values = BTreeMap::from([("a".to_owned(), "2".to_owned())]);
+        for (before, after) in [
+            (&b"a=1\r\nb=f\xfcr"[..], &b"a=2\r\nb=f\xfcr"[..]),
+            (b"\xef\xbb\xbfa=1\n", b"\xef\xbb\xbfa=2\n"),
+            (b"\xff\xfea\0=\x001\0", b"\xff\xfea\0=\x002\0"),
+            (b"\xfe\xff\0a\0=\x001", b"\xfe\xff\0a\0=\x002"),
+        ] {
+            assert_eq!(with_values(before, &values).unwrap(), after);
+        }
+        assert_eq!(with_values(b"a\0=\0", &values), Err(NotText::Zero));
     }
 }

@@ -5,6 +5,7 @@
 
 use super::properties;
 use crate::trusted;
+use lockkeeper_core::decode;
 use std::{
     collections::BTreeSet,
     fs::File,
@@ -63,7 +64,9 @@ pub(super) fn content_hash(path: &Path) -> io::Result<Option<blake3::Hash>> {
         if is_of_module(RECORD) || is_of_module(DESCRIPTION) {
             let mut bytes = Vec::new();
             (&mut file).take(TEXT_MAX).read_to_end(&mut bytes)?;
-            hasher.update(unstamped(&properties::decoded(bytes), is_of_module(RECORD)).as_bytes());
+            // The hash is stored, so bytes that are not UTF-8 go on counting as Latin-1.
+            let text = decode::text(&bytes).unwrap_or_else(|_| bytes.into_iter().map(char::from).collect());
+            hasher.update(unstamped(&text, is_of_module(RECORD)).as_bytes());
         }
         hasher.update_reader(&mut file)?;
         let name = if name.starts_with(&backups) { backups.clone() } else { name };

@@ -5,7 +5,7 @@
 
 use crate::{HostCode, template::Values, trusted};
 use lockkeeper_agent::host::Failure;
-use lockkeeper_core::decode::{NotText, exact_text};
+use lockkeeper_core::decode;
 use secrecy::SecretString;
 use std::io::Read;
 
@@ -25,19 +25,18 @@ pub(super) fn filled(path: &str, values: &Values) -> Result<Vec<u8>, Failure> {
         return Err(failed(format!("it is larger than {TEMPLATE_MAX} bytes")));
     }
     let told = |failure: Failure| Failure { text: format!("{path}: {}", failure.text), ..failure };
-    match exact_text(bytes.clone()) {
-        Ok(text) => values.file(&text).map(String::into_bytes).map_err(told),
-        Err(why @ NotText::Utf16) => Err(failed(why.to_string())),
-        // One byte a character, as in Java's properties and in all that Windows calls ANSI.
-        Err(NotText::Byte { .. }) => {
-            let text: String = bytes.into_iter().map(char::from).collect();
-            let filled = values.file(&text).map_err(told)?;
-            let bytes: Result<_, _> = filled.chars().map(u8::try_from).collect();
-            bytes.map_err(|_| {
-                failed("it is not UTF-8, which the database's name needs: save it as UTF-8".into())
-            })
-        }
+    let text = decode::editable(&bytes).map_err(|why| failed(why.to_string()))?;
+    let mut filled = Vec::new();
+    for part in text.utf8_chunks() {
+        filled.extend(values.file(part.valid()).map_err(told)?.bytes());
+        filled.extend(part.invalid());
     }
+    // In an unknown encoding, only ASCII is sure to mean the same.
+    let beyond_ascii = |text: &[u8]| text.iter().filter(|byte| !byte.is_ascii()).count();
+    if str::from_utf8(&text).is_err() && beyond_ascii(&filled) > beyond_ascii(&text) {
+        return Err(failed("it is not UTF-8, which the database's name needs: save it as UTF-8".into()));
+    }
+    Ok(decode::saved_like(&bytes, filled))
 }
 
 /// Whether a login would come through: found while users are served, and not by the upgrade.
@@ -47,8 +46,7 @@ pub(crate) fn try_out(path: &str) -> Result<String, Failure> {
         values.plain(format!("credential.{name}"), "");
     }
     values.secret("credential.password", SecretString::from(SAMPLE));
-    let filled = filled(path, &values)?;
-    if !filled.windows(SAMPLE.len()).any(|part| part == SAMPLE.as_bytes()) {
+    if !decode::lossy(&filled(path, &values)?).contains(SAMPLE) {
         return Err(HostCode::PlaceholderUnknown.failure(format!(
             "{path} has no {{credential.password}}, so the upgrade would use a login that is locked out then"
         )));
@@ -80,9 +78,19 @@ mod tests {
             let file = template(before);
             assert_eq!(filled(file.path().to_str().unwrap(), &values).unwrap(), after);
         }
-        let utf16 = template(b"\xff\xfeu\0=\0");
-        let refused = filled(utf16.path().to_str().unwrap(), &values).unwrap_err();
-        assert!(refused.text.contains("save it as UTF-8"), "{refused}");
+        values.plain("credential.database", "bücher");
+        for bytes in [u16::to_le_bytes, u16::to_be_bytes] {
+            let utf16 = |text: &str| Vec::from_iter(text.encode_utf16().flat_map(bytes));
+            let file = template(&utf16("\u{feff}# für\r\n{credential.database}={credential.password}"));
+            let path = file.path().to_str().unwrap();
+            values.secret("credential.password", SecretString::from("x"));
+            assert_eq!(filled(path, &values).unwrap(), utf16("\u{feff}# für\r\nbücher=x"));
+            assert!(try_out(path).is_ok());
+        }
+        for unknown in [&b"u\0=\0"[..], b"# f\xfcr\nd={credential.database}"] {
+            let refused = filled(template(unknown).path().to_str().unwrap(), &values).unwrap_err();
+            assert!(refused.text.contains("save it as UTF-8"), "{refused}");
+        }
     }
 
     #[test]

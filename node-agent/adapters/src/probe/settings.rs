@@ -2,12 +2,10 @@
 
 use super::Sight;
 use crate::{
-    files::{
-        properties::{decoded, read},
-        squashed::reach,
-    },
+    files::{properties::read, squashed::reach},
     trusted,
 };
+use lockkeeper_core::decode;
 use std::{collections::BTreeMap, io::Read as _, path::Path};
 
 /// Looks once.
@@ -15,12 +13,17 @@ pub(super) fn look(file: &str, wanted: &BTreeMap<String, String>) -> Sight {
     let mut bytes = Vec::new();
     let path = Path::new(file);
     let found = match reach(path, || trusted::open(path)?.read_to_end(&mut bytes)) {
-        Ok(_) => read(&decoded(bytes)),
+        Ok(_) => read(&decode::lossy(&bytes)),
         Err(error) => return Sight::Missed(format!("{file}: {error}")),
     };
     for (key, value) in wanted {
         match found.get(key) {
             Some(found) if found == value => {}
+            Some(found) if decode::is_damaged(found) => {
+                return Sight::Missed(format!(
+                    "{file}: {key} is not UTF-8; write \\uXXXX for what is not ASCII"
+                ));
+            }
             Some(found) => return Sight::Missed(format!("{file}: {key} is {found:?}, not {value:?}")),
             None => return Sight::Missed(format!("{file}: {key} is not set, {value:?} was expected")),
         }
@@ -43,6 +46,9 @@ mod tests {
         assert!(matches!(look("a", "1"), Sight::Passed(_)));
         assert!(matches!(look("a", "2"), Sight::Missed(why) if why.contains("\"1\", not \"2\"")));
         assert!(matches!(look("b", "1"), Sight::Missed(_)));
+        std::fs::write(&file, b"a=1\nb=f\xfcr\n").unwrap();
+        assert!(matches!(look("a", "1"), Sight::Passed(_)));
+        assert!(matches!(look("b", "für"), Sight::Missed(why) if why.contains("UTF-8")));
         std::fs::remove_file(&file).unwrap();
         assert!(matches!(look("a", "1"), Sight::Missed(_)));
     }

@@ -23,10 +23,12 @@ pub async fn version(query: &VersionQuery) -> Result<String, Failure> {
             let mut bytes = Vec::new();
             let file = trusted::open(path).map_err(failed("opening", path))?;
             file.take(FILE_MAX).read_to_end(&mut bytes).map_err(failed("reading", path))?;
-            let first = bytes.split(|byte| *byte == b'\n').next().unwrap_or_default();
-            let text = decode::text(first.to_vec())
-                .map_err(|why| HostCode::Files.failure(format!("{}: {why}", path.display())))?;
-            line(&text, &path.display().to_string())
+            let (text, name) = (decode::lossy(&bytes), path.display().to_string());
+            let first = text.split(['\r', '\n']).next().unwrap_or_default();
+            if decode::is_damaged(first) {
+                return Err(HostCode::Files.failure(format!("{name}: save its first line as UTF-8")));
+            }
+            line(first, &name)
         }
         VersionQuery::Link(link) => {
             let target = link::target(Path::new(link))?
@@ -55,5 +57,22 @@ fn line(text: &str, what: &str) -> Result<String, Failure> {
     match text.lines().next().map(decode::trimmed) {
         Some(first) if !first.is_empty() => Ok(lockkeeper_core::step::release::version_in(first).to_owned()),
         Some(_) | None => Err(HostCode::Files.failure(format!("the first line of {what} is empty"))),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn only_the_first_line_of_a_file_has_to_be_text() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let query = VersionQuery::File(file.path().display().to_string());
+        for saved in [&b"2.0\n\xa9 ACME"[..], b"\xef\xbb\xbf2.0\r\n", b"\xff\xfe2\0.\x000\0\r\0\n\0"] {
+            std::fs::write(file.path(), saved).unwrap();
+            assert_eq!(version(&query).await.unwrap(), "2.0");
+        }
+        std::fs::write(file.path(), b"2.0\xdf\n").unwrap();
+        assert_eq!(version(&query).await.unwrap_err().code, "LK5301");
     }
 }

@@ -1,6 +1,7 @@
 //! Reads the application's files. Its account is not trusted, so its links lead only to what it can read itself. Blocks.
 
 use crate::{exec::launch::Identity, files::squashed::as_account, trusted};
+use lockkeeper_core::decode;
 use lockkeeper_discover::{Subject, Unknown};
 use lockkeeper_platform::fs::{MetadataExt as _, OpenOptionsExt as _};
 use std::{
@@ -65,9 +66,8 @@ impl Reader {
             }
             Ok(bytes)
         };
-        let bytes =
-            self.reach(path, read).filter(|bytes| !bytes.trim_ascii().is_empty() && !bytes.contains(&0))?;
-        Some(String::from_utf8_lossy(&bytes).into_owned())
+        let text = decode::lossy(&self.reach(path, read)?).into_owned();
+        (!text.trim_ascii().is_empty() && !text.contains('\0')).then_some(text)
     }
 
     /// The names in a directory, in order and without the hidden ones.

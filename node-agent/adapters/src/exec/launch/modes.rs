@@ -7,6 +7,7 @@ use crate::{
     systemd::{self, environment::Environment, service::Service, transient},
     trusted,
 };
+use lockkeeper_core::decode;
 use nix::unistd::{Gid, Uid, setgid, setgroups, setuid};
 use serde::de::DeserializeOwned;
 use std::{
@@ -136,12 +137,13 @@ impl Launch {
     pub(crate) fn copy_files(&self, directory: &str) -> io::Result<Vec<(String, String)>> {
         let login = self.command.login.clone().unwrap_or_default();
         let copy = |(nth, file): (usize, &String)| {
-            let (original, mut text) = (trusted::open(file.as_ref()).map_err(about(file))?, String::new());
-            if (&original).take(FILE_MAX + 1).read_to_string(&mut text).map_err(about(file))? as u64
-                > FILE_MAX
+            let (original, mut bytes) = (trusted::open(file.as_ref()).map_err(about(file))?, Vec::new());
+            if (&original).take(FILE_MAX + 1).read_to_end(&mut bytes).map_err(about(file))? as u64 > FILE_MAX
             {
                 return Err(io::Error::other(format!("{file} is larger than {FILE_MAX} bytes")));
             }
+            let text =
+                decode::exact_text(&bytes).map_err(|why| io::Error::other(format!("{file}: {why}")))?;
             let text = login.substitute().in_text(&text).ok_or_else(|| {
                 let database = &login.database;
                 io::Error::other(format!(
@@ -154,7 +156,7 @@ impl Launch {
                 format!("{directory}/file-{nth}"),
             );
             run(&["cp", "--attributes-only", "--preserve=all", "--dereference", &opened, &copy])?;
-            fs::write(&copy, text).map(|()| (file.clone(), copy))
+            fs::write(&copy, decode::saved_like(&bytes, text.into_bytes())).map(|()| (file.clone(), copy))
         };
         self.files.iter().enumerate().map(copy).collect()
     }

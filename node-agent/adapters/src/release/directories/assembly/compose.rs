@@ -13,7 +13,7 @@ use crate::{
     trusted,
 };
 use lockkeeper_agent::host::Failure;
-use lockkeeper_core::{step::assembly::Take, tree::name::listed};
+use lockkeeper_core::{decode, step::assembly::Take, tree::name::listed};
 use lockkeeper_platform::fs::MetadataExt as _;
 use std::{
     collections::BTreeSet,
@@ -80,10 +80,14 @@ fn merged(path: &str, [old, new, site]: [Vec<u8>; 3]) -> Option<Vec<u8>> {
         diffy::merge_bytes(&old, &site, &new)
     });
     by_lines.ok().or_else(|| {
-        let [old, mut edited] = [old, site].map(|text| properties::read(&properties::decoded(text)));
+        let [old, mut edited] = [old, site].map(|text| properties::read(&decode::lossy(&text)));
+        // Whether the site has changed what cannot be read is unknown.
+        let is_unread =
+            edited.iter().any(|(key, value)| decode::is_damaged(key) || decode::is_damaged(value));
         let has_removed = old.keys().any(|key| !edited.contains_key(key));
         edited.retain(|key, value| old.get(key) != Some(value));
-        (path.ends_with(".properties") && !has_removed).then(|| properties::with_values(&new, &edited))
+        (path.ends_with(".properties") && !has_removed && !is_unread)
+            .then(|| properties::with_values(&new, &edited).ok())?
     })
 }
 
@@ -233,7 +237,8 @@ impl Composer<'_> {
         trusted::open(&file)
             .and_then(|mut file| file.read_to_end(&mut text))
             .map_err(failed("reading", &file))?;
-        match properties::with_values(&text, &assembly.values) {
+        let changed = properties::with_values(&text, &assembly.values);
+        match changed.map_err(io::Error::other).map_err(failed("reading", &file))? {
             changed if changed == text => Ok(()),
             changed => self.output.write(&assembly.settings, changed.as_slice(), false),
         }

@@ -4,6 +4,7 @@
 
 use super::refuse;
 use crate::Answer;
+use lockkeeper_core::decode;
 use regex::Regex;
 use std::{path::Path, sync::LazyLock};
 
@@ -36,19 +37,11 @@ static PATTERNS: LazyLock<[Regex; 6]> = LazyLock::new(|| {
     .map(|pattern| Regex::new(pattern).expect("a valid pattern"))
 });
 
-/// Management Studio saves "Unicode text" as UTF-16.
-fn decode(bytes: &[u8]) -> Option<String> {
-    match bytes {
-        [0xff, 0xfe, rest @ ..] => String::from_utf16le(rest).ok(),
-        [0xef, 0xbb, 0xbf, rest @ ..] | rest => String::from_utf8(rest.to_vec()).ok(),
-    }
-}
-
 impl Script {
     pub(super) fn load(file: &Path) -> Answer<Self> {
         let unread = |why: String| refuse(format!("{} cannot be read: {why}", file.display()));
         let bytes = std::fs::read(file).map_err(|error| unread(error.to_string()))?;
-        let text = decode(&bytes).ok_or_else(|| unread("save it as UTF-8".to_owned()))?;
+        let text = decode::text(bytes).map_err(|why| unread(why.to_string()))?;
         Self::parse(&file.file_name().unwrap_or_default().to_string_lossy(), &text)
     }
 
@@ -135,10 +128,15 @@ mod tests {
     #[test]
     fn both_encodings_of_management_studio_are_read() {
         let wide: Vec<u8> = "\u{feff}größe".encode_utf16().flat_map(u16::to_le_bytes).collect();
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let load = |bytes: &[u8]| {
+            std::fs::write(file.path(), bytes).unwrap();
+            Script::load(file.path()).map(|script| script.batches[0].text.clone())
+        };
         for bytes in [wide.as_slice(), "\u{feff}größe".as_bytes(), "größe".as_bytes()] {
-            assert_eq!(decode(bytes).as_deref(), Some("größe"));
+            assert_eq!(load(bytes).unwrap(), "größe\n");
         }
-        assert_eq!(decode(b"gr\xf6\xdfe"), None);
+        assert!(load(b"gr\xf6\xdfe").unwrap_err().text.contains("line 1, column 3"));
     }
 
     #[test]
