@@ -12,6 +12,7 @@ use lockkeeper_chaos::{
     tier::Tier,
 };
 use std::process::ExitCode;
+use strum::VariantArray as _;
 
 /// Deterministic simulation of Lockkeeper's shipped wiring.
 #[derive(Parser)]
@@ -113,7 +114,7 @@ const fn tier(light: bool) -> Tier {
 
 fn planted(word: Option<String>) -> anyhow::Result<Option<Planted>> {
     let Some(word) = word else { return Ok(None) };
-    let words: Vec<_> = Planted::ALL.iter().map(|planted| planted.as_str()).collect();
+    let words: Vec<_> = Planted::VARIANTS.iter().map(|planted| planted.as_str()).collect();
     let planted = Planted::parse(&word);
     anyhow::ensure!(planted.is_some(), "no bug is called {word}; there are {}", words.join(", "));
     anyhow::ensure!(can_plant(), "this build cannot plant; add --features plant");

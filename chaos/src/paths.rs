@@ -9,202 +9,138 @@ use crate::{
 };
 use lockkeeper_core::ids::{MemberName, Token};
 use std::collections::BTreeMap;
+use strum::VariantArray as _;
 
 /// A path that is looked for.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-#[allow(missing_docs, reason = "each is told by its words below")]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, strum::IntoStaticStr, strum::VariantArray)]
+#[allow(missing_docs, reason = "each is told by its words")]
 pub enum Path {
+    #[strum(serialize = "fault inside an open grant")]
     FaultInGrant,
+    #[strum(serialize = "fault on the grant's holder")]
     FaultOnHolder,
+    #[strum(serialize = "leader changed during a grant")]
     LeaderChangedInGrant,
+    #[strum(serialize = "holder lost, grant taken away")]
     HolderLost,
+    #[strum(serialize = "assigned agent lost")]
     AgentLost,
+    #[strum(serialize = "second grant given")]
     SecondGrant,
+    #[strum(serialize = "executor of the database changed")]
     ExecutorChanged,
+    #[strum(serialize = "silence longer than lost_after")]
     LongSilence,
+    #[strum(serialize = "power lost in the middle of a sync")]
     PowerLostInSync,
+    #[strum(serialize = "unsynced bytes of a store lost")]
     StoreLost,
+    #[strum(serialize = "unsynced bytes of a journal lost")]
     JournalLost,
+    #[strum(serialize = "torn journal cut off and read")]
     TornJournal,
+    #[strum(serialize = "snapshot taken over from a peer")]
     SnapshotTaken,
+    #[strum(serialize = "ledger refused a stale token")]
     StaleRefused,
+    #[strum(serialize = "upgrade refused by the door")]
     UpgradeRefused,
+    #[strum(serialize = "upgrade lost with its machine")]
     UpgradeLost,
+    #[strum(serialize = "upgrade adopted by the agent's next life")]
     UnitAdopted,
+    #[strum(serialize = "step given back unstarted")]
     GivenBack,
+    #[strum(serialize = "step retried by a person")]
     Retried,
+    #[strum(serialize = "paused by a person")]
     Paused,
+    #[strum(serialize = "abort applied")]
     AbortApplied,
+    #[strum(serialize = "abort raced an outcome")]
     AbortRaced,
+    #[strum(serialize = "abort refused past the point of no return")]
     AbortRefused,
+    #[strum(serialize = "apply before approval refused")]
     ApplyRefused,
+    #[strum(serialize = "commands said twice")]
     Echoed,
+    #[strum(serialize = "stranger's session blocked the rollout")]
     StrangerBlocked,
+    #[strum(serialize = "effect said done and was not")]
     SaidDone,
+    #[strum(serialize = "effect said failed and was done")]
     SaidFailed,
+    #[strum(serialize = "upgraded under a second grant")]
     Regranted,
+    #[strum(serialize = "upgraded after its set was put back between two grants")]
     RestoredBetween,
+    #[strum(serialize = "pause longer than lost_after")]
     LongPause,
+    #[strum(serialize = "lost holder out, database untouched")]
     TakenUntouched,
+    #[strum(serialize = "lost holder out, database touched")]
     TakenTouched,
+    #[strum(serialize = "lost holder out, database finished")]
     TakenFinished,
+    #[strum(serialize = "voted anew after its store lost bytes")]
     VoteAnew,
+    #[strum(serialize = "completed")]
     Completed,
+    #[strum(serialize = "aborted")]
     Aborted,
+    #[strum(serialize = "needs a person, with a code")]
     NeedsPerson,
+    #[strum(serialize = "the whole set restored after the point of no return")]
     Restored,
+    #[strum(serialize = "a copy of the group took the grant")]
     TwinAdmitted,
+    #[strum(serialize = "a copy of the group refused")]
     TwinRefused,
+    #[strum(serialize = "agent restarted while a person worked")]
     WaitedByHand,
+    #[strum(serialize = "database held for a member that was left out")]
     HeldForLeftOut,
+    #[strum(serialize = "backup refused by its proof")]
     BackupRefused,
+    #[strum(serialize = "session ended at the drain's deadline")]
     SessionForced,
+    #[strum(serialize = "slow status page waited for")]
     PageWaited,
+    #[strum(serialize = "status page given up at its limit")]
     PageMissed,
+    #[strum(serialize = "started by hand, and kept out")]
     KeptOut,
+    #[strum(serialize = "a first start kept its login, and lost it later")]
     StayEnded,
+    #[strum(serialize = "a first start ran on, and was shut out at once")]
     StayedInVain,
+    #[strum(serialize = "failover lost the lockout")]
     LockoutLost,
+    #[strum(serialize = "failover lost statements of the migration")]
     MigrationLost,
+    #[strum(serialize = "failover lost the restore")]
     RestoreLost,
+    #[strum(serialize = "failover lost the unlock")]
     UnlockLost,
+    #[strum(serialize = "dead database server excluded")]
     InstanceExcluded,
+    #[strum(serialize = "restored automatically")]
     RolledBackAlone,
+    #[strum(serialize = "failed member set aside")]
     SetAside,
+    #[strum(serialize = "silent member excluded automatically")]
     ExcludedAlone,
+    #[strum(serialize = "new release put back in service")]
     Reinstated,
+    #[strum(serialize = "release switched while the migration ran")]
     SwitchedEarly,
 }
 
 impl Path {
-    /// Every path.
-    pub const ALL: [Path; 60] = [
-        Path::FaultInGrant,
-        Path::FaultOnHolder,
-        Path::LeaderChangedInGrant,
-        Path::HolderLost,
-        Path::AgentLost,
-        Path::SecondGrant,
-        Path::ExecutorChanged,
-        Path::LongSilence,
-        Path::PowerLostInSync,
-        Path::StoreLost,
-        Path::JournalLost,
-        Path::TornJournal,
-        Path::SnapshotTaken,
-        Path::StaleRefused,
-        Path::UpgradeRefused,
-        Path::UpgradeLost,
-        Path::UnitAdopted,
-        Path::GivenBack,
-        Path::Retried,
-        Path::Paused,
-        Path::AbortApplied,
-        Path::AbortRaced,
-        Path::AbortRefused,
-        Path::ApplyRefused,
-        Path::Echoed,
-        Path::StrangerBlocked,
-        Path::SaidDone,
-        Path::SaidFailed,
-        Path::Regranted,
-        Path::RestoredBetween,
-        Path::LongPause,
-        Path::TakenUntouched,
-        Path::TakenTouched,
-        Path::TakenFinished,
-        Path::VoteAnew,
-        Path::Completed,
-        Path::Aborted,
-        Path::NeedsPerson,
-        Path::Restored,
-        Path::TwinAdmitted,
-        Path::TwinRefused,
-        Path::WaitedByHand,
-        Path::HeldForLeftOut,
-        Path::BackupRefused,
-        Path::SessionForced,
-        Path::PageWaited,
-        Path::PageMissed,
-        Path::KeptOut,
-        Path::StayEnded,
-        Path::StayedInVain,
-        Path::LockoutLost,
-        Path::MigrationLost,
-        Path::RestoreLost,
-        Path::UnlockLost,
-        Path::InstanceExcluded,
-        Path::RolledBackAlone,
-        Path::SetAside,
-        Path::ExcludedAlone,
-        Path::Reinstated,
-        Path::SwitchedEarly,
-    ];
-
     /// The words in tables.
-    pub const fn as_str(self) -> &'static str {
-        match self {
-            Path::FaultInGrant => "fault inside an open grant",
-            Path::FaultOnHolder => "fault on the grant's holder",
-            Path::LeaderChangedInGrant => "leader changed during a grant",
-            Path::HolderLost => "holder lost, grant taken away",
-            Path::AgentLost => "assigned agent lost",
-            Path::SecondGrant => "second grant given",
-            Path::ExecutorChanged => "executor of the database changed",
-            Path::LongSilence => "silence longer than lost_after",
-            Path::PowerLostInSync => "power lost in the middle of a sync",
-            Path::StoreLost => "unsynced bytes of a store lost",
-            Path::JournalLost => "unsynced bytes of a journal lost",
-            Path::TornJournal => "torn journal cut off and read",
-            Path::SnapshotTaken => "snapshot taken over from a peer",
-            Path::StaleRefused => "ledger refused a stale token",
-            Path::UpgradeRefused => "upgrade refused by the door",
-            Path::UpgradeLost => "upgrade lost with its machine",
-            Path::UnitAdopted => "upgrade adopted by the agent's next life",
-            Path::GivenBack => "step given back unstarted",
-            Path::Retried => "step retried by a person",
-            Path::Paused => "paused by a person",
-            Path::AbortApplied => "abort applied",
-            Path::AbortRaced => "abort raced an outcome",
-            Path::AbortRefused => "abort refused past the point of no return",
-            Path::ApplyRefused => "apply before approval refused",
-            Path::Echoed => "commands said twice",
-            Path::StrangerBlocked => "stranger's session blocked the rollout",
-            Path::SaidDone => "effect said done and was not",
-            Path::SaidFailed => "effect said failed and was done",
-            Path::Regranted => "upgraded under a second grant",
-            Path::RestoredBetween => "upgraded after its set was put back between two grants",
-            Path::LongPause => "pause longer than lost_after",
-            Path::TakenUntouched => "lost holder out, database untouched",
-            Path::TakenTouched => "lost holder out, database touched",
-            Path::TakenFinished => "lost holder out, database finished",
-            Path::VoteAnew => "voted anew after its store lost bytes",
-            Path::Completed => "completed",
-            Path::Aborted => "aborted",
-            Path::NeedsPerson => "needs a person, with a code",
-            Path::Restored => "the whole set restored after the point of no return",
-            Path::TwinAdmitted => "a copy of the group took the grant",
-            Path::TwinRefused => "a copy of the group refused",
-            Path::WaitedByHand => "agent restarted while a person worked",
-            Path::HeldForLeftOut => "database held for a member that was left out",
-            Path::BackupRefused => "backup refused by its proof",
-            Path::SessionForced => "session ended at the drain's deadline",
-            Path::PageWaited => "slow status page waited for",
-            Path::PageMissed => "status page given up at its limit",
-            Path::KeptOut => "started by hand, and kept out",
-            Path::StayEnded => "a first start kept its login, and lost it later",
-            Path::StayedInVain => "a first start ran on, and was shut out at once",
-            Path::LockoutLost => "failover lost the lockout",
-            Path::MigrationLost => "failover lost statements of the migration",
-            Path::RestoreLost => "failover lost the restore",
-            Path::UnlockLost => "failover lost the unlock",
-            Path::RolledBackAlone => "restored automatically",
-            Path::SetAside => "failed member set aside",
-            Path::ExcludedAlone => "silent member excluded automatically",
-            Path::Reinstated => "new release put back in service",
-            Path::SwitchedEarly => "release switched while the migration ran",
-            Path::InstanceExcluded => "dead database server excluded",
-        }
+    pub fn as_str(self) -> &'static str {
+        self.into()
     }
 }
 
@@ -228,7 +164,7 @@ pub fn reached(bed: &Bed, strikes: &[Strike], schedule: &Schedule) -> Vec<Path> 
         seen: bed.watch.since(0),
         deeds: bed.people.deeds(),
     };
-    Path::ALL.into_iter().filter(|path| evidence.took(*path)).collect()
+    Path::VARIANTS.iter().copied().filter(|path| evidence.took(*path)).collect()
 }
 
 impl Evidence<'_> {

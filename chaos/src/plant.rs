@@ -7,9 +7,11 @@
 mod machine;
 
 use crate::{invariant::Name, product::Product, story::Story, tier::Tier};
+use strum::VariantArray as _;
 
 /// A bug that can be planted.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, strum::IntoStaticStr, strum::VariantArray)]
+#[strum(serialize_all = "kebab-case")]
 pub enum Planted {
     /// The core takes a lost holder for out at once.
     LostIsOut,
@@ -18,6 +20,7 @@ pub enum Planted {
     /// The adapter puts a half-done schema back when it closes a grant.
     CloseResetsSchema,
     /// The adapter leaves strangers inside when it shuts the door.
+    #[strum(serialize = "shut-leaves-strangers")]
     ShutLeavesStrangers,
     /// The core lets the upgrade begin before the backup is proven.
     UpgradeUnsaved,
@@ -56,16 +59,19 @@ pub enum Planted {
     /// The journal's disk loses a byte in the middle of the file.
     JournalRots,
     /// The adapter puts an older token back into the ledger when it closes a grant.
+    #[strum(serialize = "close-lowers-ledger")]
     CloseLowersLedger,
     /// The host starts an upgrade a second time when it is adopted.
     AdoptStartsAgain,
     /// The adapter's ledger takes a token below the highest: a statement that arrives late.
+    #[strum(serialize = "ledger-takes-stale")]
     LedgerTakesStale,
     /// The core writes nothing into the audit that no person asked for.
     AuditSkips,
     /// The adapter takes what a dump leaves out from the set of an earlier rollout.
     RestoreMixes,
     /// The core has a backup taken before nobody is proven to write.
+    #[strum(serialize = "stranger-passes")]
     StrangerPasses,
     /// The core has members of a rolling rollout taken out together.
     FloorIgnored,
@@ -108,108 +114,9 @@ pub enum Planted {
 }
 
 impl Planted {
-    /// Every bug.
-    pub const ALL: [Planted; 47] = [
-        Planted::LostIsOut,
-        Planted::CloseLeavesSessions,
-        Planted::CloseResetsSchema,
-        Planted::ShutLeavesStrangers,
-        Planted::UpgradeUnsaved,
-        Planted::StopUndrained,
-        Planted::AdmitUnproven,
-        Planted::StartTogether,
-        Planted::ApplyUnapproved,
-        Planted::AbortForgets,
-        Planted::OldToken,
-        Planted::EveryoneExecutes,
-        Planted::HaltAdmits,
-        Planted::AbortGoesOn,
-        Planted::PauseGoesOn,
-        Planted::StartUnswitched,
-        Planted::HaltTurnsBack,
-        Planted::BelieveSilence,
-        Planted::BackGoesOn,
-        Planted::ApplyDrifts,
-        Planted::SyncLies,
-        Planted::JournalRots,
-        Planted::CloseLowersLedger,
-        Planted::AdoptStartsAgain,
-        Planted::LedgerTakesStale,
-        Planted::AuditSkips,
-        Planted::RestoreMixes,
-        Planted::StrangerPasses,
-        Planted::FloorIgnored,
-        Planted::HopTooFar,
-        Planted::TwinPasses,
-        Planted::TakeTouched,
-        Planted::SettingUnread,
-        Planted::LeftOutRuns,
-        Planted::ProofUnread,
-        Planted::StayUntold,
-        Planted::VersionOutweighs,
-        Planted::NoRecheck,
-        Planted::LockedLate,
-        Planted::UnlockedEarly,
-        Planted::StandbysIgnored,
-        Planted::FailoverTrusted,
-        Planted::LockoutForgotten,
-        Planted::WorkersUncounted,
-        Planted::AbsentAwaited,
-        Planted::BaselineLate,
-        Planted::AdmittedUnwatched,
-    ];
-
     /// The word on the command line.
-    pub const fn as_str(self) -> &'static str {
-        match self {
-            Planted::LostIsOut => "lost-is-out",
-            Planted::CloseLeavesSessions => "close-leaves-sessions",
-            Planted::CloseResetsSchema => "close-resets-schema",
-            Planted::ShutLeavesStrangers => "shut-leaves-strangers",
-            Planted::UpgradeUnsaved => "upgrade-unsaved",
-            Planted::StopUndrained => "stop-undrained",
-            Planted::AdmitUnproven => "admit-unproven",
-            Planted::StartTogether => "start-together",
-            Planted::ApplyUnapproved => "apply-unapproved",
-            Planted::AbortForgets => "abort-forgets",
-            Planted::OldToken => "old-token",
-            Planted::EveryoneExecutes => "everyone-executes",
-            Planted::HaltAdmits => "halt-admits",
-            Planted::AbortGoesOn => "abort-goes-on",
-            Planted::PauseGoesOn => "pause-goes-on",
-            Planted::StartUnswitched => "start-unswitched",
-            Planted::HaltTurnsBack => "halt-turns-back",
-            Planted::BelieveSilence => "believe-silence",
-            Planted::BackGoesOn => "back-goes-on",
-            Planted::ApplyDrifts => "apply-drifts",
-            Planted::SyncLies => "sync-lies",
-            Planted::JournalRots => "journal-rots",
-            Planted::CloseLowersLedger => "close-lowers-ledger",
-            Planted::AdoptStartsAgain => "adopt-starts-again",
-            Planted::LedgerTakesStale => "ledger-takes-stale",
-            Planted::AuditSkips => "audit-skips",
-            Planted::RestoreMixes => "restore-mixes",
-            Planted::StrangerPasses => "stranger-passes",
-            Planted::FloorIgnored => "floor-ignored",
-            Planted::HopTooFar => "hop-too-far",
-            Planted::TwinPasses => "twin-passes",
-            Planted::VersionOutweighs => "version-outweighs",
-            Planted::NoRecheck => "no-recheck",
-            Planted::LockedLate => "locked-late",
-            Planted::UnlockedEarly => "unlocked-early",
-            Planted::TakeTouched => "take-touched",
-            Planted::SettingUnread => "setting-unread",
-            Planted::LeftOutRuns => "left-out-runs",
-            Planted::ProofUnread => "proof-unread",
-            Planted::StayUntold => "stay-untold",
-            Planted::StandbysIgnored => "standbys-ignored",
-            Planted::FailoverTrusted => "failover-trusted",
-            Planted::LockoutForgotten => "lockout-forgotten",
-            Planted::WorkersUncounted => "workers-uncounted",
-            Planted::AbsentAwaited => "absent-awaited",
-            Planted::BaselineLate => "baseline-late",
-            Planted::AdmittedUnwatched => "admitted-unwatched",
-        }
+    pub fn as_str(self) -> &'static str {
+        self.into()
     }
 
     /// Where it is looked for: in the light tier, which is cheap, if it was seen to be caught there.
@@ -247,7 +154,7 @@ impl Planted {
 
     /// Reads the word.
     pub fn parse(word: &str) -> Option<Self> {
-        Self::ALL.into_iter().find(|planted| planted.as_str() == word)
+        Self::VARIANTS.iter().copied().find(|planted| planted.as_str() == word)
     }
 
     /// The invariant that must notice.

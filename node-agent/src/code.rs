@@ -7,7 +7,8 @@
 use crate::host::Failure;
 
 /// What the agent found wrong with an attempt.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, strum::IntoStaticStr)]
+#[strum(serialize_all = "kebab-case")]
 pub enum AgentCode {
     /// The effect may have happened before a crash, and it may not be repeated.
     EffectUnknown,
@@ -34,21 +35,6 @@ pub enum AgentCode {
 }
 
 impl AgentCode {
-    /// Every code.
-    pub const ALL: [AgentCode; 11] = [
-        AgentCode::EffectUnknown,
-        AgentCode::DeadlinePassed,
-        AgentCode::UnitNotGone,
-        AgentCode::WorldDiffers,
-        AgentCode::StateUnknown,
-        AgentCode::Overtaken,
-        AgentCode::TokenRefused,
-        AgentCode::ActionNotAllowed,
-        AgentCode::CapturedTooLong,
-        AgentCode::OutputsTooLong,
-        AgentCode::Cancelled,
-    ];
-
     /// The code as people see it, and the name of its page.
     pub const fn as_str(self) -> &'static str {
         match self {
@@ -67,20 +53,8 @@ impl AgentCode {
     }
 
     /// The code's word, for logs and the titles of the pages.
-    pub const fn word(self) -> &'static str {
-        match self {
-            AgentCode::EffectUnknown => "effect-unknown",
-            AgentCode::DeadlinePassed => "deadline-passed",
-            AgentCode::UnitNotGone => "unit-not-gone",
-            AgentCode::WorldDiffers => "world-differs",
-            AgentCode::StateUnknown => "state-unknown",
-            AgentCode::Overtaken => "overtaken",
-            AgentCode::TokenRefused => "token-refused",
-            AgentCode::ActionNotAllowed => "action-not-allowed",
-            AgentCode::CapturedTooLong => "captured-too-long",
-            AgentCode::OutputsTooLong => "outputs-too-long",
-            AgentCode::Cancelled => "cancelled",
-        }
+    pub fn word(self) -> &'static str {
+        self.into()
     }
 
     /// A failure with this code.

@@ -15,12 +15,6 @@ pub enum Plant {
     BelieveSilence,
 }
 
-impl Plant {
-    /// Every bug.
-    pub const ALL: [Plant; 5] =
-        [Plant::SkipStart, Plant::SkipFence, Plant::SkipConfirm, Plant::RepeatUpgrade, Plant::BelieveSilence];
-}
-
 #[cfg(feature = "plant")]
 thread_local! {
     // By thread, because a simulation and a test each run in one, and several run beside each other.

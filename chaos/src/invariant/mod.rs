@@ -85,23 +85,28 @@ impl Case<'_> {
 }
 
 /// The invariants' names, as in the project's list.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, strum::IntoStaticStr)]
 #[allow(missing_docs, reason = "each is described in the file of the same name")]
+#[strum(serialize_all = "snake_case")]
 pub enum Name {
     OneUpgrader,
     TokenMonotone,
     SchemaForward,
+    #[strum(serialize = "door_shut")]
     DoorShut,
     BackupBefore,
     DrainedBeforeStop,
     ProvenBeforeAdmit,
     SerialStart,
     OnlyApproved,
+    #[strum(serialize = "owed_settled")]
     OwedSettled,
     OneExecutor,
+    #[strum(serialize = "halt_keeps_shut")]
     HaltKeepsShut,
     AbortIsFinal,
     VersionMatch,
+    #[strum(serialize = "no_silent_way_back")]
     NoSilentWayBack,
     NoWriteLost,
     SuccessIsProven,
@@ -123,78 +128,9 @@ pub enum Name {
 }
 
 impl Name {
-    /// Every invariant.
-    pub const ALL: [Name; 32] = [
-        Name::OneUpgrader,
-        Name::TokenMonotone,
-        Name::SchemaForward,
-        Name::DoorShut,
-        Name::BackupBefore,
-        Name::DrainedBeforeStop,
-        Name::ProvenBeforeAdmit,
-        Name::SerialStart,
-        Name::OnlyApproved,
-        Name::OwedSettled,
-        Name::OneExecutor,
-        Name::HaltKeepsShut,
-        Name::AbortIsFinal,
-        Name::VersionMatch,
-        Name::NoSilentWayBack,
-        Name::NoWriteLost,
-        Name::SuccessIsProven,
-        Name::GatesHold,
-        Name::StaleRefused,
-        Name::SameLogSameState,
-        Name::NoDoubleVote,
-        Name::StaysAlive,
-        Name::AuditComplete,
-        Name::OneSet,
-        Name::NobodyForgotten,
-        Name::CapacityFloor,
-        Name::HopLimit,
-        Name::OneGroup,
-        Name::DestructiveOnce,
-        Name::ReplicationOff,
-        Name::SurvivesFailover,
-        Name::ServedAgain,
-    ];
-
     /// The name in lists and tables.
-    pub const fn as_str(self) -> &'static str {
-        match self {
-            Name::OneUpgrader => "one_upgrader",
-            Name::TokenMonotone => "token_monotone",
-            Name::SchemaForward => "schema_forward",
-            Name::DoorShut => "door_shut",
-            Name::BackupBefore => "backup_before",
-            Name::DrainedBeforeStop => "drained_before_stop",
-            Name::ProvenBeforeAdmit => "proven_before_admit",
-            Name::SerialStart => "serial_start",
-            Name::OnlyApproved => "only_approved",
-            Name::OwedSettled => "owed_settled",
-            Name::OneExecutor => "one_executor",
-            Name::HaltKeepsShut => "halt_keeps_shut",
-            Name::AbortIsFinal => "abort_is_final",
-            Name::VersionMatch => "version_match",
-            Name::NoSilentWayBack => "no_silent_way_back",
-            Name::NoWriteLost => "no_write_lost",
-            Name::SuccessIsProven => "success_is_proven",
-            Name::GatesHold => "gates_hold",
-            Name::StaleRefused => "stale_refused",
-            Name::SameLogSameState => "same_log_same_state",
-            Name::NoDoubleVote => "no_double_vote",
-            Name::StaysAlive => "stays_alive",
-            Name::AuditComplete => "audit_complete",
-            Name::OneSet => "one_set",
-            Name::NobodyForgotten => "nobody_forgotten",
-            Name::CapacityFloor => "capacity_floor",
-            Name::HopLimit => "hop_limit",
-            Name::OneGroup => "one_group",
-            Name::DestructiveOnce => "destructive_once",
-            Name::ReplicationOff => "replication_off",
-            Name::SurvivesFailover => "survives_failover",
-            Name::ServedAgain => "served_again",
-        }
+    pub fn as_str(self) -> &'static str {
+        self.into()
     }
 }
 

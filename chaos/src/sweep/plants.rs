@@ -3,6 +3,7 @@
 use super::{Ran, one};
 use crate::{plant::Planted, pool::play_each, report::Report};
 use std::{collections::BTreeMap, fmt::Write as _, ops::RangeInclusive, path::Path};
+use strum::VariantArray as _;
 
 /// Seeds within which each bug must be caught.
 pub const SEEDS: u64 = 200;
@@ -36,9 +37,9 @@ pub fn known() -> BTreeMap<Planted, u64> {
     lines.filter_map(|(plant, seed)| Some((Planted::parse(plant)?, seed.trim().parse().ok()?))).collect()
 }
 
-/// Hunts all bugs, two at a time; in the order of [`Planted::ALL`].
+/// Hunts all bugs, two at a time; in the order of [`Planted`].
 pub fn hunt_all(program: &Path) -> Vec<Hunt> {
-    let mut done = play_each(Planted::ALL, |plant| hunt(program, plant), |_| false);
+    let mut done = play_each(Planted::VARIANTS.iter().copied(), |plant| hunt(program, plant), |_| false);
     done.sort_by_key(|hunt| hunt.plant);
     done
 }

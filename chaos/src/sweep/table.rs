@@ -3,6 +3,7 @@
 use super::{Ran, repeat};
 use crate::{paths::Path, plant::Planted, tier::Tier};
 use std::{collections::BTreeMap, fmt::Write as _};
+use strum::VariantArray as _;
 
 /// What a sweep came to.
 #[derive(Debug, Default)]
@@ -62,7 +63,7 @@ pub fn table(runs: &[Ran], plant: Option<Planted>) -> Table {
         add(&mut text, format_args!("  {kind:<46}{count:>6}"));
     }
     add(&mut text, format_args!("\nseeds that took a rare path"));
-    for path in Path::ALL {
+    for path in Path::VARIANTS {
         let count = table.paths.get(path.as_str()).copied().unwrap_or(0);
         add(&mut text, format_args!("  {:<46}{count:>6}", path.as_str()));
     }

@@ -136,71 +136,53 @@ impl Verdict {
 }
 
 /// Why.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, strum::IntoStaticStr, strum::VariantArray)]
 pub enum Reason {
     /// No agent belongs to this host.
+    #[strum(serialize = "LK7411")]
     NoAgent,
     /// The identity is not this machine's, or an isolation is not proven.
+    #[strum(serialize = "LK7412")]
     Identity,
     /// This host is isolated, and that was proven.
+    #[strum(serialize = "LK7413")]
     Isolated,
     /// A person opened the guard.
+    #[strum(serialize = "LK7414")]
     Opened,
     /// A rollout stopped this member.
+    #[strum(serialize = "LK7415")]
     Stopped,
     /// Somebody upgrades a database.
+    #[strum(serialize = "LK7416")]
     Busy,
     /// A schema does not fit.
+    #[strum(serialize = "LK7417")]
     Unfit,
     /// A schema is not what this host saw before, or a database is not where it was.
+    #[strum(serialize = "LK7418")]
     Unlike,
     /// A quorum says so.
+    #[strum(serialize = "LK7419")]
     Committed,
     /// No quorum, but the databases fit.
+    #[strum(serialize = "LK7420")]
     Fits,
     /// No quorum and no proof by the databases; what was last known is idle and young.
+    #[strum(serialize = "LK7421")]
     LastKnown,
     /// Nothing speaks for it.
+    #[strum(serialize = "LK7422")]
     Unknown,
     /// This member is excluded.
+    #[strum(serialize = "LK7425")]
     Excluded,
 }
 
 impl Reason {
-    /// Every reason.
-    pub const ALL: [Reason; 13] = [
-        Reason::NoAgent,
-        Reason::Identity,
-        Reason::Isolated,
-        Reason::Opened,
-        Reason::Stopped,
-        Reason::Busy,
-        Reason::Unfit,
-        Reason::Unlike,
-        Reason::Committed,
-        Reason::Fits,
-        Reason::LastKnown,
-        Reason::Unknown,
-        Reason::Excluded,
-    ];
-
     /// Its code, with a page in `deploy/errors/`.
-    pub const fn code(self) -> &'static str {
-        match self {
-            Reason::NoAgent => "LK7411",
-            Reason::Identity => "LK7412",
-            Reason::Isolated => "LK7413",
-            Reason::Opened => "LK7414",
-            Reason::Stopped => "LK7415",
-            Reason::Busy => "LK7416",
-            Reason::Unfit => "LK7417",
-            Reason::Unlike => "LK7418",
-            Reason::Committed => "LK7419",
-            Reason::Fits => "LK7420",
-            Reason::LastKnown => "LK7421",
-            Reason::Unknown => "LK7422",
-            Reason::Excluded => "LK7425",
-        }
+    pub fn code(self) -> &'static str {
+        self.into()
     }
 
     /// A sentence for the operator.

@@ -7,255 +7,202 @@
 use lockkeeper_agent::host::Failure;
 
 /// What went wrong on this host.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(
+    Debug,
+    Clone,
+    Copy,
+    PartialEq,
+    Eq,
+    PartialOrd,
+    Ord,
+    strum::Display,
+    strum::IntoStaticStr,
+    strum::VariantArray,
+)]
 pub enum HostCode {
     /// A unit ended without leaving a result.
+    #[strum(serialize = "LK5001")]
     UnitDied,
     /// A unit's command ended with another status than the plan allows.
+    #[strum(serialize = "LK5002")]
     CommandFailed,
     /// A command was ended because it took longer than its limit.
+    #[strum(serialize = "LK5003")]
     CommandTimedOut,
     /// A command could not be started at all.
+    #[strum(serialize = "LK5004")]
     CommandNotStarted,
     /// A unit was ended because its agent was lost.
+    #[strum(serialize = "LK5005")]
     AgentLost,
     /// A unit was ended on request.
+    #[strum(serialize = "LK5006")]
     UnitKilled,
     /// A process or group is still there after SIGKILL.
+    #[strum(serialize = "LK5007")]
     NotGone,
     /// A command could not be kept apart from production.
+    #[strum(serialize = "LK5012")]
     NotApart,
     /// A trial would take more room than there is.
+    #[strum(serialize = "LK5013")]
     TrialRoom,
     /// The spool directory could not be read or written.
+    #[strum(serialize = "LK5008")]
     Spool,
     /// A stored file of this host does not read back.
+    #[strum(serialize = "LK5009")]
     SpoolDamaged,
     /// The service is in a state that the plan does not expect.
+    #[strum(serialize = "LK5101")]
     ServiceState,
     /// The service's status command answered neither running nor stopped.
+    #[strum(serialize = "LK5102")]
     ServiceUnknown,
     /// The application could not be started.
+    #[strum(serialize = "LK5103")]
     ServiceNotStarted,
     /// A site, pool, service or program is not on this server, or not ours alone.
+    #[strum(serialize = "LK5104")]
     PartUnknown,
     /// A port or a directory that the new release needs is somebody else's.
+    #[strum(serialize = "LK5105")]
     PlaceTaken,
     /// The installation media do not give the build that a server had.
+    #[strum(serialize = "LK5106")]
     InstalledBuild,
     /// The balancer did not answer, or not in time.
+    #[strum(serialize = "LK5501")]
     BalancerUnreachable,
     /// The balancer refused a command.
+    #[strum(serialize = "LK5502")]
     BalancerRefused,
     /// The balancer's answer could not be read.
+    #[strum(serialize = "LK5503")]
     BalancerAnswer,
     /// The backend has no such server.
+    #[strum(serialize = "LK5504")]
     BalancerNoServer,
     /// What was set at the balancer did not read back.
+    #[strum(serialize = "LK5505")]
     BalancerReadBack,
     /// An upstream of nginx is not set up for Lockkeeper.
+    #[strum(serialize = "LK5510")]
     NginxSetup,
     /// nginx rejects its configuration.
+    #[strum(serialize = "LK5511")]
     NginxTest,
     /// A reload of nginx had no effect.
+    #[strum(serialize = "LK5512")]
     NginxReload,
     /// A member's health URL does not answer.
+    #[strum(serialize = "LK5513")]
     HealthUrl,
     /// No balancer checks a member's health URL.
+    #[strum(serialize = "LK5514")]
     HealthUnchecked,
     /// The balancer is not set up to hold requests.
+    #[strum(serialize = "LK5515")]
     HoldSetup,
     /// The host was paused for so long that acting on would be acting late.
+    #[strum(serialize = "LK5506")]
     ActingLate,
     /// A captured value is not one this host writes.
+    #[strum(serialize = "LK5507")]
     CapturedValue,
     /// A file or directory could not be read or written.
+    #[strum(serialize = "LK5301")]
     Files,
     /// The release directory already holds something else.
+    #[strum(serialize = "LK5302")]
     ReleaseOccupied,
     /// The release differs from what was expected.
+    #[strum(serialize = "LK5303")]
     ReleaseDiffers,
     /// A copy that is made while users work would fill their disk.
+    #[strum(serialize = "LK5305")]
     NoRoom,
     /// What the old release would go back to was changed since.
+    #[strum(serialize = "LK5306")]
     OldChanged,
     /// A package, image or installation cannot be prepared.
+    #[strum(serialize = "LK5307")]
     NotStaged,
     /// The installed release is incomplete, or cannot be replaced.
+    #[strum(serialize = "LK5308")]
     NotInstalled,
     /// The site and the release have changed the same file.
+    #[strum(serialize = "LK5309")]
     FilesConflict,
     /// The release in use holds paths that the new one lacks.
+    #[strum(serialize = "LK5310")]
     FilesLeft,
     /// A declared data path is not in the installation.
+    #[strum(serialize = "LK5311")]
     DataMissing,
     /// What the migration has written on its own host cannot be brought to this one.
+    #[strum(serialize = "LK5312")]
     FilesNotCarried,
     /// A schema that is relied on does not read what the new version brings.
+    #[strum(serialize = "LK5353")]
     SchemaNotFinished,
     /// A probe answered something else than expected.
+    #[strum(serialize = "LK5351")]
     ProbeFailed,
     /// A probe is written so that it can never be tried.
+    #[strum(serialize = "LK5352")]
     ProbeInvalid,
     /// A log says what it must not say.
+    #[strum(serialize = "LK5354")]
     LogForbidden,
     /// A setting's command does not say what it is.
+    #[strum(serialize = "LK5355")]
     SettingUnread,
     /// What was changed to make room for an installer was changed again by somebody else.
+    #[strum(serialize = "LK5356")]
     SettingStrayed,
     /// A page that worked with the old release fails with the new one.
+    #[strum(serialize = "LK5357")]
     PageBroken,
     /// A command that should have gone on serving until it was ready ended before.
+    #[strum(serialize = "LK5010")]
     EndedEarly,
     /// Something else is being installed, so an installer did nothing.
+    #[strum(serialize = "LK5011")]
     Busy,
     /// A secret's reference could not be resolved.
+    #[strum(serialize = "LK5401")]
     SecretUnresolved,
     /// A secret's file may be read by others.
+    #[strum(serialize = "LK5402")]
     SecretExposed,
     /// A text holds a placeholder that nothing fills.
+    #[strum(serialize = "LK5403")]
     PlaceholderUnknown,
     /// A secret would have ended up in an argument list.
+    #[strum(serialize = "LK5404")]
     PlaceholderExposed,
     /// The plan names a target the work does not carry.
+    #[strum(serialize = "LK5405")]
     TargetMissing,
     /// `nft` or `ss` refused what isolation needs.
+    #[strum(serialize = "LK5601")]
     IsolationRefused,
     /// The rules in the kernel are not those that were put there.
+    #[strum(serialize = "LK5602")]
     IsolationReadBack,
     /// Something forbidden can be reached.
+    #[strum(serialize = "LK5603")]
     IsolationLeak,
     /// What proves isolation cannot be seen.
+    #[strum(serialize = "LK5604")]
     IsolationBlind,
 }
 
 impl HostCode {
-    /// Every code, in the order of their numbers.
-    pub const ALL: &'static [HostCode] = &[
-        HostCode::UnitDied,
-        HostCode::CommandFailed,
-        HostCode::CommandTimedOut,
-        HostCode::CommandNotStarted,
-        HostCode::AgentLost,
-        HostCode::UnitKilled,
-        HostCode::NotGone,
-        HostCode::NotApart,
-        HostCode::TrialRoom,
-        HostCode::Spool,
-        HostCode::SpoolDamaged,
-        HostCode::ServiceState,
-        HostCode::ServiceUnknown,
-        HostCode::ServiceNotStarted,
-        HostCode::PartUnknown,
-        HostCode::PlaceTaken,
-        HostCode::InstalledBuild,
-        HostCode::BalancerUnreachable,
-        HostCode::BalancerRefused,
-        HostCode::BalancerAnswer,
-        HostCode::BalancerNoServer,
-        HostCode::BalancerReadBack,
-        HostCode::NginxSetup,
-        HostCode::NginxTest,
-        HostCode::NginxReload,
-        HostCode::HealthUrl,
-        HostCode::HealthUnchecked,
-        HostCode::HoldSetup,
-        HostCode::ActingLate,
-        HostCode::CapturedValue,
-        HostCode::Files,
-        HostCode::ReleaseOccupied,
-        HostCode::ReleaseDiffers,
-        HostCode::NoRoom,
-        HostCode::OldChanged,
-        HostCode::NotStaged,
-        HostCode::NotInstalled,
-        HostCode::FilesConflict,
-        HostCode::FilesLeft,
-        HostCode::DataMissing,
-        HostCode::FilesNotCarried,
-        HostCode::ProbeFailed,
-        HostCode::ProbeInvalid,
-        HostCode::LogForbidden,
-        HostCode::SettingUnread,
-        HostCode::SettingStrayed,
-        HostCode::PageBroken,
-        HostCode::EndedEarly,
-        HostCode::Busy,
-        HostCode::SchemaNotFinished,
-        HostCode::SecretUnresolved,
-        HostCode::SecretExposed,
-        HostCode::PlaceholderUnknown,
-        HostCode::PlaceholderExposed,
-        HostCode::TargetMissing,
-        HostCode::IsolationRefused,
-        HostCode::IsolationReadBack,
-        HostCode::IsolationLeak,
-        HostCode::IsolationBlind,
-    ];
-
     /// The code as people read it, and the name of its page.
-    pub const fn as_str(self) -> &'static str {
-        match self {
-            HostCode::UnitDied => "LK5001",
-            HostCode::CommandFailed => "LK5002",
-            HostCode::CommandTimedOut => "LK5003",
-            HostCode::CommandNotStarted => "LK5004",
-            HostCode::AgentLost => "LK5005",
-            HostCode::UnitKilled => "LK5006",
-            HostCode::NotGone => "LK5007",
-            HostCode::NotApart => "LK5012",
-            HostCode::TrialRoom => "LK5013",
-            HostCode::Spool => "LK5008",
-            HostCode::SpoolDamaged => "LK5009",
-            HostCode::ServiceState => "LK5101",
-            HostCode::ServiceUnknown => "LK5102",
-            HostCode::ServiceNotStarted => "LK5103",
-            HostCode::PartUnknown => "LK5104",
-            HostCode::PlaceTaken => "LK5105",
-            HostCode::InstalledBuild => "LK5106",
-            HostCode::BalancerUnreachable => "LK5501",
-            HostCode::BalancerRefused => "LK5502",
-            HostCode::BalancerAnswer => "LK5503",
-            HostCode::BalancerNoServer => "LK5504",
-            HostCode::BalancerReadBack => "LK5505",
-            HostCode::NginxSetup => "LK5510",
-            HostCode::NginxTest => "LK5511",
-            HostCode::NginxReload => "LK5512",
-            HostCode::HealthUrl => "LK5513",
-            HostCode::HealthUnchecked => "LK5514",
-            HostCode::HoldSetup => "LK5515",
-            HostCode::ActingLate => "LK5506",
-            HostCode::CapturedValue => "LK5507",
-            HostCode::Files => "LK5301",
-            HostCode::ReleaseOccupied => "LK5302",
-            HostCode::ReleaseDiffers => "LK5303",
-            HostCode::NoRoom => "LK5305",
-            HostCode::OldChanged => "LK5306",
-            HostCode::NotStaged => "LK5307",
-            HostCode::NotInstalled => "LK5308",
-            HostCode::FilesConflict => "LK5309",
-            HostCode::FilesLeft => "LK5310",
-            HostCode::DataMissing => "LK5311",
-            HostCode::FilesNotCarried => "LK5312",
-            HostCode::ProbeFailed => "LK5351",
-            HostCode::ProbeInvalid => "LK5352",
-            HostCode::LogForbidden => "LK5354",
-            HostCode::SettingUnread => "LK5355",
-            HostCode::SettingStrayed => "LK5356",
-            HostCode::PageBroken => "LK5357",
-            HostCode::EndedEarly => "LK5010",
-            HostCode::Busy => "LK5011",
-            HostCode::SchemaNotFinished => "LK5353",
-            HostCode::SecretUnresolved => "LK5401",
-            HostCode::SecretExposed => "LK5402",
-            HostCode::PlaceholderUnknown => "LK5403",
-            HostCode::PlaceholderExposed => "LK5404",
-            HostCode::TargetMissing => "LK5405",
-            HostCode::IsolationRefused => "LK5601",
-            HostCode::IsolationReadBack => "LK5602",
-            HostCode::IsolationLeak => "LK5603",
-            HostCode::IsolationBlind => "LK5604",
-        }
+    pub fn as_str(self) -> &'static str {
+        self.into()
     }
 
     /// A failure with this code.
@@ -264,22 +211,17 @@ impl HostCode {
     }
 }
 
-impl std::fmt::Display for HostCode {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.pad(self.as_str())
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
     use std::{collections::BTreeSet, path::Path};
+    use strum::VariantArray as _;
 
     #[test]
     fn every_code_is_listed_once_and_has_a_page_of_its_own() {
         let pages = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../deploy/errors");
-        let codes: BTreeSet<&str> = HostCode::ALL.iter().map(|code| code.as_str()).collect();
-        assert_eq!(codes.len(), HostCode::ALL.len(), "two codes share a number");
+        let codes: BTreeSet<&str> = HostCode::VARIANTS.iter().map(|code| code.as_str()).collect();
+        assert_eq!(codes.len(), HostCode::VARIANTS.len(), "two codes share a number");
         for code in &codes {
             let page = pages.join(format!("{code}.md"));
             let text = std::fs::read_to_string(&page).unwrap_or_else(|e| panic!("{}: {e}", page.display()));
@@ -299,15 +241,5 @@ mod tests {
     fn the_agent_knows_what_is_tried_again() {
         assert_eq!(HostCode::Busy.as_str(), lockkeeper_agent::host::BUSY);
         assert_eq!(HostCode::FilesNotCarried.as_str(), lockkeeper_core::preflight::code::NOT_CARRIED);
-    }
-
-    #[test]
-    fn the_list_holds_every_variant() {
-        let source = include_str!("code.rs");
-        let arms = source
-            .lines()
-            .filter(|l| l.trim_start().starts_with("HostCode::") && l.contains("=> \"LK5"))
-            .count();
-        assert_eq!(arms, HostCode::ALL.len(), "a variant is missing in ALL");
     }
 }

@@ -2,6 +2,7 @@
 
 use super::*;
 use std::fmt::Write as _;
+use strum::VariantArray as _;
 
 const IDENTITIES: [Identity; 4] =
     [Identity::None, Identity::InOrder, Identity::Isolated, Identity::Suspicious];
@@ -136,10 +137,14 @@ fn older_knowledge_is_never_bolder() {
 
 #[test]
 fn codes_and_reasons_are_one_to_one() {
-    let codes: BTreeSet<&str> = Reason::ALL.iter().map(|r| r.code()).collect();
-    assert_eq!(codes.len(), Reason::ALL.len());
+    let codes: BTreeSet<&str> = Reason::VARIANTS.iter().map(|r| r.code()).collect();
+    assert_eq!(codes.len(), Reason::VARIANTS.len());
     let given: BTreeSet<Reason> = all().into_iter().map(|seen| guard(seen).reason()).collect();
-    assert_eq!(given, Reason::ALL.into(), "a reason that is never given, or one that is not listed");
+    assert_eq!(
+        given,
+        Reason::VARIANTS.iter().copied().collect(),
+        "a reason that is never given, or one that is not listed"
+    );
 }
 
 #[test]

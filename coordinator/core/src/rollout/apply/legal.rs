@@ -7,7 +7,7 @@ use crate::rollout::{
 };
 
 /// A rollout's status without its details.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, strum::VariantArray)]
 #[allow(missing_docs, reason = "each is described at the variant of Status with the same name")]
 pub enum StatusKind {
     Running,
@@ -18,15 +18,6 @@ pub enum StatusKind {
 }
 
 impl StatusKind {
-    /// Every kind an active rollout can have.
-    pub const ALL: [StatusKind; 5] = [
-        StatusKind::Running,
-        StatusKind::Paused,
-        StatusKind::Halted,
-        StatusKind::Aborting,
-        StatusKind::Restoring,
-    ];
-
     /// The kind of a status. Final ones are never active: `finish` moves such a rollout to the history.
     pub const fn of(status: &Status) -> Self {
         match status {
@@ -151,17 +142,18 @@ pub(super) fn check(
 mod tests {
     use super::*;
     use std::fmt::Write;
+    use strum::VariantArray as _;
 
     /// The whole table as text, so that a changed edge shows in review.
     #[test]
     fn the_table_prints_itself() {
         let mut text = format!("{:<18}{:<10}", "command", "none");
-        for status in StatusKind::ALL {
+        for status in StatusKind::VARIANTS {
             write!(text, "{:<10}", format!("{status:?}")).unwrap();
         }
         for command in CommandKind::ALL {
             write!(text, "\n{:<18}", format!("{command:?}")).unwrap();
-            for status in std::iter::once(None).chain(StatusKind::ALL.map(Some)) {
+            for status in std::iter::once(None).chain(StatusKind::VARIANTS.iter().copied().map(Some)) {
                 let word = match legality(status, command) {
                     Legality::Possible => "yes",
                     Legality::NeedsRollout => "-",
