@@ -186,7 +186,7 @@ fn vm_generation(path: &Path) -> Option<String> {
     let page = fs::read(path).ok().filter(|page| page.len() as u64 <= VALUE_MAX)?;
     let id = page.get(GENERATION)?;
     // All zeros: no id was ever set.
-    id.iter().any(|byte| *byte != 0).then(|| id.iter().map(|byte| format!("{byte:02x}")).collect())
+    id.iter().any(|byte| *byte != 0).then(|| hex::encode(id))
 }
 
 /// Only cards with a device behind them: bridges and virtual cards of containers come and go.

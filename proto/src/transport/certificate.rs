@@ -63,17 +63,13 @@ impl Serial {
 
     /// Reads lower- or upper-case hex.
     pub fn from_hex(text: &str) -> Option<Self> {
-        if text.is_empty() || !text.len().is_multiple_of(2) || !text.is_ascii() {
-            return None;
-        }
-        let byte = |at: usize| u8::from_str_radix(text.get(at..at + 2)?, 16).ok();
-        (0..text.len()).step_by(2).map(byte).collect::<Option<Vec<u8>>>().map(|bytes| Self::new(&bytes))
+        hex::decode(text).ok().filter(|bytes| !bytes.is_empty()).map(|bytes| Self::new(&bytes))
     }
 }
 
 impl fmt::Display for Serial {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.0.iter().try_for_each(|byte| write!(f, "{byte:02x}"))
+        f.write_str(&hex::encode(&self.0))
     }
 }
 

@@ -197,5 +197,5 @@ pub struct Left {
 
 /// As `sha256sum` prints it.
 pub fn checksum(bytes: &[u8]) -> String {
-    Sha256::digest(bytes).iter().map(|byte| format!("{byte:02x}")).collect()
+    hex::encode(Sha256::digest(bytes))
 }

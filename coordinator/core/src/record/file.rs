@@ -51,20 +51,6 @@ impl RecordFault {
     }
 }
 
-fn hex(bytes: &[u8]) -> String {
-    const DIGITS: &[u8; 16] = b"0123456789abcdef";
-    let digit = |n: u8| char::from(DIGITS.get(usize::from(n)).copied().unwrap_or(b'0'));
-    bytes.iter().flat_map(|b| [digit(b >> 4), digit(b & 15)]).collect()
-}
-
-fn unhex(text: &str) -> Option<Vec<u8>> {
-    let digit = |b: &u8| char::from(*b).to_digit(16).and_then(|d| u8::try_from(d).ok());
-    if !text.len().is_multiple_of(2) {
-        return None;
-    }
-    text.as_bytes().chunks(2).map(|pair| Some((digit(pair.first()?)? << 4) | digit(pair.get(1)?)?)).collect()
-}
-
 /// The file's text.
 ///
 /// # Errors
@@ -92,7 +78,7 @@ pub fn render(script: &Script) -> Result<String, RecordFault> {
         push(&Line::Entry(Stored {
             index: entry.index,
             what: format!("{:?}", entry.envelope.command.kind()),
-            command: hex(&bytes),
+            command: hex::encode(&bytes),
             state: entry.state.clone(),
             audit: entry.audit.clone(),
         }))?;
@@ -138,8 +124,8 @@ pub fn parse(text: &str) -> Result<Script, RecordFault> {
                 }
             }
             Line::Entry(stored) if at > 1 => {
-                let bytes =
-                    unhex(&stored.command).ok_or_else(|| fault(line, "the command is not hexadecimal"))?;
+                let bytes = hex::decode(&stored.command)
+                    .map_err(|_| fault(line, "the command is not hexadecimal"))?;
                 let envelope = decode_envelope(&bytes).map_err(|e| fault(line, &e.to_string()))?;
                 entries.push(Entry {
                     index: stored.index,

@@ -42,7 +42,7 @@ fn exactly<'a>(offers: &'a [Offer], name: &str, version: &str) -> Option<&'a Off
 fn sha256(file: &Path) -> io::Result<String> {
     let mut hasher = digest_io::IoWrapper(Sha256::new());
     io::copy(&mut fs::File::open(file).map_err(about(&file.to_string_lossy()))?, &mut hasher)?;
-    Ok(hasher.0.finalize().iter().map(|byte| format!("{byte:02x}")).collect())
+    Ok(hex::encode(hasher.0.finalize()))
 }
 
 impl Packaged<'_> {
