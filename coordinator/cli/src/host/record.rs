@@ -1,6 +1,7 @@
 //! Lockkeeper's files on a host, and the record of which of them `setup` has made.
 
 use crate::files::{Existing, write_text};
+use lockkeeper_core::decode;
 use lockkeeper_platform::fs::DirBuilderExt as _;
 use lockkeeper_setup::removal::Entry;
 use std::{
@@ -36,7 +37,7 @@ pub fn optional<T>(path: impl AsRef<Path>, done: io::Result<T>) -> Result<Option
 }
 
 pub fn read(path: impl AsRef<Path>) -> Result<Option<String>, String> {
-    Ok(optional(&path, fs::read(&path))?.map(|bytes| String::from_utf8_lossy(&bytes).into_owned()))
+    Ok(optional(&path, fs::read(&path))?.map(|bytes| decode::lossy(&bytes).into_owned()))
 }
 
 pub fn write(path: impl AsRef<Path>, text: &str, mode: u32) -> Result<(), String> {
