@@ -25,3 +25,9 @@ pub struct Accepted {
     /// When.
     pub at: LogTime,
 }
+
+/// A release and its schemas, for people.
+pub fn describe(version: &str, schemas: &Schemas) -> String {
+    let each = schemas.iter().map(|(database, schema)| format!("{database} at schema {schema}"));
+    format!("release {version} with {}", Vec::from_iter(each).join(", "))
+}

@@ -4,7 +4,7 @@ use super::Command;
 use serde::{Deserialize, Serialize};
 
 /// Kinds of command, for tables, metrics and audit.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, strum::VariantArray)]
 #[allow(missing_docs, reason = "each is described at the variant of Command with the same name")]
 pub enum CommandKind {
     Init,
@@ -63,68 +63,6 @@ pub enum CommandKind {
     Removed,
     AutoContinue,
     Dumped,
-}
-
-impl CommandKind {
-    /// Every kind.
-    pub const ALL: [CommandKind; 56] = [
-        CommandKind::Init,
-        CommandKind::Enrol,
-        CommandKind::TokenCreate,
-        CommandKind::Announce,
-        CommandKind::SetCluster,
-        CommandKind::Approve,
-        CommandKind::Apply,
-        CommandKind::SetExecutor,
-        CommandKind::Elect,
-        CommandKind::Assign,
-        CommandKind::OwedIntent,
-        CommandKind::ReportBlocked,
-        CommandKind::Outcome,
-        CommandKind::Pause,
-        CommandKind::Resume,
-        CommandKind::Abort,
-        CommandKind::Retry,
-        CommandKind::AcceptOwed,
-        CommandKind::Halt,
-        CommandKind::Finish,
-        CommandKind::Takeover,
-        CommandKind::Regrant,
-        CommandKind::OperatorIssue,
-        CommandKind::OperatorRevoke,
-        CommandKind::MemberRemove,
-        CommandKind::MemberGone,
-        CommandKind::AddVoter,
-        CommandKind::Certificate,
-        CommandKind::CaRotate,
-        CommandKind::CaAdvance,
-        CommandKind::CaFinish,
-        CommandKind::RaiseFloor,
-        CommandKind::Recover,
-        CommandKind::Restore,
-        CommandKind::GuardOpened,
-        CommandKind::Notified,
-        CommandKind::Exclude,
-        CommandKind::Include,
-        CommandKind::PermitAddress,
-        CommandKind::LateStop,
-        CommandKind::ExcludeBalancer,
-        CommandKind::TrialEnded,
-        CommandKind::LinkIssue,
-        CommandKind::CredentialRevoke,
-        CommandKind::RenewalPermit,
-        CommandKind::Rollback,
-        CommandKind::Cancel,
-        CommandKind::Submit,
-        CommandKind::Withdraw,
-        CommandKind::ExcludeInstance,
-        CommandKind::DatabaseObserved,
-        CommandKind::AutoRollback,
-        CommandKind::AcceptSchema,
-        CommandKind::Removed,
-        CommandKind::AutoContinue,
-        CommandKind::Dumped,
-    ];
 }
 
 impl Command {

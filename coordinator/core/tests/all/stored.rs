@@ -66,6 +66,6 @@ fn every_command_of_release_0_1_0_reads_back_and_is_still_written_so() {
         CommandKind::Dumped,
     ];
     let missing: Vec<_> =
-        CommandKind::ALL.iter().filter(|kind| !seen.contains(kind) && !elsewhere.contains(kind)).collect();
+        <CommandKind as strum::VariantArray>::VARIANTS.iter().filter(|kind| !seen.contains(kind) && !elsewhere.contains(kind)).collect();
     assert!(missing.is_empty(), "no bytes of {missing:?}");
 }

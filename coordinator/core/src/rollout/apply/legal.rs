@@ -151,7 +151,7 @@ mod tests {
         for status in StatusKind::VARIANTS {
             write!(text, "{:<10}", format!("{status:?}")).unwrap();
         }
-        for command in CommandKind::ALL {
+        for command in CommandKind::VARIANTS.iter().copied() {
             write!(text, "\n{:<18}", format!("{command:?}")).unwrap();
             for status in std::iter::once(None).chain(StatusKind::VARIANTS.iter().copied().map(Some)) {
                 let word = match legality(status, command) {
