@@ -57,7 +57,7 @@ impl Draft {
     }
 
     /// Where the set in the directory `set` is made.
-    pub(super) fn directory_for(set: &Path) -> PathBuf {
+    pub(crate) fn directory_for(set: &Path) -> PathBuf {
         set.with_file_name(format!(".{}.part", set.file_name().unwrap_or_default().to_string_lossy()))
     }
 

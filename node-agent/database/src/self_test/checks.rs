@@ -56,7 +56,7 @@ pub(super) async fn run(
     };
     recorder.check(check::LEFTOVERS, &[], sweep).await;
     if !(may_drop && may_list) {
-        let rest = [check::SCRATCH].into_iter().chain(OF_AN_UPGRADE).chain(extras);
+        let rest = [check::SCRATCH].into_iter().chain(OF_AN_UPGRADE).chain(extras.checks());
         rest.for_each(|name| {
             recorder.skip(name, Outcome::NotTried, "nothing is created that may not be removed")
         });
