@@ -53,7 +53,7 @@ impl Secrets for Given {
 }
 
 /// The name in a SQLite database's directory that members open; the door `path-per-epoch` takes it away and gives it
-/// back (`database::sqlite`).
+/// back (`database::engines::sqlite`).
 const SQLITE_LINK: &str = "current";
 
 /// Where what serves opens a database that is a file; `None` for one with a server.
@@ -108,7 +108,7 @@ impl Engines {
         name: &DatabaseName,
         spec: &DatabaseSpec,
     ) -> Result<Arc<dyn DatabaseAdapter>, Failure> {
-        database::adapter(name, spec, &self.means).map(Arc::from)
+        database::dispatch::adapter(name, spec, &self.means).map(Arc::from)
     }
 
     /// The adapter of a database that the work names.
@@ -126,7 +126,7 @@ impl Engines {
         work: &Work,
         name: &DatabaseName,
     ) -> Result<Arc<dyn DatabaseAdapter>, Failure> {
-        let mut adapter = database::adapter(name, spec_of(&work.targets, name)?, &self.means)?;
+        let mut adapter = database::dispatch::adapter(name, spec_of(&work.targets, name)?, &self.means)?;
         if let Some(history) = History::from_inputs(&work.inputs, name) {
             adapter.set_history(history);
         }
