@@ -1,17 +1,20 @@
 //! The four products in the simulated cluster: their own profiles, with the parameters of their sample files.
 //!
 //! The simulated hosts know one pair of releases and one database. So a vendor's ladder gets these releases as its rungs, and
-//! User Workspace Manager has one database instead of three.
+//! User Workspace Manager and Prysm have one database instead of several.
 
 use crate::world::{LADDER, NEW, OLD, World};
-use lockkeeper_core::plan::ActionKind;
-
-const UWM: &str = include_str!("../../coordinator/core/profiles/uwm.toml");
-const PRYSM: &str = include_str!("../../coordinator/core/profiles/prysm-chc.toml");
+use lockkeeper_core::{plan::ActionKind, profile::BUILT_IN};
 
 /// The rungs in the vendors' profiles.
 const UWM_LADDER: &str = r#"["8.3", "8.4", "8.5", "8.6", "10.0", "10.1"]"#;
 const PRYSM_LADDER: &str = r#"["2.2", "2.3.1"], to = "2.7""#;
+
+/// The text of a built-in profile under another name.
+fn renamed(built_in: &str, name: &str) -> String {
+    let found = BUILT_IN.iter().find(|(file, _)| file.strip_suffix(".toml") == Some(built_in));
+    found.map_or("", |(_, text)| text).replace(&format!("{built_in:?}"), &format!("{name:?}"))
+}
 
 /// See the module.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -42,43 +45,40 @@ impl Product {
 
     /// The profile's text, if it is not the built-in one.
     pub fn profile(self) -> String {
-        let name = format!("\"{}\"", self.name());
         match self {
             Product::Alfresco | Product::Profisee => String::new(),
             // Its pages may take a minute, which would be most of a night here.
-            Product::Uwm => UWM
-                .replace("\"uwm\"", &name)
+            Product::Uwm => renamed("uwm-v2", self.name())
                 .replace(UWM_LADDER, &format!("{LADDER:?}"))
                 .replace("timeout = \"1min\"", "timeout = \"1s\""),
             Product::PrysmChc => {
                 let ladder = format!("[\"2.2\", {:?}], to = {:?}", OLD.0, NEW.0);
-                PRYSM.replace("\"prysm-chc\"", &name).replace(PRYSM_LADDER, &ladder)
+                renamed("prysm-chc-v2", self.name()).replace(PRYSM_LADDER, &ladder)
             }
         }
     }
 
-    /// Its sample file; a piece of it about the schema after the upgrade; and what stands there instead, before the version.
+    /// Its sample file; a piece of it; and what stands there instead, before the schema's version after the upgrade.
     const fn sample(self) -> (&'static str, &'static str, &'static str) {
+        const ONE_DATABASE: &str = "\n[parameters]\ndatabases = [\"main\"]\nschema.query = \"select schema from product\"\nschema.after = ";
         match self {
             Product::Alfresco => (
                 include_str!("../../deploy/sample/by-scripts/alfresco.toml"),
                 "after = \"10200\"",
                 "after = ",
             ),
-            Product::Uwm => (
-                include_str!("../../coordinator/core/tests/all/released/uwm.toml"),
-                "from product\"",
-                "from product\", after = ",
-            ),
+            Product::Uwm => {
+                (include_str!("../../deploy/sample/by-scripts/uwm.toml"), "\n[parameters]", ONE_DATABASE)
+            }
             Product::Profisee => (
                 include_str!("../../deploy/sample/by-scripts/profisee.toml"),
                 "# schema.query is optional",
                 "schema.query = \"select schema from product\"\nschema.after = ",
             ),
             Product::PrysmChc => (
-                include_str!("../../coordinator/core/tests/all/released/prysm-chc.toml"),
-                "after = \"27\"",
-                "after = ",
+                include_str!("../../deploy/sample/by-scripts/prysm-chc.toml"),
+                "\n[parameters]",
+                ONE_DATABASE,
             ),
         }
     }
@@ -86,6 +86,7 @@ impl Product {
     /// The simulated cluster's file with this product on it: members, policy, balancer and database stay.
     pub fn cluster(self, text: &str) -> String {
         let (sample, was, is) = self.sample();
+        let sample = sample.replace(was, &format!("{is}\"{}\"", NEW.1));
         let place = text.split_once("\n[parameters]").map_or(text, |(place, _)| place);
         let parameters = sample.split_once("\n[parameters]\n").map_or("", |(_, parameters)| parameters);
         let place = place.replace("\"generic\"", &format!("\"{}\"", self.name())).replacen(
@@ -93,7 +94,6 @@ impl Product {
             "{ site = \"a\", role = \"primary\" }",
             1,
         );
-        let parameters = parameters.replace(was, &format!("{is}\"{}\"", NEW.1));
         format!("{place}\n[parameters]\nsettle = \"400ms\"\n{parameters}")
     }
 

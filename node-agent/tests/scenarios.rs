@@ -11,7 +11,7 @@ use lockkeeper_agent::host::BUSY;
 use lockkeeper_core::{
     ids::{DatabaseName, StepId},
     plan::{Action, ActionKind, action::CopyFiles},
-    rollout::{Command, Status, StepPhase, left::LEFT_FEATURE},
+    rollout::{Command, Status, StepPhase},
 };
 use support::{
     group::{Behaviour, Log},
@@ -331,9 +331,7 @@ mod planted {
 fn saved_files_that_cannot_be_removed_are_tried_again_every_hour_until_they_are_gone() {
     let (mut after, end, _) = live(&fresh(), &Plot::default());
     assert_eq!(end, End::Finished);
-    let state = &mut after.log.state;
-    let upgrade = state.history.back().unwrap().id;
-    state.trust.feature_floor = LEFT_FEATURE;
+    let upgrade = after.log.state.history.back().unwrap().id;
     after.world.failing_removals = 2;
     let removals_within = |outside: &Outside, hours: u64| {
         let plot = Plot { hours: hours + 1, idle_seconds: hours * 3600 + 60, ..Plot::default() };

@@ -16,7 +16,7 @@ use lockkeeper_core::{
     observe::{DatabaseFacts, HostFacts},
     plan::ActionKind,
     profile::ProfileCatalog,
-    rollout::{Command, Envelope, Reply, State, apply},
+    rollout::{Command, Envelope, Reply, State, TrustCommand, apply, trust::FEATURE},
     stored,
     time::LogTime,
     version::Version,
@@ -51,15 +51,7 @@ pub fn start() -> Result<(Vec<MemberName>, State), String> {
         regrants: false,
         story: Story::Upgrade,
     };
-    let mut cluster = shape.cluster();
-    // The agents announce the first feature level, which lacks these defaults.
-    for (table, keys) in [
-        ("[policy]", "prefer_rolling = false\nsettle_in_service = false"),
-        ("[balancers.front]", "hold = false"),
-        ("[databases.main]", "backup_method = \"dump\""),
-    ] {
-        cluster.text = cluster.text.replace(table, &format!("{table}\n{keys}"));
-    }
+    let cluster = shape.cluster();
     let mut state = State::default();
     for entry in found::entries(&cluster, EPOCH_MS) {
         let envelope = stored::decode_envelope(&entry).map_err(|error| error.to_string())?;
@@ -71,7 +63,7 @@ pub fn start() -> Result<(Vec<MemberName>, State), String> {
         let command = Command::Announce {
             member: member.clone(),
             agent_version: "model".into(),
-            feature: 1,
+            feature: FEATURE,
             actions: ActionKind::ALL.into_iter().collect(),
         };
         commit(&mut state, None, command);
@@ -81,6 +73,7 @@ pub fn start() -> Result<(Vec<MemberName>, State), String> {
         let facts = HostFacts { version, databases: [(name, Ok(database))].into(), ..HostFacts::default() };
         looks.insert(member.clone(), Ok(facts));
     }
+    commit(&mut state, None, Command::Trust(TrustCommand::RaiseFloor { feature: FEATURE }));
     let read = read_cluster("cluster.toml", &cluster.text, &ProfileCatalog::built_in());
     let (spec, _) = read.map_err(|report| report.text())?;
     let text = cluster.text.clone();

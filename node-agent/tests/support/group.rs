@@ -18,7 +18,10 @@ use lockkeeper_core::{
     plan::{Action, ActionKind, Plan, StepValue},
     rollout::{
         Assignment, Command, Envelope, Facts, MemberSight, OutcomeResult, Reply, State, Status, StepPhase,
-        apply, assignments_for, command::Enrol, next,
+        apply, assignments_for,
+        command::Enrol,
+        next,
+        trust::{FEATURE, TrustCommand},
     },
     time::{BootTime, LogTime},
 };
@@ -86,12 +89,12 @@ impl Log {
             self.must(Command::Announce {
                 member,
                 agent_version: "test".into(),
-                feature: 1,
+                feature: FEATURE,
                 actions: ActionKind::ALL.into_iter().collect(),
             });
         }
+        self.must(Command::Trust(TrustCommand::RaiseFloor { feature: FEATURE }));
         self.must(Command::SetCluster { text, profile: String::new(), spec: Box::new(spec) });
-        self.state.trust.feature_floor = plan.feature();
         self.must(Command::Apply { plan: Box::new(plan), skipped: [].into(), start_at: None });
     }
 

@@ -18,7 +18,7 @@ const SAMPLE: &str = const_format::str_replace!(
     ),
     "on_failure       = \"rollback\"            # or \"halt\": wait for an operator\n\
      keep_upgrades    = 2                     # older backups and releases are removed\n",
-    "on_failure = \"halt\"\nprefer_rolling = false\nsettle_in_service = false\n"
+    "on_failure = \"halt\"\n"
 );
 
 /// What n1, the agent under test, has to do beside its own host.
@@ -36,13 +36,9 @@ pub fn sample(role: Role) -> (String, ClusterSpec, Plan) {
         Role::Upgrader => (r#"["n1"]"#, r#"["db1"]"#),
         Role::Executor => (r#"["db1"]"#, r#"["n1"]"#),
     };
-    // The group's agents announce the first feature level, which has neither a hold nor another backup method.
     let text = SAMPLE
-        .replace(r#"executors = ["db1", "n1"]"#, &format!("executors = {balancer}\nhold = false"))
-        .replace(
-            r#"executors      = ["db1", "n3"]"#,
-            &format!("executors = {database}\nbackup_method = \"dump\""),
-        )
+        .replace(r#"executors = ["db1", "n1"]"#, &format!("executors = {balancer}"))
+        .replace(r#"executors      = ["db1", "n3"]"#, &format!("executors = {database}"))
         .replace("resumes  = false", "resumes  = true")
         .replace("four_eyes        = true", "four_eyes        = false")
         .replace("approvals        = 1", "approvals        = 0");
