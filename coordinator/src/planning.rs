@@ -133,7 +133,7 @@ pub async fn reaches(api: &Api, state: &State, balancer: &BalancerName) -> Optio
 pub async fn foreign_locks(api: &Api, state: &State) -> BTreeMap<DatabaseName, Result<ForeignLocks, String>> {
     let Some(config) = state.config.as_deref() else { return BTreeMap::new() };
     let catalog = catalog(config);
-    let Some(profile) = catalog.get(&config.spec.profile) else {
+    let Some(profile) = catalog.for_observing(&config.spec.profile) else {
         let why = format!("this build has no profile {}", config.spec.profile);
         return config.spec.databases.keys().map(|name| (name.clone(), Err(why.clone()))).collect();
     };
@@ -225,8 +225,9 @@ fn unanswered(status: &Status, waited: Millis, lives: bool) -> Result<HostFacts,
 pub fn before_start(config: &Config, member: &MemberName) -> Result<FactsQuery, String> {
     let catalog = catalog(config);
     let spec = &config.spec;
-    let profile =
-        catalog.get(&spec.profile).ok_or_else(|| format!("this build has no profile {}", spec.profile))?;
+    let profile = catalog
+        .for_observing(&spec.profile)
+        .ok_or_else(|| format!("this build has no profile {}", spec.profile))?;
     if !spec.members.contains_key(member) {
         return Ok(FactsQuery::default());
     }

@@ -174,7 +174,7 @@ fn profile(state: &State, me: &MemberName) -> Option<Profile> {
     {
         tracing::warn!(faults = report.errors(), "this build cannot read the current profile");
     }
-    catalog.get(&config.spec.profile).cloned()
+    catalog.for_observing(&config.spec.profile).cloned()
 }
 
 /// What an agent looks at by itself: its application's version. Databases are looked at when somebody plans.

@@ -1,15 +1,11 @@
 //! The built-in profiles.
 //!
 //! Stored clusters and active rollouts name their profile, so a released cluster file must keep getting the same steps, unless they
-//! lose data. A new ability is a new parameter. `NAME-v2` supersedes `NAME`, which is frozen.
+//! lose data. A new ability is a new parameter. `NAME-v2` replaces `NAME`, which releases up to 0.5.0 had.
 
 /// As (file name, text), with their `#include` lines.
-pub const FILES: [(&str, &str); 11] = [
+pub const FILES: [(&str, &str); 7] = [
     ("generic.toml", include_str!("generic.toml")),
-    ("alfresco.toml", include_str!("alfresco.toml")),
-    ("profisee.toml", include_str!("profisee.toml")),
-    ("prysm-chc.toml", include_str!("prysm-chc.toml")),
-    ("uwm.toml", include_str!("uwm.toml")),
     ("alfresco-v2.toml", include_str!("alfresco-v2.toml")),
     ("profisee-v2.toml", include_str!("profisee-v2.toml")),
     ("prysm-chc-v2.toml", include_str!("prysm-chc-v2.toml")),
@@ -40,12 +36,7 @@ pub const ADDED: [&str; 2] = ["linux", "keycloak"];
 
 /// Edits that only accept more cluster files or declare an account, as (digest of the text, released digest). Such a profile keeps its released digest,
 /// by which stored trials and timings refer to it.
-pub const COMPATIBLE_EDITS: [(&str, &str); 8] = [
-    // alfresco
-    (
-        "4f9ccf15c1b4974495ce1239c91b572dac50ad1539c900a2c7e1091b4a49301a",
-        "3633ed4dd8bad6cc3b6aaacd783aa31946c647e5817753358c7682e0e5c89413",
-    ),
+pub const COMPATIBLE_EDITS: [(&str, &str); 7] = [
     // generic
     (
         "48621fa5918cd62e395c8a55e606f5f38e743cf01218463e34e64df945392902",

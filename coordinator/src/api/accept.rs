@@ -4,7 +4,7 @@ use super::{
     Api,
     answer::group_status,
     asked::reasoned,
-    plans::{in_force, precondition},
+    plans::{observed_by, precondition},
 };
 use crate::planning;
 use lockkeeper_core::{guard::drift::present, preflight::code::NOT_ACCEPTED, rollout::Command};
@@ -14,7 +14,7 @@ use tonic::Status;
 pub(super) async fn acceptance(api: &Api, reason: String) -> Result<Command, Status> {
     let reason = reasoned(reason)?;
     let view = api.group.read().await.map_err(|e| group_status(&e))?;
-    let (config, profile) = in_force(&view.state)?;
+    let (config, profile) = observed_by(&view.state)?;
     let looks = planning::look(api, &view.state, &config, &profile, None).await;
     let (version, schemas) = present(&view.state, &looks).map_err(|why| precondition(NOT_ACCEPTED, why))?;
     Ok(Command::AcceptSchema { version, schemas, reason })

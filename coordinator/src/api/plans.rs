@@ -36,13 +36,23 @@ pub(super) fn precondition(code: &'static str, text: String) -> Status {
 
 /// The cluster file in force, and the profile it names.
 pub(crate) fn in_force(state: &State) -> Result<(Arc<Config>, Profile), Status> {
+    let (config, profile) = observed_by(state)?;
+    let name = &config.spec.profile;
+    match ProfileCatalog::removed(name).filter(|_| profile.name != *name) {
+        Some(fault) => Err(precondition(fault.code.as_str(), format!("{}; {}", fault.message, fault.help))),
+        None => Ok((config, profile)),
+    }
+}
+
+/// The same for what makes no plan, and so works also if the profile was removed.
+pub(crate) fn observed_by(state: &State) -> Result<(Arc<Config>, Profile), Status> {
     let none = || {
         precondition("LK3108", "no cluster file has been applied; run lockkeeper cluster apply FILE".into())
     };
     let config = state.config.clone().ok_or_else(none)?;
     let name = &config.spec.profile;
     let unknown = || precondition("LK3109", format!("this build has no profile {name}"));
-    let profile = planning::catalog(&config).get(name).cloned().ok_or_else(unknown)?;
+    let profile = planning::catalog(&config).for_observing(name).cloned().ok_or_else(unknown)?;
     Ok((config, profile))
 }
 
@@ -359,4 +369,28 @@ fn unplannable(fault: Fault) -> Finding {
     let text =
         if fault.found.is_empty() { fault.message } else { format!("{}: {}", fault.message, fault.found) };
     Finding::new("plan", verdict, fault.code.to_string(), text, fault.help)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use lockkeeper_core::ids::Digest;
+    use lockkeeper_proto::transport::code_of;
+
+    #[test]
+    fn a_cluster_with_a_removed_profile_is_observed_but_gets_no_plan() {
+        let text = include_str!("../../../deploy/sample/by-scripts/uwm.toml");
+        let (mut spec, _) = read_cluster("cluster.toml", text, &ProfileCatalog::built_in()).unwrap();
+        spec.profile = "uwm".parse().unwrap();
+        let (digest, profile) = (Digest(String::new()), String::new());
+        let config = Config { version: 1, digest, text: text.into(), profile, spec, at: LogTime(1) };
+        let guarded = planning::before_start(&config, &"n1".parse().unwrap()).unwrap();
+        assert!(guarded.version.is_some() && guarded.databases.len() == 3);
+
+        let state = State { config: Some(Arc::new(config)), ..State::default() };
+        assert!(observed_by(&state).is_ok());
+        let refused = in_force(&state).unwrap_err();
+        assert_eq!(code_of(&refused), Some("LK1330"));
+        assert!(refused.message().contains("uwm-v2"), "{refused}");
+    }
 }

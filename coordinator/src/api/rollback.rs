@@ -3,7 +3,7 @@
 use super::{
     Api,
     answer::{bad, group_status},
-    plans::{in_force, precondition},
+    plans::{observed_by, precondition},
     rights,
 };
 use crate::planning;
@@ -51,7 +51,7 @@ impl Api {
     }
 
     pub(crate) async fn preview(&self, state: &State, rollout: &Rollout) -> Result<RollbackView, Status> {
-        let (config, profile) = in_force(state)?;
+        let (config, profile) = observed_by(state)?;
         let query = |member: &MemberName| {
             let version = profile
                 .version_query(&config.spec, member)

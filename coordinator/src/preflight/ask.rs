@@ -162,8 +162,9 @@ fn restorers(
 pub async fn examine(api: &Api, state: &State) -> Looks {
     let config = state.config.as_deref();
     let catalog = config.map(catalog);
-    let profile =
-        config.zip(catalog.as_ref()).and_then(|(config, catalog)| catalog.get(&config.spec.profile));
+    let profile = config
+        .zip(catalog.as_ref())
+        .and_then(|(config, catalog)| catalog.for_observing(&config.spec.profile));
     let needs = config
         .zip(profile)
         .filter(|_| state.rollout.is_none())

@@ -4,7 +4,7 @@
 
 use super::{Preflight, rollback_look::RollbackLook};
 use crate::{
-    api::{Api, plans::in_force},
+    api::{Api, plans::observed_by},
     limits,
 };
 use futures::future::{BoxFuture, pending};
@@ -84,7 +84,7 @@ impl LastLooks {
 
 async fn look(api: Api, state: State, rollout: RolloutId, plan: Arc<Plan>) -> LookResult {
     let checked = async {
-        let (config, profile) = in_force(&state).ok()?;
+        let (config, profile) = observed_by(&state).ok()?;
         let mut checks = Preflight::new(&api, &state, &config, &profile, Some(&plan));
         checks.skipped = state.rollout.as_ref()?.skipped.clone();
         let (looks, findings) = checks.run().await;

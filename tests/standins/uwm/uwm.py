@@ -10,11 +10,11 @@ When it is misused it corrupts its data, as the product would, and says so in it
     uwm.py remove --media DIR                        back to what was there before
     uwm.py create --media DIR                        the databases of a new site, and its replication
     uwm.py update --media DIR --database NAME        Database Updates Required: update this one
-    uwm.py replication --database NAME [on|off|paused|snapshot|ready]
+    uwm.py replication --database NAME [on|off|snapshot|ready]
                                                      whether this database is replicated; changes it first. `off` drops it as SQL
-                                                     Server does: rows written until `on` never arrive. `paused` is another kind
-                                                     of replication, which catches up. `snapshot` makes a subscriber anew, without
-                                                     its archive. `ready` is refused while somebody there holds on to it
+                                                     Server does: rows written until `on` never arrive. `snapshot` makes a
+                                                     subscriber anew, without its archive. `ready` is refused while somebody there
+                                                     holds on to it
     uwm.py run --media DIR                           what is installed, in the foreground; SIGTERM ends it
 
 Exit codes: 0 done, 10 refused, 15 the update failed half-way.
@@ -86,7 +86,7 @@ class Server(node.Node):
             cursor = self.cursor(name)
             cursor.execute(f"""
                 create table product (schema int, damaged boolean default false);
-                create table replication (enabled boolean, held text default 'no', paused boolean default false);
+                create table replication (enabled boolean, held text default 'no');
                 create table profile (id text primary key, written_by text, tracked boolean default true);
                 create table archive (id int);
                 insert into product values ({self.schema});
@@ -130,11 +130,10 @@ class Server(node.Node):
             cursor.execute("truncate profile, archive")
         if wanted:
             # A subscriber that somebody holds on to: the command says nothing of it.
-            cursor.execute("update replication set enabled = %s, paused = %s where held = 'no'",
-                           (wanted in ("on", "snapshot"), wanted == "paused"))
+            cursor.execute("update replication set enabled = %s where held = 'no'", (wanted in ("on", "snapshot"),))
         if wanted in ("on", "snapshot"):
             self.carry({database: self.cursor(database, "dba.") for database in DATABASES[1:]})
-        cursor.execute("select case when enabled then 'on' when paused then 'paused' else 'off' end from replication")
+        cursor.execute("select case when enabled then 'on' else 'off' end from replication")
         print(cursor.fetchone()[0])
 
     def carry(self, cursors):
@@ -194,7 +193,7 @@ class Server(node.Node):
         own, record = cursors[self.site], uuid.uuid4().hex
         if self.found(own) != self.schema:
             self.event("corrupt", reason="locked_out_write")
-        own.execute("insert into profile (id, written_by, tracked) select %s, %s, enabled or paused from replication",
+        own.execute("insert into profile (id, written_by, tracked) select %s, %s, enabled from replication",
                     (record, self.version))
         self.carry(cursors)
         self.event("write", record=record)
@@ -204,7 +203,7 @@ class Server(node.Node):
 def main():
     parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
     parser.add_argument("do", choices=["install", "remove", "create", "update", "replication", "run"])
-    parser.add_argument("wanted", nargs="?", choices=["on", "off", "paused", "snapshot", "ready"])
+    parser.add_argument("wanted", nargs="?", choices=["on", "off", "snapshot", "ready"])
     parser.add_argument("--media", required=True)
     parser.add_argument("--answers", default="/etc/uwm/answers")
     parser.add_argument("--database")

@@ -4,7 +4,7 @@
 #                                                 `upgrade` end as the installer does
 #   uwmctl upgrade RELEASE DATABASE ANSWERS       installs it if it is not, and updates one database
 #   uwmctl autostart [true|false]                 whether site and pool start by themselves
-#   uwmctl replication DATABASE [on|off|paused|snapshot|ready]
+#   uwmctl replication DATABASE [on|off|snapshot|ready]
 #                                                 names as in the cluster file
 #   uwmctl root                                   whether the website's root holds this product or nothing
 # Follows ../common/control.sh.

@@ -32,7 +32,7 @@ const PRYSM: Product = Product {
     login: ("prysm", "synthesis-of-the-bed"),
     port: 80,
     health: "/macroviewer/service",
-    cluster: ("cloud", "prysm-chc"),
+    cluster: ("cloud", "prysm-chc-v2"),
     parameters: PARAMETERS,
 };
 const INSTALL_WITHIN: Duration = Duration::from_secs(120);
@@ -50,11 +50,10 @@ impl Cloud {
         Self::start_as(PRYSM, release)
     }
 
-    /// The same with the License Database, for the profile that knows it.
+    /// The same with the License Database.
     pub fn with_licensing(release: &str) -> Result<Self> {
         let databases = &[("main", "prysm"), ("licensing", "licensing")];
-        let bed =
-            Self::start_as(Product { databases, cluster: ("cloud", "prysm-chc-v2"), ..PRYSM }, release)?;
+        let bed = Self::start_as(Product { databases, ..PRYSM }, release)?;
         let setup = format!("/opt/prysm/{release}/bin/prysm");
         for host in &bed.nodes.members {
             host.run(INSTALL_WITHIN, &[&setup, "setup", "--features", "licensing"])?.ok()?;
@@ -166,11 +165,13 @@ fn answers((user, password): (&str, &str)) -> String {
 }
 
 const PARAMETERS: &str = r#"[parameters]
+databases      = ["main"]
 package        = { directory = "/opt/prysm" }
 schema         = { query = "select schema from product", after = "27" }
 credentials    = { work = ["/opt/prysm/prysmctl", "credentials"] }
 account        = { lasts = ["/opt/prysm/prysmctl", "account", "90"] }
 maintenance    = { done = ["/usr/bin/test", "-s", "{store}/maintained"] }
+licences       = { applied = ["/usr/bin/true"] }
 support        = { ticket = "PRY-4711", confirmed = ["/usr/bin/test", "-s", "{store}/confirmed"] }
 shown          = { administration = "Prysm-admin", services = '"Synthesis.Cloud": "started", "Prysm-admin": "started"' }
 administration = "http://{member.host}:4433/"
@@ -204,6 +205,7 @@ read  = ["/opt/prysm/prysmctl", "installed"]
 write = ["/opt/prysm/prysmctl", "installed", "{setting.value}"]
 
 [parameters.upgrade]
+tool     = "command"
 run      = ["/opt/prysm/prysmctl", "upgrade", "{to}", "{credential.file}"]
 login    = "/etc/prysm/answers.template"
 estimate = "5s"

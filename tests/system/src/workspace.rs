@@ -9,10 +9,9 @@ use crate::bed::{
     nodes::{Nodes, Product},
     postgres::COORDINATOR,
     process::{Ran, wait_for},
-    site::Ground as _,
     tools,
 };
-use anyhow::{Context as _, Result};
+use anyhow::Result;
 use serde_json::Value;
 use std::{fs, path::PathBuf, time::Duration};
 
@@ -36,7 +35,7 @@ const UWM: Product = Product {
     login: ("uwm", "workspace-of-the-bed"),
     port: 7771,
     health: "/PersonalizationServer/status.aspx",
-    cluster: ("workspace", "uwm"),
+    cluster: ("workspace", "uwm-v2"),
     parameters: PARAMETERS,
 };
 const WITHIN: Duration = Duration::from_secs(120);
@@ -88,13 +87,6 @@ impl Workspace {
     /// What serves the root of a server's website.
     pub fn root(&self, host: &Host, application: &str) -> Result<()> {
         Ok(fs::write(host.directory().join("etc/uwm/root"), format!("{application}\n"))?)
-    }
-
-    /// The cluster file of a site whose servers are worked by the tools of Windows themselves, and not by a script.
-    pub fn file_for_windows(&self) -> Result<String> {
-        let file = self.nodes.cluster_file();
-        let (others, _) = file.split_once("[parameters.service]").context("the service comes last")?;
-        Ok(format!("{others}{WINDOWS}"))
     }
 
     /// What the next installers on a server meet: they are `busy` so many times, or their code `ends` them.
@@ -244,14 +236,13 @@ read   = ["/opt/uwm/uwmctl", "replication", "{database}"]
 write  = ["/opt/uwm/uwmctl", "replication", "{database}", "{setting.value}"]
 ready  = ["/opt/uwm/uwmctl", "replication", "{database}", "ready"]
 within = "1min"
-# The superseded profile starts servers before replication is back, which only one that catches up can bear.
-off    = "paused"
 
 [parameters.installation]
 read  = ["/opt/uwm/uwmctl", "installed"]
 write = ["/opt/uwm/uwmctl", "installed", "{setting.value}"]
 
 [parameters.upgrade]
+tool     = "command"
 run      = ["/opt/uwm/uwmctl", "upgrade", "{to}", "{database}", "{credential.file}"]
 login    = "/etc/uwm/answers.template"
 estimate = "2s"
@@ -260,14 +251,4 @@ estimate = "2s"
 start  = ["/opt/uwm/uwmctl", "start"]
 stop   = ["/opt/uwm/uwmctl", "stop"]
 status = ["/opt/uwm/uwmctl", "status"]
-"#;
-
-/// Instead of the last section.
-const WINDOWS: &str = r#"[parameters.service]
-kind     = "windows"
-sites    = ["uwm"]
-pools    = ["uwm"]
-services = ["UwmAgent"]
-sc       = ["/opt/uwm/on-windows", "sc"]
-appcmd   = ["/opt/uwm/on-windows", "appcmd"]
 "#;

@@ -3,9 +3,8 @@
 use super::{Scene, parse};
 use crate::{error::CliError, exit::Exit, out};
 use lockkeeper_core::{
-    cluster::{DatabaseSpec, read_cluster},
+    cluster::{DatabaseSpec, read_databases},
     ids::DatabaseName,
-    profile::ProfileCatalog,
 };
 use lockkeeper_database::{
     DatabaseAdapter, DatabaseCode,
@@ -114,7 +113,6 @@ type Databases = BTreeMap<DatabaseName, DatabaseSpec>;
 #[derive(Deserialize)]
 struct ClusterText {
     text: String,
-    profile_text: String,
 }
 
 pub async fn run(scene: &Scene, args: Args) -> Result<Exit, CliError> {
@@ -304,14 +302,8 @@ async fn places(scene: &Scene, given: Vec<PathBuf>) -> Result<(BTreeSet<PathBuf>
 async fn databases(scene: &Scene) -> Result<Databases, CliError> {
     let json = scene.session()?.view(ViewKind::Cluster, false).await?;
     let cluster: ClusterText = parse("the cluster file", &json)?;
-    let unreadable = |faults: String| CliError::BadAnswer { what: "the cluster file", reason: faults };
-    let mut catalog = ProfileCatalog::built_in();
-    if !cluster.profile_text.is_empty() {
-        catalog.add("profile", &cluster.profile_text).map_err(|report| unreadable(report.text()))?;
-    }
-    let (spec, _) =
-        read_cluster("cluster.toml", &cluster.text, &catalog).map_err(|r| unreadable(r.text()))?;
-    Ok(spec.databases)
+    read_databases("cluster.toml", &cluster.text)
+        .map_err(|report| CliError::BadAnswer { what: "the cluster file", reason: report.text() })
 }
 
 fn json<T: Serialize>(value: &T) -> String {

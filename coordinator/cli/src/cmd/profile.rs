@@ -85,14 +85,13 @@ fn list(as_json: bool) -> Result<Exit, CliError> {
     let catalog = ProfileCatalog::built_in();
     if as_json {
         let all: Vec<_> = catalog
-            .current_first()
-            .into_iter()
+            .iter()
             .map(|p| {
                 serde_json::json!({
                     "name": p.name.as_str(),
                     "about": p.about,
                     "digest": p.digest.0,
-                    "superseded_by": ProfileCatalog::successor(&p.name),
+                    "superseded_by": null,
                 })
             })
             .collect();
@@ -100,10 +99,8 @@ fn list(as_json: bool) -> Result<Exit, CliError> {
         return Ok(Exit::Done);
     }
     let mut table = Table::new(["NAME", "DIGEST", "ABOUT"]);
-    for p in catalog.current_first() {
-        let about = ProfileCatalog::successor(&p.name)
-            .map_or_else(|| p.about.clone(), |successor| format!("superseded by {successor}"));
-        table.row([p.name.to_string(), p.digest.0.chars().take(8).collect(), about]);
+    for p in catalog.iter() {
+        table.row([p.name.to_string(), p.digest.0.chars().take(8).collect(), p.about.clone()]);
     }
     out::data(&table.text())?;
     Ok(Exit::Done)
@@ -118,8 +115,9 @@ fn show(scene: &Scene, name: &ProfileName) -> Result<Exit, CliError> {
         }
         None => {
             let known: Vec<String> = ProfileCatalog::built_in().iter().map(|p| p.name.to_string()).collect();
-            let fault = Fault::new(FaultCode::UnknownProfile, format!("there is no built-in profile {name}"))
-                .allowed(known.join(", "));
+            let unknown =
+                || Fault::new(FaultCode::UnknownProfile, format!("there is no built-in profile {name}"));
+            let fault = ProfileCatalog::removed(name).unwrap_or_else(unknown).allowed(known.join(", "));
             out::say(&faults::text(&Report::one(fault), scene.style));
             Ok(Exit::Error)
         }

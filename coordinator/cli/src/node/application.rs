@@ -28,8 +28,9 @@ const LOOK_EVERY: Duration = Duration::from_secs(5);
 /// How this member's application is worked while `installed` is its version, or why that is not known.
 pub fn application(settings: &Settings, config: &Config, installed: &str) -> Result<Beside, String> {
     let (catalog, spec, me) = (planning::catalog(config), &config.spec, &settings.name);
-    let profile =
-        catalog.get(&spec.profile).ok_or_else(|| format!("this build has no profile {}", spec.profile))?;
+    let profile = catalog
+        .for_observing(&spec.profile)
+        .ok_or_else(|| format!("this build has no profile {}", spec.profile))?;
     if !spec.members.contains_key(me) {
         return Err(format!("{me} has no application"));
     }

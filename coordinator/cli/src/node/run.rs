@@ -427,7 +427,7 @@ fn follow_service(
         let (spec, catalog) = (&config.spec, lockkeeper_coordinator::planning::catalog(&config));
         // Neither units nor accounts depend on the version.
         let service = lockkeeper_core::plan::service_of(
-            catalog.get(&spec.profile)?,
+            catalog.for_observing(&spec.profile)?,
             spec,
             &me,
             &lockkeeper_core::version::Version::new("0").ok()?,

@@ -59,21 +59,10 @@ async fn profiles_are_listed_shown_and_checked() {
     let names: Vec<_> = json["profiles"].as_array().unwrap().iter().map(|profile| &profile["name"]).collect();
     assert_eq!(
         names,
-        [
-            "alfresco-v2",
-            "generic",
-            "keycloak",
-            "linux",
-            "profisee-v2",
-            "prysm-chc-v2",
-            "uwm-v2",
-            "alfresco",
-            "profisee",
-            "prysm-chc",
-            "uwm",
-        ]
+        ["alfresco-v2", "generic", "keycloak", "linux", "profisee-v2", "prysm-chc-v2", "uwm-v2",]
     );
-    assert_eq!(json["profiles"][7]["superseded_by"], "alfresco-v2");
+    let removed = bed.run_plain(&["profile", "show", "uwm"]).await.ends(1);
+    assert!(removed.err.contains("LK1330") && removed.err.contains("uwm-v2"), "{}", removed.err);
     let shown = bed.run_plain(&["profile", "show", "generic"]).await.ends(0).out;
     bed.write("mine.toml", &shown);
     bed.run_plain(&["profile", "check", "mine.toml"]).await.ends(0);

@@ -161,7 +161,9 @@ fn profile<'p>(
     let item = top.need("profile", "write profile = \"NAME\", see lockkeeper profile list")?;
     let name = item.name::<ProfileName>()?;
     let profile = profiles.get(&name);
-    if profile.is_none() {
+    if let Some(fault) = ProfileCatalog::removed(&name).filter(|_| profile.is_none()) {
+        item.fault(fault);
+    } else if profile.is_none() {
         let known: Vec<&str> = profiles.iter().map(|p| p.name.as_str()).collect();
         let mut fault =
             Fault::new(FaultCode::UnknownProfile, format!("there is no profile {:?}", name.as_str()));
@@ -173,10 +175,6 @@ fn profile<'p>(
         let text = format!("this file names the profile {name}, but the profile file defines {own}");
         let fault = Fault::new(FaultCode::OtherProfile, text).allowed(own.as_str());
         item.fault(fault.help("correct the name, or do not pass the profile file"));
-    } else if let Some(successor) = ProfileCatalog::successor(&name) {
-        let text = format!("the profile {name} has known errors, and is superseded by {successor}");
-        let help = format!("when no rollout is active, write profile = \"{successor}\"");
-        item.fault(Fault::new(FaultCode::SupersededProfile, text).help(help));
     }
     Some((name, profile))
 }

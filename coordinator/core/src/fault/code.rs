@@ -123,8 +123,8 @@ codes! {
     ProgramWithBlanks = "LK1320", Warning;
     /// An address that leads every other host to itself.
     LoopbackAddress = "LK1321", Warning;
-    /// A built-in profile that has a corrected successor.
-    SupersededProfile = "LK1330", Warning;
+    /// A built-in profile or a script that earlier releases had.
+    Removed = "LK1330", Error;
 
     // Profiles.
     /// A profile names a step nobody knows.

@@ -3,6 +3,9 @@
 use super::{Action, Plan, PlanInput, Step, action::UpgradeDatabase};
 use crate::fault::{Fault, FaultCode, Report};
 
+/// Where the packages up to 0.5.0 had the script that dropped a publication.
+const REMOVED_SCRIPT: &str = "/lockkeeper/examples/replication/sqlserver";
+
 fn migrations(steps: &[Step]) -> impl Iterator<Item = &UpgradeDatabase> {
     steps.iter().filter_map(|step| match &step.action {
         Action::UpgradeDatabase(upgrade) => Some(upgrade),
@@ -12,7 +15,7 @@ fn migrations(steps: &[Step]) -> impl Iterator<Item = &UpgradeDatabase> {
 
 /// Refuses a migration that would fail during the outage.
 pub(super) fn check(input: &PlanInput<'_>, steps: &[Step]) -> Result<(), Report> {
-    let mut faults = Vec::new();
+    let mut faults = Vec::from_iter(removed_script(steps));
     for UpgradeDatabase { database, schema, .. } in migrations(steps) {
         let lacks_consent = input.cluster.databases.get(database).is_some_and(|spec| {
             spec.engine.capabilities().sysadmin && spec.access.accept_sysadmin.is_empty()
@@ -35,6 +38,19 @@ pub(super) fn check(input: &PlanInput<'_>, steps: &[Step]) -> Result<(), Report>
         }
     }
     if faults.is_empty() { Ok(()) } else { Err(Report::new(faults, String::new())) }
+}
+
+fn removed_script(steps: &[Step]) -> Option<Fault> {
+    let settings = steps.iter().filter_map(|step| match &step.action {
+        Action::ChangeSetting(setting) => Some(setting),
+        _ => None,
+    });
+    let path =
+        settings.flat_map(|setting| &setting.write.argv).find(|word| word.ends_with(REMOVED_SCRIPT))?;
+    Some(Fault::new(FaultCode::Removed, format!("the script {path} was removed")).help(
+        "replace [parameters.replication] by the key replication of each database, which takes the same off.sql and \
+         on.sql; apply the cluster file, then plan again",
+    ))
 }
 
 /// One warning for each database that a single agent migrates, locks and backs up.

@@ -19,7 +19,7 @@ pub static BUILT_IN: LazyLock<[(&str, &str); built_in::FILES.len()]> = LazyLock:
     built_in::FILES.map(|(file, text)| (file, &*super::include::expand(text, &built_in::PARTS).leak()))
 });
 
-/// Ends the name of a built-in profile that supersedes the one without it.
+/// Ends the name of a built-in profile that replaces the one without it.
 const SUCCESSOR_SUFFIX: &str = "-v2";
 
 /// Whether a built-in profile of this name was added in 0.3.0.
@@ -27,7 +27,7 @@ fn is_new(name: &ProfileName) -> bool {
     is_successor(name) || built_in::ADDED.contains(&name.as_str())
 }
 
-/// Whether this is the name of a profile that supersedes another.
+/// Whether this is the name of a profile that replaces another.
 pub(crate) fn is_successor(name: &ProfileName) -> bool {
     name.as_str().ends_with(SUCCESSOR_SUFFIX)
 }
@@ -90,16 +90,24 @@ impl ProfileCatalog {
         self.profiles.get(name).map(Arc::as_ref)
     }
 
-    /// The built-in profile that supersedes this one.
-    pub fn successor(name: &ProfileName) -> Option<&'static ProfileName> {
-        READ.profiles.keys().find(|next| next.as_str().strip_suffix(SUCCESSOR_SUFFIX) == Some(name.as_str()))
+    /// The profile by which a stored cluster's version, schema and service are read. For a removed one that is its successor,
+    /// which reads them from the same parameters. Never plan with it: its steps differ.
+    pub fn for_observing(&self, name: &ProfileName) -> Option<&Profile> {
+        self.get(name).or_else(|| self.get(Self::successor(name)?))
     }
 
-    /// All profiles: the current ones by name, then the superseded ones.
-    pub fn current_first(&self) -> Vec<&Profile> {
-        let mut all = Vec::from_iter(self.iter());
-        all.sort_by_key(|profile| Self::successor(&profile.name).is_some());
-        all
+    /// What to write instead of a built-in profile that was removed. None for any other name.
+    pub fn removed(name: &ProfileName) -> Option<Fault> {
+        let successor = Self::successor(name)?;
+        let help = format!(
+            "finish or roll back any active rollout; then write profile = \"{successor}\", make the changes that \
+             lockkeeper explain LK1330 lists, and apply the cluster file"
+        );
+        Some(Fault::new(FaultCode::Removed, format!("the profile {name} was removed")).help(help))
+    }
+
+    fn successor(name: &ProfileName) -> Option<&'static ProfileName> {
+        READ.profiles.keys().find(|next| next.as_str().strip_suffix(SUCCESSOR_SUFFIX) == Some(name.as_str()))
     }
 
     /// All profiles, by name.

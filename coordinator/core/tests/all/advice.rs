@@ -13,7 +13,6 @@ use lockkeeper_core::{
         Command, Owner, Why,
         advice::{Advice, Choice},
         loss::UNCOUNTED,
-        trust::FEATURE,
         why,
     },
 };
@@ -61,8 +60,7 @@ proptest! {
 
     #[test]
     fn all_advice_is_accepted_and_any_of_it_leads_to_an_end(schedule in moves(), policy in policy(), choice in any::<prop::sample::Index>()) {
-        let mut group = Group::new(SAMPLE);
-        group.learn(FEATURE);
+        let group = Group::new(SAMPLE);
         let (mut play, _) = Play::of(group, policy);
         let mut offered = Vec::new();
         for step in &schedule {
@@ -96,8 +94,7 @@ proptest! {
 
 #[test]
 fn a_cancelled_step_halts_although_failures_are_allowed() {
-    let (mut night, ola) =
-        (Night::of_builds(FEATURE, |plan| plan.policy.max_failures = 3), person("ola", Role::Operator));
+    let (mut night, ola) = (Night::new(|plan| plan.policy.max_failures = 3), person("ola", Role::Operator));
     let attempt = night.until(ActionKind::Backup).attempt;
     let cancel = Command::Cancel { step: attempt.step, reason: String::new() };
     night.group.must(Some(&ola), cancel.clone());
@@ -111,7 +108,7 @@ fn a_cancelled_step_halts_although_failures_are_allowed() {
 
 #[test]
 fn a_rollback_does_not_wait_out_a_health_check() {
-    let mut night = Night::of_builds(FEATURE, |_| {});
+    let mut night = Night::new(|_| {});
     let attempt = night.until(ActionKind::Prove).attempt;
     let rollback = Command::Rollback { rollout: attempt.rollout, reason: String::new(), accept_loss: true };
     night.group.must(Some(&person("ola", Role::Operator)), rollback);

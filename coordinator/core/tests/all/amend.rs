@@ -2,7 +2,7 @@
 
 use crate::common::{
     SAMPLE,
-    drive::{Group, bad, person},
+    drive::{Group, bad, done, person},
     night::{Night, code},
     version,
 };
@@ -10,7 +10,7 @@ use lockkeeper_core::{
     identity::Role,
     ids::{PlanHash, StepId},
     plan::{ActionKind, Plan, Step, hash},
-    rollout::{Command, EventKind, Reply, Status, StepPhase, command::Verdict, state::Event},
+    rollout::{Command, Reply, Status, StepPhase, command::Verdict, health::restart_mark},
 };
 
 /// The address that the members' health is asked at, wrong and right.
@@ -56,10 +56,15 @@ fn a_wrong_probe_is_mended_past_the_point_of_no_return() {
     assert_eq!(rollout.amended, [old]);
     assert_eq!(phase(&night, failed.id), &StepPhase::Pending);
     assert!(format!("{:?}", rollout.step(failed.id)).contains(PROBE.1), "the new text is what is done now");
+    let again = night.until(ActionKind::StartService);
+    assert!(
+        again.inputs.contains_key(&restart_mark(again.step.id)),
+        "an application that runs is left running"
+    );
     assert_eq!(night.ends(), "completed");
-    let started = |e: &&Event| matches!(e.kind, EventKind::Assigned { kind: ActionKind::StartService, .. });
-    let done = night.group.state.history.back().unwrap();
-    assert_eq!(done.events.iter().filter(started).count(), 3, "nobody was started again for a proof alone");
+    let starts =
+        done(&night.group, &again.plan, 0).into_iter().filter(|kind| *kind == ActionKind::StartService);
+    assert_eq!(starts.count(), 4, "only the start before the failed check is repeated");
 }
 
 #[test]
@@ -126,11 +131,7 @@ fn another_way_is_refused_and_named() {
         .replace("capacity_floor   = 2", "capacity_floor   = 1")
         .replace(", n3 = \"n3\"", "")
         .replace("\"db1\", \"n3\"", "\"db1\", \"n1\"");
-    let set = Command::SetCluster {
-        spec: Box::new(crate::common::earlier::stored_by_0_5(&fewer)),
-        text: fewer,
-        profile: String::new(),
-    };
+    let set = night.group.set_cluster(&fewer, "");
     assert_eq!(code(&night.group.commit(Some(&ada), set)), "LK3028", "the members stay the same");
 
     let (found, text) = refused(&start(&mut night, |plan| plan.to = version("26.6.0")));

@@ -14,7 +14,7 @@ use lockkeeper_core::{
         ClientWait, Observed, Plan, PlanReport, Strategy, hash,
         trial::{Trial, TrialHistory, TrialPart, TrialVerdict},
     },
-    rollout::{Command, authorise::authorise, trust::FEATURE},
+    rollout::{Command, authorise::authorise},
     spec::Hold,
     stored::fields_feature,
     time::Millis,
@@ -117,8 +117,7 @@ fn older_agents_are_not_given_the_word() {
 #[test]
 fn a_later_trial_voids_no_plan_and_an_edit_does() {
     let text = file(AUTO);
-    let mut group = Group::new(&text);
-    group.learn(FEATURE);
+    let group = Group::new(&text);
     let profile = catalog("").get(&cluster(&text).profile).unwrap().clone();
     let is_authorised = |plan: &Plan, trials: &[Trial]| {
         authorise(&group.state, &profile, &group.bound_here(plan.clone()), &seen(&text, trials)).is_ok()

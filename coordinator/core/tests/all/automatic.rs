@@ -18,6 +18,7 @@ use lockkeeper_core::{
     rollout::{
         Assignment, Command, LastLook, OutcomeResult, Owner, Reply, Status, StepPhase,
         automatic::{UNATTENDED_FEATURE, needs_preview},
+        trust::FEATURE,
         why,
     },
     time::{LogTime, Millis},
@@ -29,25 +30,30 @@ use lockkeeper_core::{
 
 const POLICY: &str = "[policy]\non_failure = \"rollback\"\nlongest_outage = \"20s\"";
 
-fn group(text: &str) -> Group {
-    let mut group = Group::new(text);
-    group.learn(UNATTENDED_FEATURE);
-    group
-}
-
 fn night_of(text: &str) -> Night {
-    let mut group = group(text);
+    let mut group = Group::new(text);
     group.approve_and_start(&group.plan("26.5.0"));
     Night { group }
 }
 
 fn night() -> Night {
+    begun_at(FEATURE)
+}
+
+/// Its log goes on without the choices that 0.5.0 added, which `recovery.rs` shows.
+fn begun_by_0_4() -> Night {
+    begun_at(UNATTENDED_FEATURE)
+}
+
+fn begun_at(feature: u32) -> Night {
     let text = UNATTENDED_SAMPLE
         .replace("[policy]", POLICY)
         .replace("[balancers.front]", "[balancers.front]\nhold = \"30s\"");
-    night_of(&format!(
-        "{text}\n[[notify]]\non = [\"halt\", \"done\"]\nwebhook = \"https://chat.example/hook\"\n"
-    ))
+    let text =
+        format!("{text}\n[[notify]]\non = [\"halt\", \"done\"]\nwebhook = \"https://chat.example/hook\"\n");
+    let mut group = Group::at_level(feature, &text, "");
+    group.approve_and_start(&group.plan("26.5.0"));
+    Night { group }
 }
 
 fn fail(night: &mut Night, kind: ActionKind) -> Assignment {
@@ -66,8 +72,7 @@ fn finish_with(night: &mut Night, kind: ActionKind, value: StepValue, text: &str
 }
 
 /// The database is unlocked, and the first member fails its health check.
-fn unhealthy() -> Night {
-    let mut night = night();
+fn unhealthy(mut night: Night) -> Night {
     finish_with(&mut night, ActionKind::OpenDoor, StepValue::OpenedMark, "0");
     fail(&mut night, ActionKind::Prove);
     night
@@ -165,7 +170,7 @@ fn the_longest_outage_ends_with_the_first_admission_and_with_an_operator() {
     night.group.clock += 21_000;
     assert_eq!(night.ends(), "completed");
 
-    let mut night = self::night();
+    let mut night = begun_by_0_4();
     finish_with(&mut night, ActionKind::OpenDoor, StepValue::OpenedMark, "0");
     night.group.rollback_look = Some(LastLook::Stops("rows".into()));
     night.group.clock += 21_000;
@@ -176,8 +181,8 @@ fn the_longest_outage_ends_with_the_first_admission_and_with_an_operator() {
 }
 
 #[test]
-fn writes_that_the_hosts_report_leave_every_choice_to_an_operator() {
-    let mut night = unhealthy();
+fn writes_that_the_hosts_report_leave_every_choice_to_an_operator_in_a_rollout_of_0_4() {
+    let mut night = unhealthy(begun_by_0_4());
     let facts = night.group.facts();
     assert!(needs_preview(night.rollout(), &facts));
     night.group.rollback_look = Some(LastLook::UnderWay);
@@ -207,7 +212,7 @@ fn writes_that_the_hosts_report_leave_every_choice_to_an_operator() {
 #[test]
 fn files_of_unknown_fate_stop_only_a_rollback_of_members_that_have_served() {
     use lockkeeper_core::{observe::FileFacts, preflight::rollback::obstacle, rollout::rollback::Method};
-    let night = unhealthy();
+    let night = unhealthy(night());
     let mut preview =
         lockkeeper_core::view::rollback::rollback(&night.group.state, night.rollout(), &[].into());
     preview.problems.clear();
@@ -227,7 +232,7 @@ fn files_of_unknown_fate_stop_only_a_rollback_of_members_that_have_served() {
 
 #[test]
 fn a_worker_s_write_stops_the_restore_although_no_user_was_admitted() {
-    let mut night = unhealthy();
+    let mut night = unhealthy(night());
     night.group.work(|_| false);
     assert_eq!(night.rollout().way(), Direction::Restore);
     assert_eq!(first_wait(&mut night), (Owner::Person, "loss-not-accepted".into()));
@@ -238,7 +243,7 @@ fn a_worker_s_write_stops_the_restore_although_no_user_was_admitted() {
     );
     assert_eq!(night.ends(), "restored");
 
-    let mut night = unhealthy();
+    let mut night = unhealthy(self::night());
     finish_with(&mut night, ActionKind::ProveNoWriters, StepValue::Loss, "0");
     assert_eq!(night.ends(), "restored");
 }
@@ -270,8 +275,8 @@ fn an_operator_who_has_paused_or_cancelled_decides() {
 }
 
 #[test]
-fn it_waits_for_a_lost_member_and_continues_when_that_is_back() {
-    let mut night = night();
+fn a_rollout_of_0_4_waits_for_a_lost_member_and_continues_when_that_is_back() {
+    let mut night = begun_by_0_4();
     let holder = night.lose("25");
     assert_eq!(night.group.lead(), []);
     assert_eq!(first_wait(&mut night).0, Owner::Person);
@@ -306,7 +311,7 @@ fn a_rolling_upgrade_switches_back() {
     let text = UNATTENDED_SAMPLE
         .replace("[policy]", POLICY)
         .replace("after = \"26\"", "after = \"26\", same = [\"20.6.1 26.5.0\"]");
-    let mut group = group(&text);
+    let mut group = Group::new(&text);
     group.approve_and_start(&group.plan_by(Strategy::Rolling, "26.5.0"));
     let is_check = |a: &Assignment| a.step.action.kind() == ActionKind::Prove;
     let check = loop {
@@ -392,7 +397,7 @@ fn a_halted_rollback_can_be_amended_and_keeps_what_it_has_done() {
 }
 
 fn scheduled() -> (Night, Plan) {
-    let mut group = group(UNATTENDED_SAMPLE);
+    let mut group = Group::new(UNATTENDED_SAMPLE);
     let plan = group.plan("26.5.0");
     let approve = Command::Approve { plan: plan.hash.clone(), reference: String::new(), credential: None };
     group.must(Some(&person("bea", Role::Approver)), approve);
@@ -426,7 +431,7 @@ fn before_its_start_time_a_rollout_only_stages() {
 fn each_release_has_its_own_health_check() {
     let later = "[parameters_from.\"25\"]\nready.http = \"http://{member.host}:9000/new\"\n\
                  [parameters_from.\"27\"]\nready.http = \"http://{member.host}:9000/newest\"\n";
-    let plan = group(&format!("{UNATTENDED_SAMPLE}{later}")).plan("26.5.0");
+    let plan = Group::new(&format!("{UNATTENDED_SAMPLE}{later}")).plan("26.5.0");
     let moved = |way| {
         let probes = plan.way(way).iter().filter_map(|step| match &step.action {
             Action::Prove(check) => Some(&check.probes),
@@ -443,7 +448,7 @@ fn each_release_has_its_own_health_check() {
 #[test]
 fn the_member_of_the_trial_migrates_even_if_it_would_have_taken_the_backup() {
     for name in ["n1", "n2", "n3"] {
-        let mut group = group(&UNATTENDED_SAMPLE.replace("executors", "# executors"));
+        let mut group = Group::new(&UNATTENDED_SAMPLE.replace("executors", "# executors"));
         let trial = Trial { on: member(name), ..crate::trial::tried(TrialVerdict::Succeeded, Millis(1)) };
         group.must(None, Command::TrialEnded { database: main(), trial: Box::new(trial) });
         group.approve_and_start(&group.plan("26.5.0"));

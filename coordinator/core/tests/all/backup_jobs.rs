@@ -12,7 +12,7 @@ use lockkeeper_core::{
     plan::{Action, ActionKind, StepValue, Strategy},
     rollout::{
         Command, OutcomeResult, State, apply,
-        backup_jobs::{BackupTask, DUMPED_FEATURE, due},
+        backup_jobs::{BackupTask, due},
         closing::closing,
         notices::Users,
     },
@@ -23,7 +23,6 @@ use lockkeeper_core::{
 fn copying_site(keep: u32) -> Group {
     let text = file(&format!("keep_upgrades = {keep}"));
     let mut group = Group::new(&text);
-    group.learn(DUMPED_FEATURE);
     let text = text.replace("[databases.main]\n", "[databases.main]\nbackup_method = \"auto\"\n");
     let spec = Box::new(cluster(&text));
     group.must(Some(&person("ada", Role::Admin)), Command::SetCluster { text, profile: String::new(), spec });

@@ -1,4 +1,4 @@
-//! The clean-up removes what the log names as left by rollouts, after a completed one, and nothing that is needed.
+//! The clean-up removes what the log names as left by rollouts, when none is active, and nothing that is needed.
 
 use crate::common::{
     SAMPLE,
@@ -13,7 +13,7 @@ use lockkeeper_core::{
     lint::lint,
     plan::{Action, ActionKind, Glyphs, Plan, PlanReport, action::CopyFiles, hash},
     profile::ProfileCatalog,
-    rollout::{Command, Reply, clean_up},
+    rollout::{Command, Reply, clean_up, left::LEFT_FEATURE},
     time::LogTime,
 };
 use std::sync::Arc;
@@ -82,6 +82,8 @@ fn stale(reply: &Reply) {
 
 /// What somebody copied in a finished rollout.
 fn copied(group: &mut Group, rollout: usize, set: &str, from: &str, to: &str) {
+    // So that the list is derived from the history again.
+    group.state.left = None;
     let rollout = Arc::make_mut(&mut group.state.history[rollout]);
     let steps = &mut Arc::make_mut(&mut rollout.plan).steps;
     let other = |kind| matches!(kind, ActionKind::ProveNoWriters | ActionKind::CopyFiles);
@@ -118,7 +120,7 @@ fn the_release_and_the_set_before_the_last_ones_go_once() {
 }
 
 #[test]
-fn nothing_goes_before_the_last_rollout_is_completed() {
+fn nothing_goes_until_all_members_have_one_release() {
     let mut group = after(&["26.5.0", "26.6.0"]);
     let plan = made(&group).unwrap_or_else(|report| panic!("{report}")).0;
     let next = group.plan("26.7.0");
@@ -127,13 +129,13 @@ fn nothing_goes_before_the_last_rollout_is_completed() {
     let abort = Command::Abort { reason: "the vendor called".into() };
     group.must(Some(&person("ola", Role::Operator)), abort);
     ends(&mut group, "aborted");
-    assert!(made(&group).unwrap_err().has(FaultCode::CleanUpTooEarly), "nobody knows what is needed");
-    stale(&apply(&mut group, &plan));
+    assert!(!directories(&group).contains(&"/opt/kinto/20.6.1".into()), "all members are back on it");
     let mut group = after(&["26.5.0", "26.6.0"]);
     let exclude =
         Command::Exclude { member: member("n2"), reason: "its disk died".into(), powered_off: false };
     group.must(Some(&person("ola", Role::Operator)), exclude);
     assert!(made(&group).unwrap_err().has(FaultCode::CleanUpTooEarly), "it has the old release");
+    stale(&apply(&mut group, &plan));
 }
 
 #[test]
@@ -172,12 +174,14 @@ fn copied_files_go_when_newer_ones_took_their_place() {
 fn a_clean_up_knows_where_the_server_keeps_its_copies() {
     let targets = |group: &Group| made(group).unwrap_or_else(|report| panic!("{report}")).0.targets.databases;
     let mut group = after(&["26.5.0", "26.6.0"]);
-    assert!(targets(&group).is_empty());
-    let first = Arc::make_mut(&mut group.state.history[0]);
-    Arc::make_mut(&mut first.plan)
-        .targets
-        .databases
-        .values_mut()
-        .for_each(|spec| spec.way_back = WayBack::Copy);
-    assert_eq!(targets(&group).len(), 1);
+    assert_eq!(targets(&group).len(), 1, "a failed database is dropped there too");
+    // A plan that 0.3.0 made named the server only for a copy.
+    group.state.trust.feature_floor = LEFT_FEATURE - 1;
+    for (method, needed) in [(WayBack::Dump, 0), (WayBack::Copy, 1)] {
+        for rollout in &mut group.state.history {
+            let plan = Arc::make_mut(&mut Arc::make_mut(rollout).plan);
+            plan.targets.databases.values_mut().for_each(|spec| spec.way_back = method.clone());
+        }
+        assert_eq!(targets(&group).len(), needed, "{method:?}");
+    }
 }

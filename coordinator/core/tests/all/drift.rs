@@ -42,7 +42,7 @@ fn a_refusal_is_announced_until_an_operator_accepts_release_and_schema() {
     assert!(SAMPLE.contains("after = \"26\""));
     // A later migration, and the old release on the new schema.
     for (version, schema) in [("26.5.0", "27"), ("20.6.1", "26")] {
-        let mut night = Night::of_builds(lockkeeper_core::rollout::accepted::ACCEPT_FEATURE, |_| {});
+        let mut night = Night::new(|_| {});
         let changed = looks([version; 3], schema);
         let (version, schemas) = present(&night.group.state, &changed).unwrap();
         let accept = Command::AcceptSchema { version, schemas, reason: "hotfix".into() };
@@ -61,7 +61,7 @@ fn a_refusal_is_announced_until_an_operator_accepts_release_and_schema() {
 
 #[test]
 fn nothing_is_accepted_while_members_differ_or_are_silent() {
-    let night = Night::of_builds(lockkeeper_core::rollout::accepted::ACCEPT_FEATURE, |_| {});
+    let night = Night::new(|_| {});
     assert!(present(&night.group.state, &looks(["26.5.0", "26.5.0", "20.6.1"], "26")).is_err());
     let mut silent = looks(["26.5.0"; 3], "26");
     silent.insert(member("n2"), Err("no answer".into()));
@@ -75,7 +75,7 @@ pub fn change(subject: &str, code: &str) -> SiteChange {
 
 #[test]
 fn reports_count_once_with_their_age_and_only_since_the_last_rollout() {
-    let mut night = Night::of_builds(lockkeeper_core::rollout::accepted::ACCEPT_FEATURE, |_| {});
+    let mut night = Night::new(|_| {});
     let during = epoch(&night.group.state);
     assert_eq!(night.ends(), "completed");
     let told = |epoch: &str, readings: [(&str, u64); 2]| {
@@ -104,7 +104,7 @@ fn reports_count_once_with_their_age_and_only_since_the_last_rollout() {
 
 #[test]
 fn a_drained_member_may_serve_once_its_balancer_no_longer_obeys() {
-    let mut night = Night::of_builds(lockkeeper_core::rollout::accepted::ACCEPT_FEATURE, |_| {});
+    let mut night = Night::new(|_| {});
     night.until(ActionKind::Admit);
     let facts = night.group.facts();
     let mut view =

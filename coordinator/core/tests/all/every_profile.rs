@@ -17,10 +17,9 @@ use lockkeeper_core::{
     ids::ProfileName,
     lint::lint,
     plan::{Action, ActionKind, Observed, Plan, Strategy, action::Probe, trial},
-    profile::{ProfileCatalog, read_profile},
+    profile::read_profile,
     rollout::{
         Command,
-        automatic::UNATTENDED_FEATURE,
         rollback::{approval_subject, candidate},
     },
 };
@@ -77,7 +76,6 @@ impl Site {
     /// Its log is checked by the oracle when it is dropped.
     fn start(&self, plan: Plan) -> Night {
         let mut group = Group::new(&self.text);
-        group.learn(UNATTENDED_FEATURE);
         group.approve_and_start(&group.bound_here(plan));
         Night { group }
     }
@@ -159,7 +157,7 @@ fn the_support_page_says_what_each_current_profile_can_do() {
         table.map(cells).map(|row| (row[0], row[1..].to_vec())).collect();
     assert_eq!(rows.remove("Profile").unwrap(), features.map(|(title, _)| title));
     rows.remove("---");
-    for profile in catalog("").iter().filter(|profile| ProfileCatalog::successor(&profile.name).is_none()) {
+    for profile in catalog("").iter() {
         let name = profile.name.as_str();
         let row = rows.remove(name).unwrap_or_else(|| panic!("{name} has no row"));
         assert_eq!(row.len(), features.len(), "{name}");
@@ -205,14 +203,6 @@ fn an_unchanged_schema_version_is_accepted_only_where_that_was_declared() {
 }
 
 #[test]
-fn the_current_profiles_are_listed_first() {
-    let catalog = catalog("");
-    let superseded =
-        catalog.current_first().into_iter().map(|profile| ProfileCatalog::successor(&profile.name).is_some());
-    assert!(superseded.is_sorted());
-}
-
-#[test]
 fn linux_has_every_parameter_of_generic() {
     let catalog = catalog("");
     let [generic, linux] =
@@ -240,7 +230,7 @@ fn a_file_for_generic_gets_the_same_actions_from_linux() {
     assert_eq!(linux, generic);
 }
 
-fn released(path: &str) -> String {
+pub fn released(path: &str) -> String {
     let mut git = std::process::Command::new("git");
     let shown = git
         .args(["show", &format!("{RELEASE_0_3}:{path}")])
@@ -272,7 +262,7 @@ fn released_cluster_files_get_the_plans_of_the_released_profiles() {
         let seen = Observed { schema_must_change: true, ..site.seen() };
         let mut old =
             read_profile(name, &released(&format!("coordinator/core/profiles/{name}.toml"))).unwrap();
-        // superseded.rs pins the digests.
+        // released_profiles.rs pins the digests.
         old.digest = catalog("").get(&site.spec.profile).unwrap().digest.clone();
         let (was, _) = plan_from(&old, (Strategy::Offline, false), &site.spec, &seen, site.to).unwrap();
         let (is, _) = plan(&site.spec, &seen, site.to).unwrap();

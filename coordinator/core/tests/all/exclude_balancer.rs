@@ -11,11 +11,8 @@ use lockkeeper_core::{
     identity::Role,
     ids::BalancerName,
     plan::{ActionKind, OwedKey},
-    rollout::{
-        Command, Rejection, Reply, Status, StepPhase, TrustCommand, state::OwedState, trust::FEATURE, why,
-    },
+    rollout::{Command, Rejection, Reply, Status, StepPhase, state::OwedState, why},
 };
-use std::collections::BTreeSet;
 
 /// Of a pair of balancers one burns out when its members are to be let in again: the other one serves them all.
 #[test]
@@ -23,12 +20,6 @@ fn a_balancer_that_is_gone_for_good_is_left_out() {
     let spare = "[balancers.spare]\nkind = \"haproxy\"\nsocket = \"tcp://10.77.0.11:9999\"\nbackend = \"app\"\n\
                  servers = { n1 = \"n1\", n2 = \"n2\", n3 = \"n3\" }\n\n[databases.main]";
     let mut group = Group::new(&SAMPLE.replacen("[databases.main]", spare, 1));
-    let actions: BTreeSet<_> = ActionKind::ALL.into_iter().collect();
-    for member in group.state.nodes.keys().cloned().collect::<Vec<_>>() {
-        let (agent_version, actions) = ("0.2.0".to_owned(), actions.clone());
-        group.must(None, Command::Announce { member, agent_version, feature: FEATURE, actions });
-    }
-    group.must(None, Command::Trust(TrustCommand::RaiseFloor { feature: FEATURE }));
     let ola = person("ola", Role::Operator);
     let gone = || Command::ExcludeBalancer {
         balancer: BalancerName::new("spare").unwrap(),

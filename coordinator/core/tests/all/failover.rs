@@ -10,9 +10,9 @@ use lockkeeper_core::{
     plan::{ActionKind, StepValue},
     rollout::{
         Assignment, Command, OutcomeResult, Owner,
-        automatic::UNATTENDED_FEATURE,
         loss::{Loss, loss},
         replication::{HISTORY_FEATURE, watch},
+        trust::FEATURE,
         why,
     },
     view::rollout_view,
@@ -33,7 +33,7 @@ struct Site {
 impl Site {
     /// Runs up to a step of this kind, and cuts the standby off there.
     fn cut_before(kind: ActionKind) -> Self {
-        Self::of_builds(HISTORY_FEATURE, kind)
+        Self::of_builds(FEATURE, kind)
     }
 
     fn of_builds(feature: u32, kind: ActionKind) -> Self {
@@ -185,11 +185,11 @@ fn a_dead_standby_holds_the_migration_until_it_is_excluded() {
 fn a_dead_server_is_excluded_once_by_its_address_or_its_slot() {
     const LISTED: &str = "10.77.0.20:5432";
     for (feature, before, excluded, after, completes) in [
-        (UNATTENDED_FEATURE, &[LISTED, "pg2"][..], LISTED, &[][..], true),
-        (UNATTENDED_FEATURE, &[LISTED, "pg2"], "pg2", &[], true),
-        (UNATTENDED_FEATURE, &[LISTED], LISTED, &["pg2"], true),
+        (FEATURE, &[LISTED, "pg2"][..], LISTED, &[][..], true),
+        (FEATURE, &[LISTED, "pg2"], "pg2", &[], true),
+        (FEATURE, &[LISTED], LISTED, &["pg2"], true),
         // One of the two slots is another server's.
-        (UNATTENDED_FEATURE, &[LISTED, "pg2", "pg3"], LISTED, &[], false),
+        (FEATURE, &[LISTED, "pg2", "pg3"], LISTED, &[], false),
         (HISTORY_FEATURE, &[LISTED, "pg2"], LISTED, &[], false),
     ] {
         let mut site = Site::of_builds(feature, ActionKind::ShutDoor);

@@ -25,7 +25,6 @@ fn file(schema: &str) -> String {
 /// A rollout whose tool succeeds and leaves `migrated`. Closing its attempt reads `closed`.
 fn rollout(migrated: &str, closed: &str) -> Group {
     let (mut group, spec) = (Group::new(&file("")), cluster(&file("")));
-    group.learn(FEATURE);
     let plan = group.bound_here(plan(&spec, &observed(&spec, "20.6.1", PLANNED), "26.5.0").unwrap().0);
     group.approve_and_start(&plan);
     group.left = closed.into();
@@ -95,9 +94,8 @@ fn it_waits_until_every_agent_can_read_a_fingerprint() {
         profile: String::new(),
         spec: Box::new(crate::common::earlier::stored_by_0_5(&file(""))),
     };
-    let mut group = Group::new(SAMPLE);
-    group.learn(6);
+    let mut group = Group::at_level(6, SAMPLE, "");
     assert!(check_readable(&group.state, &set).is_err());
-    group.learn(FEATURE);
+    group.update_agents(FEATURE);
     assert!(check_readable(&group.state, &set).is_ok());
 }

@@ -189,15 +189,7 @@ fn only_a_refused_recipient_is_sent_the_mail_again() {
     let text = format!(
         "{SAMPLE}\n[[notify]]\non = ['halt']\nmail = ['a@x', 'b@x']\nfrom = 'lk@x'\nserver = 'mail:25'\n"
     );
-    let mut group = Group::new(SAMPLE);
-    let set = Command::SetCluster {
-        spec: Box::new(crate::common::earlier::stored_by_0_5(&text)),
-        text,
-        profile: String::new(),
-    };
-    // The feature of 0.2.0: without the newer keys, mail needs no more.
-    group.learn(6);
-    group.must(Some(&person("ada", Role::Admin)), set);
+    let mut group = Group::new(&text);
     let plan = group.plan("26.5.0");
     group.approve_and_start(&plan);
     work(&mut group, true);

@@ -13,8 +13,8 @@ use lockkeeper_core::{
     plan::{Action, ActionKind, Strategy},
     rollout::{
         Command, OutcomeResult, Owner, StepPhase,
-        automatic::UNATTENDED_FEATURE,
         health::{OBSERVED_FEATURE, SETTLES_LATER, round, settling},
+        trust::FEATURE,
         why,
     },
     time::LogTime,
@@ -23,7 +23,6 @@ use lockkeeper_core::{
 
 fn started(file: &str, strategy: Strategy, to: &str) -> Group {
     let mut group = Group::new(file);
-    group.learn(OBSERVED_FEATURE);
     group.health = Some([].into());
     group.approve_and_start(&group.plan_by(strategy, to));
     group.work(|_| false);
@@ -89,7 +88,7 @@ fn rolled_back(feature: u32) -> Night {
 
 #[test]
 fn a_rollback_does_not_end_over_a_dead_member() {
-    let mut night = rolled_back(UNATTENDED_FEATURE);
+    let mut night = rolled_back(FEATURE);
     let group = &mut night.group;
     assert_eq!(first_wait(group), ("recheck".into(), Owner::Rollout));
     report(group, &["n2"]);
@@ -115,7 +114,6 @@ fn only_the_member_that_ends_the_outage_settles_in_service() {
     assert_eq!(forecast(&file) - forecast(SAMPLE), 5000);
     for (file, first) in [(SAMPLE, true), (&file, false)] {
         let mut group = Group::new(file);
-        group.learn(UNATTENDED_FEATURE);
         group.approve_and_start(&group.plan("26.5.0"));
         let mut night = Night { group };
         for deferred in [first, false] {
@@ -156,7 +154,7 @@ fn an_unknown_result_holds_an_upgrade_and_asks_a_person_if_it_lasts() {
         report(&mut group, &[]);
         assert!(group.log.len() > entries, "the next result lets it go on");
     }
-    let mut night = rolled_back(UNATTENDED_FEATURE);
+    let mut night = rolled_back(FEATURE);
     report_as(&mut night.group, HealthState::Unknown, &["n1"]);
     assert_eq!(night.group.state.history[0].status().word(), "restored", "it does not hold a rollback");
 }
@@ -194,15 +192,14 @@ fn a_member_that_fails_soon_after_completion_raises_a_notice() {
 fn a_migration_that_is_gone_at_the_next_reading_halts() {
     let written = format!("{BEFORE} as before, but it was written");
     for (feature, after, read, halts) in [
-        (OBSERVED_FEATURE, "26", BEFORE, true),
-        (OBSERVED_FEATURE, "26", "24", true),
-        (OBSERVED_FEATURE, "", written.as_str(), true),
-        (OBSERVED_FEATURE, "", "24", false),
+        (FEATURE, "26", BEFORE, true),
+        (FEATURE, "26", "24", true),
+        (FEATURE, "", written.as_str(), true),
+        (FEATURE, "", "24", false),
         // Entries of 0.2.0 apply as they did.
         (6, "26", BEFORE, false),
     ] {
-        let mut group = Group::new(SAMPLE);
-        group.learn(feature);
+        let mut group = Group::at_level(feature, SAMPLE, "");
         let mut plan = group.plan("26.5.0");
         for step in &mut plan.steps {
             if let Action::UpgradeDatabase(upgrade) = &mut step.action {
@@ -224,7 +221,7 @@ fn a_migration_that_is_gone_at_the_next_reading_halts() {
 
 #[test]
 fn a_lost_migration_is_not_done_by_its_schema_version_alone() {
-    let mut night = Night::of_builds(OBSERVED_FEATURE, |_| {});
+    let mut night = Night::new(|_| {});
     night.lose("26");
     let ola = person("ola", Role::Operator);
     assert_eq!(crate::common::night::code(&night.group.commit(Some(&ola), Command::Resume)), "LK3023");
@@ -245,7 +242,7 @@ fn retry_repeats_a_stale_backup_and_the_start_before_a_failed_check() {
         (ShutDoor, bad(None), &[ShutDoor]),
         (Prove, bad(None), &[StartService, Prove]),
     ] {
-        let mut night = Night::of_builds(OBSERVED_FEATURE, |_| {});
+        let mut night = Night::new(|_| {});
         let attempt = night.until(kind).attempt;
         night.group.outcome(&attempt, failure);
         assert_eq!(&retry(&mut night.group)[..repeated.len()], repeated);
@@ -267,7 +264,7 @@ fn a_failed_member_can_be_excluded() {
 
 #[test]
 fn the_plan_may_answer_a_lost_migration_that_wrote_its_version() {
-    let mut night = Night::of_builds(OBSERVED_FEATURE, |plan| {
+    let mut night = Night::new(|plan| {
         plan.policy.on_upgrader_loss = lockkeeper_core::cluster::OnUpgraderLoss::RestoreAndRegrant
     });
     night.lose("26");
@@ -279,7 +276,6 @@ fn the_plan_may_answer_a_lost_migration_that_wrote_its_version() {
 fn while_a_member_starts_only_the_death_of_another_halts() {
     for (state, halts) in [(HealthState::Failing, false), (HealthState::Stopped, true)] {
         let mut group = Group::new(SAMPLE);
-        group.learn(OBSERVED_FEATURE);
         let plan = group.plan("26.5.0");
         group.approve_and_start(&plan);
         group.work(|group| {

@@ -17,15 +17,14 @@ use lockkeeper_core::{
         automatic::needs_operator,
         loss::UNCOUNTED,
         other_writes::{LOSS_ACCEPTED, OTHER_WRITES_FEATURE, OtherWrites, WATCH, WATCH_UNTIL_UNLOCK},
+        trust::FEATURE,
     },
     view::rollback::rollback,
 };
 
 fn site(on_failure: &str, feature: u32) -> Night {
-    let mut group = Group::new(
-        &UNATTENDED_SAMPLE.replace("[policy]", &format!("[policy]\non_failure = \"{on_failure}\"")),
-    );
-    group.learn(feature);
+    let text = UNATTENDED_SAMPLE.replace("[policy]", &format!("[policy]\non_failure = \"{on_failure}\""));
+    let mut group = Group::at_level(feature, &text, "");
     group.approve_and_start(&group.plan("26.5.0"));
     Night { group }
 }
@@ -57,7 +56,7 @@ fn seen() -> OtherWrites {
 
 #[test]
 fn a_write_during_the_migration_stops_the_automatic_restore() {
-    let mut night = site("rollback", OTHER_WRITES_FEATURE);
+    let mut night = site("rollback", FEATURE);
     fail_migration(&mut night, "24", Some(&seen()));
     night.group.work(|_| false);
     assert!(needs_operator(night.rollout()) && night.rollout().way() == Direction::Forward);
@@ -70,7 +69,7 @@ fn it_goes_back_if_no_write_was_seen_or_nothing_has_to_be_restored() {
     for (schema, report) in
         [("24", OtherWrites::None), ("24", OtherWrites::Unknown("restart".into())), (BEFORE, seen())]
     {
-        let mut night = site("rollback", OTHER_WRITES_FEATURE);
+        let mut night = site("rollback", FEATURE);
         fail_migration(&mut night, schema, Some(&report));
         assert_eq!(night.ends(), "restored", "{report:?}");
     }
@@ -78,7 +77,7 @@ fn it_goes_back_if_no_write_was_seen_or_nothing_has_to_be_restored() {
 
 #[test]
 fn a_write_that_the_rollback_finds_must_be_accepted() {
-    let mut night = site("rollback", OTHER_WRITES_FEATURE);
+    let mut night = site("rollback", FEATURE);
     fail_migration(&mut night, "24", Some(&OtherWrites::None));
     finish(&mut night, ActionKind::ShutDoor, [seen().output(&main())]);
     night.group.work(|_| false);
@@ -92,8 +91,8 @@ fn a_write_that_the_rollback_finds_must_be_accepted() {
 #[test]
 fn the_watch_needs_new_agents_and_leaves_a_halt_to_its_operator() {
     for (on_failure, feature, expected) in [
-        ("rollback", OTHER_WRITES_FEATURE, [true, true, false]),
-        ("halt", OTHER_WRITES_FEATURE, [true, false, false]),
+        ("rollback", FEATURE, [true, true, false]),
+        ("halt", FEATURE, [true, false, false]),
         ("rollback", OTHER_WRITES_FEATURE - 1, [false; 3]),
     ] {
         let inputs = site(on_failure, feature).until(ActionKind::CloseGrant).inputs;
@@ -114,7 +113,7 @@ fn check_and_plan_name_the_limits_of_the_automatic_rollback() {
     for (on_failure, seen, count) in
         [("rollback", limited.clone(), 2), ("rollback", ForeignLocks::default(), 0), ("halt", limited, 0)]
     {
-        let night = site(on_failure, OTHER_WRITES_FEATURE);
+        let night = site(on_failure, FEATURE);
         let looks: Looks =
             [(member("n1"), Ok(HostFacts { locks: [(main(), Ok(seen))].into(), ..HostFacts::default() }))]
                 .into();

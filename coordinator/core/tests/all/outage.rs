@@ -9,7 +9,7 @@ use crate::common::{
 use lockkeeper_core::{
     identity::Role,
     plan::{ActionKind, PlanReport},
-    rollout::{Command, Owner, advice::Choice, notices::Notice, trust::FEATURE, why},
+    rollout::{Command, Owner, advice::Choice, notices::Notice, why},
     time::LogTime,
     view::service::{Users, errands},
 };
@@ -20,7 +20,6 @@ fn night(policy: &str, hold: &str) -> Night {
         .replace("[balancers.front]", &format!("[balancers.front]\n{hold}"));
     let mut group =
         Group::new(&format!("{text}\n[[notify]]\non = ['halt']\nwebhook = 'https://chat.example/hook'\n"));
-    group.learn(FEATURE);
     group.approve_and_start(&group.plan("26.5.0"));
     Night { group }
 }

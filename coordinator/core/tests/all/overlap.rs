@@ -21,9 +21,8 @@ use lockkeeper_core::{
         trial::{Trial, TrialReport, TrialVerdict, TrialWay},
     },
     rollout::{
-        Assignment, Command, OutcomeResult,
-        absent::unguarded_key,
-        automatic::{RECOVERY_FEATURE, UNATTENDED_FEATURE},
+        Assignment, Command, OutcomeResult, absent::unguarded_key, automatic::UNATTENDED_FEATURE,
+        trust::FEATURE,
     },
     time::Millis,
     view::breakglass::{HandStep, Known, breakglass},
@@ -32,14 +31,13 @@ use lockkeeper_core::{
 const UNATTENDED: &str = "policy.on_failure = \"rollback\"\n";
 
 fn start(text: &str, feature: u32) -> Night {
-    let mut group = Group::new(text);
-    group.learn(feature);
+    let mut group = Group::at_level(feature, text, "");
     group.approve_and_start(&group.plan("26.5.0"));
     Night { group }
 }
 
 fn night(policy: &str) -> Night {
-    start(&format!("{policy}{}", site(DEB)), RECOVERY_FEATURE)
+    start(&format!("{policy}{}", site(DEB)), FEATURE)
 }
 
 /// What is under way of this kind, once the leader has had its turn.
@@ -117,7 +115,7 @@ fn nobody_switches_while_an_abort_is_possible() {
 fn links_older_agents_and_hosts_without_a_guard_wait_for_the_migration() {
     let mut unguarded = night("");
     stop_without_guard(&mut unguarded);
-    let links = start(&site(r#"kind = "directories", directory = "/opt/shop""#), RECOVERY_FEATURE);
+    let links = start(&site(r#"kind = "directories", directory = "/opt/shop""#), FEATURE);
     for mut night in [links, start(&site(DEB), UNATTENDED_FEATURE), unguarded] {
         night.until(UpgradeDatabase);
         assert!(running(&mut night, SwitchRelease).is_empty());
@@ -185,7 +183,7 @@ fn no_backup_is_restored_under_a_lost_migrating_node_that_would_boot_the_new_rel
 
 #[test]
 fn the_manual_runbook_switches_back_before_it_unlocks() {
-    let links = start(&site(r#"kind = "directories", directory = "/opt/shop""#), RECOVERY_FEATURE);
+    let links = start(&site(r#"kind = "directories", directory = "/opt/shop""#), FEATURE);
     for (mut night, from) in [(night(""), UpgradeDatabase), (links, OpenDoor)] {
         for (at, switches) in [(ActionKind::Backup, 0), (from, 3)] {
             night.until(at);
@@ -202,7 +200,6 @@ fn the_manual_runbook_switches_back_before_it_unlocks() {
 fn members_stage_side_by_side_if_a_trial_names_the_digest() {
     for (release, at_once) in [("", 1), ("digest", 3)] {
         let mut group = Group::new(&site(DEB));
-        group.learn(RECOVERY_FEATURE);
         let seen = after_trial(TrialReport { release: release.into(), ..TrialReport::default() });
         group.approve_and_start(&group.planned(&seen, Strategy::Offline, &version("26.5.0"), None));
         assert_eq!(running(&mut Night { group }, StageRelease).len(), at_once);

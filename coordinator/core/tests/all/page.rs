@@ -9,7 +9,7 @@ use lockkeeper_core::{
     audit::Trail,
     identity::{Actor, Role},
     plan::ActionKind,
-    rollout::{Command, apply_audited, rollback::ROLLBACK_FEATURE},
+    rollout::{Command, apply_audited},
     view::{
         Stamp, history,
         lanes::{Doing, lanes},
@@ -125,7 +125,6 @@ fn a_night_is_shown_and_told_with_everybody_s_text_as_text() {
 #[test]
 fn it_says_what_users_get_and_which_way_a_rollback_goes() {
     let mut group = Group::new(&SAMPLE.replace("[balancers.front]", "[balancers.front]\nhold = \"30s\""));
-    group.learn(ROLLBACK_FEATURE);
     group.approve_and_start(&group.plan("26.5.0"));
     let mut night = Night { group };
     let shows = |night: &mut Night, part: &str| {

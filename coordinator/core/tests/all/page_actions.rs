@@ -14,7 +14,7 @@ use lockkeeper_core::{
     identity::{Actor, Role},
     ids::PlanHash,
     plan::{ActionKind, Plan, render, trial::TrialVerdict},
-    rollout::{Command, command::Verdict, trust::FEATURE},
+    rollout::{Command, command::Verdict},
     stored,
     time::{Millis, span},
     view::{
@@ -45,8 +45,7 @@ fn submitted() -> (Group, Plan) {
     let mut group = Group::new(SAMPLE);
     let (plan, [ola, bea, _]) = (group.plan("26.5.0"), people());
     let submit = Command::Submit { plan: Box::new(plan.clone()) };
-    assert_eq!(code(&group.commit(Some(&ola), submit.clone())), "LK3062");
-    group.learn(FEATURE);
+    assert_eq!(code(&Group::at_level(6, SAMPLE, "").commit(Some(&ola), submit.clone())), "LK3062");
     assert_eq!(code(&group.commit(Some(&bea), submit.clone())), "LK3027");
     assert_eq!(code(&group.commit(Some(&person("uid:0", Role::Admin)), submit.clone())), "LK3040");
     group.must(Some(&ola), submit);
@@ -135,7 +134,7 @@ fn fail_migration(night: &mut Night) -> Command {
 
 #[test]
 fn each_failure_is_one_card_and_stays_in_the_report() {
-    let (mut night, [ola, bea, _]) = (Night::of_builds(FEATURE, |_| {}), people());
+    let (mut night, [ola, bea, _]) = (Night::new(|_| {}), people());
     for wait in [60_000, 120_000] {
         let retry = fail_migration(&mut night);
         let group = &mut night.group;
@@ -159,7 +158,7 @@ fn each_failure_is_one_card_and_stays_in_the_report() {
 
 #[test]
 fn a_lost_migrating_node_is_one_card() {
-    let (mut night, [ola, ..]) = (Night::of_builds(FEATURE, |_| {}), people());
+    let (mut night, [ola, ..]) = (Night::new(|_| {}), people());
     night.lose("half");
     assert_eq!(shown_to(&mut night.group, &ola)["why"].matches("<li").count(), 1);
     assert_eq!(buttons(&mut night.group, &ola), ["Restore and migrate again", "Roll back"]);

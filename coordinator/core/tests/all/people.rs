@@ -8,7 +8,7 @@ use crate::common::{
 use lockkeeper_core::{
     identity::Role,
     ids::{CredentialId, Digest},
-    rollout::{Command, TrustCommand, limits::LINKS_MAX, people::PeopleCommand, trust::FEATURE},
+    rollout::{Command, TrustCommand, limits::LINKS_MAX, people::PeopleCommand},
     time::LogTime,
 };
 
@@ -24,7 +24,6 @@ fn id(text: &str) -> CredentialId {
 impl Team {
     fn new() -> Self {
         let mut team = Self(Night { group: Group::new(SAMPLE) });
-        team.0.group.learn(FEATURE);
         team.issue("b1", "bea", Role::Approver);
         team.issue("o1", "ola", Role::Operator);
         team
@@ -112,8 +111,7 @@ fn a_demotion_ends_rights_and_approvals() {
 
 #[test]
 fn entries_from_before_the_feature_apply_as_they_did() {
-    let mut team = Team(Night { group: Group::new(SAMPLE) });
-    team.0.group.learn(6);
+    let mut team = Team(Night { group: Group::at_level(6, SAMPLE, "") });
     let (name, issuer) = ("ola".parse().unwrap(), Digest::of(b"issuer"));
     let demotion =
         TrustCommand::OperatorIssue { name, role: Role::Viewer, expires: LogTime(u64::MAX), issuer };

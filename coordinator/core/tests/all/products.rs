@@ -9,7 +9,7 @@ use crate::common::{
     observed, plan, plan_by, plan_with, version,
 };
 use lockkeeper_core::{
-    cluster::read_cluster,
+    cluster::{ClusterSpec, Parameter, read_cluster},
     fault::FaultCode,
     guard::{Databases, Identity, Knowledge, Reason, Seen, Standing, Verdict, guard, standing, unread},
     identity::Role,
@@ -32,13 +32,9 @@ pub const PRODUCTS: [(&str, &str, &str, &str); 4] = [
     ("uwm", "8.6", "10.1", "86"),
 ];
 
-/// That of a site with scripts of its own. For Prysm and UWM it names the released profile, whose plans must not change.
+/// That of a site with scripts of its own.
 pub fn sample(profile: &str) -> String {
-    match profile {
-        "prysm-chc" => include_str!("released/prysm-chc.toml").to_owned(),
-        "uwm" => include_str!("released/uwm.toml").to_owned(),
-        _ => crate::common::with_members_only(&shipped(&format!("by-scripts/{profile}"))),
-    }
+    crate::common::with_members_only(&shipped(&format!("by-scripts/{profile}")))
 }
 
 pub fn shipped(name: &str) -> String {
@@ -88,14 +84,21 @@ fn a_ladder_leads_only_where_the_vendor_says() {
     assert!(plan(&spec, &bare, "2.7").expect_err("nothing installed").has(FaultCode::MemberNotObserved));
 }
 
+/// The sample with a known schema version after the migration, without which nothing is adopted.
+fn with_schema(profile: &str, after: &str) -> ClusterSpec {
+    let mut spec = cluster(&sample(profile));
+    for (key, value) in [("schema.query", "select schema from product"), ("schema.after", after)] {
+        spec.parameters.insert(key.to_owned(), Parameter::Text(value.to_owned()));
+    }
+    spec
+}
+
 /// What is installed is a setting there, and an adoption has no step that sets it for the members that are behind. A
 /// plan without it would start their old release on the new schema. Why there is none is in `docs/reference/support.md`.
 #[test]
 fn products_whose_release_is_a_setting_are_not_adopted() {
     for (profile, from, to, after) in [("prysm-chc", "2.3.1", "2.7", "27"), ("uwm", "8.6", "10.1", "101")] {
-        // The sample of UWM does not say what the schema reads afterwards, which would be reason enough.
-        let judged = format!("from product\", after = \"{after}\" }}");
-        let spec = cluster(&sample(profile).replace("from product\" }", &judged));
+        let spec = with_schema(profile, after);
         let mut seen = observed(&spec, from, after);
         seen.members.values_mut().next().unwrap().version = Some(version(to));
         let made = plan_with(&spec, &seen, to, true);
@@ -112,7 +115,7 @@ fn a_release_that_runs_everywhere_is_not_asked_to_prove_that_it_is_stopped() {
         let (profile, _, to, _) = product;
         let says = |plan: &Plan| format!("{:?}", plan.steps).contains(proof);
         assert!(says(&planned(product).0), "{profile}: the control");
-        let spec = cluster(&sample(profile));
+        let spec = with_schema(profile, after);
         let adopted = plan_with(&spec, &observed(&spec, to, after), to, true);
         let (plan, _) = adopted.unwrap_or_else(|report| panic!("{report}"));
         assert!(!says(&plan), "{profile}: {:?}", plan.steps);
@@ -258,7 +261,6 @@ fn an_approval_covers_no_edited_plan() {
         let text = sample(product.0);
         let mut group = Group::new(&text);
         let plan = group.bound_here(planned(product).0);
-        group.learn(plan.feature());
         let start =
             |plan: &Plan| Command::Apply { plan: Box::new(plan.clone()), skipped: [].into(), start_at: None };
         let approve =
@@ -268,9 +270,7 @@ fn an_approval_covers_no_edited_plan() {
         edited.steps[0].estimate.0 += 1;
         edited.hash = hash(&edited);
         assert_eq!(code(&group.commit(Some(&ola), start(&edited))), "LK3005", "{}", product.0);
-        let text = text + "# moved\n";
-        let spec = Box::new(crate::common::earlier::with_dumps(cluster(&text)));
-        let set = Command::SetCluster { text, profile: String::new(), spec };
+        let set = group.set_cluster(&(text + "# moved\n"), "");
         group.must(Some(&person("ada", Role::Admin)), set);
         assert_eq!(code(&group.commit(Some(&ola), start(&plan))), "LK3004", "{}", product.0);
         assert!(group.state.rollout.is_none());

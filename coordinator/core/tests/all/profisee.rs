@@ -1,4 +1,4 @@
-//! The plan for Profisee's sample, compared with the vendor's manuals. The superseded profile is the control.
+//! The plan for Profisee's sample, compared with the vendor's manuals.
 
 use crate::{
     common::{
@@ -7,7 +7,6 @@ use crate::{
         observed, plan,
     },
     products::{PRODUCTS, sample, shipped},
-    superseded::RELEASED,
 };
 use lockkeeper_core::{
     fault::Report,
@@ -36,19 +35,16 @@ fn profisee_is_not_planned_without_consent_to_a_sysadmin() {
     assert!(planned(&text).is_ok());
     let without = text.replace("\naccept_sysadmin", "\n#").replace("\nservice_login", "\n#");
     assert!(planned(&without).unwrap_err().text().contains("accept_sysadmin"));
-    assert!(planned(RELEASED[1]).is_ok(), "the control");
 }
 
 #[test]
 fn secondaries_join_and_the_primary_is_configured_once() {
-    let (plan, control) = (planned(&shipped("profisee")).unwrap(), planned(RELEASED[1]).unwrap());
+    let plan = planned(&shipped("profisee")).unwrap();
     for steps in [&plan.steps, &plan.undo, &plan.restore] {
         assert_eq!(asked(steps, "Add to a cluster"), ["n2", "n3"]);
         assert!(asked(steps, "Select Databases").iter().all(|member| member == "n1"));
     }
     assert_eq!(asked(&plan.steps, "Remove this Instance"), ["n2", "n3"]);
-    assert!(asked(&control.steps, "Add to a cluster").is_empty());
-    assert!(asked(&control.steps, "Remove this Instance").contains(&"n1".to_owned()));
 }
 
 #[test]

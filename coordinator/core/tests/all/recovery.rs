@@ -22,7 +22,7 @@ use lockkeeper_core::{
         Assignment, Command, LastLook, OutcomeResult, Reply,
         absent::unguarded_key,
         advice::Choice,
-        automatic::{RECOVERY_FEATURE, Recourse},
+        automatic::Recourse,
         closing::closing,
         exempt::EXEMPT_TABLES,
         responses::{before_key, cursor_key, good_key, queries},
@@ -44,7 +44,6 @@ fn night_of(cluster: &str, policy: &str, start_writes: &[&str]) -> Night {
     let mut group = Group::new(&format!(
         "{text}\n[[notify]]\non = [\"halt\", \"done\"]\nwebhook = \"https://chat.example/hook\"\n"
     ));
-    group.learn(RECOVERY_FEATURE);
     let mut plan = group.plan("26.5.0");
     if !start_writes.is_empty() {
         plan.policy.exempt_tables =

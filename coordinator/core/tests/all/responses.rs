@@ -11,7 +11,6 @@ use lockkeeper_core::{
     plan::{Action, ActionKind},
     rollout::{
         OutcomeResult,
-        automatic::UNATTENDED_FEATURE,
         responses::{ErrorRate, before_key, cursor_key, judge, queries},
     },
     time::{LogTime, Millis},
@@ -97,7 +96,6 @@ fn admitted() -> Night {
     let mut group = Group::new(&format!(
         "{SAMPLE}\n[[notify]]\non = [\"halt\", \"done\"]\nwebhook = \"https://chat.example/hook\"\n"
     ));
-    group.learn(UNATTENDED_FEATURE);
     group.approve_and_start(&group.plan("26.5.0"));
     let mut night = Night { group };
     for _ in 0..3 {

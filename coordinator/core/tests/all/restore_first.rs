@@ -11,7 +11,8 @@ use lockkeeper_core::{
     identity::Role,
     plan::{ActionKind, Plan, SharedTarget},
     rollout::{
-        Command, EventKind, OutcomeResult, Owner, Status, StepPhase, apply, limits, state::GrantState, why,
+        Command, EventKind, OutcomeResult, Owner, Status, StepPhase, apply, limits, state::GrantState,
+        trust::FEATURE, why,
     },
 };
 
@@ -271,9 +272,9 @@ fn a_plan_is_amended_between_two_grants() {
     const QUERY: (&str, &str) = ("max(value::int)", "max(value::bigint)");
     let cases = [
         (1, ActionKind::RestoreDatabase),
-        (3, ActionKind::ProveNoWriters),
-        (3, ActionKind::ShutDoor),
-        (3, ActionKind::RestoreDatabase),
+        (FEATURE, ActionKind::ProveNoWriters),
+        (FEATURE, ActionKind::ShutDoor),
+        (FEATURE, ActionKind::RestoreDatabase),
     ];
     for (feature, paused_at) in cases {
         let mut night = Night::of_builds(feature, |_| {});
@@ -288,7 +289,7 @@ fn a_plan_is_amended_between_two_grants() {
             night.group.finish(&step);
         }
         let answer = code(&night.group.amend(QUERY));
-        if feature < 3 {
+        if feature < FEATURE {
             assert_eq!(answer, "LK3038", "an older agent would refuse it");
             continue;
         }

@@ -15,11 +15,11 @@ use lockkeeper_core::{
     plan::{Action, ActionKind, Glyphs, Strategy, action::Leftover},
     rollout::{
         Command, State, apply,
-        backup_jobs::DUMPED_FEATURE,
         left::LEFT_FEATURE,
-        other_writes::{OTHER_WRITES_FEATURE, OtherWrites},
+        other_writes::OtherWrites,
         retention::{expired, saved_files_needed_from},
         rollback::{RollbackNeeds, approval_subject, candidate},
+        trust::FEATURE,
     },
     stored,
 };
@@ -31,9 +31,7 @@ pub fn file(policy: &str) -> String {
 }
 
 fn site(policy: &str) -> Group {
-    let mut group = Group::new(&file(policy));
-    group.learn(OTHER_WRITES_FEATURE);
-    group
+    Group::new(&file(policy))
 }
 
 pub fn ends(group: &mut Group, state: &str) {
@@ -242,7 +240,6 @@ fn a_failed_database_with_writes_of_users_goes_only_by_its_name() {
 #[test]
 fn a_name_drops_only_that_failed_database_also_without_the_policy() {
     let mut group = site("");
-    group.learn(DUMPED_FEATURE);
     for _twice in 0..2 {
         upgrade(&mut group, 30);
         roll_back(&mut group, "restored");
@@ -272,7 +269,6 @@ fn releases_stay_as_far_as_rollbacks_reach() {
     let text = file("keep_upgrades = 1")
         .replace("after = \"26\"", "after = \"26\", same = [\"32.0 33.0 34.0 35.0\"]");
     let mut group = Group::new(&text);
-    group.learn(LEFT_FEATURE);
     (29..32).for_each(|from| upgrade(&mut group, from));
     for from in 32..35 {
         start(&mut group, from, Strategy::Rolling);
@@ -312,8 +308,8 @@ fn a_failed_database_expires_only_if_nobody_else_is_known_to_have_written() {
         (Some(OtherWrites::Seen("root".into())), true),
         (None, true),
     ] {
-        let mut group = Group::new(&file("keep_upgrades = 1"));
-        group.learn(if report.is_some() { OTHER_WRITES_FEATURE } else { LEFT_FEATURE });
+        let feature = if report.is_some() { FEATURE } else { LEFT_FEATURE };
+        let mut group = Group::at_level(feature, &file("keep_upgrades = 1"), "");
         start(&mut group, 1, Strategy::Offline);
         let mut night = crate::common::night::Night { group };
         crate::other_writes::fail_migration(&mut night, "24", report.as_ref());

@@ -15,7 +15,7 @@ use lockkeeper_core::{
     plan::{ActionKind, Strategy},
     rollout::{
         Command, State, apply,
-        rollback::{ROLLBACK_FEATURE, approval_subject, candidate},
+        rollback::{approval_subject, candidate},
     },
     stored,
     view::{picture::outage_ms, rollout_view},
@@ -24,7 +24,6 @@ use lockkeeper_core::{
 fn started(strategy: Strategy) -> (Group, RolloutId) {
     let mut group =
         Group::new(&SAMPLE.replace("after = \"26\"", "after = \"26\", same = [\"20.6.1 26.5.0\"]"));
-    group.learn(ROLLBACK_FEATURE);
     group.approve_and_start(&group.plan_by(strategy, "26.5.0"));
     let id = group.state.rollout.as_ref().unwrap().id;
     (group, id)
@@ -177,7 +176,6 @@ fn without_a_balancer_the_day_before_a_rollback_is_no_outage() {
     let (head, rest) = SAMPLE.split_once("[balancers.front]").unwrap();
     let mut group =
         Group::new(&format!("{head}[databases.main]{}", rest.split_once("[databases.main]").unwrap().1));
-    group.learn(ROLLBACK_FEATURE);
     group.approve_and_start(&group.plan("26.5.0"));
     let id = group.state.rollout.as_ref().unwrap().id;
     assert_eq!(ends(&mut group), "completed");

@@ -21,8 +21,7 @@ proptest! {
 
     #[test]
     fn every_schedule_keeps_the_laws_and_ends(schedule in moves(), policy in policy(), feature in feature()) {
-        let mut group = Group::new(common::SAMPLE);
-        group.learn(feature);
+        let group = Group::at_level(feature, common::SAMPLE, "");
         let (mut play, _) = Play::of(group, policy);
         let end = play.play_out(&schedule);
         prop_assert!(["completed", "aborted", "restored"].contains(&end), "{}", end);

@@ -84,7 +84,7 @@ fn a_command_that_is_left_out_is_missed_unless_its_parts_are_named() {
     };
     let said = without("stop   = [\"/opt/uwm/site\", \"stop\"]");
     assert!(said.contains(r#""service.stop" is not set, and its default needs "windows.sites""#), "{said}");
-    assert!(without("login = \"/etc/uwm/answers.template\"").contains("upgrade.login"));
+    assert!(without("read  = [\"/opt/uwm/site\", \"installed\"]").contains("installation.read"));
     let said = refusal(&shipped("prysm-chc").replace("tool = \"hand\"", "tool = \"command\""), PRODUCTS[2]);
     assert!(said.contains("upgrade.run"), "{said}");
 }

@@ -14,7 +14,7 @@ use lockkeeper_core::{
     lint::lint,
     plan::ActionKind,
     profile::ProfileCatalog,
-    rollout::{Command, assignment::SOLE_AGENT, trust::FEATURE},
+    rollout::{Command, assignment::SOLE_AGENT},
 };
 
 const WITNESSES: &str =
@@ -32,7 +32,6 @@ fn text(witnesses: &str, policy: &str) -> String {
 
 fn started(witnesses: &str, policy: &str) -> Night {
     let mut group = Group::new(&text(witnesses, policy));
-    group.learn(FEATURE);
     group.approve_and_start(&group.plan("26.5.0"));
     Night { group }
 }

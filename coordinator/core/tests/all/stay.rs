@@ -15,7 +15,7 @@ use lockkeeper_core::{
     ids::{ClusterId, DatabaseName, Digest, MemberName, RolloutId, StepId, Token},
     lint::lint,
     plan::{Action, ActionKind, Glyphs, Plan, PlanInput, PlanReport, Step, Strategy, plan},
-    rollout::{Command, late_stop, strayed, trust::FEATURE},
+    rollout::{Command, health::restart_mark, late_stop, strayed},
     view::{
         breakglass::{Hands, Known, breakglass},
         rollout_view,
@@ -197,9 +197,14 @@ fn what_it_fails_is_tried_again_behind_another_start() {
         let start = retried(&mut night);
         assert!(matches!(&start.step.action, Action::StartService(start) if start.member == night.grant().0));
         assert_eq!(start.inputs.contains_key("stay.main.unit"), is_told, "{fails}");
-        // The service is started this time, and is not started again for the next failure.
+        // The service is started this time, and the next failure leaves it running.
         night.group.outcome(&start.attempt, good(&start));
-        assert_eq!(retried(&mut night).step.action.kind(), fails);
+        let next = retried(&mut night);
+        if fails == ActionKind::Prove {
+            assert!(next.inputs.contains_key(&restart_mark(start.step.id)), "{:?}", next.inputs);
+        } else {
+            assert_eq!(next.step.action.kind(), fails);
+        }
         assert_eq!(night.ends(), "completed");
     }
 }
@@ -302,8 +307,7 @@ fn whoever_goes_on_by_hand_is_told_to_end_the_stay() {
 fn a_member_that_starts_anew_after_a_recovery_keeps_its_turn_through_a_second_one() {
     // The bits of the lost members. The second is the upgrader, which would go first.
     for (done, first_lost, second_lost, rounds) in [(27, 2, 4, 5), (30, 8, 4, 3), (33, 2, 4, 4)] {
-        let mut group = Group::with_profile(&cluster(), &profile());
-        group.learn(FEATURE);
+        let group = Group::with_profile(&cluster(), &profile());
         let (mut play, _) = Play::of(group, OnUpgraderLoss::Halt);
         play.group.keeps_login = true;
         play.group.work(|group| group.state.rollout.as_ref().is_none_or(|r| rollout_view(r).done >= done));
@@ -325,8 +329,7 @@ proptest! {
         settled in 13..38_usize, keeps_login in prop::bool::weighted(0.9), schedule in moves(), policy in policy(),
         feature in feature()
     ) {
-        let mut group = Group::with_profile(&cluster(), &profile());
-        group.learn(feature);
+        let group = Group::at_level(feature.max(5), &cluster(), &profile());
         let (mut play, _) = Play::of(group, policy);
         play.group.keeps_login = keeps_login;
         play.group.work(|group| group.state.rollout.as_ref().is_none_or(|r| rollout_view(r).done as usize >= settled));

@@ -65,7 +65,9 @@ fn every_command_of_release_0_1_0_reads_back_and_is_still_written_so() {
         CommandKind::AutoContinue,
         CommandKind::Dumped,
     ];
-    let missing: Vec<_> =
-        <CommandKind as strum::VariantArray>::VARIANTS.iter().filter(|kind| !seen.contains(kind) && !elsewhere.contains(kind)).collect();
+    let missing: Vec<_> = <CommandKind as strum::VariantArray>::VARIANTS
+        .iter()
+        .filter(|kind| !seen.contains(kind) && !elsewhere.contains(kind))
+        .collect();
     assert!(missing.is_empty(), "no bytes of {missing:?}");
 }

@@ -24,7 +24,7 @@ fn database(change: fn(&mut DatabaseSpec)) -> Command {
 
 #[test]
 fn a_field_needs_the_level_that_added_it() {
-    let mut plan = Box::new(Group::new(SAMPLE).plan("26.5.0"));
+    let mut plan = Box::new(Group::at_level(1, SAMPLE, "").plan("26.5.0"));
     (plan.policy.prefer_rolling, plan.policy.settle_in_service) = (false, false);
     let plain = [Command::Apply { plan: plan.clone(), skipped: [].into(), start_at: None }, set(|_| {})];
     let Action::StageRelease(stage) = &mut plan.steps[0].action else { panic!() };
@@ -76,7 +76,7 @@ fn beside_an_agent_before_0_5_0_a_rollout_can_end_but_none_begins() {
 
 #[test]
 fn what_release_0_2_0_let_into_the_log_still_applies() {
-    let mut group = Group::new(SAMPLE);
+    let mut group = Group::at_level(1, SAMPLE, "");
     group.must(Some(&person("ada", Role::Admin)), set(|spec| spec.policy.trial = true));
     assert!(group.state.config.unwrap().spec.policy.trial);
 }

@@ -28,7 +28,7 @@ fn moments() -> Vec<(&'static str, State)> {
         night.group.outcome(&attempt, bad(None));
     };
 
-    let mut night = Night::new(|_| {});
+    let mut night = Night::of_builds(1, |_| {});
     all.push(("running", night.group.state.clone()));
     let stop = night.until(ActionKind::StopService).attempt;
     says(&mut night, pause());
@@ -45,7 +45,7 @@ fn moments() -> Vec<(&'static str, State)> {
     assert_eq!(night.ends(), "aborted");
     all.push(("aborted", night.group.state.clone()));
 
-    let mut night = Night::new(|_| {});
+    let mut night = Night::of_builds(1, |_| {});
     night.until(ActionKind::SwitchRelease);
     all.push(("running past no return", night.group.state.clone()));
     says(&mut night, pause());
@@ -62,7 +62,7 @@ fn moments() -> Vec<(&'static str, State)> {
     assert_eq!(night.ends(), "restored");
     all.push(("restored", night.group.state.clone()));
 
-    let mut night = Night::new(|_| {});
+    let mut night = Night::of_builds(1, |_| {});
     assert_eq!(night.ends(), "completed");
     all.push(("completed", night.group.state.clone()));
     all

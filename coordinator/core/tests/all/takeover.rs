@@ -91,8 +91,20 @@ fn a_failed_close_is_advised_before_the_failed_attempt() {
 }
 
 #[test]
-fn a_finished_database_counts_as_upgraded() {
+fn a_lost_migration_that_left_the_new_schema_is_recorded_by_a_person() {
     let mut night = Night::new(|_| {});
+    night.lose("26");
+    let (_, old, _) = night.grant();
+    night.group.work(|_| false);
+    assert!(night.halted(), "some tools write the version first");
+    assert_eq!(night.takeover(None), "applied");
+    assert_eq!(night.ends(), "completed");
+    assert_eq!(night.group.state.history.back().unwrap().grants[&main()].token, old, "no second attempt");
+}
+
+#[test]
+fn in_a_log_of_0_2_a_finished_database_counts_as_upgraded() {
+    let mut night = Night::of_builds(6, |_| {});
     night.lose("26");
     let (_, old, _) = night.grant();
     assert_eq!(night.takeover(None), "LK3031", "there is nothing to take over");

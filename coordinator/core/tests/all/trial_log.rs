@@ -24,8 +24,7 @@ fn history<'t>(trials: impl IntoIterator<Item = &'t Trial>) -> TrialHistory {
 }
 
 fn group() -> Group {
-    let mut group = Group::new(SAMPLE);
-    group.learn(FEATURE);
+    let group = Group::new(SAMPLE);
     group
 }
 
@@ -90,11 +89,10 @@ fn an_agent_tells_each_trial_of_its_host_once_and_the_verdict_outlives_the_host(
 
 #[test]
 fn nothing_is_told_while_an_agent_could_not_read_it() {
-    let mut group = Group::new(SAMPLE);
-    group.learn(5);
+    let mut group = Group::at_level(5, SAMPLE, "");
     let ended = history([&tried(Failed, Millis(0))]);
     assert_eq!(tell(&mut group, &ended), 0);
-    group.learn(FEATURE);
+    group.update_agents(FEATURE);
     assert_eq!(tell(&mut group, &ended), 1);
 }
 

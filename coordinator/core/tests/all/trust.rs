@@ -284,7 +284,7 @@ fn a_vote_is_added_to_those_of_the_file_up_to_five() {
 
 #[test]
 fn the_floor_rises_with_the_last_node_and_never_during_a_rollout() {
-    let mut group = group();
+    let mut group = Group::at_level(1, common::SAMPLE, "");
     let raise = |feature| Command::Trust(TrustCommand::RaiseFloor { feature });
     announce_all(&mut group, FEATURE);
     // One build more than this one knows: what a newer agent would announce.
@@ -315,7 +315,7 @@ fn the_floor_rises_with_the_last_node_and_never_during_a_rollout() {
 
 #[test]
 fn a_command_above_the_floor_changes_nothing() {
-    let mut group = group();
+    let mut group = Group::at_level(1, common::SAMPLE, "");
     let admin = person("ada", Role::Admin);
     let rotate =
         Command::Trust(TrustCommand::CaRotate { old: vec![authority("old")], new: authority("new") });
@@ -330,8 +330,6 @@ fn a_command_above_the_floor_changes_nothing() {
 fn an_authority_rolls_over_stage_by_stage() {
     let mut group = group();
     let admin = person("ada", Role::Admin);
-    announce_all(&mut group, FEATURE);
-    lead(&mut group);
     let rotate = |new: &str| {
         Command::Trust(TrustCommand::CaRotate { old: vec![authority("old")], new: authority(new) })
     };

@@ -1,8 +1,8 @@
 //! UWM's farms: replication that loses writes while it is off, sites without it, and servers with one role.
 
 use crate::{
-    common::{cluster, observed, plan},
-    products::{sample, shipped},
+    common::{SAMPLE, cluster, observed, plan},
+    products::shipped,
 };
 use lockkeeper_core::{
     cluster::read_cluster,
@@ -80,14 +80,17 @@ fn the_linter_refuses_a_member_that_runs_while_writes_are_lost() {
     }
 }
 
-/// The superseded profile starts servers first. Whether a site's own command bears that is unknown; the shipped one does not.
+/// The profile `generic` starts servers first. Whether a site's own command bears that is unknown; the former script does not.
 #[test]
-fn an_older_profile_is_refused_only_with_the_script_that_drops_replication() {
-    assert_eq!(lint(&planned(&sample("uwm"))).errors(), 0);
-    let own = r#"write = ["/opt/uwm/site", "replication","#;
-    assert!(sample("uwm").contains(own));
-    let mut plan =
-        planned(&sample("uwm").replace(own, r#"write = ["/opt/lockkeeper/replication/sqlserver","#));
+fn members_may_start_before_replication_is_back_unless_its_script_drops_it() {
+    let with = |program: &str| {
+        let spec = cluster(&format!(
+            "{SAMPLE}[parameters.replication]\nread = [{program:?}]\nwrite = [{program:?}]\n"
+        ));
+        plan(&spec, &observed(&spec, "20.6.1", "23"), "26.5.0").unwrap_or_else(|report| panic!("{report}")).0
+    };
+    assert_eq!(lint(&with("/opt/site/replication")).errors(), 0);
+    let mut plan = with("/opt/lockkeeper/replication/sqlserver");
     assert!(lint(&plan).has(FaultCode::LawSettingsHeld));
     plan.parent = Some(PlanHash("0".repeat(64)));
     assert_eq!(lint(&plan).errors(), 0, "a rollout in flight can be amended");

@@ -3,7 +3,7 @@
 
 use crate::{
     common::{
-        cluster,
+        SAMPLE, cluster,
         drive::{Group, done, person},
         observed, plan,
     },
@@ -26,7 +26,7 @@ use std::collections::BTreeMap;
 /// Such an installer has done its work, and one that was busy has done nothing: past the point of no return neither may halt.
 #[test]
 fn an_installer_may_want_a_restart_or_find_another_at_work() {
-    for (product, count) in [(PRODUCTS[1], 5), (PRODUCTS[2], 7), (PRODUCTS[3], 9)] {
+    for (product, count) in [(PRODUCTS[1], 5), (PRODUCTS[2], 8), (PRODUCTS[3], 9)] {
         let (plan, _) = planned(product);
         let installers = plan.steps.iter().chain(&plan.restore).filter_map(|step| match &step.action {
             Action::UpgradeDatabase(upgrade) => Some(&upgrade.command),
@@ -64,16 +64,14 @@ fn management_is_upgraded_before_personalization_whatever_they_are_called() {
     assert_eq!(upgraded.collect::<Vec<_>>(), ["servers", "people", "site-b"]);
 }
 
-/// Both servers of UWM stay where they are, so their parts can be named.
 #[test]
-fn the_tools_of_windows_may_work_the_servers_of_uwm() {
-    let (_, from, to, schema) = PRODUCTS[3];
-    let text = sample("uwm");
-    let (head, rest) = text.split_once("[parameters.service]\n").unwrap();
-    let (_, rest) = rest.split_once("\n\n").unwrap();
-    let with = |parts: &str| format!("{head}[parameters.service]\nkind = \"windows\"\n{parts}\n\n{rest}");
+fn the_tools_of_windows_may_work_a_service() {
+    let service = SAMPLE.lines().find(|line| line.starts_with("service = ")).unwrap();
+    let with = |parts: &str| {
+        SAMPLE.replace(service, "") + &format!("\n[parameters.service]\nkind = \"windows\"\n{parts}\n")
+    };
     let spec = cluster(&with("sites = [\"Management\", \"Personalization\"]"));
-    let (plan, _) = plan(&spec, &observed(&spec, from, schema), to).unwrap_or_else(|r| panic!("{r}"));
+    let (plan, _) = plan(&spec, &observed(&spec, "20.6.1", "23"), "26.5.0").unwrap_or_else(|r| panic!("{r}"));
     assert_eq!(lint(&plan).errors(), 0, "{}", lint(&plan));
     let services = plan.steps.iter().filter_map(|step| match &step.action {
         Action::StopService(service) | Action::StartService(service) => Some(&service.service),
@@ -83,16 +81,15 @@ fn the_tools_of_windows_may_work_the_servers_of_uwm() {
         |service: &&ServiceSpec| matches!(service, ServiceSpec::Windows(kept) if kept.sites.len() == 2);
     assert_eq!(services.filter(kept).count(), 6);
 
-    let refused = read_cluster("cluster.toml", &with(""), &ProfileCatalog::built_in()).expect_err("no names");
+    let refused = read(&with("")).expect_err("no names");
     assert!(refused.text().contains("names no site, no pool and no service"), "{refused}");
 
-    let read = |parts: &str| read_cluster("cluster.toml", &with(parts), &ProfileCatalog::built_in());
-    let told = |parts: &str| read(parts).map(|(_, report)| report).unwrap();
+    let told = |parts: &str| read(&with(parts)).map(|(_, report)| report).unwrap();
     assert!(told("sites = [\"Management\"]").has(FaultCode::SitesWithoutPools));
     let codes = |parts: &str| Vec::from_iter(told(parts).faults.iter().map(|fault| fault.code));
-    assert_eq!(codes("sites = [\"Management\"]\npools = [\"Management\"]"), [FaultCode::SupersededProfile]);
-    assert_eq!(codes("services = [\"W3SVC\"]"), [FaultCode::SupersededProfile], "all sites at once");
-    let both = read("sites = [\"Management\"]\npools = [\"Management\"]\nservices = [\"w3svc\"]");
+    assert_eq!(codes("sites = [\"Management\"]\npools = [\"Management\"]"), []);
+    assert_eq!(codes("services = [\"W3SVC\"]"), [], "all sites at once");
+    let both = read(&with("sites = [\"Management\"]\npools = [\"Management\"]\nservices = [\"w3svc\"]"));
     assert!(both.unwrap_err().text().contains("cannot be stopped together with its own sites"));
 }
 

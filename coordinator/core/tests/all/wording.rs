@@ -8,7 +8,7 @@ use crate::common::{
 };
 use lockkeeper_core::{
     plan::ActionKind,
-    rollout::{EventKind, Reply, State, apply, trust::FEATURE, why},
+    rollout::{EventKind, Reply, State, apply, why},
     view::{self, picture},
     wording,
 };
@@ -60,8 +60,7 @@ proptest! {
 
     #[test]
     fn status_events_and_rejections_are_plain(schedule in moves(), policy in policy()) {
-        let mut group = Group::new(SAMPLE);
-        group.learn(FEATURE);
+        let group = Group::new(SAMPLE);
         let (mut play, _) = Play::of(group, policy);
         let mut texts = std::collections::BTreeSet::new();
         for step in &schedule {

@@ -1,4 +1,4 @@
-//! The schema's version of a repository, as the profile `alfresco` asks a real server for it.
+//! The schema's version of a repository, as the profile `alfresco-v2` asks a real server for it.
 
 use super::bed::*;
 use crate::alfresco::{UPGRADE, query, tables};

@@ -84,7 +84,7 @@ pub(super) fn installed<'a>(
     let changes = [&own[..], changes].concat();
     let sample = (include_str!("../../../../deploy/sample/uwm.toml"), &changes[..]);
     let mut sampled = Sampled::new(&bed.nodes, wine, sample, &process())?;
-    sampled.file = sampled.file.replace("profile = \"uwm\"", "profile = \"uwm-v2\"") + BY_SCRIPT;
+    sampled.file += BY_SCRIPT;
     let media = bed.nodes.store().join("media");
     standin(&sampled.servers[0], &["media", tools::path(&media)?, if wine.is_some() { "real" } else { "" }])?;
     for server in &sampled.servers {

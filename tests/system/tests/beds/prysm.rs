@@ -37,7 +37,7 @@ fn prysm_is_aborted_broken_restored_and_upgraded() -> Result<()> {
     for host in &bed.nodes.members {
         bed.note(host, "missing", NOTHING)?;
     }
-    site.told(&bed.nodes, WITHIN, &["by-hand", "ask support for the maintenance of the database"])?;
+    site.told(&bed.nodes, WITHIN, &["by-hand", "ask support whether the database needs maintenance"])?;
     ensure!(!bed.nodes.somebody_is_out()?, "users are out although support has not done its part");
     // A forgotten node holds up what comes after that, so that the call comes in time.
     bed.nodes.forget_one("prysm")?;

@@ -61,7 +61,7 @@ fn uwm_climbs_two_hops_while_replication_is_off() -> Result<()> {
     site.told(&bed.nodes, WITHIN, &["by-hand", "somebody at site_c holds on"])?;
     ensure!(!bed.nodes.somebody_is_out()?, "users are out although a subscriber does not let go");
     bed.hold_on("site_c", "silently")?;
-    site.told(&bed.nodes, WITHIN, &["LK6102", "site-c", "replication is on, not paused"])?;
+    site.told(&bed.nodes, WITHIN, &["LK6102", "site-c", "replication is on, not off"])?;
     site.operator(&bed.nodes, &["abort", "--reason", "site C must let go first"])?;
     site.ends(&bed.nodes, WITHIN, "aborted")?;
     good(bed.judge(since, OLD, 0))?;
@@ -84,11 +84,10 @@ fn uwm_climbs_two_hops_while_replication_is_off() -> Result<()> {
     site.ends(&bed.nodes, WITHIN, "completed")?;
     good(bed.judge(since, BETWEEN, 4))?;
 
-    // From here on the tools of Windows work the servers. A forgotten server at a subscriber holds up the second hop. Meanwhile a
-    // member is restarted and brings nothing back, and somebody at the subscriber switches replication on again.
+    // A forgotten server at a subscriber holds up the second hop. Meanwhile a member is restarted and brings nothing back, and
+    // somebody at the subscriber switches replication on again.
     let since = Nodes::now()?;
     let members = &bed.nodes.members;
-    site.put_cluster(&bed.nodes, &bed.file_for_windows()?)?;
     bed.installers(&members[0], "busy", 1)?;
     bed.installers(&members[1], "ends", 3010)?;
     bed.nodes.aim_at(NEW);
@@ -99,8 +98,8 @@ fn uwm_climbs_two_hops_while_replication_is_off() -> Result<()> {
     bed.restart(&members[2])?;
     bed.replicate("site_b", true)?;
     bed.nodes.stop_the_forgotten()?;
-    site.told(&bed.nodes, WITHIN, &["LK5356", "site-b", "replication is on, not paused"])?;
-    let remedy = ["/opt/uwm/uwmctl", "replication", "site-b", "paused"];
+    site.told(&bed.nodes, WITHIN, &["LK5356", "site-b", "replication is on, not off"])?;
+    let remedy = ["/opt/uwm/uwmctl", "replication", "site-b", "off"];
     site.told(&bed.nodes, WITHIN, &[&remedy.join(" ")])?;
     members[1].run(WITHIN, &remedy)?.ok()?;
     // Something else is being installed on the first member. It works the doors, so it is not the one that upgrades, and its agent

@@ -11,8 +11,7 @@ use crate::{
 /// otherwise would be upgraded too late.
 pub(super) fn databases<'a>(input: &PlanInput<'a>, faults: &mut Vec<Fault>) -> Vec<&'a DatabaseName> {
     let mut rest: Vec<&DatabaseName> = input.cluster.databases.keys().collect();
-    // One alone has no order, whatever it is called.
-    // Released profiles accept a single database under any name.
+    // One alone has no order, whatever it is called. The products' profiles still need each database that they name.
     if rest.len() < 2 && !crate::profile::is_successor(&input.profile.name) {
         return rest;
     }

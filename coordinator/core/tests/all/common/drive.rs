@@ -11,8 +11,10 @@ use lockkeeper_core::{
         Assignment, Command, Envelope, Facts, Hours, LastLook, MemberSight, OutcomeResult, Reply, State,
         amend::as_planned,
         apply, assignments_for,
+        automatic::RECOVERY_FEATURE,
         command::{AttemptRef, Enrol, Verdict},
         next,
+        trust::{FEATURE, TrustCommand},
     },
     time::{BootTime, LogTime},
     version::Version,
@@ -73,6 +75,11 @@ impl Group {
 
     /// The same with a profile of the site's.
     pub fn with_profile(text: &str, profile: &str) -> Self {
+        Self::at_level(FEATURE, text, profile)
+    }
+
+    /// A group at this feature level. A lower one than the current writes the log of an earlier release.
+    pub fn at_level(feature: u32, text: &str, profile: &str) -> Self {
         let spec = super::cluster_with(text, profile);
         let names: Vec<MemberName> = spec.members.keys().chain(spec.witnesses.keys()).cloned().collect();
         let mut group = Self {
@@ -113,18 +120,18 @@ impl Group {
                     token,
                 }),
             );
-            let actions = ActionKind::ALL.into_iter().collect();
-            let agent_version = "0.1.0".to_owned();
-            group
-                .must(None, Command::Announce { member: member.clone(), agent_version, feature: 1, actions });
         }
-        let set = Command::SetCluster {
-            text: text.to_owned(),
-            profile: profile.to_owned(),
-            spec: Box::new(super::earlier::with_dumps(spec)),
-        };
-        group.must(Some(&admin), set);
+        group.update_agents(feature);
+        group.must(Some(&admin), group.set_cluster(text, profile));
         group
+    }
+
+    /// The command that applies a cluster file, as this group's agents can store it.
+    pub fn set_cluster(&self, text: &str, profile: &str) -> Command {
+        let spec = super::cluster_with(text, profile);
+        let spec =
+            if self.state.floor() < RECOVERY_FEATURE { super::earlier::with_dumps(spec) } else { spec };
+        Command::SetCluster { text: text.to_owned(), profile: profile.to_owned(), spec: Box::new(spec) }
     }
 
     /// Commits one command and says what applying it answered.
@@ -181,8 +188,7 @@ impl Group {
         let config = self.state.config.as_ref().expect("a cluster file is in force");
         let (text, profile) = (&config.text, config.profile.clone());
         let text = if text.contains(was) { text.replace(was, is) } else { text.replace(is, was) };
-        let spec = Box::new(super::earlier::with_dumps(super::cluster_with(&text, &profile)));
-        let set = Command::SetCluster { text, profile, spec };
+        let set = self.set_cluster(&text, &profile);
         let set = self.commit(Some(&person("ada", Role::Admin)), set);
         if matches!(set, Reply::Rejected(_)) || self.state.rollout.is_none() {
             return set;
@@ -234,23 +240,19 @@ impl Group {
         plan
     }
 
-    /// All agents are of a build that knows this feature, and the group uses it.
-    pub fn learn(&mut self, feature: u32) {
-        if feature <= self.state.floor() {
-            return;
-        }
+    /// All agents are of a build that knows this feature level, and the group uses it.
+    pub fn update_agents(&mut self, feature: u32) {
         for member in self.state.nodes.keys().cloned().collect::<Vec<_>>() {
             let (agent_version, actions) = ("0.2.0".to_owned(), ActionKind::ALL.into_iter().collect());
             self.must(None, Command::Announce { member, agent_version, feature, actions });
         }
-        self.must(
-            None,
-            Command::Trust(lockkeeper_core::rollout::trust::TrustCommand::RaiseFloor { feature }),
-        );
+        if feature > self.state.floor() {
+            self.must(None, Command::Trust(TrustCommand::RaiseFloor { feature }));
+        }
     }
 
     pub fn approve_and_start(&mut self, plan: &Plan) {
-        self.learn(plan.feature());
+        self.left = migrated(plan);
         let approve =
             Command::Approve { plan: plan.hash.clone(), reference: "CHG-1".into(), credential: None };
         self.must(Some(&person("bea", Role::Approver)), approve);
@@ -354,6 +356,15 @@ impl Group {
 
 /// What the schema reads before the upgrade, and after a restore.
 pub const BEFORE: &str = "23";
+
+/// What it reads after a migration that went well.
+pub fn migrated(plan: &Plan) -> String {
+    let expected = plan.steps.iter().find_map(|step| match &step.action {
+        Action::UpgradeDatabase(upgrade) => Some(upgrade.schema.after.as_str()),
+        _ => None,
+    });
+    expected.filter(|after| !after.is_empty()).unwrap_or("26").to_owned()
+}
 
 /// Rows the new version wrote, as the count before a restore says.
 pub const LOSS: u64 = 17;

@@ -2,7 +2,7 @@
 
 use super::{
     SAMPLE,
-    drive::{Group, person},
+    drive::{Group, migrated, person},
     member,
     oracle::Oracle,
 };
@@ -11,7 +11,10 @@ use lockkeeper_core::{
     identity::Role,
     ids::{DatabaseName, MemberName, Token},
     plan::{Action, ActionKind, Plan},
-    rollout::{Assignment, Command, Owner, Reply, Rollout, State, Status, apply, state::GrantState, why},
+    rollout::{
+        Assignment, Command, Owner, Reply, Rollout, State, Status, apply, state::GrantState, trust::FEATURE,
+        why,
+    },
     stored,
 };
 
@@ -42,13 +45,12 @@ impl Drop for Night {
 
 impl Night {
     pub fn new(change: impl FnOnce(&mut Plan)) -> Self {
-        Self::of_builds(1, change)
+        Self::of_builds(FEATURE, change)
     }
 
     /// The same in a group whose agents all know `feature`.
     pub fn of_builds(feature: u32, change: impl FnOnce(&mut Plan)) -> Self {
-        let mut group = Group::new(SAMPLE);
-        group.learn(feature);
+        let mut group = Group::at_level(feature, SAMPLE, "");
         let mut plan = group.plan("26.5.0");
         change(&mut plan);
         plan.hash = lockkeeper_core::plan::hash(&plan);
@@ -101,10 +103,11 @@ impl Night {
         self.lose_at(ActionKind::UpgradeDatabase, left)
     }
 
-    /// The executor proves the holder out.
+    /// The executor proves the holder out. The next attempt leaves the new schema, unless the test says otherwise.
     pub fn close(&mut self) {
         for _ in 0..5 {
             if self.grant().2 == GrantState::Closed {
+                self.group.left = migrated(&self.rollout().plan);
                 return;
             }
             // The executor of the door, or its hand-over first.
@@ -157,8 +160,11 @@ impl Night {
             if self.group.state.rollout.is_none() {
                 return self.group.state.history.back().unwrap().status().word();
             }
-            self.group.lead();
-            for assignment in self.group.assignments() {
+            let (led, assignments) = (self.group.lead(), self.group.assignments());
+            if led.is_empty() && assignments.is_empty() {
+                self.group.clock += 1_000;
+            }
+            for assignment in assignments {
                 self.group.finish(&assignment);
             }
         }

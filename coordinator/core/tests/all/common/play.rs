@@ -55,9 +55,12 @@ pub fn policy() -> impl Strategy<Value = OnUpgraderLoss> {
     prop::sample::select(vec![Halt, RegrantIfUntouched, RestoreAndRegrant])
 }
 
-/// What the agents of a group know: that of each release, and of this build.
+/// Mostly the current level. A rollout that an earlier release began goes on at that release's level.
 pub fn feature() -> impl Strategy<Value = u32> {
-    prop::sample::select(vec![1, 6, 8, 9, lockkeeper_core::rollout::trust::FEATURE])
+    prop_oneof![
+        2 => Just(lockkeeper_core::rollout::trust::FEATURE),
+        1 => prop::sample::select(vec![1, 6, 8, 9, 10]),
+    ]
 }
 
 pub fn moves() -> impl Strategy<Value = Vec<Move>> {
